@@ -13,16 +13,13 @@ interface Progress {
 }
 
 export interface CallbackOptions {
-  /**
-   * Defers the callback to the next tick even if the result is ready. Requests that arrived in one tick are then read
-   * together and answered together, which is cheaper than handling them one by one.
-   */
+  /** Defers the callback even if the result is ready, so that the requests of one tick are handled as a batch. */
   readonly isNextTick?: boolean
   /** False for work that enforces its own time limits. */
   readonly isTimed?: boolean
-  /** Called if the result is not ready, so the callback has to wait. */
+  /** Called if the result is not ready, before the callback has to wait. */
   readonly waits?: () => void
-  /** Called with the error of a failed call, in a separate tick. */
+  /** Called with the error of a failed call, in a later tick. */
   readonly failed?: ((error: unknown) => void) | undefined
 }
 
@@ -37,9 +34,8 @@ export class ResultDelivery {
   }
 
   /**
-   * Runs `work` and delivers its result, synchronously if possible, so that express-session sends its response in one
-   * piece.
-   * @param work receives a function that restarts the timeout; call it on progress
+   * Runs `work` and delivers its result, synchronously if possible, so that express-session sends a single packet.
+   * @param work receives a function to call on progress, which extends the timeout
    */
   deliver<T>(
     callback: StoreCallback<T> | undefined,
@@ -73,8 +69,8 @@ export class ResultDelivery {
   }
 
   /**
-   * Invokes the callback. If it throws, it is called again with that error, as connect-redis does, because frameworks
-   * continue the request inside it. A second error becomes an uncaught exception.
+   * Invokes the callback. Frameworks continue the request inside it, so it may throw. It is then called again with that
+   * error, as in connect-redis. If it throws a second time, the error becomes an uncaught exception.
    */
   #invokeCallback<T>(callback: StoreCallback<T>, error: unknown, value?: T): void {
     try {
@@ -125,19 +121,19 @@ export class ResultDelivery {
  */
 export const pollForChange = (
   clock: Clock,
-  everyMs: number,
+  intervalMs: number,
   readValue: () => Promise<number>,
   onChange: () => void,
 ): (() => void) => {
   let timer: Timer | undefined
   let isStopped = false
-  let last: number | undefined
+  let lastValue: number | undefined
   const poll = async () => {
-    const current = await readValue().catch(() => last)
-    if (last !== undefined && current !== last) onChange()
-    last = current
+    const current = await readValue().catch(() => lastValue)
+    if (lastValue !== undefined && current !== lastValue) onChange()
+    lastValue = current
     if (isStopped) return
-    timer = clock.after(everyMs, () => void poll())
+    timer = clock.after(intervalMs, () => void poll())
   }
   void poll()
   return () => {

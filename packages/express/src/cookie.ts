@@ -9,9 +9,8 @@ import { toPlain } from '@sojourn/middleware'
 type Fields = { readonly [name: string]: unknown }
 
 /**
- * express-session recomputes `originalMaxAge` on each request from two clock readings, so any pause of the process
- * between them shrinks it. A difference of up to a twentieth of the lifetime, clamped to these bounds, is treated as
- * such jitter and not as a change by the app.
+ * express-session recomputes `originalMaxAge` on each request from two clock readings, so a pause between them shrinks
+ * it. Shrinking by up to 5 %, clamped to these bounds, counts as such jitter and not as a change by the app.
  */
 const JITTER_MS = { least: 10, most: 1_000 }
 
@@ -86,7 +85,7 @@ type SerializableCookie = { data?: Fields; toJSON?: () => Fields }
 /** Returns the latest possible end of the cookie's session, in milliseconds since the epoch. */
 type MaxExpiryGetter = () => number
 
-/** A symbol, so that it does not appear when a cookie is printed or copied. */
+/** The key of a cookie's `MaxExpiryGetter`. A symbol does not appear when the cookie is printed or serialized. */
 const MAX_EXPIRY = Symbol('sojourn.latest')
 
 type CappedCookie = object & { readonly [MAX_EXPIRY]: MaxExpiryGetter }
@@ -100,7 +99,7 @@ const capExpires = (cookie: CappedCookie, attributes: Fields): Fields => {
 
 const prototypeOf = (cookie: object): SerializableCookie => Object.getPrototypeOf(cookie) ?? {}
 
-// Shared by all cookies, because separate functions would give every cookie its own hidden class.
+// All cookies share these descriptors, because closures would give each cookie its own V8 hidden class.
 const CAPPED_DATA: PropertyDescriptor = {
   configurable: true,
   get(this: CappedCookie) {
@@ -114,11 +113,7 @@ const CAPPED_JSON: PropertyDescriptor = {
   },
 }
 
-/**
- * Caps the `expires` that the browser receives at the session's maximum lifetime. Modifies the cookie in place, because
- * the middleware owns that object.
- * @param maxExpiry returns the latest possible end of the session, in milliseconds since the epoch
- */
+/** Patches the middleware's cookie in place, so that the `expires` that it sends never exceeds `maxExpiry()`. */
 export const capCookie = (cookie: unknown, maxExpiry: MaxExpiryGetter): void => {
   if (typeof cookie !== 'object' || cookie === null || Object.hasOwn(cookie, 'toJSON') || !Object.isExtensible(cookie))
     return

@@ -5,7 +5,7 @@
  * object a unique hidden class, so all inline caches miss. Objects in V8's dictionary mode share one hidden class.
  */
 
-/** From the V8 of Node.js 24 on, dictionary mode is the slower choice. */
+/** True up to Node.js 22. From Node.js 24 on, dictionary mode is the slower choice. */
 const HAS_SLOW_PROPERTIES = Number.parseFloat(process.versions.v8) <= 12.4
 
 /** Deletes and redefines a property, which switches the object to dictionary mode. Only its key order changes. */
@@ -15,7 +15,7 @@ const redefine = (object: object, key: string): void => {
     Object.defineProperty(object, key, property)
 }
 
-/** Switches a request and its response. Ignores requests of other frameworks, which have no `res`. */
+/** Puts a request and its response in dictionary mode. Ignores requests of other frameworks, which have no `res`. */
 export const useDictionaryMode = (request: object): void => {
   const { res } = request as { readonly res?: { readonly req?: object } }
   if (!HAS_SLOW_PROPERTIES || res?.req !== request) return

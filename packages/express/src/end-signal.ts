@@ -27,12 +27,12 @@ const toWatchable = (session: object): Watchable | undefined => {
       handle: requestSession.handle,
       request: requestSession.request,
     }
-  const read = attachedRead(session)
+  const sessionRead = attachedRead(session)
   // Fastify's request wraps that of Node.js.
   const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)
-  if (read) return { ...read.owner.source, handle: read.storedSession?.handle, request: request?.raw ?? request }
-  // A session that is not stored yet has no read. One of koa-session exposes neither its request nor its store, so a
-  // new one is recognized by `isNew`.
+  if (sessionRead)
+    return { ...sessionRead.owner.source, handle: sessionRead.storedSession?.handle, request: request?.raw ?? request }
+  // The session is not stored yet if its request uses our store, or, with koa-session, if it has `isNew`.
   if (request ? request.sessionStore instanceof SojournStore : 'isNew' in session && session.isNew) return undefined
   return refuseOption(
     'session',

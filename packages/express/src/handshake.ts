@@ -6,6 +6,6 @@ import { isUpgrade } from '@sojourn/middleware'
 export const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   response.flushHeaders === undefined && request.headers.upgrade !== undefined
 
-/** Matches upgrades, and Socket.IO's long polls (tagged with `_query`). They stay open, so they never take the lock. */
+/** True for upgrades and Socket.IO's long polls (which have `_query`). They stay open, so they never take the lock. */
 export const isSocket = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   isUpgrade(request) || isHandshake(request, response) || '_query' in request

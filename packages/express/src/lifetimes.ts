@@ -16,8 +16,8 @@ export class CookieLifetimes {
   }
 
   /**
-   * Returns the session's idle timeout: from its cookie, from koa-session's argument, or the default, capped at the
-   * maximum lifetime. 0 or less ends the session. Returns undefined if even the default is not known yet.
+   * Returns the idle timeout in milliseconds that the cookie or koa-session requests, capped at the maximum lifetime. 0
+   * or less ends the session. If neither requests one, returns the default, which is unknown until the store is open.
    */
   idleTimeoutFor(data: SessionData, koaMaxAge: unknown, base?: Data): number | undefined {
     const lifetimes = this.#knownLifetimes()
@@ -40,10 +40,7 @@ export class CookieLifetimes {
     capCookie(data.cookie, () => this.maxExpiryOf(createdAt))
   }
 
-  /**
-   * Returns the latest possible end of a session, in milliseconds since the epoch. A session that has not been created
-   * yet counts as starting now.
-   */
+  /** Returns the latest possible end of a session, in ms since the epoch. An unsaved session counts as starting now. */
   maxExpiryOf(createdAt: number | undefined): number {
     return (createdAt ?? this.#clock.now()) + (this.#knownLifetimes()?.maxLifetimeMs ?? Number.POSITIVE_INFINITY)
   }

@@ -1,10 +1,8 @@
 /**
- * Implements `store.lock` and `withLock` for `SojournStore`, so that the requests of one session run one at a time (ADR
- * 50).
+ * Implements `store.lock` and `withLock` for `SojournStore`, so that a session's requests run one at a time (ADR 50).
  *
- * express-session detects changes by comparing with its first read, so the lock must be taken before that read. The
- * store's `get` does not receive the request. But the middleware calls `get` synchronously, so a wrapper around the
- * middleware can record which request is being served.
+ * The lock must be taken before express-session reads the session, but the store's `get` is not told the request. So
+ * `wrapMiddleware` notes the request in `#pendingRequest`, and the `get` that follows synchronously picks it up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
@@ -43,9 +41,9 @@ interface PendingRequest {
 }
 
 /**
- * The result of a read under the lock. A session that ended while its request waited keeps its id, and `data` replaces
- * its stored data, possibly with just the cookie. Otherwise, express-session would start an anonymous session, whose
- * cookie could replace that of a login.
+ * The result of a read under the lock. If the session ended while the request waited, `found` is the earlier read, and
+ * `data` is what the request may still see. Returning no session would make express-session start an anonymous one,
+ * whose cookie could overwrite that of a concurrent login.
  */
 export interface LockedRead {
   readonly found?: Session
@@ -55,8 +53,8 @@ export interface LockedRead {
 const withoutCookie = ({ cookie: _, ...data }: Data): Data => data
 
 /**
- * Keeps the cookie of an ended id out of the response, where it would replace that of a login. express-session adds its
- * cookie in a wrapper of `writeHead`, so `setHeader` is the only later hook.
+ * Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. It
+ * wraps `setHeader`, the only hook that runs after express-session has added its cookie in `writeHead`.
  */
 const withholdCookie = (response: ServerResponse, id: string): void => {
   const { setHeader } = response
@@ -117,7 +115,7 @@ export class StoreLocks {
     return lockingMiddleware as M
   }
 
-  /** Releases the lock in `end`. express-session wraps this method again, and calls it after its save. */
+  /** Releases the lock in `response.end`. express-session wraps that method later, so its save runs first. */
   #releaseAtEnd(request: IncomingMessage, response: ServerResponse): void {
     const { end } = response
     response.end = (...args: unknown[]) => {
@@ -129,7 +127,7 @@ export class StoreLocks {
     }
   }
 
-  /** Lets the save of a streamed response merge. This wrapper of `end` runs before express-session's, which saves. */
+  /** Lets a streamed response's save bypass the lock. This wrapper of `end` runs before express-session saves. */
   #allowMergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
     const [lock, { end }] = [this.#requestLocks.get(request), response]
     if (lock === undefined) return
@@ -139,7 +137,7 @@ export class StoreLocks {
     }
   }
 
-  /** Reads a session under its request's lock. Returns undefined unless a wrapped middleware is the caller. */
+  /** Reads a session under its request's lock. Returns undefined if the read does not come from `wrapMiddleware`. */
   readUnderLock(find: () => MaybePromise<Session | undefined>): Promise<LockedRead> | undefined {
     const pending = this.#pendingRequest
     if (pending === undefined) return undefined
@@ -182,7 +180,8 @@ export class StoreLocks {
   }
 
   #lockable(request: object, currentSession: () => SessionObject | undefined): Lockable {
-    const readOf = (sessionObject: SessionObject | undefined) =>
+    // @fastify/session, which is recognized by `encryptedSessionId`, has the id in `sessionId`.
+    const findRead = (sessionObject: SessionObject | undefined) =>
       sessionObject
         ? this.#reads.find(
             String('encryptedSessionId' in sessionObject ? sessionObject.sessionId : sessionObject.id),
@@ -195,23 +194,23 @@ export class StoreLocks {
       request,
       heldLock: this.#requestLocks.get(request),
       newLock: async () => {
-        const found = readOf(currentSession())?.storedSession
+        const found = findRead(currentSession())?.storedSession
         return found && new RequestLock(await this.#openSessions(), found.handle, settings, {})
       },
       saveIn: (lock) => void this.#sectionLocks.set(request, lock),
-      // Save through the middleware's method, because it compares later changes with its last save.
+      // Use the middleware's `save`, as it compares later changes with its last save. Skip a new, empty session.
       save: async () => {
         const sessionObject = currentSession()
-        if (sessionObject && (readOf(sessionObject)?.storedSession || Object.keys(sessionObject).length > 1))
+        if (sessionObject && (findRead(sessionObject)?.storedSession || Object.keys(sessionObject).length > 1))
           await promisify(sessionObject.save).call(sessionObject)
       },
       hasEnded: async () => {
-        const read = readOf(currentSession())
+        const read = findRead(currentSession())
         return read?.storedSession !== undefined && !(await getSession(await this.#openSessions(), read.sid))
       },
       refresh: () => {
         const sessionObject = currentSession()
-        const read = readOf(sessionObject)
+        const read = findRead(sessionObject)
         if (!sessionObject || !read) throw sessionEnded()
         return saveInOrder(read, async () => {
           const found = await getSession(await this.#openSessions(), read.sid)

@@ -21,7 +21,7 @@ class Cookie {
     return this.#owner.idleTimeoutMs ?? null
   }
 
-  /** `null` and `false` restore the default, and a time in the past ends the session. */
+  /** Sets the idle timeout. `null` and `false` restore the default, and a time in the past ends the session. */
   set maxAge(lifetime: unknown) {
     const ms = types.isDate(lifetime) ? lifetime.getTime() - this.#owner.settings.clock.now() : lifetime
     if (typeof ms === 'number' && ms < 1) answer(this.#owner.destroy(), undefined)
@@ -78,8 +78,8 @@ export class ExpressSession extends BaseSession {
   /** Hides the express-session cookie that `SojournStore` and `sojourn import` keep in the data. */
   static override visible(data: Data): Data {
     if (!isPlainObject(data.cookie) || !('originalMaxAge' in data.cookie)) return data
-    const { cookie: _, ...others } = data
-    return others
+    const { cookie: _, ...appData } = data
+    return appData
   }
 
   static override readonly adoptsFlash = true
@@ -111,7 +111,7 @@ const ID_SOURCE = Symbol('sojourn.ids')
 
 type IdSource = Pick<SessionOwner, 'lastingId'>
 
-/** One descriptor for all requests, so that they keep a common hidden class. */
+/** All requests share this descriptor, so that they keep a common V8 hidden class. */
 const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [ID_SOURCE]: IdSource }> = {
   configurable: true,
   get() {

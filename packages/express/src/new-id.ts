@@ -9,6 +9,7 @@ const HEADER_HOOK = Symbol('sojourn.watch')
 interface Response {
   readonly headersSent: boolean
   writeHead(...args: unknown[]): unknown
+  /** The original `writeHead`, and the function that {@link onBeforeCookie} runs before it. */
   [HEADER_HOOK]?: { readonly writeHead: Response['writeHead']; readonly before: () => void }
 }
 
@@ -36,26 +37,26 @@ export const rotateSessionId = (session: object): RotatedSession | undefined => 
   return { session: Object.assign(req.session!, session), undo }
 }
 
-/** Creates a cookie from the app's options, for sessions that the session API or Sojourn's middleware created. */
+/** Builds the `cookie` object that a session lacks if express-session did not create it, from the app's options. */
 export const createDefaultCookie = (
   request: SessionRequest,
   generate: ((request: never) => void) | undefined,
 ): Cookie => {
   // `store.load` passes a fake request, which has no headers.
   if (!generate || !('headers' in request)) return { originalMaxAge: null }
-  const scratch = Object.create(request, { res: { value: undefined } })
-  generate(scratch as never)
-  return scratch.session.cookie.toJSON()
+  const scratchRequest = Object.create(request, { res: { value: undefined } })
+  generate(scratchRequest as never)
+  return scratchRequest.session.cookie.toJSON()
 }
 
-/** One function for all responses, so that they keep a common hidden class. */
+/** All responses share this function, so that they keep a common V8 hidden class. */
 function writeHead(this: Response, ...args: unknown[]): unknown {
   const hook = this[HEADER_HOOK]!
   hook.before()
   return hook.writeHead.apply(this, args)
 }
 
-/** Calls a function just before express-session sets its cookie. In a streamed response, that precedes the save. */
+/** Calls `before` just before express-session sets its cookie. In a streamed response, that is before the save. */
 export const onBeforeCookie = ({ res }: SessionRequest, before: () => void): void => {
   if (typeof res?.writeHead !== 'function' || res[HEADER_HOOK]) return
   res[HEADER_HOOK] = { writeHead: res.writeHead, before }

@@ -13,11 +13,9 @@ interface SessionWithRequest {
 }
 
 /**
- * express-session sends a response without its last byte, and sends that byte after the save, which costs two packets
- * and twice the system calls. Most saves finish within the current tick, so the socket is corked until then. Responses
- * that have already begun, and slower saves, are not delayed.
- *
- * @param session anything but a session of express-session behind Express is ignored
+ * express-session sends the last byte of a response only after the save, which costs a second packet and system call.
+ * Most saves finish within the current tick, so the socket is corked for that tick. A slower save is not waited for.
+ * @param session ignored unless it is a session of express-session behind Express, whose response has not begun
  */
 export const corkForTick = (session: object, clock: Clock): void => {
   const { httpVersionMajor, res } = (session as SessionWithRequest).req ?? {}
@@ -25,7 +23,6 @@ export const corkForTick = (session: object, clock: Clock): void => {
   if (httpVersionMajor !== 1 || res?.headersSent !== false || !res.socket) return
   const { socket } = res
   socket.cork()
-  // This runs after the journal append, which was scheduled earlier. If the response has ended by then, Node.js has
-  // already uncorked the socket.
+  // This runs after the store's write, which was scheduled earlier. It is harmless if the response has ended by then.
   clock.soon(() => socket.uncork())
 }

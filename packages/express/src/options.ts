@@ -29,7 +29,7 @@ import type { SaveFailure } from './save-failure.js'
 export type { LockOptions, SojournStoreOptions } from './options.generated.js'
 
 const MIN_TIMEOUT_MS = 5_000
-/** The store's default timeout exceeds that of the session calls by this much, so that their errors come first. */
+/** By default, a call times out this much later than the region or client, so that their more precise error wins. */
 const MARGIN_MS = 1_000
 /** How long a call waits while the region or client is still being opened. */
 const OPENING_TIMEOUT_MS = 60_000
@@ -98,18 +98,16 @@ const rejectSessionsOption = (message: string): never => {
   throw new SojournError('INVALID_OPTION', message, { option: 'sessions' })
 }
 
-/**
- * @throws INVALID_OPTION, which names the option and the remedy; INVALID_DATA for a counter that is not a JSON pointer
- */
-export const checkOptions = (given: GivenOf<typeof STORE_OPTIONS>) => {
-  if (typeof given !== 'object' || given === null || Array.isArray(given))
+/** Validates the options of `SojournStore`. @throws INVALID_OPTION; INVALID_DATA for an invalid counter pointer */
+export const checkOptions = (options: GivenOf<typeof STORE_OPTIONS>) => {
+  if (typeof options !== 'object' || options === null || Array.isArray(options))
     return rejectSessionsOption(`SojournStore needs the option sessions: ${USAGE}`)
-  if (SESSIONS_RULE.takes(given, 'options', 'SojournStore'))
+  if (SESSIONS_RULE.takes(options, 'options', 'SojournStore'))
     return rejectSessionsOption(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
-  const { sessions, timeout, clock = systemClock, ...others } = readStoreOptions(given)
-  checkLogins(others)
+  const { sessions, timeout, clock = systemClock, ...settings } = readStoreOptions(options)
+  checkLogins(settings)
   return {
-    ...others,
+    ...settings,
     open: openOnce(sessions),
     opened: typeof sessions === 'function' || isThenable(sessions) ? undefined : sessions,
     timeoutMs: (opened: SessionApi | undefined) => timeout ?? defaultTimeoutMs(opened),

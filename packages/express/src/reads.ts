@@ -2,7 +2,7 @@
  * Remembers the state in which each request read its session, so that `SojournStore` can save only the difference.
  *
  * The store's `set` receives just an id and an object, which is often the middleware's copy of the one that `get`
- * returned. So this file links each returned object, and its copies, to a `RequestRead`.
+ * returned. So this file links each returned object, and its copies, to a `RequestRead`: the record of that `get`.
  */
 
 import { type Data, LazySession, type Session } from '@sojourn/core/internal'
@@ -10,16 +10,17 @@ import { NO_DATA, type SaveOrder, type Snapshot, type Tracked, type Watchable } 
 
 /** The state of one session as one request has read or written it. */
 export class RequestRead implements SaveOrder, Tracked {
-  /** The reads of the store that made this one. An app may save one session object in several stores. */
+  /** The registry of the store that made this read. An app may save one session object in several stores. */
   readonly owner: RequestReads
   readonly sid: string
+  /** The data that the request read or last wrote. A save writes the differences from it. */
   base: Snapshot
   /** The session as the store last reported it. Undefined until it is created. */
   storedSession: Session | undefined
   saving: Promise<void> | undefined
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
-  /** The read of the session that this one replaces, after a login or logout. */
+  /** The read of the previous session, if a login or logout has moved the request to this one. */
   replaced: RequestRead | undefined
 
   constructor(owner: RequestReads, sid: string, base = NO_DATA, found?: Session) {
@@ -40,11 +41,11 @@ export class RequestRead implements SaveOrder, Tracked {
   }
 }
 
-/** Returns true if a touch would write nothing, as is usual because most requests come soon after a renewal. */
+/** Returns true if the session was renewed so recently that a touch would write nothing, which is the usual case. */
 export const isRenewed = (found: Session | undefined, idleTimeoutMs?: number): boolean =>
   found instanceof LazySession && found.isRenewed(idleTimeoutMs)
 
-/** Its constructor returns the given object, so that subclasses can add private fields to it. */
+/** Its constructor returns the given object instead of `this`, so a subclass adds its private fields to that object. */
 class ReturnedObject {
   constructor(object: object) {
     // biome-ignore lint/correctness/noConstructorReturn: that is what it is for.
@@ -54,7 +55,7 @@ class ReturnedObject {
 
 /**
  * Attaches a read to any object as a private field, which cannot be seen, printed or copied. A WeakMap would also work,
- * but its three entries per request burden the garbage collector.
+ * but would need three entries per request, which slows the garbage collector.
  */
 class ReadField extends ReturnedObject {
   #read: RequestRead
@@ -117,11 +118,12 @@ const createLinkingToJson = (result: object, read: RequestRead) =>
 export const newResultObject = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
 
 /**
- * Finds the read that a save builds on: by the saved object, by its cookie (which a shallow copy shares), or by the
- * context of a koa-session request. The id must match too, because a regenerated session may carry objects of the
- * previous one.
+ * One store's registry of reads. It finds the read that a save builds on by the saved object, by the context of a
+ * koa-session request, or by the session's cookie object (which a shallow copy shares). The id must match too, because
+ * a regenerated session may carry objects of the previous one.
  */
 export class RequestReads {
+  /** The store and clock with which `endSignal` watches these sessions. */
   readonly source: Pick<Watchable, 'sessions' | 'clock'>
   /** The fallback for objects that already carry another store's read, or are not extensible. */
   readonly #byObject = new WeakMap<object, RequestRead>()
@@ -161,11 +163,11 @@ export class RequestReads {
   }
 
   /**
-   * Passes the read on when middleware builds its session object from the store's. Keys that the middleware leaves out
-   * are removed from the base, so that the next save does not delete them.
+   * Links the session object that the middleware has built from a result of `get` to the same state. Keys that the
+   * middleware left out are removed from the base, so that the next save does not delete them.
    */
-  transferRead(from: object, sessionObject: object): void {
-    const read = this.#readOf(from)
+  transferRead(result: object, sessionObject: object): void {
+    const read = this.#readOf(result)
     if (read)
       this.link(
         sessionObject,

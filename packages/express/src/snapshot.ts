@@ -1,6 +1,6 @@
-/** Converts between the session objects of express-session and stored data: a snapshot to save, a copy to return. */
+/** Converts between the session objects of express-session and stored data, in both directions. */
 import { type Data, mutableCopy, type OnCopy } from '@sojourn/core/internal'
-import { type Snapshot, snapshotOf as snapshotWithout } from '@sojourn/middleware'
+import { type Snapshot, snapshotOf as snapshotOmitting } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
 import { fromStoredCookie, toStoredCookie } from './cookie.js'
 
@@ -8,7 +8,7 @@ import { fromStoredCookie, toStoredCookie } from './cookie.js'
 export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
   const { toJSON } = session as { toJSON?: unknown }
   const serialized = (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
-  const snapshot = snapshotWithout(serialized, 'cookie', base)
+  const snapshot = snapshotOmitting(serialized, 'cookie', base)
   const cookie = toStoredCookie(serialized.cookie, base?.data.cookie)
   if (cookie !== undefined) Object.assign(snapshot.data, { cookie })
   return snapshot
@@ -16,7 +16,7 @@ export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
 
 export const hasOnlyCookie = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')
 
-/** Fills a session with a writable copy of stored data. */
+/** Fills a session object with a mutable copy of stored data, in the form that the middleware expects. */
 export const fillSession = (
   data: Data,
   expiresAt: number,

@@ -1,10 +1,16 @@
 /**
- * `SojournStore`, the session store for express-session and compatible middleware. Their store API saves whole
- * sessions. This class turns each save into the difference from the request's read (see `reads.ts`), so concurrent
- * requests merge.
+ * `SojournStore`, the session store for express-session and compatible middleware. Their API saves whole sessions, so
+ * the last writer would win. This class saves only the difference from what the request read (see `reads.ts`).
  */
 
-import type { Clock, CreateOptions, Data, DataOptions, Session as Found, MaybePromise } from '@sojourn/core/internal'
+import type {
+  Clock,
+  CreateOptions,
+  Data,
+  DataOptions,
+  MaybePromise,
+  Session as StoredSession,
+} from '@sojourn/core/internal'
 import { andThen, callAsPromise, isPlainObject, isSojournError, SojournError, sameValue } from '@sojourn/core/internal'
 import {
   type Adopter,
@@ -54,9 +60,9 @@ type SecondArgument<T> = StoreCallback<T> | KoaCall | number | string | undefine
 /** Taken from express-session's types, so that this package does not need Express's. */
 type Request = Parameters<session.Store['createSession']>[0]
 
-type Lifetime = { readonly idleTimeout?: number }
+type IdleTimeoutOption = { readonly idleTimeout?: number }
 
-type Generate = (request: Request) => void
+type GenerateSession = (request: Request) => void
 
 /**
  * A store for express-session, @fastify/session and koa-session. It remembers the state that each request has read and
@@ -68,9 +74,7 @@ type Generate = (request: Request) => void
  */
 export class SojournStore extends session.Store {
   readonly #openSessions: () => MaybePromise<ResilientSessions>
-  /**
-   * Undefined until the function or promise in the option `sessions` has provided the sessions. Calls wait until then.
-   */
+  /** The region or client. Undefined until it has been opened, which `#runAndDeliver` waits for. */
   #sessions!: ResilientSessions
   readonly #delivery: ResultDelivery
   readonly #atomicOption: DataOptions
@@ -84,17 +88,17 @@ export class SojournStore extends session.Store {
   readonly #onSaveError: ((failure: SaveFailure) => void) | undefined
   readonly #onDropped: ((reason: DropReason) => void) | undefined
   readonly #warnings = new Warnings()
-  /** Counts the sessions that were taken over from `adoptFrom`. */
+  /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
   readonly #adopter: Omit<Adopter, 'sessions'>
-  /** Logouts in progress, by the id that replaced the session. There is at most one for each request. */
+  /** Logouts that `#rotateBeforeSave` has started, by the request's new id. There is at most one for each request. */
   readonly #pendingLogouts = new Map<string, Promise<void>>()
-  #generate: Generate | undefined
+  #generate: GenerateSession | undefined
 
   /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
   constructor(options: SojournStoreOptions) {
     super()
-    const { open, opened, counters, atomic, merge, subject, onSaveError, timeoutMs, clock, ...others } =
+    const { open, opened, counters, atomic, merge, subject, onSaveError, timeoutMs, clock, ...settings } =
       checkOptions(options)
     this.#openSessions = open
     this.#reads = new RequestReads({ sessions: open, clock })
@@ -103,22 +107,22 @@ export class SojournStore extends session.Store {
     this.#dataOptions = { ...this.#atomicOption, counters, ...(merge.length > 0 && { merge }) }
     this.#subjectOf = subject
     this.#onSaveError = onSaveError
-    this.#onDropped = others.onDropped
+    this.#onDropped = settings.onDropped
     this.#timeoutMs = () => timeoutMs(this.#sessions)
     this.#clock = clock
     this.#lifetimes = new CookieLifetimes(() => this.#sessions?.lifetimes?.(), clock, this.#warnings)
     this.#locks = new StoreLocks(this, this.#reads, open, clock)
     this.#delivery = new ResultDelivery(clock, this.#timeoutMs)
-    this.adoption = new Adoption(others.adoptFrom, others.adoptTimeout)
+    this.adoption = new Adoption(settings.adoptFrom, settings.adoptTimeout)
     const dataOf = (legacy: object) => snapshotOf(legacy as SessionData).data
-    this.#adopter = { clock, subject, auth: others.auth, dataOf }
+    this.#adopter = { clock, subject, auth: settings.auth, dataOf }
     // express-session assigns `generate`, and calls it for each new session. That is the store's only chance to see
     // such a session before its cookie is sent.
     Object.defineProperty(this, 'generate', {
       configurable: true,
       enumerable: true,
       get: () => this.#generate,
-      set: (generate: Generate) => {
+      set: (generate: GenerateSession) => {
         this.#generate = (request) => {
           useDictionaryMode(request)
           generate(request)
@@ -134,7 +138,7 @@ export class SojournStore extends session.Store {
   override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null>
   override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null> {
     const secondArgument = callback as SecondArgument<SessionData | null>
-    const toResult = (found?: Found, data?: Data) =>
+    const toResult = (found?: StoredSession, data?: Data) =>
       this.#toSessionData(sid, found, findKoaContext(callback, call), data)
     const lockedRead = this.#locks.readUnderLock(() => this.#runAndDeliver(undefined, () => this.#findOrAdopt(sid)))
     if (lockedRead)
@@ -146,16 +150,16 @@ export class SojournStore extends session.Store {
     return this.#runAndDeliver(secondArgument, () => andThen(this.#findOrAdopt(sid), toResult), { isNextTick: true })
   }
 
-  #findOrAdopt(sid: string): MaybePromise<Found | undefined> {
+  #findOrAdopt(sid: string): MaybePromise<StoredSession | undefined> {
     const adopt = () => this.adoption.take(sid, { ...this.#adopter, sessions: this.#sessions })
     return andThen(getSession(this.#sessions, sid), (found) => found ?? adopt())
   }
 
   /**
-   * Renews a session at the start of a request, so that it cannot expire while the request runs. `get` cannot always do
-   * this, because apps also call it just to inspect a session, which must not count as a use.
+   * Renews a session at the start of a request, so that it cannot expire while the request runs. A plain `get` does not
+   * renew, because apps also call it just to inspect a session.
    */
-  #renewAtRequestStart(found: Found | undefined): void {
+  #renewAtRequestStart(found: StoredSession | undefined): void {
     // A failure is ignored here, because the renewal at the end of the request will report it.
     if (found && !isRenewed(found)) void callAsPromise(() => touchSession(this.#sessions, found.id, {})).catch(noop)
   }
@@ -171,21 +175,21 @@ export class SojournStore extends session.Store {
 
   #toSessionData(
     sid: string,
-    found: Found | undefined,
+    found: StoredSession | undefined,
     context: object | undefined,
     data = found?.data,
   ): SessionData | null {
     if (!found || !data || isCookieExpired(data, this.#clock.now())) return null
     if (context) this.#renewAtRequestStart(found)
     const sources = new Map<object, object>()
-    const revived = fillSession(data, found.expiresAt, newResultObject(), (copy, original) =>
+    const sessionData = fillSession(data, found.expiresAt, newResultObject(), (copy, original) =>
       sources.set(original, copy),
     )
-    this.#reads.linkResult(revived, new RequestRead(this.#reads, sid, { data, sources }, found), context)
-    return revived
+    this.#reads.linkResult(sessionData, new RequestRead(this.#reads, sid, { data, sources }, found), context)
+    return sessionData
   }
 
-  /** express-session calls this to build its session object from the result of `get`. Both share one base. */
+  /** express-session calls this to build its session object from the result of `get`. */
   override createSession(request: Request, data: SessionData): Session & SessionData {
     useDictionaryMode(request)
     // `transferRead` below passes the read on, so the prototype's `toJSON` is not needed.
@@ -193,24 +197,24 @@ export class SojournStore extends session.Store {
     data.cookie ??= createDefaultCookie(request as SessionRequest, this.#generate)
     // A call from `load` or `reload` does not start a request.
     const startsRequest = 'headers' in request && !request.session
-    const created = super.createSession(request, data) as Session & SessionData
+    const sessionObject = super.createSession(request, data) as Session & SessionData
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
-      Object.defineProperty(created, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
-    this.#reads.transferRead(data, created)
-    const found = this.#reads.find(created.id, created, undefined)?.storedSession
+      Object.defineProperty(sessionObject, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
+    this.#reads.transferRead(data, sessionObject)
+    const found = this.#reads.find(sessionObject.id, sessionObject, undefined)?.storedSession
     if (startsRequest) this.#renewAtRequestStart(found)
-    this.#lifetimes.capCookieExpiry(created, found?.createdAt)
+    this.#lifetimes.capCookieExpiry(sessionObject, found?.createdAt)
     this.#rotateBeforeCookie(request)
-    return created
+    return sessionObject
   }
 
   #rotateBeforeCookie(request: Request): void {
-    if (this.#subjectOf) onBeforeCookie(request as SessionRequest, () => this.#rotateEarly(request.session))
+    if (this.#subjectOf) onBeforeCookie(request as SessionRequest, () => this.#rotateBeforeSave(request.session))
   }
 
-  /** Gives an unsaved login or logout its new id before the headers are sent. The final save completes it. */
-  #rotateEarly(session: Session | null | undefined): void {
+  /** Changes the id after a login or logout that is not saved yet, because the cookie is about to be sent. */
+  #rotateBeforeSave(session: Session | null | undefined): void {
     const read = session && this.#reads.find(session.id, session, undefined)
     if (!read?.data) return
     try {
@@ -220,7 +224,7 @@ export class SojournStore extends session.Store {
       const { data } = snapshotOf(session as unknown as SessionData)
       const id = this.#rotateIfUserChanged(read, session!, data)?.session.id
       if (id === undefined || subjectIn(data, this.#subjectOf) !== undefined) return
-      // End the old session now: the app may destroy the new one instead of saving it. A save repeats this step.
+      // A logout. End the old session now, because the app may destroy the new one instead of saving it.
       const removePending = () => void this.#pendingLogouts.delete(id)
       this.#pendingLogouts.set(
         id,
@@ -232,8 +236,8 @@ export class SojournStore extends session.Store {
   }
 
   /**
-   * Gives the request a new session if its data shows a login without `regenerate`, or a logout without `destroy`, and
-   * returns it. A session keeps its subject, so the old one would otherwise still count as logged in.
+   * If the data shows a login without `regenerate`, or a logout without `destroy`, moves the request to a new session
+   * and returns it. A session's user cannot change, so the old session would still be listed as logged in.
    */
   #rotateIfUserChanged(read: RequestRead, session: object, next: Data): RotatedSession | undefined {
     const previous = (read.saving && read.latestSaveData) ?? read.data
@@ -265,10 +269,11 @@ export class SojournStore extends session.Store {
     const { replaced } = read
     read.latestSaveData = next.data
     const device = base ? undefined : userAgentOf(data, context)
-    // Skip the empty session that @fastify/session saves before the app sets a user: a login cannot change its id.
+    // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
     if (this.#subjectOf && 'encryptedSessionId' in data && !base && !read.saving && hasOnlyCookie(next.data)) return
     const save = () => this.#locks.saveUnderLock(data, read, () => this.#save(read, next, idleTimeoutMs, device))
     if (!replaced) return saveInOrder(read, save)
+    // This session replaces another after a login or logout, so that one must be ended too.
     const end = (reason: 'logout' | 'rotated') =>
       saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason))
     // End the old session first, because a logout must hold even if the remaining data cannot be stored.
@@ -308,16 +313,16 @@ export class SojournStore extends session.Store {
    * Creates the session, or replaces its data if a live session already has the id.
    * @throws SESSION_EXISTS if a session with this id has ended: a save must not restore a session that was logged out
    */
-  async #create(read: RequestRead, next: Snapshot, lifetime: Lifetime, login: CreateOptions): Promise<void> {
+  async #create(read: RequestRead, next: Snapshot, lifetime: IdleTimeoutOption, login: CreateOptions): Promise<void> {
     const [sessions, id] = [this.#sessions, read.sid]
     try {
       return await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomicOption })
     } catch (error) {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       const { state = 'ended' } = error
-      const why = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`
+      const message = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`
       if (state !== 'live') this.#warnings.emitOnce('SOJOURN_ENDED_ID')
-      if (state !== 'live') throw new SojournError('SESSION_EXISTS', why, { state, cause: error })
+      if (state !== 'live') throw new SojournError('SESSION_EXISTS', message, { state, cause: error })
     }
     if (login.subject !== undefined)
       rejectLoginWithoutNewId(next.data, (await getSession(sessions, id))?.data ?? {}, this.#subjectOf)
@@ -326,16 +331,16 @@ export class SojournStore extends session.Store {
   }
 
   /** Writes the difference from the request's read. A session that has ended meanwhile is not revived. */
-  #writeChanges(read: RequestRead, next: Snapshot, lifetime: Lifetime): MaybePromise<void> {
+  #writeChanges(read: RequestRead, next: Snapshot, lifetime: IdleTimeoutOption): MaybePromise<void> {
     const options = Object.assign({}, lifetime, this.#dataOptions)
     return andThen(changeTracked(this.#sessions, read, read.sid, next, options, '/cookie'), (isWritten) => {
-      if (isWritten) return this.#syncLifetime(read.storedSession, next.data.cookie)
+      if (isWritten) return this.#restoreIdleTimeout(read.storedSession, next.data.cookie)
       if (!sameValue(next.data, read.data)) reportDrop('ended', this.#onDropped)
       read.base = next
     })
   }
 
-  /** Renews the session, and writes its cookie if the request changed it. */
+  /** Renews the session, and also writes its `cookie` object if the request has changed it. */
   override touch(sid: string, data: SessionData, callback?: SecondArgument<void>): Promise<void> {
     return this.#runAndDeliver(
       callback,
@@ -351,8 +356,12 @@ export class SojournStore extends session.Store {
     )
   }
 
-  /** Renews a session, and also writes its cookie object if the request has changed it. */
-  #renew(sid: string, data: SessionData, read: RequestRead | undefined, lifetime: Lifetime): MaybePromise<void> {
+  #renew(
+    sid: string,
+    data: SessionData,
+    read: RequestRead | undefined,
+    lifetime: IdleTimeoutOption,
+  ): MaybePromise<void> {
     const readData = read?.data
     return andThen(readData ? { data: readData } : getSession(this.#sessions, sid), (found) => {
       const base = found?.data
@@ -360,7 +369,7 @@ export class SojournStore extends session.Store {
       const cookie = toStoredCookie(data.cookie, base.cookie)
       if (cookie === undefined || sameValue(cookie, base.cookie)) {
         if (isRenewed(read?.storedSession, lifetime.idleTimeout)) return
-        return andThen(touchSession(this.#sessions, sid, lifetime), (found) => this.#syncLifetime(found, cookie))
+        return andThen(touchSession(this.#sessions, sid, lifetime), (found) => this.#restoreIdleTimeout(found, cookie))
       }
       const tracked = read && readData ? read : new RequestRead(this.#reads, sid, { ...NO_DATA, data: base })
       return this.#writeChanges(tracked, { ...tracked.base, data: { ...base, cookie } as Data }, lifetime)
@@ -368,11 +377,11 @@ export class SojournStore extends session.Store {
   }
 
   /**
-   * Restores the idle timeout if another request has changed it meanwhile, for example by a login with "remember me".
-   * This request has just renewed the session with the old value.
-   * @param cookie the request's version of the cookie
+   * A concurrent request may have changed the idle timeout, as with "remember me", and this request has just
+   * overwritten that with its older value. If the stored cookie shows such a change, applies it again.
+   * @param cookie this request's version of the cookie
    */
-  #syncLifetime(found: Found | undefined, cookie: unknown): MaybePromise<void> {
+  #restoreIdleTimeout(found: StoredSession | undefined, cookie: unknown): MaybePromise<void> {
     if (!isPlainObject(cookie)) return
     const stored = found?.data.cookie
     if (!isPlainObject(stored) || stored.originalMaxAge === cookie.originalMaxAge) return
@@ -392,12 +401,12 @@ export class SojournStore extends session.Store {
   /** Returns the data of all live sessions, without ids, which the store does not keep. */
   override all(callback?: SecondArgument<SessionData[]>): Promise<SessionData[]> {
     return this.#runAndDeliver(callback, async (onProgress) => {
-      const out: SessionData[] = []
+      const allSessions: SessionData[] = []
       for await (const { data, expiresAt } of this.#sessions.sessions()) {
         onProgress()
-        if (!isCookieExpired(data, this.#clock.now())) out.push(fillSession(data, expiresAt))
+        if (!isCookieExpired(data, this.#clock.now())) allSessions.push(fillSession(data, expiresAt))
       }
-      return out
+      return allSessions
     })
   }
 

@@ -38,9 +38,6 @@ export const requestOf = (session: { readonly req?: Request }): Request | undefi
   return symbol && Reflect.get(session, symbol)
 }
 
-/**
- * Returns the User-Agent of the browser that starts a session.
- * @param context the request of koa-session
- */
+/** Returns the User-Agent of the session's request. @param context the Koa context, with koa-session */
 export const userAgentOf = (session: object, context: Request | undefined): string | undefined =>
   decodeUserAgent((context ?? requestOf(session))?.headers?.['user-agent'])

@@ -1,6 +1,4 @@
-/**
- * The process warnings with which `SojournStore` points out likely mistakes in an app. Each is emitted once per store.
- */
+/** The process warnings with which `SojournStore` points out likely mistakes. Each is emitted once per store. */
 
 const MESSAGES = {
   SOJOURN_COOKIE_CUT: (requestedMs: number, maxLifetimeMs: number) =>
@@ -20,8 +18,8 @@ export class Warnings {
   emitOnce<C extends keyof typeof MESSAGES>(code: C, ...args: Parameters<(typeof MESSAGES)[C]>): void {
     if (this.#emitted.has(code)) return
     this.#emitted.add(code)
-    const text = MESSAGES[code] as (...args: readonly unknown[]) => string
-    process.emitWarning(text(...args), { type: 'SojournWarning', code })
+    const formatMessage = MESSAGES[code] as (...args: readonly unknown[]) => string
+    process.emitWarning(formatMessage(...args), { type: 'SojournWarning', code })
   }
 }
 
@@ -46,7 +44,7 @@ export const warnIfCookieNotSent = (sid: string, session: object, warnings: Warn
   if (cookie?.secure !== true || req?.secure !== false || !req.res) return
   const { res } = req
   res.once('finish', () => {
-    const sent = [res.getHeader('set-cookie')].flat().join()
-    if (!sent.includes(encodeURIComponent(sid))) warnings.emitOnce('SOJOURN_COOKIE_DROPPED')
+    const sentCookies = [res.getHeader('set-cookie')].flat().join()
+    if (!sentCookies.includes(encodeURIComponent(sid))) warnings.emitOnce('SOJOURN_COOKIE_DROPPED')
   })
 }

@@ -1,4 +1,4 @@
-/** Builds the messages of the client protocol that carry the result or the error of a call. */
+/** Builds answers: the messages of the client protocol that carry the result or the error of a call. */
 import type { Authenticated, Data, EndReceipt, ErrorCode, RecentEnds, Session } from '@sojourn/core/internal'
 import { isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
 import {
@@ -11,15 +11,14 @@ import {
   type WireLogin,
 } from '@sojourn/wire'
 
-/** Which session details a client's capabilities allow besides the data: none, `identity`, or also `timeouts`. */
+/** The session metadata that a client understands: none, the login (`identity`), or also the `timeouts`. */
 export type SessionDetail = false | 'identity' | 'timeouts'
 
 export interface AnswerOptions {
-  /** The details to include, such as the login for a client with the capability `identity`. */
   readonly detail: SessionDetail
-  /** True if the client may cache the session. */
+  /** True if the client may cache the session, because the server will invalidate that copy when it changes. */
   readonly watched: boolean
-  /** The version stamp of that cached copy, for a process that validates its copies by stamps. */
+  /** The counter by which a process on this machine validates its cached copy (see `version-stamps.ts`). */
   readonly versionStamp?: number | undefined
 }
 
@@ -45,6 +44,7 @@ export const answerOf = (request: ClientRequest, result: unknown, options: Answe
 
 interface EncodedData {
   readonly data: Uint8Array
+  /** The ids of the data's objects and arrays, by which a later write of the client says which ones it edited. */
   readonly objects: readonly string[]
 }
 
@@ -70,19 +70,19 @@ const sessionFields = ({ data, createdAt, expiresAt }: Session<object>) => ({
 /** Converts a login to its wire form, in which `amr` is required. */
 export const toWireAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, acr, amr })
 
-const NO_TIMES: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesForMs'>> = {}
+const NO_TIMEOUTS: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesForMs'>> = {}
 
-const identityOf = (session: Session<object>, detail: SessionDetail, versionStamp?: number): WireLogin => {
+const toWireLogin = (session: Session<object>, detail: SessionDetail, versionStamp?: number): WireLogin => {
   const { lastUsedAt, subject, device, auth, written } = session
-  const lazy = session instanceof LazySession ? session : undefined
-  const { idleTimeoutMs, livesForMs } = (detail === 'timeouts' && lazy) || NO_TIMES
+  const lazySession = session instanceof LazySession ? session : undefined
+  const { idleTimeoutMs, livesForMs } = (detail === 'timeouts' && lazySession) || NO_TIMEOUTS
   return {
     lastUsedAt,
     subject,
     device,
     auth: auth && toWireAuth(auth),
     written,
-    opensUntil: lazy?.opensUntil,
+    opensUntil: lazySession?.opensUntil,
     idleTimeoutMs,
     now: livesForMs === undefined ? undefined : session.expiresAt - livesForMs,
     // The protocol calls a version stamp `mark`.
@@ -90,7 +90,7 @@ const identityOf = (session: Session<object>, detail: SessionDetail, versionStam
   }
 }
 
-/** Builds all four kinds of session message in one object shape, for speed. The encoder picks each kind's fields. */
+/** Builds a `made` (new session) or `found` answer, plus `Who` if it has the login. All share one shape, for speed. */
 const sessionAnswer = (
   number: number,
   session: Session<object>,
@@ -99,7 +99,7 @@ const sessionAnswer = (
 ) => {
   const { id, createdAt, expiresAt } = session
   const { data, objects } = encodeCached(session.data)
-  const who = detail ? identityOf(session, detail, versionStamp) : undefined
+  const who = detail ? toWireLogin(session, detail, versionStamp) : undefined
   const type = isNew ? (who ? 'madeWho' : 'made') : who ? 'foundWho' : 'found'
   return { type, number, id, watched, createdAt, expiresAt, data, objects, who } as Answer
 }
@@ -111,17 +111,14 @@ const receiptAnswer = (number: number, { ended, regions }: EndReceipt): Answer =
   regions: Object.entries(regions).map(([region, state]) => ({ region, isHeld: state === 'held' })),
 })
 
-/** A UTF-16 code unit takes at most three bytes in UTF-8, so this many always fit. */
+/** The longest error message. A UTF-16 code unit takes at most three bytes in UTF-8, so this many always fit. */
 const MAX_MESSAGE_CHARS = MAX_MESSAGE_BYTES / 4
 
 /** Returns the error to send to a client. The text of an unexpected error never leaves the server. */
 export const toClientError = (error: unknown): SojournError =>
   isSojournError(error) ? error : new SojournError('STORE_FAILED', 'the server failed. Its log has the error')
 
-/**
- * Builds the answer for a failed call.
- * @param detail see {@link AnswerOptions}
- */
+/** Builds the answer for a failed call. */
 export const failedAnswer = (number: number, cause: unknown, detail: SessionDetail = false): FailedAnswer => {
   const error = toClientError(cause)
   const { code, option, path, need, got, regions, mayHaveApplied, limit, state, session } = error
@@ -138,9 +135,10 @@ export const failedAnswer = (number: number, cause: unknown, detail: SessionDeta
 
 const errorSessionOf = (session: Session<object>, detail: SessionDetail) => ({
   session: { id: session.id, ...sessionFields(session) },
-  ...(detail && { who: identityOf(session, detail) }),
+  ...(detail && { who: toWireLogin(session, detail) }),
 })
 
+/** Builds the answer for a call that the server refuses to run. */
 export const refusalAnswer = (
   number: number,
   code: ErrorCode,

@@ -28,9 +28,10 @@ export class Budget {
     return this.#used
   }
 
-  /** Reserves an amount here and in all enclosing budgets. If one would overflow, reserves nothing and returns it. */
+  /** Reserves an amount here and in all enclosing budgets. If one lacks room, returns it and reserves nothing. */
   reserve(amount: number): Budget | undefined {
-    for (let each: Budget | undefined = this; each; each = each.#parent) if (each.#used + amount > each.max) return each
+    for (let budget: Budget | undefined = this; budget; budget = budget.#parent)
+      if (budget.#used + amount > budget.max) return budget
     this.#add(amount)
     return undefined
   }
@@ -43,31 +44,31 @@ export class Budget {
   setUsed(amount: number): void {
     if (amount === this.#used) return
     this.#add(amount - this.#used)
-    for (let each = this.#parent; each; each = each.#parent)
-      while (each.#used > each.max) {
-        const largest = each.#largestConsumer()
+    for (let ancestor = this.#parent; ancestor; ancestor = ancestor.#parent)
+      while (ancestor.#used > ancestor.max) {
+        const largest = ancestor.#largestConsumer()
         if (largest.#evict === undefined || largest.#used === 0) break
-        largest.#evict(each)
+        largest.#evict(ancestor)
         largest.setUsed(0)
       }
   }
 
-  /** Returns the innermost budget with the highest usage. */
+  /** Returns the leaf budget (one connection's) with the highest usage below this one. */
   #largestConsumer(): Budget {
     let largest: Budget = this
     let highestUsage = -1
     for (const child of this.#children) {
-      const each = child.#largestConsumer()
-      if (each.#used <= highestUsage) continue
-      highestUsage = each.#used
-      largest = each
+      const candidate = child.#largestConsumer()
+      if (candidate.#used <= highestUsage) continue
+      highestUsage = candidate.#used
+      largest = candidate
     }
     return largest
   }
 
   #add(amount: number): void {
     if (this.#isClosed) return
-    for (let each: Budget | undefined = this; each; each = each.#parent) each.#used += amount
+    for (let budget: Budget | undefined = this; budget; budget = budget.#parent) budget.#used += amount
   }
 
   /** Returns all of this budget's usage to the enclosing ones. */

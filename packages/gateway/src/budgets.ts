@@ -7,7 +7,7 @@ import type { ClientsStatus } from '@sojourn/wire'
 import { Budget } from './budget.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
 
-/** A kind of memory. `quorums` is a count of requests, and all others are bytes. */
+/** A kind of memory. `quorums` counts the requests that wait for other regions, and all other kinds count bytes. */
 export type BudgetKind = keyof ClientsStatus['kept']
 
 type PerKind<T> = { readonly [kind in BudgetKind]: T }
@@ -38,8 +38,8 @@ const totalBudgets = (limits: ListenerLimits, { maxPendingQuorums }: Limits): Pe
 
 export const KINDS = Object.keys(CONNECTION_LIMITS) as readonly BudgetKind[]
 
-const perKind = <T>(make: (kind: BudgetKind) => T): PerKind<T> =>
-  Object.fromEntries(KINDS.map((kind) => [kind, make(kind)])) as PerKind<T>
+const perKind = <T>(create: (kind: BudgetKind) => T): PerKind<T> =>
+  Object.fromEntries(KINDS.map((kind) => [kind, create(kind)])) as PerKind<T>
 
 export class Budgets {
   readonly #limits: ListenerLimits
@@ -62,7 +62,6 @@ export class Budgets {
     return { ...this.#exceeded }
   }
 
-  /** Records that a budget was exhausted, for the metrics. */
   countExceeded(kind: BudgetKind): void {
     this.#exceeded[kind]++
   }

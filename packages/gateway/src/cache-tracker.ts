@@ -1,6 +1,6 @@
 /**
- * Runs the calls of one connection on the session API, and tracks which sessions its client may cache, so that those
- * copies are invalidated when a session changes (ADR 26).
+ * Runs the calls of one connection, and tracks which sessions its client caches, so that each cached copy is
+ * invalidated when its session changes (ADR 26). A client is a remote app, or another process of this region.
  */
 import type { Call, LazySession, Session, SessionApi, SessionKey } from '@sojourn/core/internal'
 import { resolveId, SojournError } from '@sojourn/core/internal'
@@ -25,17 +25,19 @@ import type { Watcher } from './watches.js'
 
 /** The parts of a connection that are needed to keep its client's cache up to date. */
 export interface Subscriber extends Watcher {
+  /** Returns true if both sides have agreed on this protocol capability. */
   readonly can: (capability: ClientCapability) => boolean
   /** Sends an update to a cached copy. It is only an optimization, and may be dropped. */
   push(message: Pushed): void
+  /** Closes the connection, and sends the reason. */
   refuse(error: SojournError): void
 }
 
 /**
- * A cached copy is invalidated in one of three ways:
- * - A remote client is notified of the change, and nobody waits for it.
- * - Another process of the region is notified, and the owner waits until it confirms.
- * - A process on the same machine checks a version stamp in a shared file before each use.
+ * A cached copy is invalidated in one of three ways, depending on the client:
+ * - A remote client is notified of the change, and nobody waits for it (`Watches`).
+ * - Another process of the region is notified, and answers about that session wait until it confirms (`ReadLease`).
+ * - A process on the same machine checks a counter in a shared file before each use of its copy (`VersionStamps`).
  */
 export class CacheTracker {
   readonly sessionDetail: SessionDetail
@@ -64,8 +66,8 @@ export class CacheTracker {
   }
 
   /**
-   * Runs the call in a request, and builds its answer. Lists are answered by `scans.ts` instead.
-   * @param caller set for a call that may wait for other regions, so that it can be abandoned
+   * Runs the call in a request, and builds its answer. Listings go to `scans.ts` instead.
+   * @param caller set if the call may wait for other regions. `host.abandon(caller)` cancels that wait
    * @throws the errors of the session API, and FRAME_INVALID for invalid session data
    */
   async answer(request: ClientRequest, caller: object | undefined): Promise<Answer> {
@@ -74,15 +76,17 @@ export class CacheTracker {
     // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
     const shouldCache = request.type === 'get' ? request.watch && caller === undefined : this.#releaseCopyForWrite(call)
     if (shouldCache && request.type === 'get' && !this.#stampReader) return this.#readAndWatch(request, call)
+    // An edit names the version that the client has. If that was the latest one, the answer can be just a difference.
     const baseVersion = request.type === 'edit' ? request.at : undefined
     const before = baseVersion === undefined ? undefined : this.#host.latestStateOf(call.key!)
     const result = await call.on(this.#sessions)
-    const latest = shouldCache || before ? this.#stateBehind(call, result as Session | undefined) : undefined
+    const latest = shouldCache || before ? this.#stateOfResult(call, result as Session | undefined) : undefined
     const versionStamp =
       latest && shouldCache && this.#stampReader
         ? this.#host.versionStamps!.grant(call.key!, this.#stampReader)
         : undefined
-    const watched = versionStamp !== undefined || (latest !== undefined && shouldCache && this.#grantWatch(call.key!))
+    const watched =
+      versionStamp !== undefined || (latest !== undefined && shouldCache && this.#watchUnderLease(call.key!))
     const revision =
       latest && before && before.written === baseVersion ? revisionOf(before, latest, versionStamp) : undefined
     if (revision)
@@ -90,7 +94,7 @@ export class CacheTracker {
     return answerOf(request, result, { detail: this.sessionDetail, watched, versionStamp })
   }
 
-  /** A process drops its copy of a session when it writes to it. Returns true if it caches the result instead. */
+  /** A process of the region drops its copy when it writes a session. Returns true if it may cache the result. */
   #releaseCopyForWrite({ declaration, key }: Call): boolean {
     if (!(this.readLease || this.#stampReader) || !declaration.changes || declaration.parameters[0] !== 'id')
       return false
@@ -102,22 +106,20 @@ export class CacheTracker {
     )
   }
 
-  /**
-   * Returns the stored state behind a call's result. Undefined if the session has changed since, or its shard moved.
-   */
-  #stateBehind(call: Call, session: Session | undefined): HeldState | undefined {
+  /** Returns the in-memory state that a call returned. Undefined if the session has changed or moved since. */
+  #stateOfResult(call: Call, session: Session | undefined): HeldState | undefined {
     const latest = session && this.#host.latestStateOf(call.key!)
     return latest?.written === session?.written ? latest : undefined
   }
 
   /** Lets a process with a read lease cache the session. Returns false if no watch is available. */
-  #grantWatch(key: SessionKey): boolean {
+  #watchUnderLease(key: SessionKey): boolean {
     const { watches } = this.#host
     const watch = this.readLease && watches.watch(key, this.#subscriber)
     return watch !== undefined && watches.use(key, watch)
   }
 
-  /** Reads a session, and subscribes the client to its next change. */
+  /** Reads a session, and subscribes the client to its next change. The watch comes first, so no change is missed. */
   async #readAndWatch(request: GetRequest, call: Call): Promise<Answer> {
     const { watches } = this.#host
     const { sessionDetail } = this

@@ -1,6 +1,6 @@
 /**
- * Serves one `POST /calls` request. It runs the calls in the body concurrently, and streams each answer back as a line
- * of JSON as soon as it is ready. The listener counts and limits an exchange like a connection.
+ * Serves one `POST /calls` request (an "exchange"). It runs the calls in the body concurrently, and streams each answer
+ * back as a line of JSON as soon as it is ready. The listener counts and limits an exchange like a connection.
  */
 import type { ServerResponse } from 'node:http'
 import type { Call, Clock, SessionApi } from '@sojourn/core/internal'
@@ -25,6 +25,7 @@ export type CallsBody = JsonOf<typeof CALLS_BODY>
 
 interface ReplyCacheEntry {
   readonly key: string
+  /** The cached answers to the request's writes. */
   readonly memory: ClientReplies
   /** True if the server has received this request before, so it is a retry. */
   readonly isKnown: boolean
@@ -35,28 +36,28 @@ const toJsonLine = (value: JsonServer | JsonAnswer): Buffer => Buffer.from(`${JS
 export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #host: ConnectionHost
   readonly #response: ServerResponse
-  readonly #bearer: Bearer
+  readonly #principal: Bearer
   readonly #token: string
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
-  /** The reply cache entry of this request. Only a named request that contains writes has one. */
-  #replies: ReplyCacheEntry | undefined
+  /** Set for a request with writes and a `name`, by which the client's retries are recognized. */
+  #replyCacheEntry: ReplyCacheEntry | undefined
   #inFlight = 0
   /** The monotonic time at which the client last read output, or at which unread output began to wait. */
   #lastReadAt = 0
-  /** Resumes the lists that are paused until the client reads more. */
+  /** The callbacks that resume listings once the client has read more. */
   #pausedLists: (() => void)[] = []
   #isCorked = false
   #isEnded = false
 
-  constructor(host: ConnectionHost, response: ServerResponse, bearer: Bearer, token: string) {
+  constructor(host: ConnectionHost, response: ServerResponse, principal: Bearer, token: string) {
     this.#host = host
     this.#response = response
-    this.#bearer = bearer
+    this.#principal = principal
     this.#token = token
-    this.#sessions = host.sessionsFor(bearer)
+    this.#sessions = host.sessionsFor(principal)
     this.#quota = new ConnectionQuota(host, (error) => this.refuse(error))
-    this.#quota.assignToToken(bearer.name)
+    this.#quota.assignToToken(principal.name)
     response.on('drain', () => this.#resumeLists())
     response.once('close', () => this.#end())
   }
@@ -65,17 +66,17 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     return this.#inFlight
   }
 
-  /** A client that waits for answers is never considered silent. One that does not read them is. */
+  /** Infinite while the client has read everything, so that waiting for answers never counts as silence. */
   get lastActiveAt(): number {
     return this.#response.writableLength === 0 ? Number.POSITIVE_INFINITY : this.#lastReadAt
   }
 
-  /** @param bytes the part of the body that is being received and has not been handled yet */
+  /** Charges the memory of a body that is still being received to the budgets. */
   setReceivedBytes(bytes: number): void {
     this.#quota.setFrameBytes(bytes)
   }
 
-  /** @param bytes the size of the body */
+  /** Sends a first line that describes the server, and starts all calls. @param bytes the size of the body */
   serve(body: CallsBody, bytes: number): void {
     const { serverId, region, now, limits } = this.#host
     const { calls } = body
@@ -90,14 +91,14 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   }
 
   /** Opens the request's entry in the reply cache, which stores the answers to its writes for a retry. */
-  #openReplies(name: string | undefined): ReplyCacheEntry | undefined {
-    if (this.#replies || name === undefined) return this.#replies
-    const key = `${name} ${this.#bearer.name}`
-    this.#replies = { key, ...this.#host.requestReplies.connect(key, this.#bearer.name) }
-    return this.#replies
+  #openReplyCacheEntry(name: string | undefined): ReplyCacheEntry | undefined {
+    if (this.#replyCacheEntry || name === undefined) return this.#replyCacheEntry
+    const key = `${name} ${this.#principal.name}`
+    this.#replyCacheEntry = { key, ...this.#host.requestReplies.connect(key, this.#principal.name) }
+    return this.#replyCacheEntry
   }
 
-  /** Returns false if this server or another one may have received the request before. */
+  /** Returns false if this server or another one may have received the request before. A retry has an `ageMs`. */
   #isFirstDelivery({ server, ageMs }: CallsBody): boolean {
     const { clock, limits, requestReplies } = this.#host
     if (ageMs === undefined) return true
@@ -112,9 +113,11 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     totals.requests++
     try {
       const call = callFromJson(json)
+      // `repeat` says where a client may retry the call. These two kinds are writes, whose answers must be cached.
       const { repeat } = call.declaration
-      if (repeat === 'same server' || repeat === 'anywhere') clientReplies = this.#openReplies(body.name)?.memory
-      if (clientReplies && this.#replies?.isKnown) {
+      if (repeat === 'same server' || repeat === 'anywhere')
+        clientReplies = this.#openReplyCacheEntry(body.name)?.memory
+      if (clientReplies && this.#replyCacheEntry?.isKnown) {
         if (!clientReplies.answerRetry(number, this))
           throw connectionLostError(call, 'and the server no longer has its answer')
         totals.answeredFromMemory++
@@ -140,14 +143,14 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
    */
   async #perform(call: Call, number: number, bytes: number, caller: object): Promise<unknown> {
     const { declaration, options = {} } = call
-    const admitted = this.#quota.admit(this.#bearer, declaration, options, bytes)
+    const reservation = this.#quota.admit(this.#principal, declaration, options, bytes)
     try {
       const result = call.with({ [CALLER]: caller }).on(this.#sessions)
       if (declaration.returns !== 'list') return resultToJson(declaration, await result)
       await this.#streamList(result as AsyncIterable<object>, number)
       return null
     } finally {
-      this.#quota.releaseRequest(admitted)
+      this.#quota.releaseRequest(reservation)
     }
   }
 
@@ -200,11 +203,11 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     for (const resume of this.#pausedLists.splice(0)) resume()
   }
 
-  /** Does nothing, because an HTTP request finishes by itself. */
+  /** Does nothing at shutdown, because an HTTP request finishes by itself. */
   drain(): void {}
 
   recheckToken(): void {
-    if (this.#host.tokens.check(this.#token)?.name !== this.#bearer.name)
+    if (this.#host.tokens.check(this.#token)?.name !== this.#principal.name)
       this.refuse(new SojournError('TOKEN_REFUSED', 'the server no longer knows the token'))
   }
 
@@ -224,7 +227,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     this.#resumeLists()
     this.#quota.close()
     const { requestReplies, clock, abandon, onEnded } = this.#host
-    if (this.#replies) requestReplies.disconnect(this.#replies.key, clock.monotonic(), false)
+    if (this.#replyCacheEntry) requestReplies.disconnect(this.#replyCacheEntry.key, clock.monotonic(), false)
     abandon(this)
     onEnded(this)
   }

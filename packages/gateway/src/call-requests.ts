@@ -14,7 +14,7 @@ import type { Connections } from './connections.js'
 /** 421 Misdirected Request (RFC 9110): the request is a retry that was meant for another server. */
 const MISDIRECTED = 421
 
-/** Rejects a body with too many calls as a whole, because even a rejected call costs an answer. @throws OVERLOADED */
+/** Rejects the whole body if it has too many calls, because each rejection would cost an answer. @throws OVERLOADED */
 const checkCallCount = (body: unknown, limit: number): void => {
   const { calls } = (body ?? {}) as { readonly calls?: unknown }
   if (!Array.isArray(calls) || calls.length <= limit) return
@@ -47,18 +47,19 @@ export class CallRequests implements RequestHandler {
     if (method !== 'POST') throw new SojournError('FRAME_INVALID', `${CALLS_PATH} takes POST requests`)
     const { tokens, limits, isDraining, totals } = this.#host
     const token = /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1] ?? ''
-    const bearer = tokens.check(token)
-    if (bearer === undefined)
+    const principal = tokens.check(token)
+    if (principal === undefined)
       throw new SojournError(
         'TOKEN_REFUSED',
         token === '' ? 'send Authorization: Bearer and a token' : 'the server does not know the token',
       )
     if (isDraining()) throw new SojournError('UNAVAILABLE', 'the server is stopping')
     onAuthenticated()
-    const exchange = this.#connections.add(new CallExchange(this.#host, response, bearer, token))
+    const exchange = this.#connections.add(new CallExchange(this.#host, response, principal, token))
     this.#host.admit(exchange)
     totals.accepted++
     const { maxFrameBytes } = limits
+    // Charge the body to the memory budget before reading it.
     exchange.setReceivedBytes(Math.min(Number(headers['content-length'] ?? maxFrameBytes), maxFrameBytes))
     const text = await readBody(request, maxFrameBytes)
     exchange.setReceivedBytes(0)

@@ -1,8 +1,4 @@
-/**
- * The interfaces between the client listener and its connections. `TrackedConnection` is a WebSocket connection or HTTP
- * exchange as the listener sees it, and `ConnectionHost` has the shared state and services that the listener gives to
- * each.
- */
+/** The interfaces between the client listener and its connections: what each side needs from the other. */
 import type { Clock, SessionApi, SessionKey, SojournError } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import type { ProtocolOffer, ShardOwners } from '@sojourn/wire'
@@ -15,12 +11,13 @@ import type { ClientTotals } from './totals.js'
 import type { VersionStamps } from './version-stamps.js'
 import type { Watches } from './watches.js'
 
+/** A WebSocket connection or an HTTP request, as the listener sees it. */
 export interface TrackedConnection {
   /** The monotonic time at which the latest frame arrived. */
   readonly lastActiveAt: number
   /** The number of unanswered requests. */
   readonly inFlight: number
-  /** True for a shortcut to a shard's owner. The client also has a main connection, so this one is expendable. */
+  /** True for an extra connection straight to a shard's owner. The client can do without it, using its main one. */
   readonly isDirect?: boolean
   /** Sends the client the current owner of each shard. */
   showOwners?(): void
@@ -33,9 +30,10 @@ export interface TrackedConnection {
   destroy(): void
 }
 
+/** The state and services that the listener shares among all its connections. */
 export interface ConnectionHost {
   /** Returns the session API that serves a token's calls. */
-  readonly sessionsFor: (bearer: Bearer) => SessionApi
+  readonly sessionsFor: (principal: Bearer) => SessionApi
   readonly clock: Clock
   /** The time on the clock by which sessions expire. */
   readonly now: () => number
@@ -46,7 +44,7 @@ export interface ConnectionHost {
   /** The reply cache for HTTP requests, each of which counts as a separate client. */
   readonly requestReplies: ReplyCache
   readonly watches: Watches
-  /** Returns false while another process may change this one's sessions. No cached copies are granted then. */
+  /** Returns false while another process may change this one's sessions, so clients must not cache them. */
   readonly mayGrantCopies: () => boolean
   /** The version stamps of cached copies. Set only on the listener for other processes of the region. */
   readonly versionStamps: VersionStamps | undefined
@@ -56,7 +54,7 @@ export interface ConnectionHost {
   /** A random id that is new for each listener, by which clients recognize the server. */
   readonly serverId: string
   readonly region: string
-  /** Returns this server's protocol offer, given the client's. */
+  /** Returns the protocol versions and capabilities that this server offers, given those of the client. */
   readonly protocolOffer: (clientOffer: ProtocolOffer) => ProtocolOffer
   readonly levels: DefaultLevels
   readonly owners: () => ShardOwners
@@ -64,7 +62,7 @@ export interface ConnectionHost {
   /** Registers a client that has authenticated. @throws OVERLOADED if there are too many */
   readonly admit: (connection: TrackedConnection) => void
   readonly onEnded: (connection: TrackedConnection) => void
-  /** Stops the calls of a departed caller from waiting for other regions. */
+  /** Makes the calls of a client that has disconnected stop waiting for other regions. */
   readonly abandon: (caller: object) => void
   /** Reports an unexpected error, which means a bug. */
   readonly onUnexpectedError: (error: unknown) => void

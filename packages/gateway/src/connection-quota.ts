@@ -1,6 +1,6 @@
 /**
- * The quota of one connection or HTTP exchange. It admits calls by token scope and limits, and charges the connection's
- * memory (frames, requests, answers, watches and scans) to the listener's budgets.
+ * Admission control for one connection or HTTP request. It checks each call against the token's scope and the limits,
+ * and charges the connection's memory to the listener's budgets (see `budgets.ts`).
  */
 import type { CallDeclaration, CallOptions, Level } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
@@ -9,7 +9,6 @@ import type { BudgetKind, Budgets } from './budgets.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
 import { allows, type Bearer } from './tokens.js'
 
-/** The resources reserved for an admitted request, which `releaseRequest` releases. */
 export interface RequestReservation {
   readonly bytes: number
   /** True if the request may wait for other regions. */
@@ -37,6 +36,7 @@ export class ConnectionQuota {
   readonly #evict: (error: SojournError) => void
   #frames: Budget
   #answers: Budget
+  /** These four budgets exist only once the client has authenticated. */
   #requests: Budget | undefined
   #quorums: Budget | undefined
   #watches: Budget | undefined
@@ -192,10 +192,10 @@ export class ConnectionQuota {
 const waitsForOtherRegions = (
   { waits }: CallDeclaration,
   { read, write, after }: Levels,
-  levels: DefaultLevels,
+  defaults: DefaultLevels,
 ): boolean => {
   if (waits === 'none' || waits === 'any') return waits === 'any'
-  return after !== undefined || isAboveLocal((waits === 'read' ? read : write) ?? levels[waits])
+  return after !== undefined || isAboveLocal((waits === 'read' ? read : write) ?? defaults[waits])
 }
 
 const isAboveLocal = (level: Level): boolean => level !== 'local' && level !== 1

@@ -43,7 +43,7 @@ const CAPABILITIES = withRegionCapabilities(protocolOfferOf(CLIENT_DIALECT), fal
   .capabilities as readonly ClientCapability[]
 
 /** A shared buffer for encoding the answers that go into the reply cache. */
-const scratch = new ByteWriter(4_096)
+const replyEncoder = new ByteWriter(4_096)
 
 export class ClientConnection implements SocketHandler, TrackedConnection, Subscriber, ReplyTarget {
   lastActiveAt: number
@@ -53,11 +53,11 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   /** Collects the answers of one tick into one frame. */
   readonly #batch: FrameBatch
   readonly #quota: ConnectionQuota
-  readonly #incoming: FrameReader
-  /** The cache tracker, the scans and the bearer are set once the client has authenticated. */
+  readonly #frameReader: FrameReader
+  /** This field and the next two are set once the client has authenticated. */
   #cacheTracker: CacheTracker | undefined
   #scans: Scans | undefined
-  #bearer: Bearer | undefined
+  #principal: Bearer | undefined
   /** The negotiated protocol version and capabilities. */
   #agreement: Agreement | undefined
   #missingCapabilities = CAPABILITIES
@@ -65,6 +65,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   #replyCacheKey = ''
   #replies: ClientReplies | undefined
   #isEnded = false
+  /** The sessions whose invalidations have not been sent yet. */
   #changedKeys: SessionKey[] = []
 
   constructor(host: ConnectionHost, socket: SocketConnection) {
@@ -72,7 +73,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#socket = socket
     this.lastActiveAt = host.clock.monotonic()
     this.#quota = new ConnectionQuota(host, (error) => this.#evict(error))
-    this.#incoming = new FrameReader({
+    this.#frameReader = new FrameReader({
       clock: host.clock,
       socket,
       maxBufferedBytes: host.limits.maxBufferedBytes,
@@ -84,7 +85,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
       later: (flush) => host.clock.endOfTurn(flush),
       initialBytes: 4 * 1024,
       targetBytes: host.limits.targetFrameBytes,
-      onTickEnd: () => this.#incoming.onTick(),
+      onTickEnd: () => this.#frameReader.onTick(),
       flush: () => this.#flush(),
     })
     this.#authTimer = host.clock.after(host.limits.maxSilenceMs, () =>
@@ -105,12 +106,12 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     const { clock, limits, totals } = this.#host
     this.lastActiveAt = clock.monotonic()
     totals.bytesIn += frame.length
-    const maxBytes = this.#bearer ? limits.maxFrameBytes : MAX_GREETING_BYTES
-    this.#incoming.addFrame(readFromClient(frame, maxBytes), frame.length)
+    const maxBytes = this.#principal ? limits.maxFrameBytes : MAX_GREETING_BYTES
+    this.#frameReader.addFrame(readFromClient(frame, maxBytes), frame.length)
   }
 
   receiving(bytes: number): void {
-    this.#incoming.setPartialBytes(bytes)
+    this.#frameReader.setPartialBytes(bytes)
   }
 
   #onFrameError(error: unknown): void {
@@ -121,7 +122,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   }
 
   #onMessage(message: FromClient): void {
-    if (this.#bearer === undefined || this.#replies === undefined) {
+    if (this.#principal === undefined || this.#replies === undefined) {
       if (message.type !== 'join')
         throw new SojournError('FRAME_UNEXPECTED', 'the first frame of a client must be a join')
       this.#onJoin(message)
@@ -134,41 +135,44 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
         this.#cacheTracker?.readLease?.onPing()
         this.#send({ type: 'pong', number: message.number, clock: this.#host.now() })
         break
+      // The client has received all answers below this request number.
       case 'settled':
         this.#replies.dropBelow(message.below)
         break
+      // The client has stopped reading a listing.
       case 'leave':
         this.#scans?.cancel(message.scan)
         break
+      // The client has dropped the cached copies that were invalidated.
       case 'dropped':
         this.#cacheTracker?.readLease?.onInvalidationsConfirmed(message.changes)
         break
       default:
-        this.#onRequest(message, this.#replies, this.#bearer)
+        this.#onRequest(message, this.#replies, this.#principal)
     }
   }
 
-  /** @throws FRAME_INVALID, LINK_VERSION, TOKEN_REFUSED, OVERLOADED */
+  /** Authenticates a client by its first message. @throws FRAME_INVALID, LINK_VERSION, TOKEN_REFUSED, OVERLOADED */
   #onJoin({ magic, client, token, ...offer }: Join): void {
     const { protocolOffer, tokens, replyCache, totals, sessionsFor } = this.#host
     if (magic !== CLIENT_MAGIC) throw new SojournError('FRAME_INVALID', 'this is not a Sojourn client')
     const agreement = negotiate(protocolOffer(offer), offer)
-    const bearer = tokens.check(token)
-    if (bearer === undefined)
+    const principal = tokens.check(token)
+    if (principal === undefined)
       throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN_MESSAGE : 'the server does not know the token')
     this.#agreement = agreement
     this.#missingCapabilities = CAPABILITIES.filter((capability) => !this.can(capability))
     this.#host.admit(this)
     this.#socket.authenticated()
     this.#authTimer.cancel()
-    this.#bearer = bearer
+    this.#principal = principal
     this.#token = token
-    this.#replyCacheKey = `${client} ${bearer.name}`
-    const sessions = sessionsFor(bearer)
+    this.#replyCacheKey = `${client} ${principal.name}`
+    const sessions = sessionsFor(principal)
     this.#cacheTracker = new CacheTracker(this.#host, sessions, this)
     this.#scans = new Scans(sessions, this.#quota, this.can('loginTimes'))
-    this.#quota.assignToToken(bearer.name)
-    const { memory: replies, isKnown } = replyCache.connect(this.#replyCacheKey, bearer.name)
+    this.#quota.assignToToken(principal.name)
+    const { memory: replies, isKnown } = replyCache.connect(this.#replyCacheKey, principal.name)
     this.#replies = replies
     totals.accepted++
     this.#send(welcomeMessage(this.#host, agreement, sessions, isKnown ? replies.highestRequestNumber : undefined))
@@ -176,10 +180,11 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     if (this.#host.isDraining()) this.drain()
   }
 
+  /** Returns true if both sides have agreed on this protocol capability. */
   readonly can = (capability: ClientCapability): boolean => this.#agreement?.capabilities.includes(capability) === true
 
   /** Admits and runs a request, or answers a retried write from the reply cache. */
-  #onRequest(request: ClientRequest, replies: ClientReplies, bearer: Bearer): void {
+  #onRequest(request: ClientRequest, replies: ClientReplies, principal: Bearer): void {
     const { totals } = this.#host
     const { number } = request
     for (const capability of this.#missingCapabilities)
@@ -187,7 +192,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
         throw new SojournError('FRAME_UNEXPECTED', `the two sides have not agreed on the capability ${capability}`)
     totals.requests++
     const call = callOf(request)
-    // These calls are either safe to run again, or tied to one connection. Their answers need not be cached.
+    // A call that is safe to run again, or is never retried, needs no entry in the reply cache.
     const isRepeatable = call.repeat === 'freely' || call.repeat === 'never'
     const isNew = number > replies.highestRequestNumber
     if (isNew) replies.highestRequestNumber = number
@@ -208,7 +213,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     }
     let reservation: RequestReservation
     try {
-      reservation = this.#quota.admit(bearer, call, wireOptionsIn(request), dataBytes(request))
+      reservation = this.#quota.admit(principal, call, wireOptionsIn(request), dataBytes(request))
     } catch (error) {
       this.#send(failedAnswer(number, error))
       return
@@ -234,7 +239,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
 
   #runRequest(request: ClientRequest, { isQuorum }: RequestReservation): Promise<FromServer> {
     if (callOf(request).returns === 'list') return this.#scans!.answer(request as ScanRequest)
-    // A retried read runs again, so it can stop waiting for other regions when this connection ends.
+    // A client retries such a call from the start, so its wait for other regions can end with this connection.
     return this.#cacheTracker!.answer(request, isQuorum ? this : undefined)
   }
 
@@ -252,8 +257,8 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     replies.beginWrite(number, this)
     const finish = (answer: FromServer) => {
       this.#quota.releaseRequest(reservation)
-      writeFromServer(scratch, answer)
-      replies.finishWrite(number, this, scratch.finish())
+      writeFromServer(replyEncoder, answer)
+      replies.finishWrite(number, this, replyEncoder.finish())
     }
     this.#cacheTracker!.answer(request, reservation.isQuorum ? replies : undefined).then(finish, (error: unknown) => {
       this.#reportIfBug(error)
@@ -265,6 +270,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     if (!isSojournError(error)) this.#host.onUnexpectedError(error)
   }
 
+  /** Sends an answer that the reply cache has already encoded. */
   answer(encoded: Uint8Array): void {
     if (this.#isEnded) return
     this.#sendInvalidations()
@@ -314,27 +320,29 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#host.totals.bytesOut += frame.length
     this.#socket.send(frame)
     this.#quota.setUnreadBytes(this.#socket.bufferedBytes)
-    if (this.#socket.bufferedBytes > this.#host.limits.maxBufferedBytes) this.#incoming.pause()
+    if (this.#socket.bufferedBytes > this.#host.limits.maxBufferedBytes) this.#frameReader.pause()
   }
 
+  /** Called by the socket when the client has read its buffered answers. */
   drained(): void {
     this.#quota.setUnreadBytes(this.#socket.bufferedBytes)
-    this.#incoming.resume()
+    this.#frameReader.resume()
   }
 
   showOwners(): void {
     if (this.can('shards')) this.#send({ type: 'shards', ...this.#host.owners() })
   }
 
+  /** Asks the client to disconnect, because the server is stopping or needs the slot. */
   drain(): void {
-    if (this.#bearer) this.#send({ type: 'drain' })
+    if (this.#principal) this.#send({ type: 'drain' })
     else this.refuse(new SojournError('LINK_CLOSED', 'the server is stopping'))
   }
 
   recheckToken(): void {
-    if (this.#bearer === undefined) return
-    const bearer = this.#host.tokens.check(this.#token)
-    if (bearer?.name === this.#bearer.name) this.#bearer = bearer
+    if (this.#principal === undefined) return
+    const principal = this.#host.tokens.check(this.#token)
+    if (principal?.name === this.#principal.name) this.#principal = principal
     else this.refuse(new SojournError('TOKEN_REFUSED', 'the server no longer knows the token'))
   }
 
@@ -345,7 +353,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#socket.close(error.message)
   }
 
-  /** Closes the socket at once, because a client that never reads or never stops sending would not close it. */
+  /** Destroys the socket to free its memory. A client that never reads would not complete a graceful close. */
   #evict(error: SojournError): void {
     this.refuse(error)
     this.#socket.destroy()
@@ -372,7 +380,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   #end(isFinal = false): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    this.#incoming.close()
+    this.#frameReader.close()
     this.#authTimer.cancel()
     const { replyCache, clock, abandon } = this.#host
     this.#scans?.cancelAll()
@@ -384,7 +392,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   }
 }
 
-/** Completes the handshake. @param resumes the highest request number received from a reconnecting client */
+/** Builds the reply to `join`. @param resumes for a client that reconnects, the highest request number received */
 const welcomeMessage = (
   { serverId, region, limits }: ConnectionHost,
   agreement: Agreement,

@@ -1,7 +1,4 @@
-/**
- * The registry of a listener's client connections. It enforces `maxConnections`, closes silent connections, and drains
- * all of them at shutdown.
- */
+/** A listener's connections. It enforces `maxConnections`, closes silent connections, and drains all at shutdown. */
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '@sojourn/core/internal'
 import { type Pause, pause, SojournError } from '@sojourn/core/internal'
@@ -16,11 +13,11 @@ export class Connections {
   readonly #clock: Clock
   readonly #limits: ListenerLimits
   readonly #connections = new Set<TrackedConnection>()
-  /** The connections that have authenticated. */
   readonly #authenticated = new Set<TrackedConnection>()
   /** The owner of each shard. While this is empty, clients send all their calls to this process. */
   #owners: ShardOwners = { urls: [], owners: [] }
-  #draining: Pause | undefined
+  /** The wait of {@link drain}, which ends early when the last connection closes. */
+  #shutdownWait: Pause | undefined
   isDraining = false
 
   constructor(clock: Clock, limits: ListenerLimits) {
@@ -43,8 +40,8 @@ export class Connections {
   }
 
   /**
-   * Registers an authenticated client. At the limit, a main connection displaces a direct one, which is only a
-   * shortcut. @throws OVERLOADED if there are too many
+   * Registers an authenticated client. At the limit, a main connection evicts a direct one, which is only a shortcut.
+   * @throws OVERLOADED if there are too many
    */
   admit(connection: TrackedConnection): void {
     const { maxConnections } = this.#limits
@@ -74,7 +71,7 @@ export class Connections {
   remove(connection: TrackedConnection): void {
     this.#authenticated.delete(connection)
     this.#connections.delete(connection)
-    if (this.#connections.size === 0) this.#draining?.end()
+    if (this.#connections.size === 0) this.#shutdownWait?.end()
   }
 
   recheckTokens(): void {
@@ -93,8 +90,8 @@ export class Connections {
   async drain(drainMs: number): Promise<void> {
     for (const connection of this.#connections) connection.drain()
     if (drainMs > 0 && this.#connections.size > 0) {
-      this.#draining = pause(this.#clock, drainMs)
-      await this.#draining.over
+      this.#shutdownWait = pause(this.#clock, drainMs)
+      await this.#shutdownWait.over
     }
     for (const connection of this.#connections) connection.destroy()
   }

@@ -6,7 +6,6 @@ import type { Clock } from '@sojourn/core/internal'
 import type { SocketConnection } from '@sojourn/net'
 import type { FromClient } from '@sojourn/wire'
 
-/** The most messages of one client that are handled in one tick. */
 const MAX_MESSAGES_PER_TICK = 256
 
 export interface FrameReaderOptions {
@@ -28,13 +27,9 @@ export class FrameReader {
   #frames: { readonly messages: Iterator<FromClient>; readonly bytes: number }[] = []
   #frameBytes = 0
   #partialBytes = 0
-  /** The number of messages handled in this tick. */
   #handledInTick = 0
   #isPaused = false
-  /**
-   * True from the tick's last message until the next tick. Only once their answers exist is it clear whether the client
-   * reads them.
-   */
+  /** True after this tick's last message. Reading waits for the next tick, when unread answers can be measured. */
   #isTickQuotaUsed = false
   #isClosed = false
 
@@ -86,7 +81,6 @@ export class FrameReader {
     }
   }
 
-  /** Resets the message count at the start of a new tick. */
   onTick(): void {
     this.#handledInTick = 0
   }

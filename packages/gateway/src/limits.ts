@@ -1,4 +1,4 @@
-/** Declares the limits of the client listener (`clients.limits`), and the memory estimates that they are charged by. */
+/** Declares the limits of the client listener (`clients.limits`), and the memory estimates that count against them. */
 import { defaultsOf, limit, type SettingsOf } from '@sojourn/core/internal'
 
 const MB = 1024 * 1024

@@ -1,6 +1,6 @@
 /**
  * Serves the session API to clients over WebSockets and HTTP. This file wires up the state that all connections share
- * (budgets, reply caches and cache invalidation), and manages the listener's lifetime.
+ * (memory budgets, cached answers for retries, and cache invalidation), and manages the listener's lifetime.
  */
 import type { Clock, Random, SessionApi, SessionKey } from '@sojourn/core/internal'
 import { systemClock, systemRandom, Task } from '@sojourn/core/internal'
@@ -35,9 +35,10 @@ export const CLIENTS_NOTICE = 'This port takes Sojourn clients (WebSocket).\n'
 /** The function that accepts connections. The simulator substitutes its own. */
 export type ListenForSockets = typeof listenForWebSockets
 
-/** The sessions behind a listener: one replica, or all replicas of a process. */
+/** The sessions that a listener serves: one replica, or all replicas of a process. */
 export type Served = SessionApi &
   Pick<Replica, 'region' | 'limits' | 'levels' | 'now' | 'abandon'> & {
+    /** `committed` reports changed sessions, and `refused` those whose write the disk rejected. */
     on(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
     off(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
     /** Returns false if the events above do not cover this session. If absent, they cover all sessions. */
@@ -46,20 +47,20 @@ export type Served = SessionApi &
     readonly states?: { latest(key: SessionKey): HeldState | undefined } | undefined
   }
 
-/** Tracks the copies of sessions that other processes of the region have cached. */
+/** Tracks the copies of sessions that other processes of the region have cached ("grants"). */
 export interface Granting {
   readonly watches: Watches
   readonly versionStamps: VersionStamps
-  /** Returns false while another process may change this one's sessions. */
+  /** Returns false while another process may change this one's sessions, so no copy may be cached. */
   readonly mayGrant: () => boolean
 }
 
 export interface ListenForClientsOptions {
   readonly replica: Served
-  /** Answers the calls. Default: the replica. */
+  /** Runs the calls. Default: the replica. */
   readonly sessions?: SessionApi
-  /** Answers the calls of one token. Default: `sessions`. */
-  readonly sessionsFor?: (bearer: Bearer) => SessionApi
+  /** Returns the session API that runs the calls of one token. Default: `sessions`. */
+  readonly sessionsFor?: (principal: Bearer) => SessionApi
   /** Checks a token when a client connects, and again on `recheck`. */
   readonly tokens: TokenBook
   /** Default host: 127.0.0.1. Port 0 selects a free one. */
@@ -69,7 +70,7 @@ export interface ListenForClientsOptions {
   /** Origins of web pages that may connect (`https://app.example.net`). Default: none. */
   readonly allowedOrigins?: readonly string[]
   readonly limits?: Partial<ListenerLimits>
-  /** Set on the listener for a region's other processes: answers then wait until none of them serves a stale copy. */
+  /** Set if the clients are other processes of the region, whose cached copies must never be stale. */
   readonly grants?: Granting | undefined
   /** The latest version of the client protocol to use. Default: the latest of this build. */
   readonly maxVersion?: number
@@ -86,7 +87,7 @@ export interface ClientListener {
   status(): ClientsStatus
   /** Applies changed tokens: closes connections whose token is gone, and updates the scopes of the others. */
   recheck(): void
-  /** Invalidates all sessions in the clients' near caches. */
+  /** Invalidates every session that a client has cached. */
   takeCopiesBack(): void
   /** Sends clients the owner of each shard, so that they can call it directly. */
   showOwners(owners: ShardOwners): void
@@ -114,7 +115,7 @@ export const listenForClients = async ({
   maxVersion,
   clock = systemClock,
   random = systemRandom,
-  listenForSockets: listenFor = listenForWebSockets,
+  listenForSockets: openSockets = listenForWebSockets,
   failed = () => {},
 }: ListenForClientsOptions): Promise<ClientListener> => {
   const limits: ListenerLimits = { ...DEFAULT_CLIENT_LIMITS, ...limitOverrides }
@@ -154,7 +155,7 @@ export const listenForClients = async ({
     onEnded: (connection) => connections.remove(connection),
     onUnexpectedError: failed,
   }
-  const sockets = await listenFor(
+  const sockets = await openSockets(
     {
       host: listen.host ?? '127.0.0.1',
       port: listen.port,
@@ -176,7 +177,7 @@ export const listenForClients = async ({
   return runListener(host, replica, sockets, connections)
 }
 
-/** Invalidates cached copies on each commit and sweeps silent connections, until the listener is closed. */
+/** Invalidates cached copies on each commit, and periodically closes silent connections, until it is closed. */
 const runListener = (
   { clock, limits, budgets, replyCache, requestReplies, watches, versionStamps, totals }: ConnectionHost,
   replica: Served,

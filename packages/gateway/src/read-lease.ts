@@ -1,6 +1,6 @@
 /**
- * Tracks until when another process of the region may serve reads from its cached copies of sessions (ADR 26). Before
- * the owner answers about a changed session, that process must confirm the invalidation, or its time must run out.
+ * The lease under which another process of the region serves reads from its cache (ADR 26). Each ping renews it. An
+ * answer about a changed session waits until that process confirms the invalidation, or until the lease expires.
  */
 
 import type { Clock } from '@sojourn/core/internal'
@@ -10,20 +10,20 @@ import type { ConnectionHost } from './connection-host.js'
 import type { Watches } from './watches.js'
 
 /**
- * The process uses its copies for {@link GRANT_MS} after it sent its last answered ping. That ping arrived later than
- * it was sent, so waiting as long from its arrival is enough. Later pings do not extend the wait, because their answers
- * follow the invalidation.
+ * The other process trusts its copies for {@link GRANT_MS} after it sent its last answered ping. This side counts from
+ * the ping's arrival, which is later, and so is safe. Later pings do not extend a wait that has begun, because the
+ * process receives the invalidation before their answers.
  */
 export class ReadLease {
   readonly #clock: Clock
   readonly #watches: Watches
   readonly #mayGrant: () => boolean
   #pingedAt = Number.NEGATIVE_INFINITY
-  /** False if copies that rely on the last ping could outlast this process's shard leases. */
+  /** False if, at the last ping, this process could have lost its shards before the read lease expires. */
   #mayCache = false
-  /** The wait that belongs to the next `changed` message. */
+  /** The wait for the confirmation of the next invalidation message, which has not been sent yet. */
   #nextWait: Pause | undefined
-  /** The waits of sent but unconfirmed `changed` messages, oldest first. Undefined if a message needs no wait. */
+  /** The waits for sent but unconfirmed invalidation messages, oldest first. Undefined if a message needs no wait. */
   #unconfirmed: (Pause | undefined)[] = []
   #confirmedCount = 0
 
@@ -33,27 +33,24 @@ export class ReadLease {
     this.#mayGrant = mayGrantCopies
   }
 
-  /** Records a ping, whose answer extends the time for which the process uses its copies. */
+  /** Renews the lease. If this process cannot promise that copies stay valid, invalidates all of them. */
   onPing(): void {
     this.#pingedAt = this.#clock.monotonic()
     this.#mayCache = this.#mayGrant()
     if (!this.#mayCache) this.#watches.changedAll()
   }
 
-  /** True if the process may be granted copies until its next ping. */
+  /** True if the other process may cache sessions until its next ping. */
   get mayCache(): boolean {
     return this.#mayCache
   }
 
-  /** How long the process may still use its copies without another ping. */
+  /** How long the other process may still use its copies without another ping. */
   get #remainingMs(): number {
     return Math.max(0, this.#pingedAt + GRANT_MS - this.#clock.monotonic())
   }
 
-  /**
-   * Returns a promise that resolves when the process has stopped using a copy that the next `changed` message
-   * invalidates. Returns undefined if its time has already run out.
-   */
+  /** Resolves when the next invalidation is confirmed, or the lease expires. Undefined if it has already expired. */
   waitForInvalidation(): Promise<void> | undefined {
     if (this.#nextWait) return this.#nextWait.over
     const remainingMs = this.#remainingMs
@@ -64,16 +61,12 @@ export class ReadLease {
     return this.#nextWait.over
   }
 
-  /** Records that the `changed` message was sent. */
   onInvalidationSent(): void {
     this.#unconfirmed.push(this.#nextWait)
     this.#nextWait = undefined
   }
 
-  /**
-   * Ends the confirmed waits.
-   * @param receivedCount the total number of `changed` messages that the process has received
-   */
+  /** Ends the confirmed waits. @param receivedCount the total of invalidation messages that the process has received */
   onInvalidationsConfirmed(receivedCount: number): void {
     const count = Math.min(receivedCount - this.#confirmedCount, this.#unconfirmed.length)
     if (count <= 0) return
@@ -87,12 +80,12 @@ export class ReadLease {
    * @param onCopiesExpired called once it no longer uses any copy
    */
   onConnectionEnded(isFinal: boolean, onCopiesExpired: () => void): void {
-    if (isFinal) this.#releaseAll()
+    if (isFinal) this.#endLease()
     if (this.#remainingMs > 0) this.#clock.after(this.#remainingMs, onCopiesExpired)
     else onCopiesExpired()
   }
 
-  #releaseAll(): void {
+  #endLease(): void {
     this.#pingedAt = Number.NEGATIVE_INFINITY
     for (const wait of this.#unconfirmed.splice(0)) wait?.end()
     this.#nextWait?.end()

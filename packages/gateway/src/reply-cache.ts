@@ -1,6 +1,7 @@
 /**
  * Caches the answers to writes. A client that retries a write after losing its connection gets the original answer, and
- * the write is not applied twice. The cache is bounded per client, per token and in total.
+ * the write is not applied twice. The cache is bounded at three levels: per client (`ClientReplies`), per token
+ * (`TokenReplies`) and in total (`ReplyCache`).
  */
 import type { Budget } from './budget.js'
 import type { Budgets } from './budgets.js'
@@ -14,6 +15,7 @@ export interface ReplyTarget {
 /** A client's write, and its answer once it has finished. */
 interface CachedWrite {
   readonly number: number
+  /** The client's cache that contains this write. */
   readonly memory: ClientReplies
   answer: Uint8Array | undefined
   target: ReplyTarget
@@ -62,7 +64,6 @@ class TokenReplies {
  * `highestRequestNumber`.
  */
 export class ClientReplies {
-  /** The highest request number received. */
   highestRequestNumber = 0
   readonly #limits: ListenerLimits
   readonly #budget: Budget
@@ -105,13 +106,13 @@ export class ClientReplies {
       return
     }
     entry.target.answer(answer)
-    if (this.#isClosed || !this.#reserve(weightOf(answer))) {
+    if (this.#isClosed || !this.#reserve(memoryBytesOf(answer))) {
       this.drop(number)
       return
     }
     // Freeing memory may have evicted this very entry.
     if (this.#writes.get(number) !== entry) {
-      this.#budget.release(weightOf(answer))
+      this.#budget.release(memoryBytesOf(answer))
       return
     }
     entry.answer = answer
@@ -137,7 +138,7 @@ export class ClientReplies {
     return true
   }
 
-  /** Drops the answers below this request number, which the client has confirmed. */
+  /** Drops the answers below this request number, because the client has confirmed that it has them. */
   dropBelow(below: number): void {
     for (const number of this.#writes.keys()) {
       if (number >= below) return
@@ -156,10 +157,10 @@ export class ClientReplies {
     const entry = this.#writes.get(number)
     if (entry === undefined) return
     if (entry.answer) {
-      this.#budget.release(weightOf(entry.answer))
+      this.#budget.release(memoryBytesOf(entry.answer))
       this.#tokenReplies.remove(entry)
     }
-    // An old hash table of the Map may keep the entry alive for a while, so release its bytes now.
+    // V8's old hash table of the Map may keep the entry alive for a while, so detach the answer from it.
     entry.answer = undefined
     this.#writes.delete(number)
   }
@@ -171,13 +172,13 @@ export class ClientReplies {
   }
 }
 
-const weightOf = (answer: Uint8Array): number => WEIGHTS.reply + answer.length
+const memoryBytesOf = (answer: Uint8Array): number => WEIGHTS.reply + answer.length
 
 export interface ReplyCacheOptions {
   readonly limits: ListenerLimits
   readonly budgets: Budgets
   /** Called when a client is forgotten, so that its calls can stop waiting for other regions. */
-  readonly onClientForgotten: (memory: ClientReplies) => void
+  readonly onClientForgotten: (replies: ClientReplies) => void
 }
 
 /** Keeps each client's answers while it is connected, and for `maxAwayMs` afterwards. */
@@ -188,7 +189,7 @@ export class ReplyCache {
   readonly #disconnectedAt = new Map<string, number>()
   /** The cached answers by token name. */
   readonly #tokenReplies = new Map<string, TokenReplies>()
-  /** The latest monotonic time at which a client that is now forgotten had disconnected. */
+  /** The latest disconnect of any client whose answers have been dropped, in monotonic time. */
   #lastForgottenDisconnectAt = Number.NEGATIVE_INFINITY
 
   constructor(options: ReplyCacheOptions) {
@@ -202,7 +203,7 @@ export class ReplyCache {
     return size
   }
 
-  /** Registers a connection, and returns its client's cache. @param name identifies the client and its token */
+  /** Registers a connection. Returns the client's cache (`memory`), and whether it existed. `name` is the cache key. */
   connect(name: string, token: string): { readonly memory: ClientReplies; readonly isKnown: boolean } {
     const existing = this.#byClient.get(name)
     this.#disconnectedAt.delete(name)
@@ -225,21 +226,21 @@ export class ReplyCache {
     return replies
   }
 
-  /** Evicts the oldest answer of the token whose budget is full or, if the total is full, of the largest token. */
+  /** Evicts the oldest answer of the token whose budget is full or, if the total is full, of the fullest token. */
   #evict(exhausted: Budget): boolean {
     this.#options.budgets.countExceeded('replies')
     let victim: TokenReplies | undefined
-    for (const each of this.#tokenReplies.values()) {
-      if (each.budget === exhausted) victim = each
+    for (const candidate of this.#tokenReplies.values()) {
+      if (candidate.budget === exhausted) victim = candidate
       if (victim?.budget === exhausted) break
-      if (victim === undefined || each.budget.used > victim.budget.used) victim = each
+      if (victim === undefined || candidate.budget.used > victim.budget.used) victim = candidate
     }
     const oldest = victim?.oldest
     oldest?.memory.drop(oldest.number)
     return oldest !== undefined
   }
 
-  /** Returns true if a client that is no longer known may have been connected after this monotonic time. */
+  /** Returns true if answers were dropped for a client that was still connected at this monotonic time. */
   mayHaveForgotten(since: number): boolean {
     return this.#lastForgottenDisconnectAt >= since
   }

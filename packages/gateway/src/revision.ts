@@ -1,11 +1,9 @@
-/**
- * Builds a revision: the difference between two states of a session, for a client that already has the first (ADR 57).
- */
+/** Builds a revision: the difference between two states of a session, for a client that has the first (ADR 57). */
 import { isSameObject } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import { type Comparison, editsBetween, type Revision } from '@sojourn/wire'
 
-/** Two states share their unchanged arrays. Any other array has a new identity, which a revision cannot convey. */
+/** An array that the two states do not share has a new identity, which a revision cannot convey. */
 const BY_IDENTITY: Comparison = { continues: isSameObject, isSame: () => false }
 
 /** Returns undefined if the change cannot be sent as a revision, so the client needs the whole session. */

@@ -1,6 +1,6 @@
 /**
- * Tracks cache invalidations in progress. Answers about a changed session wait for them, so that no other process can
- * serve the previous state after a caller has seen the new one (ADR 26).
+ * Tracks revocations: invalidations of cached copies that are not confirmed yet. Answers about a changed session wait
+ * for them, so that no other process can serve the previous state after a caller has seen the new one (ADR 26).
  */
 import type { SessionKey } from '@sojourn/core/internal'
 
@@ -15,10 +15,10 @@ export class Revocations {
   /** @param dropped resolves when a process has dropped its copy of the session, or the copy has timed out */
   add(key: SessionKey, dropped: Promise<unknown>): void {
     const earlier = this.#pending.get(key)
-    const all = earlier ? Promise.all([earlier, dropped]) : dropped
-    this.#pending.set(key, all)
-    all.then(() => {
-      if (this.#pending.get(key) === all) this.#pending.delete(key)
+    const combined = earlier ? Promise.all([earlier, dropped]) : dropped
+    this.#pending.set(key, combined)
+    combined.then(() => {
+      if (this.#pending.get(key) === combined) this.#pending.delete(key)
     })
   }
 

@@ -1,4 +1,4 @@
-/** Serves listings to a client page by page: of all sessions, or of one subject's sessions. */
+/** Serves scans, which list all sessions or one user's sessions to a client page by page. */
 import type { SessionApi } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { type ClientRequest, encodeData, type PageAnswer, type SubjectPageAnswer } from '@sojourn/wire'
@@ -16,11 +16,9 @@ type Row = PageAnswer['sessions'][number]
 type SubjectRow = SubjectPageAnswer['sessions'][number]
 
 interface Scan {
-  /** The request type that may fetch further pages. It is checked because listing all sessions needs a higher scope. */
+  /** The request type that fetches further pages: `step` for all sessions (a higher scope), `stepOf` for one user's. */
   readonly stepType: 'step' | 'stepOf'
-  /** Yields the remaining rows. */
   readonly iterator: AsyncIterator<Row | SubjectRow>
-  /** True while a page is being read. */
   isBusy: boolean
   /** True if the scan ends after the current page. */
   isEnding: boolean
@@ -32,8 +30,8 @@ async function* allRows(sessions: SessionApi): AsyncGenerator<Row> {
 }
 
 async function* subjectRows(sessions: SessionApi, subject: string, hasLoginTimes: boolean): AsyncGenerator<SubjectRow> {
-  for await (const { handle, createdAt, lastUsedAt, expiresAt, ...more } of sessions.sessionsOf(subject)) {
-    const { device, auth, region, loggedInAt } = more
+  for await (const { handle, createdAt, lastUsedAt, expiresAt, ...rest } of sessions.sessionsOf(subject)) {
+    const { device, auth, region, loggedInAt } = rest
     const details = {
       device,
       auth: auth && toWireAuth(auth),
@@ -75,19 +73,20 @@ export class Scans {
     }
   }
 
-  async #startScan(number: number, step: Scan['stepType'], iterator: Scan['iterator']) {
+  /** Starts a scan, whose id is the number of the request that starts it. */
+  async #startScan(scanId: number, stepType: Scan['stepType'], iterator: Scan['iterator']) {
     this.#quota.reserveScan()
-    this.#scans.set(number, { stepType: step, iterator, isBusy: false, isEnding: false })
-    return this.#readPage(number, step, number)
+    this.#scans.set(scanId, { stepType, iterator, isBusy: false, isEnding: false })
+    return this.#readPage(scanId, stepType, scanId)
   }
 
   async #readPage(
-    number: number,
-    step: Scan['stepType'],
+    scanId: number,
+    stepType: Scan['stepType'],
     requestNumber: number,
   ): Promise<PageAnswer | SubjectPageAnswer> {
-    const scan = this.#scans.get(number)
-    if (scan === undefined || scan.isBusy || scan.stepType !== step)
+    const scan = this.#scans.get(scanId)
+    if (scan === undefined || scan.isBusy || scan.stepType !== stepType)
       throw new SojournError(
         'FRAME_UNEXPECTED',
         scan?.isBusy ? 'the server is still reading a page of this scan' : 'the connection has no such scan',
@@ -106,7 +105,7 @@ export class Scans {
         page.push(next.value)
       }
       const answer = { number: requestNumber, sessions: page, isLast: scan.isEnding }
-      return step === 'step'
+      return stepType === 'step'
         ? ({ type: 'page', ...answer } as PageAnswer)
         : ({ type: 'pageOf', ...answer } as SubjectPageAnswer)
     } catch (error) {
@@ -114,21 +113,21 @@ export class Scans {
       throw error
     } finally {
       scan.isBusy = false
-      if (scan.isEnding) this.cancel(number)
+      if (scan.isEnding) this.cancel(scanId)
     }
   }
 
-  cancel(number: number): void {
-    const scan = this.#scans.get(number)
+  cancel(scanId: number): void {
+    const scan = this.#scans.get(scanId)
     if (scan === undefined) return
     scan.isEnding = true
     if (scan.isBusy) return
-    this.#scans.delete(number)
+    this.#scans.delete(scanId)
     this.#quota.releaseScan()
     scan.iterator.return?.()?.catch(() => {})
   }
 
   cancelAll(): void {
-    for (const number of [...this.#scans.keys()]) this.cancel(number)
+    for (const scanId of [...this.#scans.keys()]) this.cancel(scanId)
   }
 }

@@ -1,6 +1,4 @@
-/**
- * Parses and checks the access tokens with which clients authenticate to a server. Each token has a name and a scope.
- */
+/** Parses and checks the access tokens with which clients authenticate. Each token has a name and a scope. */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { SojournError } from '@sojourn/core/internal'
 
@@ -9,22 +7,19 @@ export type TokenScope = 'read' | 'write' | 'admin'
 
 const SCOPES: readonly TokenScope[] = ['read', 'write', 'admin']
 
-/** The identity and permissions behind a valid token. */
+/** The authenticated principal: the name and permissions that belong to a valid token. */
 export interface Bearer {
   readonly name: string
   readonly scope: TokenScope
 }
 
+/** Looks up the tokens that clients present. */
 export interface TokenBook {
-  /** Returns the token's bearer, or undefined if the token is unknown. Runs in constant time. */
+  /** Returns the token's name and scope, or undefined if the token is unknown. Runs in constant time. */
   check(presented: string): Bearer | undefined
 }
 
-/**
- * Returns true if `scope` includes `needed`.
- * @example
- * allows('admin', 'write') // true: each scope contains those before it
- */
+/** Returns true if `scope` includes `needed`, as `admin` includes `write`. */
 export const allows = (scope: TokenScope, needed: TokenScope): boolean =>
   SCOPES.indexOf(scope) >= SCOPES.indexOf(needed)
 

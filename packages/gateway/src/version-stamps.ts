@@ -1,22 +1,19 @@
 /**
- * Publishes version stamps in a shared file, so that other processes on this machine can validate their cached copies
- * of sessions without a round trip (ADR 26).
+ * Lets other processes on this machine validate their cached sessions without a round trip (ADR 26). This process keeps
+ * counters (version stamps) in a shared file, one for all sessions whose keys begin with the same 16 bits.
  *
- * The file has one stamp for all sessions whose keys begin with the same 16 bits. A copy is handed out with its current
- * stamp. The stamp changes once a commit is in the journal, before any caller is answered. So a reader that still finds
- * the same stamp has the latest state, and no write waits for a reader.
+ * 1. A reader gets a copy of a session together with its current stamp. That is called a grant.
+ * 2. A write changes the stamp once it is in the journal, before any caller is answered.
+ * 3. Before each use of its copy, the reader checks the file. The same stamp means that the copy is current.
  *
- * The port (`MarkFile`) and the protocol (`revision.mark`) call a stamp a mark.
+ * The file begins with flags for the next owner of this process's shards. `MarkFile` and the wire call a stamp a mark.
  */
 import type { MarkFile, MarkFiles, SessionKey } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import { FIRST_STAMP, GRANTED_FLAG, type Pushed, STAMP_FILE_LENGTH, stampIndexOf } from '@sojourn/wire'
 import { revisionOf } from './revision.js'
 
-/**
- * How many changes of a session are pushed to a process after its last call about it. Its cache hits are not visible
- * here, so pushes must stop by themselves.
- */
+/** How many changes of a session are pushed to a reader after its last call, as its cache hits are not seen here. */
 const PUSHES_PER_CALL = 3
 
 /** The connection of a process that validates its copies by their stamps. */
@@ -34,6 +31,7 @@ export interface StampReader {
  * old or the new stamp. Skips 0, which is what a hole in the file reads as.
  */
 const nextStamp = (stamp: number): number => {
+  // Decode the Gray code to a plain count, increment that, and encode it again.
   let count = stamp
   for (let shift = 1; shift < 32; shift *= 2) count ^= count >>> shift
   count = (count + 1) >>> 0 || 1
@@ -47,27 +45,22 @@ export class VersionStamps {
   #files: MarkFiles | undefined
   /** The stamp file. It is created when the first reader connects. */
   #file: MarkFile | undefined
-  /** The content of the file. Until the file exists, this has only its flags. */
+  /** An in-memory copy of the file. Until the file exists, it has only the flags. */
   #stamps = new Uint32Array(FIRST_STAMP)
   /** For each index, 1 if some copy carries the current stamp. Other stamps need not change on a write. */
   #hasCopy = new Uint8Array()
   #stampsInUse = 0
-  /**
-   * True if the file can be neither written nor removed, so it wrongly tells the next owner that nothing was granted.
-   */
+  /** True if the file can be neither written nor removed, so the next owner may read outdated flags from it. */
   #isFileMisleading = false
   readonly #readers = new Set<StampReader>()
 
-  /**
-   * @param onFileStuck called once if the file can be neither written nor emptied, so copies stay valid until they time
-   * out
-   */
+  /** @param onFileStuck called if the file can be neither written nor emptied, so readers miss invalidations */
   constructor(memberId: string, onFileStuck: () => void) {
     this.#memberId = memberId
     this.#onFileStuck = onFileStuck
   }
 
-  /** Must be called once the storage is connected. */
+  /** Sets the directory of stamp files. Must be called once the storage is connected. */
   use(files: MarkFiles | undefined): void {
     this.#files = files
   }
@@ -87,11 +80,12 @@ export class VersionStamps {
       this.#stamps = stamps
       this.#hasCopy = new Uint8Array(STAMP_FILE_LENGTH)
     }
-    const opened = this.#files?.open(this.#memberId)
-    opened?.close()
-    return opened !== undefined
+    const probe = this.#files?.open(this.#memberId)
+    probe?.close()
+    return probe !== undefined
   }
 
+  /** Registers a reader, so that it gets pushed changes. */
   enter(reader: StampReader): void {
     this.#readers.add(reader)
   }
@@ -100,7 +94,7 @@ export class VersionStamps {
     this.#readers.delete(reader)
   }
 
-  /** True if any copy may still be valid. */
+  /** True if any reader may still have a valid copy. */
   get hasGrants(): boolean {
     return this.#stampsInUse > 0
   }
@@ -109,7 +103,7 @@ export class VersionStamps {
     return this.#hasCopy[stampIndexOf(key)] === 1
   }
 
-  /** Returns the stamp for a copy of the session's latest state, which must already be in the journal. */
+  /** Records that a reader caches the session's latest state, which must be in the journal. Returns its stamp. */
   grant(key: SessionKey, reader: StampReader): number | undefined {
     const index = stampIndexOf(key)
     reader.pushesLeft[index] = PUSHES_PER_CALL
@@ -150,8 +144,8 @@ export class VersionStamps {
 
   /** Invalidates the copies of these sessions. */
   changed(keys: readonly SessionKey[]): void {
-    for (let at = 0; at < keys.length && this.#stampsInUse > 0; at++) {
-      const index = stampIndexOf(keys[at]!)
+    for (let keyIndex = 0; keyIndex < keys.length && this.#stampsInUse > 0; keyIndex++) {
+      const index = stampIndexOf(keys[keyIndex]!)
       if (this.#advanceStamp(index)) this.#write(index, 1)
     }
   }
@@ -172,20 +166,18 @@ export class VersionStamps {
     return true
   }
 
-  /**
-   * Flags for later owners that some copies are not validated by this file. Returns false if the flag is not stored.
-   */
+  /** Sets the flag that some clients cache without checking this file. Returns false if the next owner may miss it. */
   mayGrant(): boolean {
     this.#setFlag(GRANTED_FLAG, true)
     return !this.#isFileMisleading
   }
 
-  /** @param isSettled true while this process runs the shard, and no copy from an earlier owner is still valid */
+  /** Sets a shard's flag. @param isSettled true while this process runs it, and earlier owners' copies have expired */
   settle(shard: number, isSettled: boolean): void {
     this.#setFlag(shard, isSettled)
   }
 
-  /** Invalidates the copies that a dead owner handed out. Returns true if no other copies of the shard can exist. */
+  /** Invalidates all copies from a shard's dead owner, by truncating its file. Returns true if no others can exist. */
   endFormer(owner: string | undefined, shard: number): boolean {
     const file = owner === undefined ? undefined : this.#files?.open(owner)
     if (file === undefined) return false

@@ -1,7 +1,4 @@
-/**
- * Invalidates clients' caches. A client that caches a session has a watch on it, which notifies the client of the
- * session's next change and is then removed.
- */
+/** Invalidates clients' caches. A watch is a one-shot subscription: it tells a client when a cached session changes. */
 import type { SessionKey } from '@sojourn/core/internal'
 import { Revocations } from './revocations.js'
 
@@ -13,12 +10,12 @@ export interface Watcher {
   releaseWatch(): void
 }
 
-/** One client's subscription to one session. Once it is no longer registered, the session has changed. */
+/** One client's subscription to one session. The session's next change removes it. */
 export interface Watch {
   readonly watcher: Watcher
   /** True once an answer has allowed the client to cache the session. */
   isUsed: boolean
-  /** The next watch on the same session. */
+  /** The next watch on the same session, in a linked list. */
   next: Watch | undefined
 }
 
@@ -81,11 +78,12 @@ export class Watches {
     return isCurrent
   }
 
-  /** Removes a watch after a read, unless it is in use. A concurrent read with a valid id may have used it. */
+  /** Removes a watch after a read, unless this read or a concurrent one has allowed the client to cache the session. */
   unwatch(key: SessionKey, watch: Watch): void {
     if (!watch.isUsed && this.#find(key, watch.watcher) === watch) this.#drop(key, watch.watcher)
   }
 
+  /** Notifies the watchers of these sessions, and removes their watches. */
   changed(keys: readonly SessionKey[]): void {
     if (this.#byKey.size === 0) return
     for (const key of keys) {
@@ -114,6 +112,7 @@ export class Watches {
     if (this.#find(key, watcher)) this.#drop(key, watcher)
   }
 
+  /** Removes all watches of a client that has disconnected. */
   forget(watcher: Watcher): void {
     for (const key of [...(this.#byWatcher.get(watcher) ?? [])]) this.#drop(key, watcher)
     this.#byWatcher.delete(watcher)

@@ -1,4 +1,4 @@
-/** Checks that the options of a session cookie fit together, and relaxes them on http://localhost. */
+/** Validates the combination of a session cookie's options, and warns about settings that are unsafe in production. */
 import { refuseOption, reportUnsafe, warnOnce } from '@sojourn/core/internal'
 
 const PREFIX = /^__(?:Host|Secure)-/
@@ -48,10 +48,10 @@ export const checkAttributeCombination = (
   refuseOption('insecureLocalhost', 'it contradicts url; leave one of them out. It is for http://localhost only')
 }
 
-/** Removes the prefix of a cookie's name. */
+/** Removes `__Host-` or `__Secure-` from a cookie's name. */
 export const withoutPrefix = (name: string): string => name.replace(PREFIX, '')
 
-/** Checks the app's configured URL and not the Host header, which a proxy may set to localhost for any request. */
+/** True for plain HTTP on localhost. Only the configured `url` may relax the cookie, as a proxy can rewrite Host. */
 export const isHttpLocalhost = (url: string): boolean => {
   const { protocol, hostname } = new URL(url)
   return protocol === 'http:' && /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/.test(hostname)

@@ -3,20 +3,20 @@
 /** Returns the raw values of all cookies with this name, in order, or undefined if they exceed `maxSameName`. */
 export const findCookieValues = (header: string, name: string, maxSameName: number): string[] | undefined => {
   const values: string[] = []
-  for (let from = 0; from < header.length; ) {
-    const semicolon = header.indexOf(';', from)
+  for (let start = 0; start < header.length; ) {
+    const semicolon = header.indexOf(';', start)
     const end = semicolon < 0 ? header.length : semicolon
-    const equals = header.indexOf('=', from)
-    if (equals >= 0 && equals < end && header.slice(from, equals).trim() === name) {
+    const equals = header.indexOf('=', start)
+    if (equals >= 0 && equals < end && header.slice(start, equals).trim() === name) {
       if (values.length === maxSameName) return undefined
       values.push(header.slice(equals + 1, end).trim())
     }
-    from = end + 1
+    start = end + 1
   }
   return values
 }
 
-/** Returns the part of a header from the first to the last cookie that contains `text`, or '' if none does. */
+/** Returns the part of a Cookie header from the first to the last cookie that contains `text`, or '' if none does. */
 export const cookiesContaining = (header: string, text: string): string => {
   const first = header.indexOf(text)
   if (first < 0) return ''

@@ -10,11 +10,11 @@ import { isPosition } from './options.js'
 export interface CookieValue {
   /** The secret that opens the session. */
   readonly id: string
-  /** The position of the session's last write, for `get(id, { after })`. */
+  /** The position of the session's last write. `get(id, { after })` waits until its region has that write. */
   readonly after?: string
   /** When the cookie was issued, in milliseconds since the epoch, or 0 if unknown. Not enumerable. */
   readonly issuedAt?: number
-  /** True for the second cookie, in which the middleware keeps an anonymous visitor's session. Not enumerable. */
+  /** True for the spare cookie, which holds a visitor's session without overwriting the main cookie. Not enumerable. */
   readonly isSpare?: boolean
 }
 
@@ -31,9 +31,10 @@ const BASE64_PREFIX = '*'
 const PLAIN_ID = /^[\w.-]+$/
 /** The separator of the older format, which has percent-encoded ids and no time. */
 const OLD_SEPARATOR = ':'
-/** An id made by Sojourn, followed by a separator that a framework has percent-encoded. */
+/** Matches the start of a value whose separator a framework has percent-encoded, after an id made by Sojourn. */
 const ENCODED_SEPARATOR = /^[\w-]{22}\.[\w-]{22}%(?:21|3a)/i
 const PURPOSE = 'sojourn cookie'
+/** Percent-encoding turns one UTF-16 code unit into at most nine characters. */
 const MAX_ENCODED_CHARS = MAX_ID_CHARS * 9
 const TIME = /^[\da-z]{1,10}$/
 
@@ -70,14 +71,15 @@ export const decodeCookieValue = (
   keys: SecretKeys | undefined,
 ): IssuedValue | undefined => {
   const isEncoded = ENCODED_SEPARATOR.test(text)
-  const found = isEncoded ? undefined : parseFields(name, text, keys)
-  // In an unsigned value, a percent sign may belong to the id.
-  if (found !== undefined || !(isEncoded || (keys && text.includes('%')))) return found
+  const parsed = isEncoded ? undefined : parseFields(name, text, keys)
+  // Retry with percent-decoding, unless the value is unsigned and its percent sign may belong to the id.
+  if (parsed !== undefined || !(isEncoded || (keys && text.includes('%')))) return parsed
   return parseFields(name, tryPercentDecode(text) ?? '', keys)
 }
 
 const parseFields = (name: string, text: string, keys: SecretKeys | undefined): IssuedValue | undefined => {
   const isOldFormat = text.includes(OLD_SEPARATOR)
+  // The fields are id, after, time and signature. The older format has no time.
   const [encodedId = '', after = '', ...trailingFields] = text.split(isOldFormat ? OLD_SEPARATOR : SEPARATOR)
   const timeFields = isOldFormat ? [] : trailingFields.splice(0, 1)
   const [signature = '', extraField] = trailingFields
@@ -89,7 +91,7 @@ const parseFields = (name: string, text: string, keys: SecretKeys | undefined): 
   return { id, ...(after !== '' && { after }), issuedAt: Number.parseInt(timeFields[0] ?? '0', 36) }
 }
 
-/** Returns no bytes for a non-canonical encoding, so that a value has exactly one signature per key. */
+/** Returns no bytes unless the Base64 is canonical, so that each signature has exactly one spelling. */
 const decodeMac = (text: string): Uint8Array => {
   const mac = Buffer.from(text, 'base64url')
   return mac.length === MAC_BYTES && mac.toString('base64url') === text ? mac : new Uint8Array()
@@ -105,7 +107,7 @@ const decodeId = (encodedId: string): string | undefined => {
     : undefined
 }
 
-/** Returns undefined unless the text is an id's canonical encoding. An old-format id may have the prefix, too. */
+/** Decodes a Base64 id. Undefined unless it is canonical, since an id in the older format may also begin with `*`. */
 const fromBase64 = (text: string): string | undefined => {
   const id = Buffer.from(text, 'base64url').toString()
   const isCanonical =

@@ -7,7 +7,7 @@ import { isValidMac, MAC_BYTES, sign } from './hmac.js'
 import type { CheckCsrfOptions, CsrfTokenOptions } from './options.generated.js'
 import { CHECK_CSRF_OPTIONS, CSRF_TOKEN_OPTIONS } from './options.js'
 
-/** A token is bound to the session's handle, which stays the same when the id is rotated. */
+/** A token is bound to the session's handle: its public identifier, which stays the same when the id is rotated. */
 export interface CsrfSession {
   readonly handle: string
 }

@@ -15,7 +15,7 @@ export interface Jwks {
  * The issuer's key set, or a function that fetches it. `fresh` is true if a token names an unknown key, which may be
  * new. Anyone can send such tokens, so the function must limit how often it contacts the issuer.
  */
-export type LogoutKeys = Jwks | ((asked: { readonly fresh: boolean }) => Promise<Jwks> | Jwks)
+export type LogoutKeys = Jwks | ((options: { readonly fresh: boolean }) => Promise<Jwks> | Jwks)
 
 interface IssuerKey {
   readonly kid: unknown
@@ -33,12 +33,12 @@ export class IssuerKeys {
 
   /** Returns the key for a token's header, or undefined if none or several match. Duplicates of a key count as one. */
   find(kid: unknown, alg: TokenAlgorithm): KeyObject | undefined {
-    const [fits] = KEY_REQUIREMENTS[alg]
+    const [isSuitable] = KEY_REQUIREMENTS[alg]
     const [found, ...others] = this.#keys.filter(
-      (each) =>
-        (kid === undefined || each.kid === kid) &&
-        (each.alg === undefined || isSameAlgorithm(each.alg, alg)) &&
-        fits(each.key),
+      (candidate) =>
+        (kid === undefined || candidate.kid === kid) &&
+        (candidate.alg === undefined || isSameAlgorithm(candidate.alg, alg)) &&
+        isSuitable(candidate.key),
     )
     return others.every(({ key }) => key.equals(found!.key)) ? found?.key : undefined
   }
@@ -51,16 +51,16 @@ export class IssuerKeys {
  * @throws INVALID_OPTION if it is not a key set, has more than 256 keys, or contains a private key; the message shows
  * no key
  */
-export const readIssuerKeys = (given: unknown, option: string): IssuerKeys => {
-  const keys = typeof given === 'object' && given !== null ? (given as { keys?: unknown }).keys : undefined
+export const readIssuerKeys = (input: unknown, option: string): IssuerKeys => {
+  const keys = typeof input === 'object' && input !== null ? (input as { keys?: unknown }).keys : undefined
   if (!Array.isArray(keys) || keys.length > MAX_KEYS)
     return refuse(option, `is not a JSON Web Key Set with at most ${MAX_KEYS} keys; give { keys: [{ kty, kid, … }] }`)
   return new IssuerKeys(keys.flatMap((key, index) => readKey(key, `${option}.keys.${index}`)))
 }
 
-const readKey = (given: unknown, option: string): IssuerKey[] => {
-  if (typeof given !== 'object' || given === null) return refuse(option, 'is not a key; give a JWK')
-  const jwk = given as JsonWebKey
+const readKey = (input: unknown, option: string): IssuerKey[] => {
+  if (typeof input !== 'object' || input === null) return refuse(option, 'is not a key; give a JWK')
+  const jwk = input as JsonWebKey
   if (jwk.d !== undefined || jwk.k !== undefined) refuse(option, 'is a private or secret key; give its public half')
   if (jwk.use !== undefined && jwk.use !== 'sig') return []
   try {

@@ -1,16 +1,9 @@
-/**
- * Helpers that session tokens and logout tokens share, to turn failures of the `jose` library into errors that reveal
- * nothing of the token.
- */
+/** Turns failures of the `jose` library into errors that reveal nothing of a token, for access and logout tokens. */
 import { decodeProtectedHeader, errors } from 'jose'
 
 type JwtFault = 'malformed' | 'expired' | 'signature'
 
-/**
- * Parses the header of a JWT, without verifying it.
- * @param pattern the pattern of a valid token
- * @throws the result of `refusal('malformed')`
- */
+/** Parses a JWT's header without verifying it. @throws `toError('malformed')`, also if `pattern` does not match */
 export const parseJwtHeader = (
   jwt: string,
   pattern: RegExp,

@@ -25,27 +25,27 @@ interface ExpectedKey {
 /** Matches the first key or certificate, because OpenSSL writes curve parameters before some keys. */
 const PEM_BLOCK = /-----BEGIN ((?:[A-Z0-9]+ )*(?:KEY|CERTIFICATE))-----(.*?)(?:-----END|$)/s
 
-const advice = ({ half }: ExpectedKey): string => `give a ${half} key, as a JWK, a KeyObject, a CryptoKey or PEM`
+const adviceFor = ({ half }: ExpectedKey): string => `give a ${half} key, as a JWK, a KeyObject, a CryptoKey or PEM`
 
 /** @throws INVALID_OPTION, whose message reveals nothing of the key */
-export const readKeyHalf = (given: KeyHalf, expected: ExpectedKey): KeyObject => {
+export const readKeyHalf = (input: KeyHalf, expected: ExpectedKey): KeyObject => {
   const { half, path } = expected
-  if (types.isCryptoKey(given)) return fromCryptoKey(given as webcrypto.CryptoKey, expected)
-  if (typeof given === 'string') return fromPem(given, expected)
-  if (given instanceof Uint8Array) return fromPem(Buffer.from(given).toString(), expected)
-  if (given instanceof KeyObject)
-    return given.type === half ? given : refuseKey(path, `is a ${given.type} KeyObject; ${advice(expected)}`)
-  if (typeof given !== 'object' || given === null) return refuseKey(path, `is not a key; ${advice(expected)}`)
-  return fromJwk(given as JsonWebKey, expected)
+  if (types.isCryptoKey(input)) return fromCryptoKey(input as webcrypto.CryptoKey, expected)
+  if (typeof input === 'string') return fromPem(input, expected)
+  if (input instanceof Uint8Array) return fromPem(Buffer.from(input).toString(), expected)
+  if (input instanceof KeyObject)
+    return input.type === half ? input : refuseKey(path, `is a ${input.type} KeyObject; ${adviceFor(expected)}`)
+  if (typeof input !== 'object' || input === null) return refuseKey(path, `is not a key; ${adviceFor(expected)}`)
+  return fromJwk(input as JsonWebKey, expected)
 }
 
-const fromCryptoKey = (given: webcrypto.CryptoKey, expected: ExpectedKey): KeyObject => {
+const fromCryptoKey = (input: webcrypto.CryptoKey, expected: ExpectedKey): KeyObject => {
   const { half, path } = expected
-  if (given.type !== half) refuseKey(path, `is a ${given.type} CryptoKey; ${advice(expected)}`)
-  if (!given.usages.includes(half === 'private' ? 'sign' : 'verify'))
+  if (input.type !== half) refuseKey(path, `is a ${input.type} CryptoKey; ${adviceFor(expected)}`)
+  if (!input.usages.includes(half === 'private' ? 'sign' : 'verify'))
     refuseKey(path, 'is a CryptoKey that may not be used for signatures; give one with the usages sign and verify')
   try {
-    const key = KeyObject.from(given)
+    const key = KeyObject.from(input)
     // Throws if the public key cannot be derived from it.
     if (half === 'private') createPublicKey(key)
     return key
@@ -57,34 +57,34 @@ const fromCryptoKey = (given: webcrypto.CryptoKey, expected: ExpectedKey): KeyOb
   }
 }
 
-const fromPem = (given: string, expected: ExpectedKey): KeyObject => {
+const fromPem = (input: string, expected: ExpectedKey): KeyObject => {
   const { half, path } = expected
   // Environment variables often contain `\n` instead of line breaks.
-  const pem = given.replaceAll('\\n', '\n')
+  const pem = input.replaceAll('\\n', '\n')
   const [, label, body = ''] = PEM_BLOCK.exec(pem) ?? []
-  if (label === undefined) return refuseKey(path, `is text without a PEM block; ${advice(expected)}`)
+  if (label === undefined) return refuseKey(path, `is text without a PEM block; ${adviceFor(expected)}`)
   if (label.endsWith('CERTIFICATE'))
     return refuseKey(path, 'is a certificate; give its key, which `openssl x509 -noout -pubkey -in FILE` prints')
   if (label.startsWith('ENCRYPTED') || pem.includes('Proc-Type: 4,ENCRYPTED'))
     return refuseKey(path, 'is encrypted; decrypt it with `openssl pkey -in FILE`, or give a KeyObject')
   if (label.endsWith('PRIVATE KEY') !== (half === 'private'))
-    return refuseKey(path, `is the other half of a key; ${advice(expected)}`)
+    return refuseKey(path, `is the other half of a key; ${adviceFor(expected)}`)
   // Settings files and variables may indent or join the lines.
   const lines = body.replaceAll(/\s/g, '').match(/.{1,64}/g) ?? []
   const block = [`-----BEGIN ${label}-----`, ...lines, `-----END ${label}-----`].join('\n')
   return importKey(() => (half === 'private' ? createPrivateKey(block) : createPublicKey(block)), expected)
 }
 
-const fromJwk = (given: JsonWebKey, expected: ExpectedKey): KeyObject => {
+const fromJwk = (input: JsonWebKey, expected: ExpectedKey): KeyObject => {
   const { half, path } = expected
-  const isPrivate = given.d !== undefined
-  if (isPrivate !== (half === 'private')) refuseKey(path, `is the other half of a key; ${advice(expected)}`)
-  if (given.kid !== undefined && given.kid !== expected.kid)
+  const isPrivate = input.d !== undefined
+  if (isPrivate !== (half === 'private')) refuseKey(path, `is the other half of a key; ${adviceFor(expected)}`)
+  if (input.kid !== undefined && input.kid !== expected.kid)
     refuseKey(path, 'has another kid in its JWK; give the same one, or leave it out there')
-  if (given.alg !== undefined && !isSameAlgorithm(given.alg, expected.alg))
+  if (input.alg !== undefined && !isSameAlgorithm(input.alg, expected.alg))
     refuseKey(path, 'has another alg in its JWK; give the same one, or leave it out there')
-  if (given.use !== undefined && given.use !== 'sig') refuseKey(path, 'is for encryption; give one for signatures')
-  const key = { key: given, format: 'jwk' } as const
+  if (input.use !== undefined && input.use !== 'sig') refuseKey(path, 'is for encryption; give one for signatures')
+  const key = { key: input, format: 'jwk' } as const
   return importKey(() => (isPrivate ? createPrivateKey(key) : createPublicKey(key)), expected)
 }
 
@@ -93,6 +93,6 @@ const importKey = (create: () => KeyObject, expected: ExpectedKey): KeyObject =>
     return create()
   } catch {
     // The original error could reveal the key.
-    return refuseKey(expected.path, `cannot be read; ${advice(expected)}`)
+    return refuseKey(expected.path, `cannot be read; ${adviceFor(expected)}`)
   }
 }

@@ -35,8 +35,8 @@ export const LOGOUT_RULES = {
     {
       ...ALGORITHM_LIST,
       // Also allow the alternative name of each listed algorithm.
-      read: (given: readonly TokenAlgorithm[]) =>
-        ALGORITHMS.filter((name) => given.some((each) => isSameAlgorithm(each, name))),
+      read: (allowed: readonly TokenAlgorithm[]) =>
+        ALGORITHMS.filter((name) => allowed.some((listed) => isSameAlgorithm(listed, name))),
     },
     'Signature algorithms that are accepted',
     'all that are supported',

@@ -91,8 +91,8 @@ export class LogoutTokens {
 
   /** @throws TOKEN_INVALID */
   #checkHeader(jwt: string): Header {
-    const { alg, kid, typ, ...others } = parseJwtHeader(jwt, COMPACT_JWT, logoutTokenError)
-    if (FORBIDDEN_HEADERS.some((name) => Object.hasOwn(others, name))) throw logoutTokenError('header')
+    const { alg, kid, typ, ...otherParameters } = parseJwtHeader(jwt, COMPACT_JWT, logoutTokenError)
+    if (FORBIDDEN_HEADERS.some((name) => Object.hasOwn(otherParameters, name))) throw logoutTokenError('header')
     const type = typeof typ === 'string' ? typ.toLowerCase().replace(/^application\//, '') : typ
     if (!ACCEPTED_TYPES.includes(type)) throw logoutTokenError('type')
     const { algorithms = Object.keys(KEY_REQUIREMENTS) as TokenAlgorithm[] } = this.#settings

@@ -1,10 +1,10 @@
 /** Caches the results of verifying signed cookies and tokens, so that each signature is checked only once. */
 
 /**
- * An approximate LRU cache of at most `max` entries, in two generations. A hit moves an entry to the young generation.
- * When that is full, it replaces the old one, whose entries are dropped. A hit in the young generation writes nothing.
+ * An approximate LRU cache of at most `max` entries, in two generations. New and recently used entries are in the young
+ * one. When that is full, it becomes the old one, and the previous old one is dropped. So most hits need no write.
  *
- * The secret texts are not hashed, because anyone who can read this memory can also read incoming requests.
+ * The keys are secrets, but are not hashed: anyone who can read this memory can also read incoming requests.
  */
 export class LruCache<T> {
   readonly #generationSize: number

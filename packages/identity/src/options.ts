@@ -61,8 +61,8 @@ const SAME_SITE = choiceRule(['lax', 'strict', 'none'])
 const WITHOUT_ORIGIN = choiceRule(['refuse', 'allow'])
 
 /** The rule for an option that cannot be turned off: its only valid value is `true`. */
-const onlyTrueRule = (why: string): OptionRule<true, true> =>
-  typedOption<true>('true', { allowed: `true, or leave it out: ${why}`, takes: (value) => value === true })
+const onlyTrueRule = (reason: string): OptionRule<true, true> =>
+  typedOption<true>('true', { allowed: `true, or leave it out: ${reason}`, takes: (value) => value === true })
 
 const DOMAIN_RULE = textRule('a domain such as shop.example, without a dot before it', (domain) => DOMAIN.test(domain))
 const PATH_RULE = textRule('a path such as /, without spaces and semicolons', (path) => PATH.test(path))
@@ -78,7 +78,7 @@ const SCOPE_LIST_RULE = listRule(SCOPE_RULE, {
 type FormerScope = Pick<CookieAttributes, 'domain' | 'path' | 'partitioned'>
 const FORMERLY_RULE: OptionRule<readonly CookiePlace[], readonly FormerScope[]> = {
   ...SCOPE_LIST_RULE,
-  read: (given) => given.map(({ domain, path = '/', partitioned = false }) => ({ domain, path, partitioned })),
+  read: (scopes) => scopes.map(({ domain, path = '/', partitioned = false }) => ({ domain, path, partitioned })),
 }
 
 export const COOKIE_OPTIONS = {

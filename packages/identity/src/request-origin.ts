@@ -12,9 +12,8 @@ export interface WrittenRequest {
 }
 
 /**
- * The reason why a request is allowed: its method only reads, a page of the same origin sent it, the user opened it
- * directly (address bar or bookmark), a page of a listed origin sent it, or it has no origin and `withoutOrigin` allows
- * that.
+ * Why a request is allowed. `user` means that the user opened it directly, from the address bar or a bookmark, and
+ * `no-origin` that it has neither header, which the option `withoutOrigin` permits.
  */
 export type OriginVerdict = 'safe-method' | 'same-origin' | 'user' | 'listed-origin' | 'no-origin'
 

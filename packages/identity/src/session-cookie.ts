@@ -1,7 +1,6 @@
 /**
- * Writes, reads and clears the cookie that holds a session's id in the browser. The middleware uses it, and so can apps
- * that call the session API directly. The "spare" cookie is a second one, in which the middleware keeps an anonymous
- * visitor's session.
+ * Writes, reads and clears the cookie that holds a session's id, for the middleware and for apps that call the session
+ * API directly. A second, "spare" cookie holds a visitor's session where overwriting the main one could log a user out.
  */
 import {
   checkId,
@@ -39,7 +38,7 @@ const MAX_TIME_MS = 8_640_000_000_000_000
 /** 400 days, the longest life of a cookie in browsers (RFC 6265bis). Some frameworks refuse more. */
 const MAX_AGE_SECONDS = 34_560_000
 
-/** The suffix of the spare cookie's name. It says "guest" for a visitor, and browsers have it stored. */
+/** The suffix of the spare cookie's name. It must not change, because browsers have such cookies stored. */
 const SPARE_SUFFIX = '-guest'
 
 /** Cookies longer than this are not cached, but parsed for every request. */
@@ -78,7 +77,6 @@ export interface FrameworkCookie {
 
 /** Writes and reads the cookie of a session. */
 export interface SessionCookie {
-  /** The cookie's name. */
   readonly name: string
   readonly sameSite?: 'lax' | 'strict' | 'none'
   /** The origin of the option `url`. */
@@ -90,7 +88,7 @@ export interface SessionCookie {
    */
   serialize(session: CookieSession, options?: SerializeOptions): string
   /**
-   * Returns several Set-Cookie values: first those that delete the cookies of `formerly`, then that of `serialize`.
+   * Like `serialize`, but first deletes the cookies that were set with an earlier domain or path (option `formerly`).
    * @example response.setHeader('set-cookie', cookie.serializeAll(session))
    * @throws as `serialize`
    */
@@ -110,7 +108,7 @@ export interface SessionCookie {
    */
   clear(): string
   /**
-   * Also deletes the cookies of `formerly`.
+   * Like `clear`, but also deletes the cookies that were set with an earlier domain or path (option `formerly`).
    * @example response.setHeader('set-cookie', cookie.clearAll())
    */
   clearAll(): string[]
@@ -166,41 +164,41 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
   const formerScopes = formerly.map(({ domain, path, partitioned }, index): CookieAttributes => {
     if (settings.name.startsWith('__Host-') && (domain !== undefined || path !== '/'))
       refuseOption(`formerly.${index}`, 'a __Host- cookie never had a domain or a path; leave both out')
-    const isCurrent = [domain === settings.domain, path === settings.path, partitioned === settings.partitioned]
+    const matchesCurrent = [domain === settings.domain, path === settings.path, partitioned === settings.partitioned]
     // On localhost the cookie has no domain, so an older one may have the same attributes.
-    if (!isLocalhost && isCurrent.every(Boolean))
+    if (!isLocalhost && matchesCurrent.every(Boolean))
       refuseOption(`formerly.${index}`, 'the cookie has these values now; give former ones')
     return { ...attributes, domain, path, partitioned }
   })
   if (isProduction()) reportUnsafeCookie({ isLocal: isLocalhost, isSigned: keys !== undefined, acceptUnsigned })
   else if (isLocalhost && settings.url === undefined) warnInsecure(name)
 
-  const buildCookie = (session: CookieSession, given: SerializeOptions) => {
-    checkOptions(given, SERIALIZE_TABLE, 'serialize')
-    const { after, now = clock?.now() ?? storeTime(session), issuedAt = keys && now, spare } = given
+  const buildCookie = (session: CookieSession, overrides: SerializeOptions) => {
+    checkOptions(overrides, SERIALIZE_TABLE, 'serialize')
+    const { after, now = clock?.now() ?? storeTime(session), issuedAt = keys && now, spare } = overrides
     const [named, livesForMs] = [spare ? name + SPARE_SUFFIX : name, session.expiresAt - now]
     const value = encodeCookieValue(named, { id: session.id, after, issuedAt }, keys)
     return livesForMs > 0 ? { named, value, livesForMs, now } : { named, value: '', livesForMs: 0, now }
   }
   const deletionHeader = (scope: CookieAttributes) => formatSetCookie(name, '', scope, 0, 0)
   const readValues = createValueReader(name, acceptUnsigned ? undefined : keys, limits)
-  const watchHost = isLocalhost ? createHostWatcher(name) : undefined
+  const warnIfNotLocalhost = isLocalhost ? createHostCheck(name) : undefined
   const cookie: SessionCookie = {
     name,
     sameSite: settings.sameSite,
     origin: settings.url === undefined ? undefined : new URL(settings.url).origin,
-    serialize(session, given = {}) {
+    serialize(session, overrides = {}) {
       checkSession(session)
-      const { named, value, livesForMs, now } = buildCookie(session, given)
+      const { named, value, livesForMs, now } = buildCookie(session, overrides)
       return formatSetCookie(named, value, attributes, livesForMs, now)
     },
-    serializeAll: (session, given) => [
-      ...(given?.spare ? [] : formerScopes.map(deletionHeader)),
-      cookie.serialize(session, given),
+    serializeAll: (session, overrides) => [
+      ...(overrides?.spare ? [] : formerScopes.map(deletionHeader)),
+      cookie.serialize(session, overrides),
     ],
-    attributes(session, given = {}) {
+    attributes(session, overrides = {}) {
       if (session !== null) checkSession(session)
-      const { named = name, value = '', livesForMs = 0 } = session === null ? {} : buildCookie(session, given)
+      const { named = name, value = '', livesForMs = 0 } = session === null ? {} : buildCookie(session, overrides)
       const { domain, path, sameSite, partitioned, isSecure } = attributes
       const maxAge = Math.min(Math.ceil(livesForMs / 1_000), MAX_AGE_SECONDS)
       const others = { path, maxAge, httpOnly: true, secure: isSecure, sameSite } as const
@@ -214,7 +212,7 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
     clearAll: () => [...formerScopes, attributes].map(deletionHeader),
     read: (source) => cookie.readAll(source)[0],
     readAll(source) {
-      watchHost?.(source)
+      warnIfNotLocalhost?.(source)
       return [...readValues(source)]
     },
     async find(source, sessions) {
@@ -229,31 +227,32 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
   return cookie
 }
 
-/** Returns a function that reads the values of this cookie in a request, and caches the most recent results. */
+/** Returns a function that parses and verifies this cookie's values in a request, newest first, and caches them. */
 const createValueReader = (name: string, keys: SecretKeys | undefined, limits: CookieLimits) => {
   const cache = new LruCache<readonly CookieValue[]>(limits.maxRemembered)
   return (source: CookieSource): readonly CookieValue[] => {
     const sourceText = cookieTextOf(source)
     if (sourceText === undefined || sourceText.length > limits.maxHeaderBytes) return []
-    const isHeader = sourceText !== source
+    // A string may be a whole Cookie header or just this cookie's value. Only headers of a request object are cached.
+    const isFromRequest = sourceText !== source
     // Leave other cookies out of the cache key. Those of analytics, for example, are long and change often.
-    const relevantText = isHeader ? cookiesContaining(sourceText, name) : sourceText
-    const cached = relevantText === '' ? [] : isHeader ? cache.get(relevantText) : undefined
+    const relevantText = isFromRequest ? cookiesContaining(sourceText, name) : sourceText
+    const cached = relevantText === '' ? [] : isFromRequest ? cache.get(relevantText) : undefined
     if (cached !== undefined) return cached
     // Copy the text, because a cached slice would keep the whole header in memory.
     const text = relevantText === sourceText ? relevantText : structuredClone(relevantText)
-    const isBareValue = !isHeader && !/[=;]/.test(text)
-    const valuesOf = (named: string) =>
-      (isBareValue ? [text] : (findCookieValues(text, named, limits.maxSameName) ?? []))
-        .flatMap((value) => decodeCookieValue(named, value, keys) ?? [])
+    const isBareValue = !isFromRequest && !/[=;]/.test(text)
+    const valuesOf = (cookieName: string) =>
+      (isBareValue ? [text] : (findCookieValues(text, cookieName, limits.maxSameName) ?? []))
+        .flatMap((value) => decodeCookieValue(cookieName, value, keys) ?? [])
         .reverse()
         .sort((one, other) => other.issuedAt - one.issuedAt)
-    const found = valuesOf(name)
+    const mainValues = valuesOf(name)
     // A bare unsigned value must look like one of Sojourn's ids, because it could also be a malformed Cookie header.
-    if (isBareValue && keys === undefined && found.some(({ id }) => resolveId(id).secret === undefined)) return []
-    const spares = !isBareValue && text.includes(name + SPARE_SUFFIX) ? valuesOf(name + SPARE_SUFFIX) : []
-    const values = deduplicate([...found, ...spares], spares)
-    if (isHeader && values.length > 0 && text.length <= MAX_CACHED_CHARS) cache.add(text, values)
+    if (isBareValue && keys === undefined && mainValues.some(({ id }) => resolveId(id).secret === undefined)) return []
+    const spareValues = !isBareValue && text.includes(name + SPARE_SUFFIX) ? valuesOf(name + SPARE_SUFFIX) : []
+    const values = deduplicate([...mainValues, ...spareValues], spareValues)
+    if (isFromRequest && values.length > 0 && text.length <= MAX_CACHED_CHARS) cache.add(text, values)
     return values
   }
 }
@@ -276,7 +275,7 @@ const cookieTextOf = (source: CookieSource): string | undefined => {
 }
 
 /** Returns a function that warns if a browser reached the app by another host than localhost. */
-const createHostWatcher = (name: string) => {
+const createHostCheck = (name: string) => {
   let lastHost: string | undefined
   return (source: CookieSource): void => {
     const headers = headersOf(source)
@@ -287,7 +286,7 @@ const createHostWatcher = (name: string) => {
   }
 }
 
-/** Removes duplicate ids, and hides the fields that only middleware needs. */
+/** Removes duplicate ids, and makes `issuedAt` and `isSpare` non-enumerable, as only the middleware needs them. */
 const deduplicate = (values: readonly IssuedValue[], spares: readonly IssuedValue[]): CookieValue[] =>
   values
     .filter(({ id }, index) => values.findIndex((other) => other.id === id) === index)

@@ -38,7 +38,6 @@ const readIssueOptions = settingsReader(ISSUE_OPTIONS, 'issue')
 const readRefreshOptions = settingsReader(REFRESH_OPTIONS, 'refresh')
 const VERIFY_TABLE = optionTable<Options>(VERIFY_OPTIONS)
 
-/** The result of `refresh`. */
 export interface Refreshed<S> {
   /** The session with its new id, which serves as the next refresh token. */
   readonly session: S
@@ -52,12 +51,12 @@ export type TokensOf<S extends TokenSession> = SessionTokensOptions & { readonly
 export class SessionTokens<S extends TokenSession = TokenSession> {
   readonly #settings: SettingsOf<typeof TOKENS_OPTIONS>
   readonly #verifiedTokens: LruCache<TokenClaims>
-  #ring: TokenRing
+  #keyRing: TokenRing
 
   /** @internal */
   constructor(options: TokensOf<S>) {
     this.#settings = readOptions(options)
-    this.#ring = this.#settings.keys
+    this.#keyRing = this.#settings.keys
     this.#verifiedTokens = new LruCache(this.#settings.limits.maxRememberedTokens)
   }
 
@@ -69,7 +68,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    */
   async issue(id: string, options: IssueOptions = {}): Promise<string> {
     const settings = readIssueOptions(options)
-    return this.#sign(await this.#getLoggedInSession(id), settings, this.#ring.active)
+    return this.#sign(await this.#getLoggedInSession(id), settings, this.#keyRing.active)
   }
 
   /**
@@ -79,11 +78,11 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @throws TOKEN_INVALID, with a `reason`
    */
   async verify(jwt: string, options?: VerifyOptions): Promise<TokenClaims> {
-    const found = this.#verifyClaims(jwt, options)
-    const claims = found instanceof Promise ? await found : found
+    const claimsOrPromise = this.#verifyClaims(jwt, options)
+    const claims = claimsOrPromise instanceof Promise ? await claimsOrPromise : claimsOrPromise
     const { sessions } = this.#settings
-    const live = sessions.isLiveNow ? sessions.isLiveNow(claims.sid) : sessions.isLive(claims.sid)
-    if (!(typeof live === 'boolean' ? live : await live)) throw tokenError('ended')
+    const isLive = sessions.isLiveNow ? sessions.isLiveNow(claims.sid) : sessions.isLive(claims.sid)
+    if (!(typeof isLive === 'boolean' ? isLive : await isLive)) throw tokenError('ended')
     return claims
   }
 
@@ -105,7 +104,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
     const cached = this.#verifiedTokens.get(jwt)
     return cached
       ? this.#checkValidity(jwt, cached, options)
-      : this.#verifySignature(jwt).then((read) => this.#checkValidity(jwt, read, options))
+      : this.#verifySignature(jwt).then((claims) => this.#checkValidity(jwt, claims, options))
   }
 
   /** Checks the times and the audience, which can differ for each use of a cached token. @throws TOKEN_INVALID */
@@ -118,8 +117,8 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   }
 
   /**
-   * Rotates the session's id and issues a token. The old id works for `grace` longer, so that a client that lost the
-   * answer can try again. Later use of it is refused, and the store emits `reused`.
+   * Rotates the session's id, which serves as the refresh token, and issues an access token. The old id stays valid for
+   * `grace`, so that a client that lost the response can retry. Any later use is refused, and the store emits `reused`.
    * @example
    * const { session, token } = await tokens.refresh(id)
    * @throws SESSION_NOT_FOUND; INVALID_OPTION if nobody is logged in to the session
@@ -127,7 +126,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   async refresh(id: string, options: RefreshOptions = {}): Promise<Refreshed<S>> {
     const { grace, ...settings } = readRefreshOptions(options)
     // Check everything before the rotation, because a failure must leave the client with a valid id.
-    const key = this.#ring.active
+    const key = this.#keyRing.active
     await this.#getLoggedInSession(id)
     const sessions = this.#settings.sessions as TokenSessions<S>
     const session = await sessions.rotate(id, grace === 0 ? {} : { grace })
@@ -139,7 +138,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @example response.end(JSON.stringify(tokens.jwks()))
    */
   jwks(): { readonly keys: readonly PublicJwk[] } {
-    return this.#ring.jwks()
+    return this.#keyRing.jwks()
   }
 
   /**
@@ -149,7 +148,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @throws INVALID_OPTION; the old keys then stay in use
    */
   replaceKeys(keys: TokenKeys): void {
-    this.#ring = new TokenRing(keys)
+    this.#keyRing = new TokenRing(keys)
     this.#verifiedTokens.clear()
   }
 
@@ -210,9 +209,9 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   /** Verifies the signature, and caches the claims. @throws TOKEN_INVALID */
   async #verifySignature(jwt: string): Promise<TokenClaims> {
     const { issuer, clockTolerance } = this.#settings
-    const ring = this.#ring
+    const keyRing = this.#keyRing
     const { kid, alg } = checkHeader(jwt)
-    const key = typeof kid === 'string' ? ring.find(kid) : undefined
+    const key = typeof kid === 'string' ? keyRing.find(kid) : undefined
     if (key === undefined) throw tokenError('key')
     if (!isSameAlgorithm(alg, key.alg)) throw tokenError('algorithm')
     try {
@@ -225,7 +224,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
       })
       const claims = readClaims(payload)
       // Do not cache the token if the keys were replaced meanwhile, because its key may be gone.
-      if (ring === this.#ring) this.#verifiedTokens.add(jwt, claims)
+      if (keyRing === this.#keyRing) this.#verifiedTokens.add(jwt, claims)
       return claims
     } catch (error) {
       throw safeErrorOf(error)

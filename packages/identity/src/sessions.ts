@@ -12,10 +12,10 @@ export interface TokenSession {
   /** The user who logged in. */
   readonly subject?: string | undefined
   /** The time and method of the login. */
-  readonly auth?: SessionProof | undefined
+  readonly auth?: LoginDetails | undefined
 }
 
-interface SessionProof {
+interface LoginDetails {
   /** Milliseconds since the epoch. */
   readonly time: number
   readonly acr?: string | undefined
@@ -29,9 +29,6 @@ export interface TokenSessions<S extends TokenSession = TokenSession> {
   isLive(handle: string): Promise<boolean>
   /** Like `isLive`, but returns synchronously if the answer is in memory. */
   isLiveNow?(handle: string): boolean | Promise<boolean>
-  /**
-   * Returns the time on the clock by which sessions expire, in milliseconds since the epoch. If it is undefined, this
-   * machine's clock is used.
-   */
+  /** Returns the store's time in milliseconds since the epoch. Without it, this machine's clock is used. */
   now?(): number | undefined
 }

@@ -1,7 +1,4 @@
-/**
- * Reads the signed cookies of express-session and @fastify/session, so that an app can migrate without logging users
- * out.
- */
+/** Reads the signed cookies of express-session and @fastify/session, so that a migration logs nobody out. */
 import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
 import { findCookieValues } from './cookie-header.js'
 import { tryPercentDecode } from './cookie-value.js'

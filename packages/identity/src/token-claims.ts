@@ -63,10 +63,7 @@ const isTime = (value: unknown): value is number => Number.isSafeInteger(value) 
 const isOptional = (value: unknown, isValid: (value: unknown) => boolean): boolean =>
   value === undefined || isValid(value)
 
-/**
- * Returns the frozen claims of a payload whose signature is valid. @throws TOKEN_INVALID for claims that `issue` would
- * not write
- */
+/** Returns the frozen claims of a verified payload. @throws TOKEN_INVALID for claims that `issue` would not write */
 export const readClaims = (payload: { readonly [claim: string]: unknown }): TokenClaims => {
   const { iss, aud, sub, client_id, sid, iat, exp, jti, auth_time, acr, amr } = payload
   const isValid =
@@ -99,8 +96,8 @@ export const readClaims = (payload: { readonly [claim: string]: unknown }): Toke
 const freezeIfArray = (value: unknown): unknown => (Array.isArray(value) ? Object.freeze([...value]) : value)
 
 /** Removes undefined fields, as JSON would. */
-export const withoutUndefined = <T extends object>(given: T): T =>
-  Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as T
+export const withoutUndefined = <T extends object>(object: T): T =>
+  Object.fromEntries(Object.entries(object).filter(([, value]) => value !== undefined)) as T
 
 /**
  * Checks the conditions that may change between two uses of a token.
@@ -120,6 +117,6 @@ export const checkClaims = (
 }
 
 const matchesAudience = (aud: Audience, audiences: Audience): boolean => {
-  if (typeof audiences !== 'string') return audiences.some((each) => matchesAudience(aud, each))
+  if (typeof audiences !== 'string') return audiences.some((audience) => matchesAudience(aud, audience))
   return typeof aud === 'string' ? aud === audiences : aud.includes(audiences)
 }

@@ -49,14 +49,14 @@ export class TokenRing {
   readonly #keys = new Map<string, VerifyingKey>()
   readonly #active: SigningKey | undefined
 
-  constructor(given: TokenKeys) {
-    const keys = readKeys(given)
+  constructor(input: TokenKeys) {
+    const keys = readKeys(input)
     for (const [index, key] of keys.entries()) {
       if (this.#keys.has(key.kid)) refuse(`keys.keys.${index}.kid`, 'is used by another key; give each key its own')
       this.#keys.set(key.kid, key)
     }
-    if (given.active === null) return
-    const active = keys.find((key): key is SigningKey => key.kid === given.active && 'privateKey' in key)
+    if (input.active === null) return
+    const active = keys.find((key): key is SigningKey => key.kid === input.active && 'privateKey' in key)
     this.#active = active ?? refuse('keys.active', 'names no key with a privateKey; give the kid of one')
   }
 
@@ -79,21 +79,21 @@ export class TokenRing {
   }
 }
 
-const readKeys = (given: TokenKeys): (VerifyingKey | SigningKey)[] => {
-  if (typeof given !== 'object' || given === null) return refuse('keys', 'are not set; give { active, keys }')
-  const { active: _, keys, ...others } = given
-  const [other] = Object.keys(others)
-  if (other !== undefined) return refuse(`keys.${other}`, 'is not an option; give active and keys')
+const readKeys = (input: TokenKeys): (VerifyingKey | SigningKey)[] => {
+  if (typeof input !== 'object' || input === null) return refuse('keys', 'are not set; give { active, keys }')
+  const { active: _, keys, ...unknownOptions } = input
+  const [unknownName] = Object.keys(unknownOptions)
+  if (unknownName !== undefined) return refuse(`keys.${unknownName}`, 'is not an option; give active and keys')
   return Array.isArray(keys) && keys.length > 0 && keys.length <= MAX_KEYS
     ? keys.map((key, index) => readKey(key, `keys.keys.${index}`))
     : refuse('keys.keys', `is not a list of 1 to ${MAX_KEYS} keys; give [{ kid, alg, privateKey }]`)
 }
 
-const readKey = (given: TokenKey, path: string): VerifyingKey | SigningKey => {
-  if (typeof given !== 'object' || given === null) return refuse(path, 'is not a key; give { kid, alg, privateKey }')
-  const { kid, alg = 'EdDSA', privateKey, publicKey, ...others } = given
-  const [other] = Object.keys(others)
-  if (other !== undefined) refuse(path, 'has an unknown option; give kid, alg, and privateKey or publicKey')
+const readKey = (input: TokenKey, path: string): VerifyingKey | SigningKey => {
+  if (typeof input !== 'object' || input === null) return refuse(path, 'is not a key; give { kid, alg, privateKey }')
+  const { kid, alg = 'EdDSA', privateKey, publicKey, ...unknownOptions } = input
+  const [unknownName] = Object.keys(unknownOptions)
+  if (unknownName !== undefined) refuse(path, 'has an unknown option; give kid, alg, and privateKey or publicKey')
   if (typeof kid !== 'string' || !KID.test(kid))
     refuse(`${path}.kid`, 'is not a valid name; give 1 to 64 letters, digits, . _ -')
   if (!Object.hasOwn(KEY_REQUIREMENTS, alg))
@@ -103,8 +103,8 @@ const readKey = (given: TokenKey, path: string): VerifyingKey | SigningKey => {
   const name = privateKey === undefined ? 'publicKey' : 'privateKey'
   const half = name === 'privateKey' ? 'private' : 'public'
   const key = readKeyHalf((privateKey ?? publicKey)!, { half, kid, alg, path: `${path}.${name}` })
-  const [fits, description] = KEY_REQUIREMENTS[alg]
-  if (!fits(key)) refuse(`${path}.${name}`, `does not fit ${alg}; give ${description}, or the alg of this key`)
+  const [isSuitable, description] = KEY_REQUIREMENTS[alg]
+  if (!isSuitable(key)) refuse(`${path}.${name}`, `does not fit ${alg}; give ${description}, or the alg of this key`)
   return name === 'privateKey'
     ? { kid, alg, privateKey: key, publicKey: createPublicKey(key) }
     : { kid, alg, publicKey: key }

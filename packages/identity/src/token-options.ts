@@ -44,7 +44,7 @@ const TOKEN_KEYS: OptionRule<TokenKeys, TokenRing> = {
       takes: (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
     }),
   ),
-  read: (given) => new TokenRing(given),
+  read: (keys) => new TokenRing(keys),
 }
 
 export const TOKENS_OPTIONS = {

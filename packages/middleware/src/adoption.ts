@@ -1,6 +1,6 @@
 /**
- * Migrates sessions from an app's previous store (the option `adoptFrom`). A session is copied to Sojourn when a
- * request first asks for it, so switching stores logs nobody out.
+ * Migrates sessions from an app's previous store (the option `adoptFrom`), so that switching stores logs nobody out.
+ * When a request names a session that Sojourn lacks, the session is "adopted": read from that store, and copied here.
  */
 import { types } from 'node:util'
 import {
@@ -25,7 +25,7 @@ export interface LegacyStore {
 
 /** The sessions of an app's previous middleware, which requests identify by that middleware's cookie. */
 export interface FormerSessions {
-  /** The number of sessions that were taken over. */
+  /** The number of sessions that were copied from the previous store. */
   readonly adopted: number
   /** The number of failed reads of the previous store, and of sessions that Sojourn could not store. */
   readonly failed: number
@@ -39,7 +39,7 @@ export interface FormerSessions {
   find(id: string, adopter: Adopter): MaybePromise<Session | undefined>
 }
 
-/** The destination of adopted sessions. */
+/** The Sojourn store that receives adopted sessions, and the functions that convert them. */
 export interface Adopter extends LoginOptions {
   readonly sessions: SessionApi
   readonly clock: Clock
@@ -47,7 +47,7 @@ export interface Adopter extends LoginOptions {
   readonly dataOf: (legacy: object) => Data
 }
 
-/** Errors that concern just one session. That session is not adopted, so that its user's requests still work. */
+/** Errors that concern just one session. Its request continues without it, instead of failing. */
 const UNSTORABLE_CODES = ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'] as const
 
 /** Adopts sessions from the previous store on demand, and counts the results. */
@@ -58,7 +58,7 @@ export class Adoption {
   readonly timeoutMs: number
   /** The adoptions in progress by id, so that concurrent requests read the previous store once. */
   readonly #inProgress = new Map<string, Promise<Session | undefined>>()
-  /** The number of sessions that were taken over. */
+  /** The number of sessions that were copied from the previous store. */
   adopted = 0
   /** The number of failed reads of the previous store, and of sessions that Sojourn could not store. */
   failed = 0
@@ -70,15 +70,15 @@ export class Adoption {
   }
 
   /**
-   * Adopts and returns the session if the previous store has it, and it has neither ended nor expired here.
-   * @throws UNAVAILABLE if that store fails. A request that continued anonymously would replace the user's cookie
+   * Adopts and returns a session of the previous store, unless it has ended or expired in Sojourn.
+   * @throws UNAVAILABLE if that store fails, because continuing as a visitor would overwrite the user's cookie
    */
   take(sid: string, adopter: Adopter): MaybePromise<Session | undefined> {
-    const running = this.#inProgress.get(sid)
-    if (running || !this.from) return running
-    const adopting = this.#adopt(sid, this.from, adopter).finally(() => this.#inProgress.delete(sid))
-    this.#inProgress.set(sid, adopting)
-    return adopting
+    const inProgress = this.#inProgress.get(sid)
+    if (inProgress || !this.from) return inProgress
+    const adoption = this.#adopt(sid, this.from, adopter).finally(() => this.#inProgress.delete(sid))
+    this.#inProgress.set(sid, adoption)
+    return adoption
   }
 
   /**
@@ -137,6 +137,7 @@ export class Adoption {
     )
   }
 
+  /** Calls the previous store's `get`, which may use a callback or a promise. @throws TIMEOUT */
   #readLegacy(sid: string, from: LegacyStore, clock: Clock): Promise<object | null | undefined> {
     return new Promise((resolve, reject) => {
       let hasResolvedEmpty = false
@@ -151,9 +152,9 @@ export class Adoption {
         else resolve(session as object | null | undefined)
       }
       try {
-        const returned = from.get(sid, onResult)
-        if (!types.isPromise(returned)) return
-        returned.then((session) => {
+        const result = from.get(sid, onResult)
+        if (!types.isPromise(result)) return
+        result.then((session) => {
           // An async `get` that takes a callback may resolve to undefined, and call back later.
           if (session !== undefined || from.get.length === 1) onResult(null, session)
           else hasResolvedEmpty = true
@@ -199,9 +200,8 @@ const storeAdopted = async (
 }
 
 /**
- * Returns the idle timeout of an adopted session. The previous store extended its own deadline on each use, but not the
- * stored cookie's. This request is a use too, so the session gets its full idle timeout. Only a cookie without a
- * `maxAge` has a fixed end.
+ * Returns the idle timeout of an adopted session, in milliseconds. Adoption counts as a use, so a cookie with a
+ * `maxAge` gets all of it again: its stored `expires` may be stale. Without a `maxAge`, `expires` is a fixed end.
  */
 export const idleTimeoutOf = (legacy: object, now: number): number | undefined => {
   const { cookie, _maxAge } = legacy as { cookie?: { originalMaxAge?: unknown; expires?: unknown }; _maxAge?: unknown }

@@ -47,7 +47,7 @@ export interface SessionMethods {
 /** The session of a request: its data, to change in place, and {@link SessionMethods}. */
 export type AppSession<T extends object = { [key: string]: AnyData }> = T & SessionMethods
 
-/** The per-request state to which a session object delegates its methods. */
+/** The per-request state to which a session object delegates its methods. `RequestSession` implements it. */
 export interface SessionOwner {
   readonly settings: MiddlewareSettings
   readonly request: object
@@ -55,9 +55,9 @@ export interface SessionOwner {
   /** The id of the stored session, if there is one. */
   readonly id: string | undefined
   readonly handle: SessionKey | undefined
-  /** Undefined if even the store's default is not known yet. */
+  /** Undefined while the session store is being opened, because its default is not known yet. */
   readonly idleTimeoutMs: number | undefined
-  /** Returns the id that the browser will have after this request. */
+  /** Returns the id that the browser will have after this request, and reserves a new one if necessary. */
   lastingId(): string
   save(): Promise<void>
   reload(): Promise<void>
@@ -67,7 +67,7 @@ export interface SessionOwner {
   remember(duration: Duration | 'default'): void
 }
 
-/** Reports a result by callback or promise. If nobody awaits a failure, the save before the response handles it. */
+/** Reports an outcome by callback, or else by promise. An ignored rejection is left to the request's final save. */
 export const answer = (operation: Promise<void>, callback: Callback | undefined): Promise<void> => {
   if (typeof callback === 'function') return operation.then(() => callback(), callback)
   operation.catch(() => {})
@@ -89,7 +89,7 @@ export class BaseSession {
     return typeof session === 'object' && session !== null && #owner in session ? session.#owner : undefined
   }
 
-  /** Returns the part of the stored data that the app sees. */
+  /** Returns the part of the stored data that the app sees. A subclass may hide fields. */
   static visible(data: Data): Data {
     return data
   }
@@ -143,15 +143,10 @@ const setField = (session: object, key: string, value: unknown): void => {
   Object.defineProperty(session, key, { value, configurable: true, enumerable: true, writable: true })
 }
 
-/**
- * Maps each value of `session.flash`, which is both a function and an object, to the plain object that holds its
- * fields.
- */
+/** Maps each `session.flash` proxy (see `methodWithFields`) to the plain object that holds its fields. */
 const flashFields = new WeakMap<object, Fields>()
 
-/**
- * Returns the value of `session.flash`. @param stored the field `flash`, if it has messages in connect-flash's format
- */
+/** Returns the value of `session.flash`. @param stored messages that connect-flash left in the field `flash` */
 const createFlashMember = (session: object, stored: FlashMessages | undefined): unknown => {
   if (hasFlashField(session)) return stored
   const fields = stored ?? {}
@@ -166,7 +161,7 @@ const createFlashMember = (session: object, stored: FlashMessages | undefined): 
         if (messages.length > 0) addMessages(targetKind, [messages])
     }
     if (kind !== undefined) return (args[0] ?? null) === null ? takeFlash(current, kind) : addMessages(kind, args)
-    const messagesByKind = flashKinds(current).map((each) => [each, takeFlash(current, each)] as const)
+    const messagesByKind = flashKinds(current).map((name) => [name, takeFlash(current, name)] as const)
     return Object.fromEntries(messagesByKind.filter(([, messages]) => messages.length > 0))
   }
   const member = methodWithFields(flash, fields, () => overrideMember(session, 'flash', fields))
@@ -174,7 +169,7 @@ const createFlashMember = (session: object, stored: FlashMessages | undefined): 
   return member
 }
 
-/** Sets a field that has the name of a member. The app's data wins, with a warning. */
+/** Stores data in a field that has the name of a member, such as `id`. The field hides the member, with a warning. */
 const overrideMember = (session: object, key: string, value: unknown): void => {
   const field = flashFields.get(value as object) ?? value
   setField(session, key, field)
@@ -207,6 +202,7 @@ export const withOverridableMembers = (Base: SessionClass, fields: readonly stri
       const set = function (this: object, field: unknown) {
         overrideMember(this, key, field)
       }
+      // A name in `fields` becomes an ordinary property. Any other member gets a setter that lets data hide it.
       const member = fields.includes(key) ? { value: undefined, writable: true } : { get: get ?? (() => method), set }
       Object.defineProperty(Session.prototype, key, { ...member, configurable: true })
     }
@@ -214,9 +210,8 @@ export const withOverridableMembers = (Base: SessionClass, fields: readonly stri
 }
 
 /**
- * Creates a session object from data.
- * @param data becomes part of the session, and is not copied
- * @param reused an object to empty and fill, instead of a new one
+ * Creates a session object, which takes ownership of `data` instead of copying it.
+ * @param reused an existing session object to empty and refill
  */
 export const createAppSession = (
   Session: SessionClass,
@@ -226,6 +221,7 @@ export const createAppSession = (
 ): AppSession => {
   const session = (reused ?? new Session(owner)) as Fields
   if (reused) for (const key of Object.keys(reused)) delete session[key]
+  // A key that is already `in` the empty session is the name of a member, and needs special handling.
   for (const key of Object.keys(data)) {
     const value = data[key]
     if (!(key in session)) session[key] = value
@@ -237,10 +233,7 @@ export const createAppSession = (
   return session as unknown as AppSession
 }
 
-/**
- * Keeps connect-flash's stored messages behind an accessor. Whether the app still uses that library is known only when
- * it reads the field.
- */
+/** Puts connect-flash's messages behind a getter, because only a read shows whether the app still uses that library. */
 const defineFlashAccessor = (session: object, messages: FlashMessages): void => {
   Object.defineProperty(session, 'flash', {
     configurable: true,

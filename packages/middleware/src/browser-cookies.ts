@@ -1,9 +1,10 @@
 /**
  * Tracks which session cookies a request's browser has, and decides which ones the response must set.
  *
- * A request may arrive without the browser's current session: a login has just replaced its id, or `SameSite` withheld
- * the cookie. If such a request stores data, setting the main session cookie would log the user out. So its anonymous
- * session goes into a spare cookie, which is used only while the main one opens no session (ADR 36).
+ * There are two cookies, "main" and "spare". A request may arrive without the browser's current session: a login has
+ * just replaced its id, or `SameSite` withheld the cookie. If such a request stores data, overwriting the main cookie
+ * would log the user out. So its anonymous session goes into the spare cookie, which is read only if the main one names
+ * no live session (ADR 36).
  */
 import type { Session } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
@@ -17,24 +18,21 @@ const MAX_COOKIE_MS = 34_560_000_000
 
 export const NO_COOKIES: readonly string[] = []
 
-/**
- * The cookie lists that only renew a session. The value is true if the renewal is overdue: the session was in use for
- * half its idle timeout without a new cookie.
- */
+/** Marks the `Set-Cookie` lists that only extend the expiry. The value is true if that renewal is overdue. */
 const renewalCookies = new WeakMap<readonly string[], boolean>()
 
 /** Returns true for cookies that only extend the expiry, which a later response can do just as well. */
 export const isRenewal = (cookies: readonly string[]): boolean => renewalCookies.has(cookies)
 
-/** Returns true for a renewal that earlier responses should already have sent. */
+/** Returns true if the session has been in use for half its idle timeout without getting a new cookie. */
 export const isOverdueRenewal = (cookies: readonly string[]): boolean => renewalCookies.get(cookies) === true
 
-/** The fields of a session from which its cookie is made. `written` is the position of its last write. */
+/** The session fields that a cookie is made from. `written` identifies its last write, for the option `follow`. */
 export type CookieFields = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
 
-/** The state in which a request has left its session. */
+/** The effects of a request on its session that matter for the cookie. */
 export interface SessionUse {
-  /** True if the request's session must replace whichever one the browser has. */
+  /** True if the request's session must replace any session that the browser has. */
   readonly isLogin: boolean
   readonly hasWritten: boolean
 }
@@ -53,23 +51,24 @@ export class BrowserCookies {
   #hasSpareCookie: boolean
   /** True if the browser may have another session, so an anonymous one must go into the spare cookie. */
   #needsSpare: boolean
-  /** The session that the browser's cookie reflects: as the request read it, or as its cookie was last set. */
+  /** The session as the browser's cookie describes it: as the request read it, or as the cookie was last set. */
   #lastSent: CookieFields | undefined
-  /** The last renewal that the cookie reflects, in ms since the epoch. Sockets and jobs renew without a cookie. */
+  /** The last use that the cookie's expiry reflects, in ms since the epoch. A WebSocket may have used it later. */
   #renewedAt: number
-  /** With the option `follow`, the position of the last write. */
+  /** With the option `follow`, the position of the last write, which the cookie carries to other regions. */
   #lastWritePosition: string | undefined
 
   /** @param found the request's session, even if it was found through the cookie of a previous store */
   constructor(settings: MiddlewareSettings, { request, values }: SentCookies, found: Session | undefined) {
-    const matching = found && values.find(({ id }) => id === found.id)
+    const matchingCookie = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
     this.#cookielessRequest = found || values.length > 0 ? undefined : request
+    // `values` lists the main cookies first, and the spare ones last.
     this.#hasMainCookie = values.length > 0 && !values[0]!.isSpare
     this.#hasSpareCookie = values.length > 0 && values[values.length - 1]!.isSpare === true
-    this.#needsSpare = found ? matching?.isSpare === true : values.length > 0
-    this.#lastSent = matching && found
-    this.#renewedAt = matching?.issuedAt ?? Number.POSITIVE_INFINITY
+    this.#needsSpare = found ? matchingCookie?.isSpare === true : values.length > 0
+    this.#lastSent = matchingCookie && found
+    this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
     this.#lastWritePosition = settings.follow ? this.#lastSent?.written : undefined
   }
 
@@ -103,7 +102,7 @@ export class BrowserCookies {
     this.#lastSent = undefined
   }
 
-  /** After a logout, the browser has no session left to protect, unless it withheld a cookie. */
+  /** After a logout, the main cookie holds no session to protect, so the next session may use it. */
   onLogout(): void {
     this.#needsSpare = false
   }
@@ -121,19 +120,21 @@ export class BrowserCookies {
   issue(session: CookieFields, { isLogin, hasWritten }: SessionUse): readonly string[] {
     const { cookie, follow } = this.#settings
     const writePosition = follow ? session.written : undefined
+    // If neither the id nor the write position has changed, the cookie is at most a renewal.
     const hasChanged = session.id !== this.#lastSent?.id || (hasWritten && writePosition !== this.#lastWritePosition)
     if (!hasChanged && !this.needsUpdate(session)) return NO_COOKIES
+    // Report the data of the spare session as lost, because its cookie is about to be cleared.
     if (!hasChanged && this.#hasStaleSpare) reportDrop('displaced', this.#settings.onDropped)
     if (isLogin) this.#needsSpare = false
     else if (this.#cookielessRequest) this.#needsSpare = isCookieWithheld(this.#cookielessRequest, this.#settings)
     if (!this.#needsSpare) this.#cookielessRequest = undefined
     const spare = this.#needsSpare
-    const issued = cookie.serializeAll(session, {
+    const sessionCookies = cookie.serializeAll(session, {
       after: writePosition,
       issuedAt: Math.floor(session.lastUsedAt),
       spare,
     })
-    const cookies = spare ? issued : [...this.#clearSpare(), ...issued]
+    const cookies = spare ? sessionCookies : [...this.#clearSpare(), ...sessionCookies]
     if (!hasChanged) renewalCookies.set(cookies, this.#isRenewalOverdue)
     if (spare) this.#hasSpareCookie = true
     else this.#hasMainCookie = true

@@ -6,7 +6,7 @@ import { type Clock, type MaybePromise, refuseOption, type SessionKey, SojournEr
 import { EndWatch } from './end-watch.js'
 import type { ResilientSessions } from './sessions.js'
 
-/** The session of one request, whether it comes from the middleware or from `SojournStore`. */
+/** The session to watch, whether it comes from Sojourn's middleware or from `SojournStore`. */
 export interface Watchable {
   readonly sessions: () => MaybePromise<ResilientSessions>
   readonly clock: Clock
@@ -17,13 +17,13 @@ export interface Watchable {
 
 class EndController extends AbortController {
   readonly handle: SessionKey
-  /** The previous controller of the same socket or request, which watches another session. */
+  /** The previous controller of the same socket or request. They form a linked list, with one entry per session. */
   readonly previous: EndController | undefined
 
-  constructor(handle: SessionKey, earlier: EndController | undefined) {
+  constructor(handle: SessionKey, previous: EndController | undefined) {
     super()
     this.handle = handle
-    this.previous = earlier
+    this.previous = previous
   }
 }
 
@@ -33,7 +33,7 @@ const watches = new WeakMap<object, EndWatch>()
 /** The only strong references to the controllers, keyed by socket and by request. */
 const controllers = new WeakMap<object, EndController>()
 
-/** @param session undefined if it has not been stored yet @throws INVALID_OPTION */
+/** Returns a signal that aborts when the session ends, or at once if it is not stored. @throws INVALID_OPTION */
 export const signalOf = (session: Watchable | undefined, socket?: object): AbortSignal => {
   if (socket !== undefined && Object(socket) !== socket)
     refuseOption('socket', 'is not an object. Give the socket or stream that the signal closes, or nothing')
@@ -46,11 +46,11 @@ export const signalOf = (session: Watchable | undefined, socket?: object): Abort
   const connection = socket ?? (request as { readonly socket?: object } | undefined)?.socket
   if (!connection) return watch.sharedSignal(handle)
   // Socket.IO keeps the request after its connection closes, and `ws` keeps only the connection, so use both as keys.
-  const anchor = socket ?? request!
-  for (let existing = controllers.get(anchor); existing; existing = existing.previous)
+  const lookupKey = socket ?? request!
+  for (let existing = controllers.get(lookupKey); existing; existing = existing.previous)
     if (existing.handle === handle) return existing.signal
-  const controller = new EndController(handle, controllers.get(anchor))
-  controllers.set(anchor, controller).set(connection, controller)
+  const controller = new EndController(handle, controllers.get(lookupKey))
+  controllers.set(lookupKey, controller).set(connection, controller)
   watch.add(handle, controller)
   return controller.signal
 }

@@ -1,6 +1,6 @@
 /**
- * Aborts the `endSignal`s of a process when their sessions end (ADR 66). It polls `recentEnds` once for all of them,
- * and confirms each reported end with `isLive`.
+ * Aborts the `endSignal`s of a process when their sessions end (ADR 66). One loop serves all signals: it polls the
+ * store's list of recently ended sessions (`recentEnds`), and confirms each watched one with `isLive`.
  */
 import {
   type Clock,
@@ -14,12 +14,9 @@ import {
 } from '@sojourn/core/internal'
 import type { ResilientSessions } from './sessions.js'
 
-/**
- * Signals are promised to abort within a second. This interval leaves more than half of that second for replication
- * between regions.
- */
+/** A signal must abort within a second of its session's end. This leaves over half of that for replication. */
 const POLL_INTERVAL_MS = 400
-/** Without `recentEnds`, each session is polled, so the pause grows by this much per session to bound the load. */
+/** A store without `recentEnds` is asked about each session, so the pause grows with their number to bound the load. */
 const PAUSE_PER_SESSION_MS = 1
 /** Limits concurrent `isLive` calls, to leave capacity for the app's own calls. */
 const MAX_CONCURRENT_CHECKS = 128
@@ -34,7 +31,7 @@ export class EndWatch {
   /** Watched sessions that may have ended, and that `isLive` still has to confirm. */
   readonly #unchecked = new Set<SessionKey>()
   readonly #finalizer = new FinalizationRegistry<SessionKey>((handle) => {
-    const remaining = this.#controllers.get(handle)?.filter((each) => each.deref())
+    const remaining = this.#controllers.get(handle)?.filter((ref) => ref.deref())
     if (remaining?.length) this.#controllers.set(handle, remaining)
     else this.#unwatch(handle)
   })
@@ -88,7 +85,7 @@ export class EndWatch {
     this.#isRunning = false
   }
 
-  /** A session whose check fails is retried in the next round, and does not stop the others. */
+  /** Checks the sessions in batches. A failed check is retried in the next round, and does not stop the others. */
   async #checkAll(sessions: ResilientSessions): Promise<void> {
     const handles = [...this.#unchecked]
     for (let start = 0; start < handles.length; start += MAX_CONCURRENT_CHECKS)
@@ -99,7 +96,7 @@ export class EndWatch {
 
   async #check(sessions: ResilientSessions, handle: SessionKey): Promise<void> {
     if (await sessions.isLive(handle)) return void this.#unchecked.delete(handle)
-    const controllers = this.#controllers.get(handle)?.map((each) => each.deref()) ?? []
+    const controllers = this.#controllers.get(handle)?.map((ref) => ref.deref()) ?? []
     this.#unwatch(handle)
     const reason = new SojournError('SESSION_NOT_FOUND', 'the session has ended or expired')
     for (const controller of controllers) controller?.abort(reason)

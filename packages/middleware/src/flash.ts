@@ -1,6 +1,6 @@
 /**
- * Flash messages, which a request stores for the next page. Each message is a separate field of the session, so
- * concurrent requests do not overwrite each other's.
+ * Flash messages, which a request stores for the next page. Each message is a separate field of the session,
+ * `_flash[kind][key]`, so that concurrent requests do not overwrite each other's messages.
  */
 import { format } from 'node:util'
 import { isPlainObject, type Random } from '@sojourn/core/internal'
@@ -29,7 +29,7 @@ export const addFlash = (data: Fields, kind: string, args: readonly unknown[], n
   const kinds = objectFieldOf(data, FLASH_FIELD) ?? {}
   const messages = objectFieldOf(kinds, kind) ?? {}
   const latestKey = Object.keys(messages).sort().at(-1)
-  // Go past the latest key, so that order holds within one millisecond, and on a process whose clock is behind.
+  // Start after the latest key, so that messages stay in order within one millisecond, or if this clock is behind.
   let time = Math.max(Math.floor(now), Number.parseInt(latestKey?.slice(0, TIME_CHARS) ?? '0', 36) + 1 || 0)
   const suffix = Buffer.from(random.bytes(RANDOM_BYTES)).toString('hex')
   for (const message of args.length > 1 ? [format(...args)] : args.flat())
@@ -43,10 +43,7 @@ export const addFlash = (data: Fields, kind: string, args: readonly unknown[], n
   return Object.keys(messages).length
 }
 
-/**
- * Removes and returns the messages of a kind, oldest first. The emptied object of that kind is kept, because concurrent
- * requests may be adding messages to it.
- */
+/** Removes and returns a kind's messages, oldest first. Its object stays, as other requests may be adding to it. */
 export const takeFlash = (data: Fields, kind: string): unknown[] => {
   const messages = objectFieldOf(objectFieldOf(data, FLASH_FIELD), kind) ?? {}
   return Object.keys(messages)

@@ -42,8 +42,8 @@ class SignedSessions extends Adoption implements FormerSessions {
 }
 
 /**
- * Completes the migration of a session that `sojourn import` or a `SojournStore` created. Its data still contains the
- * previous middleware's cookie and, after an import, its idle timeout is only the time that it had left.
+ * Finishes migrating a session that `sojourn import` or a `SojournStore` created. It removes express-session's `cookie`
+ * object from the data, and restores the full idle timeout, which an import had cut to the time that was left.
  */
 const completeMigration = async (found: Session, { sessions, clock }: Adopter): Promise<Session | undefined> => {
   const { cookie, ...data } = found.data

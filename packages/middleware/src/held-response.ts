@@ -24,7 +24,7 @@ type SendingMethods = Record<(typeof SENDING_METHODS)[number], Send>
 /** `flush` is added by the compression middleware. */
 type HeldResponse = ServerResponse & { [HOLD]: ResponseHold; flush?: Send }
 
-/** All responses share these functions. Closures would give each its own hidden class, which slows frameworks down. */
+/** All responses share these functions. Closures would give each response its own V8 hidden class, which is slow. */
 const INTERCEPTORS = Object.fromEntries(
   SENDING_METHODS.map((name) => [
     name,
@@ -36,7 +36,7 @@ const INTERCEPTORS = Object.fromEntries(
 
 type QueuedCall = [name: keyof SendingMethods | 'flush', args: unknown[]]
 
-function flush(this: HeldResponse, ...args: unknown[]) {
+function interceptFlush(this: HeldResponse, ...args: unknown[]) {
   this[HOLD].intercept('flush', args)
 }
 
@@ -63,7 +63,11 @@ const HEADERS_SENT: PropertyDescriptor & ThisType<HeldResponse> = {
 const simulateHeadersSent = (response: HeldResponse): (() => void) => {
   const { setHeader, removeHeader, flush: originalFlush } = response
   if (!Object.hasOwn(response, 'headersSent')) Object.defineProperty(response, 'headersSent', HEADERS_SENT)
-  Object.assign(response, { setHeader: throwHeadersSent, removeHeader: throwHeadersSent }, originalFlush && { flush })
+  Object.assign(
+    response,
+    { setHeader: throwHeadersSent, removeHeader: throwHeadersSent },
+    originalFlush && { flush: interceptFlush },
+  )
   return () => Object.assign(response, { setHeader, removeHeader }, originalFlush && { flush: originalFlush })
 }
 
@@ -76,15 +80,15 @@ interface HoldOptions {
 }
 
 type State =
-  /** The app has sent nothing yet. `saved` is the result of an early save, if there was one. */
+  /** The app has sent nothing yet. `saved` holds the cookies from `saveEarly`, if that was called. */
   | { readonly name: 'open'; readonly saved?: MaybePromise<readonly string[]> }
-  /** The app's calls are queued until a save finishes. */
+  /** The app's calls are queued until a save finishes. `bytes` counts the queued body, for backpressure. */
   | { readonly name: 'held'; readonly status: number; readonly calls: QueuedCall[]; bytes: number }
   /** The headers and cookies are sent, and `end` will save again. */
   | { readonly name: 'streaming' }
   /** Calls pass through. The replaced methods stay in place, because later middleware may have wrapped them. */
   | { readonly name: 'released' }
-  /** The save failed, and the app may still be writing its body. `status` is the one that the app had chosen. */
+  /** The save failed. `status` is the app's own status code, and `isAppWriting` is true until the app calls `end`. */
   | { readonly name: 'failed'; readonly status: number; isAppWriting: boolean }
   /** An error handler has begun to respond to the failure. */
   | { readonly name: 'answering' }
@@ -122,7 +126,7 @@ class ResponseHold {
   /** Handles an intercepted call of the app according to the current state. */
   intercept(name: QueuedCall[0], args: unknown[]): unknown {
     const response = this.#response
-    // Call writeHead now, as Node.js would, because later middleware decides there how to treat the next call.
+    // Trigger the implicit writeHead as Node.js would, because middleware such as compression sets itself up in it.
     if (this.#state.name === 'open' && (name === 'write' || name === 'flushHeaders') && !response.headersSent)
       response.writeHead(response.statusCode)
     const state = this.#state
@@ -130,15 +134,15 @@ class ResponseHold {
       case 'released':
         return this.#callOriginal(name, args)
       case 'open': {
-        const next = this.#failure || (name === 'end' && !state.saved) ? RELEASED : STREAMING
-        return this.#callAfterSave(state.saved ?? this.#save(false), next, name, args)
+        const nextState = this.#failure || (name === 'end' && !state.saved) ? RELEASED : STREAMING
+        return this.#callAfterSave(state.saved ?? this.#save(false), nextState, name, args)
       }
       case 'streaming':
         return name === 'end'
           ? this.#callAfterSave(this.#save(true), RELEASED, name, args)
           : this.#callOriginal(name, args)
       case 'held':
-        // Before version 1.8, compression repeats this call on each write until Node.js has created the headers.
+        // Before version 1.8, compression repeats writeHead on each write until Node.js has created the headers.
         if (name === 'writeHead' && state.calls.length > 0)
           return args.length === 1 && args[0] === state.status ? response : throwHeadersSent()
         state.calls.push([name, args])
@@ -146,7 +150,7 @@ class ResponseHold {
         state.bytes += Buffer.byteLength(args[0] as string)
         return state.bytes < response.writableHighWaterMark
       case 'failed':
-        // An error handler sets a status or a length. Other calls are the rest of the app's body, and are dropped.
+        // An error handler sets a new status or a length. Any other call continues the app's body, and is dropped.
         if (!state.isAppWriting || response.statusCode !== state.status || response.hasHeader('content-length'))
           return this.#release({ name: 'answering' }, this.#options.cookies(), name, args)
         state.isAppWriting = name !== 'end'
@@ -164,14 +168,19 @@ class ResponseHold {
     return rejectOnThrow(() => this.#options.save(isLate))
   }
 
-  /** Makes a call once a save has finished, and holds the response until then. */
-  #callAfterSave(cookies: MaybePromise<readonly string[]>, next: State, name: QueuedCall[0], args: unknown[]): unknown {
-    if (!types.isPromise(cookies)) return this.#release(next, cookies, name, args)
+  /** Makes the call at once if the save has finished. Otherwise, queues it and all later calls until then. */
+  #callAfterSave(
+    cookies: MaybePromise<readonly string[]>,
+    nextState: State,
+    name: QueuedCall[0],
+    args: unknown[],
+  ): unknown {
+    if (!types.isPromise(cookies)) return this.#release(nextState, cookies, name, args)
     if (name === 'writeHead') this.#response.statusCode = args[0] as number
-    const held: State = { name: 'held', status: this.#response.statusCode, calls: [], bytes: 0 }
-    this.#state = held
-    // This also catches errors that the app's own call would have thrown, such as for an invalid header.
-    this.#replayAfterSave(cookies, held, next).catch((error: unknown) => this.#fail(error, held.calls))
+    const heldState: State = { name: 'held', status: this.#response.statusCode, calls: [], bytes: 0 }
+    this.#state = heldState
+    // This also catches errors of the replayed calls, such as for an invalid header.
+    this.#replayAfterSave(cookies, heldState, nextState).catch((error: unknown) => this.#fail(error, heldState.calls))
     return this.intercept(name, args)
   }
 
@@ -188,8 +197,8 @@ class ResponseHold {
   /** Waits for the save, and then replays the queued calls. */
   async #replayAfterSave(
     saving: Promise<readonly string[]>,
-    held: State & { name: 'held' },
-    next: State,
+    heldState: State & { name: 'held' },
+    nextState: State,
   ): Promise<void> {
     const response = this.#response
     const restore = simulateHeadersSent(response)
@@ -198,20 +207,20 @@ class ResponseHold {
       cookies = await saving
     } catch (error) {
       // A 5xx response may come from the app's error handler, which Express would not call again, so let it through.
-      if (held.status < 500) throw error
+      if (heldState.status < 500) throw error
       this.#failure = error
       this.#options.report(error)
       cookies = this.#options.cookies()
     } finally {
       restore()
     }
-    response.statusCode = held.status
-    this.#release(this.#failure ? RELEASED : next, cookies, ...held.calls[0]!)
-    for (const [name, args] of held.calls.slice(1)) this.intercept(name, args)
-    if (held.bytes >= response.writableHighWaterMark) response.emit('drain')
+    response.statusCode = heldState.status
+    this.#release(this.#failure ? RELEASED : nextState, cookies, ...heldState.calls[0]!)
+    for (const [name, args] of heldState.calls.slice(1)) this.intercept(name, args)
+    if (heldState.bytes >= response.writableHighWaterMark) response.emit('drain')
   }
 
-  /** The error response bypasses later middleware, such as a compression stream that has already ended. */
+  /** Reports a failed save. It resets the methods, so the error response bypasses wrappers such as compression. */
   #fail(error: unknown, calls: readonly QueuedCall[]): void {
     const response = Object.assign(this.#response, INTERCEPTORS)
     const state: State = { name: 'failed', status: response.statusCode, isAppWriting: false }
@@ -260,12 +269,11 @@ class ResponseHold {
 
 /**
  * Runs `save` before the response begins, and again before a streamed one ends. The app's output waits meanwhile.
- * @param save returns `Set-Cookie` headers
- * @param failed called if a save fails. Usually, nothing has been sent by then, so that the app can still respond.
- * Errors have the HTTP status as `status`
+ * @param save returns `Set-Cookie` headers. Its argument `isLate` is true if the headers have already been sent
+ * @param failed called if a save fails, usually in time to send an error. The error's `status` is the HTTP status
  * @param cookies returns the `Set-Cookie` headers that an error response needs
- * @param report called instead of `failed` if the response reports a server error itself
- * @returns a function that saves earlier, so that a framework can handle a failure before it responds
+ * @param report called instead of `failed` if the app's response already has a 5xx status
+ * @returns a function that saves at once, so that a framework can handle a failure before it responds
  */
 export const holdResponse = (
   response: ServerResponse,
@@ -305,10 +313,11 @@ export const answerFailure = (response: ServerResponse, error: unknown): void =>
 const applyWriteHeadHeaders = (response: ServerResponse, args: unknown[]): unknown[] => {
   const headers = args.find((arg) => typeof arg === 'object' && arg !== null)
   if (headers === undefined) return args
+  // Node.js accepts an object, a list of pairs, or a flat list. Convert each to [name, value, name, value, …].
   const list = Array.isArray(headers) ? headers : Object.entries(headers)
-  const flat = Array.isArray(list[0]) ? list.flat(1) : list
-  const nameIndexes = flat.map((_, index) => index).filter((index) => index % 2 === 0)
-  for (const index of nameIndexes) response.removeHeader(flat[index])
-  for (const index of nameIndexes) response.appendHeader(flat[index], flat[index + 1])
+  const namesAndValues = Array.isArray(list[0]) ? list.flat(1) : list
+  const nameIndexes = namesAndValues.map((_, index) => index).filter((index) => index % 2 === 0)
+  for (const index of nameIndexes) response.removeHeader(namesAndValues[index])
+  for (const index of nameIndexes) response.appendHeader(namesAndValues[index], namesAndValues[index + 1])
   return args.filter((arg) => arg !== headers)
 }

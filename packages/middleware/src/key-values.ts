@@ -1,6 +1,6 @@
 /**
- * A key-value store on top of sessions, for auth libraries and frameworks that choose their own keys, and that set a
- * key again after deleting it.
+ * A key-value store on top of sessions, behind the adapters for unstorage and Better Auth. Those libraries choose their
+ * own keys, and may set a key again after deleting it, which a session id does not allow (see `value-sessions.ts`).
  */
 import { type Data, isPlainObject, isSojournError, SojournError } from '@sojourn/core/internal'
 import { openOnce } from './opening.js'
@@ -9,7 +9,7 @@ import { currentTime, type ValueSession, type ValueSessionData, ValueSessions } 
 
 const MAX_LISTED_KEYS = 10_000
 
-/** Numbers by name, such as the expiry time of each of a user's logins. */
+/** A map of numbers that a key can hold instead of a value, such as the expiry time of each of a user's logins. */
 export type Entries = ReadonlyMap<string, number>
 
 const encodeValue = (text: string): ValueSessionData => {
@@ -31,10 +31,7 @@ export class KeyValues {
   readonly #settings
   readonly #openSessions
 
-  /**
-   * @param base the default prefix of all keys
-   * @throws INVALID_OPTION
-   */
+  /** @param base the default prefix of all keys @throws INVALID_OPTION */
   constructor(options: KeyValueOptions, base: string) {
     const settings = readKeyValueOptions(options)
     this.#settings = { ...settings, base: settings.base ?? base }
@@ -58,19 +55,16 @@ export class KeyValues {
     return decodeValue(newest)
   }
 
-  /**
-   * Replaces the whole value. Concurrent changes to different fields merge only between regions.
-   * @param ttl in seconds
-   */
+  /** Replaces the whole value. Only concurrent writes in different regions merge by field. @param ttl in seconds */
   async set(key: string, value: string, ttl = this.#settings.ttl): Promise<void> {
     const valueSessions = await this.#sessionsOf(key)
     const { values, isDeleted } = await valueSessions.read()
     if (isDeleted) return
     const keyField = this.#settings.listed && { key: this.#subjectOf(key) }
-    const next: ValueSessionData = { ...encodeValue(value), ...keyField, ...(ttl !== undefined && { isTimed: true }) }
+    const data: ValueSessionData = { ...encodeValue(value), ...keyField, ...(ttl !== undefined && { isTimed: true }) }
     const newest = values.at(-1)
-    if (newest && (await valueSessions.replace(newest, next, ttl))) return valueSessions.end(values.slice(0, -1))
-    await valueSessions.create(next, ttl)
+    if (newest && (await valueSessions.replace(newest, data, ttl))) return valueSessions.end(values.slice(0, -1))
+    await valueSessions.create(data, ttl)
     await valueSessions.end(values)
     await valueSessions.endSuperseded()
   }
@@ -124,9 +118,9 @@ export class KeyValues {
     const valueSessions = await this.#sessionsOf(key)
     for (const session of (await valueSessions.read()).values) {
       const entries = Object.entries(session.data.fields ?? {}) as [string, number][]
-      const kept = entries.filter((entry) => !isRemoved(...entry))
-      if (kept.length === 0) await valueSessions.end([session])
-      else if (kept.length < entries.length) await valueSessions.keepFields(session, Object.fromEntries(kept))
+      const remaining = entries.filter((entry) => !isRemoved(...entry))
+      if (remaining.length === 0) await valueSessions.end([session])
+      else if (remaining.length < entries.length) await valueSessions.keepFields(session, Object.fromEntries(remaining))
     }
   }
 

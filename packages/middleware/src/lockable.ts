@@ -1,6 +1,6 @@
 /**
  * Implements `withLock`: takes the session's lock, reloads the session, runs a function, saves, and releases the lock
- * (ADR 50). Nested calls run under the outer call's lock, and parallel calls of one request run in sequence.
+ * (ADR 50). A nested call runs under the outer call's lock. Parallel calls of one request run one after the other.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { isSojournError, type MaybePromise, SojournError } from '@sojourn/core/internal'
@@ -10,9 +10,9 @@ import type { RequestLock } from './request-lock.js'
 export interface Lockable {
   /** Identifies the request: all its calls see the same object. */
   readonly request: object
-  /** The lock that the request took through the option `lock`. It may have been released or lost since. */
+  /** The lock that the whole request took because of the option `lock`. It may have been released or lost since. */
   readonly heldLock: RequestLock | undefined
-  /** Creates a lock that neither an abort nor the response releases. Undefined if the session is not stored yet. */
+  /** Creates a lock for one `withLock` call, without acquiring it. Undefined if the session is not stored yet. */
   newLock(): MaybePromise<RequestLock | undefined>
   /** Makes the request's saves run under this lock, or, if it is undefined, under `heldLock` again. */
   saveIn(lock: RequestLock | undefined): void
@@ -39,14 +39,15 @@ const currentSection = new AsyncLocalStorage<CriticalSection>()
 /** The latest `withLock` call of each request or section. The next call there waits for it. */
 const lastCalls = new WeakMap<object, Promise<unknown>>()
 
+/** Returns the innermost section of this request that is still running. */
 const findOpenSection = (request: object, section: CriticalSection | undefined): CriticalSection | undefined =>
   !section || (section.request === request && !section.isOver) ? section : findOpenSection(request, section.outer)
 
-/** @throws LOCK_TIMEOUT, LOCK_LOST, SESSION_NOT_FOUND */
+/** Runs `work` under the lock, after the request's earlier calls. @throws LOCK_TIMEOUT, LOCK_LOST, SESSION_NOT_FOUND */
 export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>): Promise<T> => {
   const [{ request }, outer] = [session, currentSection.getStore()]
   const section: CriticalSection = { request, outer, isOver: false }
-  const run = async () => {
+  const runSection = async () => {
     try {
       return await currentSection.run(section, work)
     } finally {
@@ -56,18 +57,20 @@ export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>):
     }
   }
   const enclosing = findOpenSection(request, outer)
-  const runWithLock = () => lockAndRun(session, run)
-  const start = enclosing ? run : () => session.heldLock?.during(runWithLock) ?? runWithLock()
+  const runWithLock = () => lockAndRun(session, runSection)
+  // A nested call already has the lock. `during` keeps the request's own lock from being released meanwhile.
+  const start = enclosing ? runSection : () => session.heldLock?.during(runWithLock) ?? runWithLock()
   const call = Promise.resolve(lastCalls.get(enclosing ?? request)).then(start, start)
   lastCalls.set(enclosing ?? request, call)
   return call
 }
 
 const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> => {
-  // Save earlier changes first, so that they merge as usual. A login among them may change the handle.
+  // Save earlier changes first, so that they merge as usual. If they contain a login, the session to lock may change.
   await session.save()
   const lock = await session.newLock()
   if (lock === undefined) return runAndSave(session, work)
+  // Acquire the new lock unless the request already holds one on this session.
   if (session.heldLock?.handle !== lock.handle || !(await session.heldLock.isHeld())) {
     await lock.take(() => {})
     session.saveIn(lock)
@@ -88,7 +91,7 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>): Promise
   }
 }
 
-/** Saves even if the function throws, because it may already have spent a refresh token. */
+/** Saves even if the function throws, because it may have made a change that must not be lost, such as a new token. */
 const runAndSave = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> => {
   try {
     return await work()

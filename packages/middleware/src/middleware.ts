@@ -1,6 +1,6 @@
 /**
- * The framework-independent part of the session middleware. It reads the cookie, loads the session, takes its lock if
- * configured, and returns a `RequestSession`, which the adapter of each framework attaches to its request.
+ * The framework-independent part of the session middleware. A framework's adapter calls `open` for each request, which
+ * reads the cookie, loads the session, takes its lock if configured, and returns a `RequestSession`.
  */
 import { types } from 'node:util'
 import {
@@ -38,7 +38,7 @@ const isOutage = (error: unknown): boolean =>
 
 export class SessionMiddleware {
   readonly #settings: MiddlewareSettings
-  /** Returns the sessions, and opens them on first use. */
+  /** Returns the session store (a region or a client), which is opened on first use. */
   readonly sessions: () => MaybePromise<ResilientSessions>
   readonly #Session: SessionClass
 
@@ -50,7 +50,7 @@ export class SessionMiddleware {
     this.#settings = checkOptions(options)
     this.sessions = openOnce(this.#settings.sessions)
     this.#Session = withOverridableMembers(Session, this.#settings.fields)
-    // If the sessions are already open, the app is fully set up, and no more unsafe settings can be reported.
+    // With an open store, the app's setup is complete, so print the collected warnings about unsafe settings.
     if (typeof options.sessions !== 'function' && !isThenable(options.sessions)) printUnsafe()
   }
 
@@ -64,13 +64,13 @@ export class SessionMiddleware {
   }
 
   /**
-   * Tags a request. Returns false if it already has the tag, because the middleware is mounted twice on its route.
+   * Tags a request as handled. Returns false if it already was, because the middleware is mounted twice on its route.
    * @throws INVALID_OPTION if the two instances use different cookies
    */
   tagOnce(request: object): boolean {
-    const tagged = request as { [COOKIE_NAME]?: string }
-    const [existingName, name] = [tagged[COOKIE_NAME], this.cookieName]
-    if (existingName === undefined) tagged[COOKIE_NAME] = name
+    const taggedRequest = request as { [COOKIE_NAME]?: string }
+    const [existingName, name] = [taggedRequest[COOKIE_NAME], this.cookieName]
+    if (existingName === undefined) taggedRequest[COOKIE_NAME] = name
     else if (existingName !== name)
       refuseOption(
         'cookie',
@@ -81,11 +81,10 @@ export class SessionMiddleware {
 
   /**
    * Reads the session that the request's cookie names. Without a cookie, nothing is read.
-   * @param expose receives the session object and each replacement. Without it, the same object is reused
+   * @param expose attaches the session object to the request, and later its replacement after `destroy`
    * @param send receives the cookies after `save` and `destroy`, for frameworks that have no hook before the response
    * @param isExempt true for a request that takes no lock, because it stays open or runs within another one
-   * @throws CSRF_REFUSED if a page of another site writes with the cookie; LOCK_TIMEOUT. Errors have the HTTP status as
-   * `status`
+   * @throws CSRF_REFUSED for a cross-site write with the cookie; LOCK_TIMEOUT. An error's `status` is the HTTP status
    */
   open(
     request: IncomingRequest,
@@ -96,7 +95,7 @@ export class SessionMiddleware {
     const settings = this.#settings
     const cookieValues = settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
-    const createSession = (state: RequestSessionState, lock?: RequestLock) =>
+    const createRequestSession = (state: RequestSessionState, lock?: RequestLock) =>
       new RequestSession({
         sessions: this.sessions,
         settings,
@@ -108,23 +107,23 @@ export class SessionMiddleware {
         send,
         lock,
       })
-    if (cookieValues.length === 0 && formerId === undefined) return createSession(VISITOR)
+    if (cookieValues.length === 0 && formerId === undefined) return createRequestSession(VISITOR)
     const findSession = () =>
       andThen(this.#findFirstLive(cookieValues), (session) =>
         session || formerId === undefined ? session : this.#adopt(formerId),
       )
     const onReadError = (error: unknown, isStoreDown: boolean) => {
-      // `away` means that the store is unreachable. With this option, the user continues as an anonymous visitor.
-      if (settings.guestsWhenAway && isStoreDown) return createSession({ name: 'away', find: findSession })
+      // With this option, the user continues as an anonymous visitor while the store is unreachable ("away").
+      if (settings.guestsWhenAway && isStoreDown) return createRequestSession({ name: 'away', find: findSession })
       throw withStatus(error)
     }
     const lockAndCreate = (stored: Session | undefined) => {
-      if (stored === undefined) return createSession(VISITOR)
+      if (stored === undefined) return createRequestSession(VISITOR)
       const { lock } = settings
       const needsLock = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
-      if (!needsLock) return createSession({ name: 'live', stored })
+      if (!needsLock) return createRequestSession({ name: 'live', stored })
       return this.#readLocked(request, stored).then(
-        (locked) => createSession(locked.state, locked.lock),
+        (locked) => createRequestSession(locked.state, locked.lock),
         (error: unknown) => onReadError(error, isOutage(error)),
       )
     }
@@ -136,7 +135,7 @@ export class SessionMiddleware {
     return found.then(lockAndCreate, (error: unknown) => onReadError(error, !isSojournError(error, 'CSRF_REFUSED')))
   }
 
-  /** Takes the lock and reads the session again. Only a request whose first read succeeded may queue for the lock. */
+  /** Takes the lock, and reads the session again, because the previous holder may have changed or ended it. */
   async #readLocked(request: object, firstRead: Session): Promise<{ state: RequestSessionState; lock: RequestLock }> {
     const sessions = await this.sessions()
     const lock = new RequestLock(sessions, firstRead.handle, this.#settings, request)
@@ -148,13 +147,13 @@ export class SessionMiddleware {
     }
   }
 
-  /** Returns the first live session. A browser may send several cookies: see `readAll`. */
+  /** Returns the first live session that the cookies name. A browser may send several: see `SessionCookie.readAll`. */
   #findFirstLive([value, ...others]: readonly CookieValue[]): MaybePromise<Session | undefined> {
     if (value === undefined) return undefined
     return andThen(this.#readSession(value), (session) => session ?? this.#findFirstLive(others))
   }
 
-  /** Imports the session of the previous session library (`adoptFrom`) at its first request. */
+  /** Finds a session of the app's previous session library (`adoptFrom`), and copies it to Sojourn if necessary. */
   #adopt(id: string): MaybePromise<Session | undefined> {
     const { adoptFrom, clock, subject, auth } = this.#settings
     // The `cookie` field of the imported session is not needed.
@@ -162,11 +161,12 @@ export class SessionMiddleware {
     return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, auth, dataOf }))
   }
 
+  /** With the option `follow`, waits until this region has the write whose position the cookie carries (`after`). */
   #readSession({ id, after }: CookieValue): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isPositionToken(after)) return getSession(sessions, id)
       return sessions.get(id, { after }).catch((error: unknown) => {
-        // The region of the last write is unreachable. Its writes arrive later.
+        // The region that made the write is unreachable, so settle for this region's state.
         if (isSojournError(error, 'QUORUM_UNMET')) return sessions.get(id, { read: 'local' })
         throw error
       })

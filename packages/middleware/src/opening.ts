@@ -1,6 +1,6 @@
 /**
- * Resolves the option `sessions`, which may be a region or client, a promise of one, or a function that opens one at
- * the first request. It also handles hot reloads, which open the same region again.
+ * Resolves the option `sessions` to a session store: a region or a client. The app may pass the store, a promise of it,
+ * or a function that opens it at the first request. This file also handles hot reloads, which call that function again.
  */
 import {
   isThenable,
@@ -36,7 +36,7 @@ export const SESSIONS_RULE = typedOption<SessionsOption>('SessionsOption', {
 /** The results of `openOnce`, which adapters may pass as `sessions` again. */
 const openers = new WeakSet<object>()
 
-/** Returns a function that opens the sessions on its first call. After a failure, the next call tries again. */
+/** Returns a function that opens the store on its first call, and then caches it. A failure is not cached. */
 export const openOnce = (option: SessionsOption): Opener => {
   if (openers.has(option)) return option as Opener
   const open = createOpener(option)
@@ -47,30 +47,30 @@ export const openOnce = (option: SessionsOption): Opener => {
 const createOpener = (option: SessionsOption): Opener => {
   if (typeof option === 'function') return memoizeOpener(option)
   if (!isThenable(option)) return () => option
-  const promised = Promise.resolve(option)
-  promised.catch((error: unknown) =>
+  const promise = Promise.resolve(option)
+  promise.catch((error: unknown) =>
     warnOnce('SOJOURN_NOT_OPENED', `the promise in \`sessions\` was rejected, so requests fail: ${error}`),
   )
-  return memoizeOpener(() => promised, false)
+  return memoizeOpener(() => promise, false)
 }
 
-/** A mutable reference to open sessions, which a hot reload points at the new ones. */
+/** A mutable reference to an open store, so that a hot reload can swap the store for everyone who holds it. */
 interface SessionsRef {
   sessions: ResilientSessions & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
 }
 
-/** @param ownsSessions false if the app also holds the sessions, in which case a hot reload must not close them */
+/** @param ownsSessions false if the app opened the store itself, in which case a hot reload must not close it */
 const memoizeOpener = (open: () => MaybePromise<SessionApi>, ownsSessions = true): Opener => {
-  let opened: SessionsRef | undefined
+  let cachedRef: SessionsRef | undefined
   let opening: Promise<ResilientSessions> | undefined
   const validateAndCache = async (sessions: SessionApi) => {
     if (!OPEN_SESSIONS_RULE.takes(sessions, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')
-    opened = ownsSessions ? await replaceAfterReload(open, sessions) : { sessions }
-    return opened.sessions
+    cachedRef = ownsSessions ? await replaceAfterReload(open, sessions) : { sessions }
+    return cachedRef.sessions
   }
   return () => {
-    if (opened) return opened.sessions
+    if (cachedRef) return cachedRef.sessions
     opening ??= Promise.resolve(rejectOnThrow(open))
       .then(validateAndCache)
       .finally(() => {
@@ -80,15 +80,15 @@ const memoizeOpener = (open: () => MaybePromise<SessionApi>, ownsSessions = true
   }
 }
 
-/** A function that has reopened the same sessions this often is probably a mistake, and causes a warning. */
+/** After this many reopenings of one store by one function, the app probably has a bug, and gets a warning. */
 const REOPEN_WARNING_THRESHOLD = 10
 
-/** For each function's source text: its latest result, and how often it has reopened the same sessions. */
+/** By the source text of each opening function: its latest result, and how often it has reopened the same store. */
 const lastOpenBySource = new Map<string, { readonly opened: SessionsRef; readonly repeats: number }>()
 
 /**
- * A hot reload evaluates the app's module again, and its function joins the same region a second time. In development,
- * the new member replaces the previous one, even for requests that still run in the previous module.
+ * A hot reload evaluates the app's module again, so the process joins the same region twice. In development, this
+ * closes the previous instance, and redirects the requests that still run in the previous module to the new one.
  */
 const replaceAfterReload = async (
   open: { readonly name: string },
@@ -100,7 +100,7 @@ const replaceAfterReload = async (
   const isSameRegion = sessions.roster?.members.some(({ id }) => id === previous?.member?.id)
   const isReload = lastOpen && isSameRegion && node?.env.NODE_ENV === 'development'
   const opened = isReload ? Object.assign(lastOpen.opened, { sessions }) : { sessions }
-  // A client has no roster, so it is assumed to connect to the same region.
+  // A client has no list of the region's processes (`roster`), so assume that it connects to the same region.
   const isRepeat = lastOpen && previous !== sessions && isSameRegion !== false
   const repeats = (lastOpen?.repeats ?? 0) + (isRepeat ? 1 : 0)
   lastOpenBySource.set(source, { opened, repeats })

@@ -182,8 +182,8 @@ const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
 })
 
 /** Validates the options, and returns them with their defaults. @throws INVALID_OPTION */
-export const checkOptions = (given: GivenOf<typeof MIDDLEWARE_OPTIONS>) => {
-  const { cookie, clock = systemClock, random = systemRandom, ...settings } = readMiddlewareOptions(given)
+export const checkOptions = (options: GivenOf<typeof MIDDLEWARE_OPTIONS>) => {
+  const { cookie, clock = systemClock, random = systemRandom, ...settings } = readMiddlewareOptions(options)
   checkLogins(settings)
   const isSessionCookie = !isPlainObject(cookie) || COOKIE_METHODS.every((name) => typeof cookie[name] === 'function')
   return {

@@ -26,12 +26,13 @@ export const rejectCrossSiteWrite = (
 }
 
 /**
- * Returns true if `SameSite` keeps the browser from sending its cookie with this request. Without `subject`, a login
- * looks like any other write, so this returns false to let every request replace the cookie.
+ * Returns true if `SameSite` would keep the browser from sending its cookie with this request. Always false without the
+ * option `subject`: a login then looks like any other write, so every request must be able to replace the cookie.
  */
 export const isCookieWithheld = (request: IncomingRequest, { cookie, subject }: MiddlewareSettings): boolean => {
   if (subject === undefined || cookie.sameSite === 'none') return false
   const { method, headers } = request
+  // Next.js does not reveal the method. A request with an Origin header is then taken for a write.
   const isRead = method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
   const site = headerOf(headers, 'sec-fetch-site')
   if (site !== undefined) {

@@ -8,7 +8,7 @@ import { type OnCopy, warnOnce } from '@sojourn/core/internal'
 /** Copying an own key with this name would replace the copy's prototype. */
 const PROTO_KEY = '__proto__'
 
-/** The previous copy of a value. The next copy reuses the array items that have not changed. */
+/** An earlier copy of the same value. The new copy reuses its unchanged array items, which speeds up long arrays. */
 export interface PreviousCopy {
   readonly value: unknown
   /** Maps each object and array in that copy to its original. */
@@ -48,12 +48,12 @@ export const toPlain = (
     return new Uint8Array(value)
   }
   if (isObject(value) && ancestors.includes(value)) return value
-  const path = isObject(value) ? [...ancestors, value] : ancestors
+  const ancestorsAndSelf = isObject(value) ? [...ancestors, value] : ancestors
   const toJSON = (value as { toJSON?: unknown } | null | undefined)?.toJSON
   if (typeof toJSON === 'function' && (isObject(value) || typeof value === 'bigint'))
     // As in JSON, the result's own `toJSON` is not called.
-    return copyIgnoringToJson(toJSON.call(value, String(key)), path, onCopy)
-  return copyIgnoringToJson(value, path, onCopy)
+    return copyIgnoringToJson(toJSON.call(value, String(key)), ancestorsAndSelf, onCopy)
+  return copyIgnoringToJson(value, ancestorsAndSelf, onCopy)
 }
 
 const warnOfLossyType = (type: string, result: string): void =>
@@ -66,7 +66,7 @@ const isObject = (value: unknown): value is object =>
 const isOrdinary = (value: object | bigint): value is object =>
   (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) && !('toJSON' in (value as object))
 
-const copyIgnoringToJson = (value: unknown, path: readonly object[], onCopy: OnCopy | undefined): unknown => {
+const copyIgnoringToJson = (value: unknown, ancestors: readonly object[], onCopy: OnCopy | undefined): unknown => {
   switch (typeof value) {
     case 'string':
       return value.toWellFormed()
@@ -75,7 +75,7 @@ const copyIgnoringToJson = (value: unknown, path: readonly object[], onCopy: OnC
     case 'bigint':
       return value.toString()
     case 'object':
-      return value === null ? null : copyObject(value, path, onCopy)
+      return value === null ? null : copyObject(value, ancestors, onCopy)
     case 'boolean':
       return value
     default:
@@ -83,24 +83,29 @@ const copyIgnoringToJson = (value: unknown, path: readonly object[], onCopy: OnC
   }
 }
 
-const copyObject = (value: object, path: readonly object[], onCopy: OnCopy | undefined): unknown => {
+const copyObject = (value: object, ancestors: readonly object[], onCopy: OnCopy | undefined): unknown => {
   // A `toJSON` may have returned one of these.
   if (types.isDate(value) || types.isUint8Array(value)) return toPlain(value)
   if (types.isBoxedPrimitive(value)) {
-    if (types.isNumberObject(value)) return copyIgnoringToJson(Number(value), path, onCopy)
-    if (types.isStringObject(value)) return copyIgnoringToJson(String(value), path, onCopy)
+    if (types.isNumberObject(value)) return copyIgnoringToJson(Number(value), ancestors, onCopy)
+    if (types.isStringObject(value)) return copyIgnoringToJson(String(value), ancestors, onCopy)
     if (types.isBooleanObject(value)) return Boolean.prototype.valueOf.call(value)
-    if (types.isBigIntObject(value)) return copyIgnoringToJson(BigInt.prototype.valueOf.call(value), path, onCopy)
+    if (types.isBigIntObject(value)) return copyIgnoringToJson(BigInt.prototype.valueOf.call(value), ancestors, onCopy)
   }
   if (types.isMap(value)) warnOfLossyType('Map', 'an empty object, as in JSON. Store Object.fromEntries(map)')
   if (types.isSet(value)) warnOfLossyType('Set', 'an empty object, as in JSON. Store [...set]')
-  return copyContainer(value, path, onCopy)
+  return copyContainer(value, ancestors, onCopy)
 }
 
-const copyContainer = (value: object, path: readonly object[], onCopy?: OnCopy, previous?: PreviousCopy): object => {
+const copyContainer = (
+  value: object,
+  ancestors: readonly object[],
+  onCopy?: OnCopy,
+  previous?: PreviousCopy,
+): object => {
   const copy = Array.isArray(value)
-    ? copyItems(value, onCopy, path, previous)
-    : plainFields(value, onCopy, path, PROTO_KEY, previous)
+    ? copyItems(value, onCopy, ancestors, previous)
+    : plainFields(value, onCopy, ancestors, PROTO_KEY, previous)
   onCopy?.(copy, value)
   return copy
 }
@@ -108,12 +113,12 @@ const copyContainer = (value: object, path: readonly object[], onCopy?: OnCopy, 
 const copyItems = (
   array: readonly unknown[],
   onCopy: OnCopy | undefined,
-  path: readonly object[],
+  ancestors: readonly object[],
   previous: PreviousCopy | undefined,
 ): unknown[] => {
   const items: unknown[] = []
   const previousItems: readonly unknown[] = Array.isArray(previous?.value) ? previous.value : []
-  // Items before an edit keep their index, and items after it keep their distance from the end.
+  // After an insertion or removal, an item is either at its old index, or at its old distance from the end.
   const shift = previousItems.length - array.length
   // A plain loop, because `map` would keep holes.
   for (let index = 0; index < array.length; index++) {
@@ -121,7 +126,7 @@ const copyItems = (
     if (previous && isUnchanged(previousItems[index], item, previous.sources)) items.push(previousItems[index])
     else if (previous && isUnchanged(previousItems[index + shift], item, previous.sources))
       items.push(previousItems[index + shift])
-    else items.push(toPlain(item, onCopy, index, path) ?? null)
+    else items.push(toPlain(item, onCopy, index, ancestors) ?? null)
   }
   return items
 }

@@ -1,7 +1,9 @@
 /**
  * Keeps the old session object working after `regenerate` or `destroy`, because the app may still hold it. Its fields
- * stay readable, since Passport copies them. Writes are forwarded to the new session, which a handler may have no other
- * way to reach.
+ * stay readable, since Passport copies them. Writes are forwarded to the new session, as in this handler:
+ *
+ *     await session.regenerate()
+ *     session.user = 'ann' // `session` is the old object, but the user is stored in the new session
  */
 import { type Data, sameValue } from '@sojourn/core/internal'
 import { snapshotOf } from './tracking.js'
@@ -11,7 +13,7 @@ type Fields = Record<string, unknown>
 export interface NextSession {
   /** Returns the session that receives the writes. Undefined after a logout, which no write may undo. */
   session(): Fields | undefined
-  /** Returns true if these fields of the previous session cannot bring its login back. */
+  /** Returns true if copying these fields to the new session cannot log the previous user in again. */
   isSafeToForward(fields: Data): boolean
   /** Called for a write that cannot be forwarded. */
   onDropped(): void
@@ -28,8 +30,9 @@ export class ReplacedSession {
     this.#oldSession = object
     this.#successor = successor
     this.#fields = new Map(Object.entries(object))
-    // Use setters, because comparing values would miss a user who logs in again under the same name.
+    // Existing fields get setters, because comparing values would miss a login under the same user name.
     for (const key of this.#fields.keys()) this.#interceptField(key)
+    // New fields are caught by a proxy in the prototype chain.
     const set = (_: object, key: string | symbol, value: unknown) =>
       typeof key === 'string' ? this.#set(key, value) : Reflect.set({}, key, value, object)
     Object.setPrototypeOf(object, new Proxy(Object.create(Object.getPrototypeOf(object)), { set }))
@@ -71,6 +74,7 @@ export class ReplacedSession {
         const copy = this.#snapshotField(key)
         if (sameValue(copy, this.#snapshots.get(key))) continue
         this.#snapshots.set(key, copy)
+        // The app changed a nested value. Forward it only if that overwrites nothing, and restores no login.
         if (session && !Object.hasOwn(session, key) && this.#successor.isSafeToForward(copy)) session[key] = value
         else this.#successor.onDropped()
       }

@@ -1,9 +1,10 @@
 /**
- * One request's lock on its session (ADR 50). The shard's owner keeps a queue of tickets for each session. A request
- * polls until its ticket is first, and then keeps renewing it, so the lock of a dead process expires.
+ * One request's lock on its session, so that requests of the same session run one at a time (ADR 50).
  *
- * A request can lose its lock: it is aborted, it streams, or its process stalls. So a write first confirms the lock. If
- * another request may have held it meanwhile, the write is made only if the session's data is unchanged.
+ * 1. The request sends a random ticket to the process that runs the session's shard (the owner), which queues it.
+ * 2. It polls until its ticket is first, and then keeps renewing the ticket, so the lock of a dead process expires.
+ * 3. It confirms the lock before a write, because an abort, a streamed response or a stall may have let it expire. If
+ *    another request may have held the lock meanwhile, the write is made only if the stored data is unchanged.
  */
 import type { IncomingMessage } from 'node:http'
 import {
@@ -26,9 +27,9 @@ import {
 import type { ResilientSessions } from './sessions.js'
 import { type Waiter, WaitingLine } from './waiting-line.js'
 
-/** The interval between renewals, and the longest wait of one poll. Several fit into {@link LOCK_GRACE_MS}. */
+/** The interval between renewals, and the longest wait of one poll. It must be well below {@link LOCK_GRACE_MS}. */
 const RENEW_MS = 250
-/** For this long after a confirmation, no other request can hold the lock, even if the shard has moved. */
+/** How long a confirmation holds. Even a new owner of the shard gives the lock to nobody else within this time. */
 const CONFIRMATION_VALID_MS = LOCK_GRACE_MS / 2
 const TICKET_BYTES = 16
 
@@ -42,7 +43,7 @@ export interface RequestLockSettings {
 /** A request of Node.js or of the Fetch standard. */
 type AbortableRequest = Partial<IncomingMessage> & { readonly signal?: AbortSignal }
 
-/** @example isAborted(request) // true if the browser has disconnected */
+/** Returns true if the browser has disconnected. */
 export const isAborted = ({ socket, signal }: AbortableRequest): boolean =>
   (socket ? socket.destroyed : signal?.aborted) === true
 
@@ -70,7 +71,7 @@ export class RequestLock {
   readonly #withLockCalls = new WorkCounter()
   #acquisition: Acquisition | undefined
   #releasing: Promise<void> | undefined
-  /** True if another request may have held the lock since this one first acquired it. */
+  /** True if another request may have held the lock since this request first acquired it. */
   #wasInterrupted = false
   /** True once writes bypass the lock and merge with those of other requests. */
   #mergesWrites = false
@@ -111,9 +112,9 @@ export class RequestLock {
   }
 
   /**
-   * For a request whose session ended while it waited. Returns true if it may continue with the data that it read on
-   * arrival, as the second click on a login must. Returns false after a `destroy`, because the second click on "pay,
-   * then log out" must not pay again.
+   * For a request whose session ended while it waited: returns true if it may continue with the data that it first
+   * read. That is right for a double click on "log in". It is wrong after a `destroy`, where a double click on "pay,
+   * then log out" would pay twice.
    */
   async mayUseFirstRead(): Promise<boolean> {
     if (!this.#acquisition) return false
@@ -138,7 +139,7 @@ export class RequestLock {
       for (;;) {
         const sentAt = clock.monotonic()
         if (sentAt >= deadline) throw lockTimeoutError(lockTimeout)
-        // The first call returns at once with a queue position, which can then be restored after a takeover.
+        // Only this process's first waiter long-polls. A first call returns at once, so the waiter learns its position.
         const pollMs = localQueue.first === waiter ? Math.ceil(Math.min(maxPollMs, deadline - sentAt)) : 0
         const position = await this.#callOwner({ step: 'take', ticket, place: waiter.position, pollMs })
         if (shouldGiveUp()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
@@ -172,30 +173,31 @@ export class RequestLock {
   }
 
   /**
-   * Renews the lock while the browser waits for the headers. The handler of an aborted request keeps running, as after
-   * a double click, and may finish until the lock expires.
+   * Renews the lock until the headers are sent or the request is aborted, and during any write or `withLock` call. The
+   * handler of an aborted request keeps running, and can still save under the lock until that expires.
    */
-  #startRenewals(held: Acquisition): void {
-    const { renewals, renewsUntil } = held
+  #startRenewals(acquisition: Acquisition): void {
+    const { renewals, renewsUntil } = acquisition
     renewals.every(RENEW_MS, () => {
       const isStillNeeded = this.#withLockCalls.isBusy || (!isAborted(this.#request) && !this.#hasSentHeaders())
       if (!this.#writes.isBusy && !(isStillNeeded && this.#settings.clock.monotonic() < renewsUntil)) renewals.cancel()
       // A failure is ignored here. The next renewal, or the write, finds out whether the lock was lost.
-      else if (!renewals.isBusy) renewals.track(this.#confirm(held)).catch(() => {})
+      else if (!renewals.isBusy) renewals.track(this.#confirm(acquisition)).catch(() => {})
     })
   }
 
   /** Renews the ticket with the shard's owner, and records it if the lock was lost. */
-  async #confirm(held: Acquisition): Promise<void> {
+  async #confirm(acquisition: Acquisition): Promise<void> {
     const { clock } = this.#settings
     const sentAt = clock.monotonic()
-    const reply = await this.#callOwner({ step: 'keep', ticket: held.ticket, place: REASSERTED })
-    if (held !== this.#acquisition) return
+    const reply = await this.#callOwner({ step: 'keep', ticket: acquisition.ticket, place: REASSERTED })
+    if (acquisition !== this.#acquisition) return
     if (reply === DESTROYED) this.#isDestroyed = true
-    else if (reply !== GRANTED && reply !== REASSERTED) return this.#dropAcquisition(held)
-    // The shard may have had another owner in between, which could have granted the lock to another request.
-    if (reply === REASSERTED && clock.monotonic() - held.confirmedAt >= LOCK_GRACE_MS) this.#wasInterrupted = true
-    held.confirmedAt = Math.max(held.confirmedAt, sentAt)
+    else if (reply !== GRANTED && reply !== REASSERTED) return this.#dropAcquisition(acquisition)
+    // A new owner has accepted this ticket unchecked. After a long gap, another request may have had the lock.
+    if (reply === REASSERTED && clock.monotonic() - acquisition.confirmedAt >= LOCK_GRACE_MS)
+      this.#wasInterrupted = true
+    acquisition.confirmedAt = Math.max(acquisition.confirmedAt, sentAt)
   }
 
   #dropAcquisition({ renewals }: Acquisition): void {
@@ -206,7 +208,7 @@ export class RequestLock {
 
   /**
    * Makes a write under the lock, and reacquires the lock if it was lost. Call it for one write at a time.
-   * @param isUnchanged returns true if the stored data still equals the write's base
+   * @param isUnchanged returns true if the stored data is still the data that the request read
    * @throws LOCK_LOST, LOCK_TIMEOUT
    */
   write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): MaybePromise<void> {
@@ -227,9 +229,10 @@ export class RequestLock {
 
   /** Confirms that the lock is still held, and resumes its renewals. */
   async isHeld(): Promise<boolean> {
-    const held = this.#acquisition
-    if (held && !held.renewals.timer) this.#startRenewals(held)
-    if (held && this.#settings.clock.monotonic() - held.confirmedAt >= CONFIRMATION_VALID_MS) await this.#confirm(held)
+    const acquisition = this.#acquisition
+    if (acquisition && !acquisition.renewals.timer) this.#startRenewals(acquisition)
+    if (acquisition && this.#settings.clock.monotonic() - acquisition.confirmedAt >= CONFIRMATION_VALID_MS)
+      await this.#confirm(acquisition)
     return this.#acquisition !== undefined
   }
 
@@ -239,7 +242,7 @@ export class RequestLock {
     return section().finally(() => this.#withLockCalls.leave())
   }
 
-  /** Releases the lock, after any running write or `withLock` call. Never fails. */
+  /** Releases the lock, after any running write or `withLock` call. Never rejects. */
   async leave(): Promise<void> {
     while (this.#writes.isBusy || this.#withLockCalls.isBusy) await (this.#writes.idle() ?? this.#withLockCalls.idle())
     await this.#release()
@@ -253,18 +256,18 @@ export class RequestLock {
   }
 
   /**
-   * Lets the save at the end of a stream merge if the lock was lost, because no handler could retry that save. A write
-   * that was already rejected stays rejected.
+   * Lets the save at the end of a streamed response bypass the lock and merge, because the app could not retry it after
+   * LOCK_LOST. It has no effect during `withLock`, or once a write of this request has been rejected.
    */
   allowLateMerge(): void {
     this.#mergesWrites ||= !this.#wasWriteRejected && !this.#withLockCalls.isBusy
   }
 
   #release(): MaybePromise<void> {
-    const held = this.#acquisition
-    if (held) {
-      this.#dropAcquisition(held)
-      this.#releasing = this.#returnTicket(held.ticket)
+    const acquisition = this.#acquisition
+    if (acquisition) {
+      this.#dropAcquisition(acquisition)
+      this.#releasing = this.#returnTicket(acquisition.ticket)
     }
     return this.#releasing
   }

@@ -5,16 +5,13 @@
 import type { MaybePromise, Session } from '@sojourn/core/internal'
 
 export type RequestSessionState =
-  /** An anonymous visitor: nothing is stored, because none of the request's cookies opens a session. */
+  /** An anonymous visitor: none of the request's cookies names a live session. */
   | { readonly name: 'guest' }
   /** The session exists. `stored` is the last state that the store reported. */
   | { readonly name: 'live'; readonly stored: Session }
-  /**
-   * The session has ended since it was read. It must not be revived, and a login may have replaced its cookie. `last`
-   * is the data that the request may still read.
-   */
+  /** A logout, a login or expiry has ended the id since it was read. `last` has the data that the app may still see. */
   | { readonly name: 'displaced'; readonly id: string; readonly last?: Session }
-  /** The store could not be read. A logout or a login must first `find` the session in order to end it. */
+  /** The store was unreachable (option `guestsWhenAway`). A logout or login must `find` the session to end it. */
   | { readonly name: 'away'; readonly find: () => MaybePromise<Session | undefined> }
   /** The request has logged out, and nothing has been stored since. */
   | { readonly name: 'ended' }
@@ -28,9 +25,9 @@ export interface RequestChange {
   readonly previousUser: string | undefined
   /** True if the user is the same, but has logged in again. */
   readonly isReauthenticated: boolean
-  /** True if there is neither data nor an id that the app relies on. */
+  /** True if there is nothing to store: no data, and no id that the app has read. */
   readonly isEmpty: boolean
-  /** True if the app has already read the next id, or if the store might reject the data after changing the id. */
+  /** True if a login needs a new session: the app has read the next id, or the store may reject the data's size. */
   readonly needsNewSession: boolean
   /** True if the headers have been sent, so no new id can reach the browser. */
   readonly isLate: boolean
@@ -38,15 +35,16 @@ export interface RequestChange {
 
 export type SessionWrite =
   | 'nothing'
+  /** Discards the changes, because the session has ended or the store is unreachable. */
   | 'drop'
-  /** Drops a write that would need a new cookie. */
+  /** Discards a write that would need a new cookie after the headers were sent. */
   | 'too late'
   | 'create'
   /** Writes the differences. */
   | 'change'
-  /** Gives the session a user and a new id, and then writes the differences. */
+  /** Logs in to the existing session: gives it a user and a new id, and then writes the differences. */
   | 'elevate'
-  /** Creates a new session, and only then ends the previous one. */
+  /** Creates a successor session, and only then ends the previous one. */
   | 'succeed'
   /** Ends the session, and keeps the remaining data in an anonymous one. */
   | 'log out'
@@ -54,7 +52,7 @@ export type SessionWrite =
 export const chooseWrite = (state: RequestSessionState, change: RequestChange): SessionWrite => {
   const write = chooseWriteBeforeHeaders(state, change)
   if (!change.isLate || (write !== 'create' && write !== 'elevate' && write !== 'succeed')) return write
-  // The previous user is still logged out, although the next one cannot be logged in.
+  // It is too late to log the new user in, but the previous user must still be logged out.
   return state.name === 'live' && change.previousUser !== undefined ? 'log out' : 'too late'
 }
 

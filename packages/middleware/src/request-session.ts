@@ -1,7 +1,7 @@
 /**
- * The session of one request, from the moment it is read until the response ends. It owns the object that the app sees,
- * runs the request's saves in order through a `Saver`, and gets the response's cookies from `BrowserCookies`. Each
- * framework adapter drives it through `close` and related methods.
+ * The session of one request, from the moment it is read until the response ends. `SessionMiddleware.open` creates it,
+ * and the framework's adapter calls `close` before the response. It owns the object that the app sees, runs the
+ * request's saves in order through a `Saver`, and gets the response's cookies from `BrowserCookies`.
  */
 import { types } from 'node:util'
 import type { Duration } from '@sojourn/core'
@@ -42,20 +42,17 @@ import {
 
 const NO_ENDS: readonly SessionToEnd[] = []
 
-/** Bounds the old session objects that a long-lived socket accumulates. Evicted ones still forward assignments. */
+/** Bounds the old session objects that a long-lived WebSocket accumulates. Evicted ones still forward assignments. */
 const MAX_REPLACED = 8
 
-/**
- * Puts the session where the framework's users expect it, and is called again with a new one after `destroy`. Without
- * this function, `destroy` empties the same object, because handlers that received it have no way to get another.
- */
+/** Attaches the session object to the request, and its successor after `destroy`. Without it, the object is reused. */
 export type ExposeSession = (session: AppSession) => void
 
 /** Receives `Set-Cookie` headers after each save, for frameworks that have no hook before the response. */
 export type SendCookies = (headers: readonly string[]) => void
 
 export interface RequestSessionOptions extends SentCookies {
-  /** Returns the sessions, and opens them on first use. */
+  /** Returns the session store (a region or a client), which is opened on first use. */
   readonly sessions: () => MaybePromise<ResilientSessions>
   readonly settings: MiddlewareSettings
   readonly Session: SessionClass
@@ -81,12 +78,9 @@ export class RequestSession implements SessionOwner, SaverContext {
   #isRegenerated = false
   /** The id that the session had before `destroy`. */
   #endedId: string | undefined
-  /**
-   * The sessions that could not be ended. The next save retries them. There is at most one for each logout and login of
-   * the request.
-   */
+  /** The sessions that could not be ended, at most one for each logout and login. The next save retries them. */
   #failedEnds = NO_ENDS
-  /** True if each save generates its id beforehand, which {@link closeAhead} needs. */
+  /** True if a save reserves the session's id before it starts, so that {@link closeAhead} can put it in the cookie. */
   #assignsIdsEarly = false
   /** True once the response's cookies are final. */
   #isClosed = false
@@ -103,15 +97,15 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#browserCookies = new BrowserCookies(settings, options, found)
     this.#saver = new Saver(this, state)
     const initial = state.name === 'displaced' ? state.last : found
-    this.#session = createAppSession(options.Session, this, initial ? this.#takeAsBase(initial) : {})
+    this.#session = createAppSession(options.Session, this, initial ? this.#setBaseAndCopy(initial) : {})
     expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
-    const renewed = found && rejectOnThrow(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
-    if (types.isPromise(renewed)) renewed.catch(() => {})
+    const renewal = found && rejectOnThrow(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
+    if (types.isPromise(renewal)) renewal.catch(() => {})
   }
 
-  /** Returns the request's own copy of the data, on which its next save builds. */
-  #takeAsBase(found: Session): Record<string, unknown> {
+  /** Makes this state the base that the next save is compared with, and returns a mutable copy for the app. */
+  #setBaseAndCopy(found: Session): Record<string, unknown> {
     const data = this.#options.Session.visible(found.data)
     const sources = new Map<object, object>()
     this.#saver.base = { data, sources }
@@ -121,8 +115,8 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Starts a new session with some fields of the previous one. */
   #replaceSessionObject(keep: readonly string[]): void {
     const [{ Session, expose }, previous] = [this.#options, this.#session]
-    const kept = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
-    this.#session = createAppSession(Session, this, kept, expose ? undefined : previous)
+    const keptFields = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
+    this.#session = createAppSession(Session, this, keptFields, expose ? undefined : previous)
     if (!expose) return
     const saver = this.#saver
     const user = saver.userIn(saver.base.data)
@@ -135,7 +129,6 @@ export class RequestSession implements SessionOwner, SaverContext {
     expose(this.#session)
   }
 
-  /** Forwards pending changes from replaced session objects to the current one. */
   #forwardReplacedChanges(): void {
     if (this.#replacedSessions) for (const replaced of this.#replacedSessions) replaced.forwardChanges()
   }
@@ -144,18 +137,18 @@ export class RequestSession implements SessionOwner, SaverContext {
     return this.#session
   }
 
-  get #stored(): Session | undefined {
+  get #storedSession(): Session | undefined {
     const { state } = this.#saver
     return state.name === 'live' ? state.stored : undefined
   }
 
   /** The id of the stored session. Undefined until it is stored. */
   get id(): string | undefined {
-    return this.#stored?.id
+    return this.#storedSession?.id
   }
 
   get handle() {
-    return this.#stored?.handle
+    return this.#storedSession?.handle
   }
 
   /** Returns the id that the browser will have after this request. */
@@ -173,7 +166,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     return decodeUserAgent(headerOf(this.request.headers, 'user-agent'))
   }
 
-  /** Undefined while the sessions are being opened. */
+  /** The store's default idle timeout and maximum lifetime. Undefined while the store is being opened. */
   get #lifetimes(): Lifetimes | undefined {
     const sessions = this.sessions()
     if (!types.isPromise(sessions)) return sessions.lifetimes?.()
@@ -183,7 +176,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   get idleTimeoutMs(): number | undefined {
-    const [{ idleTimeout }, stored] = [this.#saver, this.#stored]
+    const [{ idleTimeout }, stored] = [this.#saver, this.#storedSession]
     if (typeof idleTimeout === 'number') return idleTimeout
     const storedTimeoutMs =
       idleTimeout === undefined && stored instanceof LazySession ? stored.idleTimeoutMs : undefined
@@ -218,7 +211,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
     saver.stored(found)
     // Refill the same object, because the app may hold it, as the handler of a socket does.
-    createAppSession(this.#options.Session, this, this.#takeAsBase(found), this.#session)
+    createAppSession(this.#options.Session, this, this.#setBaseAndCopy(found), this.#session)
     this.#options.expose?.(this.#session)
   }
 
@@ -255,7 +248,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     }
   }
 
-  /** Replaces the session synchronously, because apps often respond without awaiting this. */
+  /** Ends the session. The object is replaced synchronously, because apps often respond without awaiting this. */
   async destroy(keep?: readonly string[]): Promise<void> {
     const previousSaver = this.#saver
     if (!keep) this.#options.lock?.destroyed()
@@ -267,7 +260,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (keep) this.#saver.idleTimeout = previousSaver.idleTimeout
     this.#browserCookies.onLogout()
     const ending = saveInOrder(this.#saveOrder, () =>
-      this.#endPending({ state: previousSaver.state, reason: 'logout' }),
+      this.#endSessions({ state: previousSaver.state, reason: 'logout' }),
     )
     try {
       this.#options.send?.(this.#responseCookies())
@@ -288,30 +281,32 @@ export class RequestSession implements SessionOwner, SaverContext {
     }
   }
 
-  /** Retries the ends that have failed, together with the given ones. */
-  #endPending(...newEnds: SessionToEnd[]): MaybePromise<void> {
+  /** Ends these sessions, and retries those that an earlier attempt failed to end. */
+  #endSessions(...newEnds: SessionToEnd[]): MaybePromise<void> {
     const ends = [...this.#failedEnds, ...newEnds]
     if (ends.length === 0) return
     this.#failedEnds = NO_ENDS
     return Promise.all(ends.map((end) => this.end(end))).then(() => {})
   }
 
-  /** @param isLate true if no further cookie can reach the browser */
-  #save(current: object, isLate: boolean): MaybePromise<void> {
+  /** Writes the changes, or only renews the session if there are none. @param isLate true after the headers */
+  #save(sessionObject: object, isLate: boolean): MaybePromise<void> {
     this.#forwardReplacedChanges()
     const saver = this.#saver
+    // After the headers, a renewal is needed only to store an idle timeout that the app has set.
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewBeforeResponse(saver))
     const isIdle = this.#saveOrder.saving === undefined && this.#failedEnds.length === 0
-    if (isIdle && !saver.hasReservedId && hasSameData(current, saver.base.data))
+    if (isIdle && !saver.hasReservedId && hasSameData(sessionObject, saver.base.data))
       return saveInOrder(this.#saveOrder, renew)
-    const next = snapshotOf(current, undefined, saver.base)
+    const next = snapshotOf(sessionObject, undefined, saver.base)
     if (this.#assignsIdsEarly && Object.keys(next.data).length > 0) saver.idFor(next.data)
     const id = saver.useReservedId(next.data)
+    // Compare again when this save's turn comes, because the saves before it may have stored the same data.
     const write = () =>
       !id && (isLate || !isIdle) && hasSameData(next.data, saver.base.data)
         ? renew()
         : this.#writeUnderLock(saver, () => saver.write(next, id, isLate))
-    return saveInOrder(this.#saveOrder, () => andThen(this.#endPending(), write))
+    return saveInOrder(this.#saveOrder, () => andThen(this.#endSessions(), write))
   }
 
   /** Runs a write under the request's lock, if it has one for this session. */
@@ -325,15 +320,15 @@ export class RequestSession implements SessionOwner, SaverContext {
     return lock.write(isUnchanged, write)
   }
 
-  /** Releases the lock for the session's next request. Never fails. */
+  /** Releases the lock for the session's next request. Never rejects. */
   leave(): Promise<void> | undefined {
     return this.#options.lock?.leave()
   }
 
   /** Makes the save before the response, and then releases the lock. */
-  #saveAndUnlock(current: object | null, isLate = false): MaybePromise<void> {
+  #saveAndUnlock(sessionObject: object | null, isLate = false): MaybePromise<void> {
     if (isLate) this.#options.lock?.allowLateMerge()
-    const saved = rejectOnThrow(() => (current === null ? this.destroy() : this.#save(current, isLate)))
+    const saved = rejectOnThrow(() => (sessionObject === null ? this.destroy() : this.#save(sessionObject, isLate)))
     const onFinished = (isClosed: boolean) => {
       this.#isClosed = isClosed
       void this.leave()
@@ -349,7 +344,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     return saved
   }
 
-  /** Checks that the id is still live before its cookie is resent, or that could overwrite the cookie of a login. */
+  /** Before a cookie is resent, confirms that its id is still live. A stale id could overwrite a login's cookie. */
   #renewBeforeResponse(saver: Saver): MaybePromise<void> {
     const { state } = saver
     return saver.renew(state.name === 'live' && this.#browserCookies.needsUpdate(state.stored))
@@ -357,17 +352,15 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /**
    * Saves the request's changes.
-   * @param current the framework's session object. Null ends the session, and another object replaces its data
+   * @param sessionObject the framework's session object. Null ends the session, and another object replaces its data
    * @param isLate true for a second call, at the end of a response whose headers were sent
    * @returns the `Set-Cookie` headers of the response
    */
-  close(current: object | null = this.#session, isLate = false): MaybePromise<readonly string[]> {
-    return andThen(this.#saveAndUnlock(current, isLate), () => (isLate ? NO_COOKIES : this.#responseCookies()))
+  close(sessionObject: object | null = this.#session, isLate = false): MaybePromise<readonly string[]> {
+    return andThen(this.#saveAndUnlock(sessionObject, isLate), () => (isLate ? NO_COOKIES : this.#responseCookies()))
   }
 
-  /**
-   * Returns the cookies of a logout or a new id after a failed save. A renewal is omitted, as its id may have ended.
-   */
+  /** Returns the cookies for an error response: a logout or a new id, but no renewal, as that id may have ended. */
   failureCookies(): readonly string[] {
     const cookies = this.#responseCookies()
     return isRenewal(cookies) ? NO_COOKIES : cookies
@@ -392,26 +385,27 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Returns cookies that last for the session's maximum lifetime, for when later responses cannot renew them. */
   lastingCookies(): readonly string[] {
-    const stored = this.#stored
+    const stored = this.#storedSession
     return stored ? this.#issueBeforeSave(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
   }
 
-  /** Prepares the request for {@link closeAhead}. */
+  /** Like {@link renew}, but also prepares the request for {@link closeAhead}. */
   openAhead(): Promise<void> {
     this.#assignsIdsEarly = true
     return this.renew()
   }
 
-  /** Returns the cookies immediately, for a response that cannot wait for its save. */
+  /** Starts the save and returns its predicted cookies at once, for a response whose headers cannot wait (Nuxt). */
   closeAhead(current: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
     const saved = this.#saveAndUnlock(current)
     if (!types.isPromise(saved) || current === null) return { cookies: this.#responseCookies(), saved }
     const [saver, { data }] = [this.#saver, snapshotOf(current)]
     const willCreate = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
-    if (saver.hasReservedId && (willCreate || this.#stored))
+    // The cookie changes if the save gives the session a new id, or a new idle timeout.
+    if (saver.hasReservedId && (willCreate || this.#storedSession))
       return { cookies: this.#issueBeforeSave(saver.idFor(data), this.idleTimeoutMs, data), saved }
-    if (this.#stored && saver.idleTimeout !== undefined)
-      return { cookies: this.#issueBeforeSave(this.#stored.id, this.idleTimeoutMs, data), saved }
+    if (this.#storedSession && saver.idleTimeout !== undefined)
+      return { cookies: this.#issueBeforeSave(this.#storedSession.id, this.idleTimeoutMs, data), saved }
     return { cookies: this.#responseCookies(), saved }
   }
 

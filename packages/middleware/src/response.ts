@@ -1,4 +1,4 @@
-/** Wraps a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. */
+/** Runs a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. */
 import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/internal'
 import { type AppSession, BaseSession } from './app-session.js'
 import type { SessionMiddleware } from './middleware.js'
@@ -34,7 +34,7 @@ export interface FrameworkBinding {
   readonly context?: object
   /** Returns the session as the app left it. Null ends the session, and another object replaces its data. */
   held?(): unknown
-  /** Can replace the response for a session error. By default, the given response is used. */
+  /** Replaces the 403 or 5xx response with which a session error is answered. */
   refused?(response: Response, error: Error): Response
   /** True for a request that does not take the session's lock. */
   readonly isExempt?: boolean | undefined
@@ -42,7 +42,7 @@ export interface FrameworkBinding {
   readonly mayStream?: boolean
 }
 
-/** The open sessions of each running request, so that middleware that is mounted twice reuses them. */
+/** The sessions that are open for each request, so that middleware that is mounted twice reuses them. */
 const openSessions = new WeakMap<object, readonly RequestSession[]>()
 
 /**
@@ -87,8 +87,8 @@ export const respond = async (
   } finally {
     openSessions.set(context, outerSessions)
     // Wait for the lock's release, because edge runtimes cancel calls that outlast the response.
-    const left = requestSession?.leave()
-    if (left) await left
+    const releasing = requestSession?.leave()
+    if (releasing) await releasing
   }
 }
 

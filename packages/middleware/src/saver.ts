@@ -1,6 +1,6 @@
 /**
- * Saves one request's data to one session, and follows that session through logins (ADR 37). It carries out the write
- * that `chooseWrite` chooses. After `destroy` or `regenerate`, the request continues with a new saver.
+ * Saves one request's data to one session, and follows that session through logins (ADR 37). `RequestSession` calls it,
+ * and it carries out the write that `chooseWrite` picks. After `destroy` or `regenerate`, the request gets a new saver.
  */
 import {
   andThen,
@@ -27,7 +27,7 @@ import {
   writeTracked,
 } from './tracking.js'
 
-/** Data within these bounds fits the store's limits, unless those were set unusually low. */
+/** Data within this size and depth is assumed to fit the store's limits. Each field is charged `FIELD_BYTES` extra. */
 const SMALL_BYTES = 8_192
 const SMALL_DEPTH = 8
 const FIELD_BYTES = 16
@@ -46,7 +46,7 @@ export interface SessionToEnd {
 /** The parts of a request that all its savers share. */
 export interface SaverContext {
   readonly settings: MiddlewareSettings
-  /** Returns the sessions, and opens them on first use. */
+  /** Returns the session store (a region or a client), which is opened on first use. */
   readonly sessions: () => MaybePromise<ResilientSessions>
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
@@ -54,7 +54,7 @@ export interface SaverContext {
   end(end: SessionToEnd): Promise<void>
 }
 
-/** An id that the app has read before its session was stored, and that the save must therefore use. */
+/** An id that the app read (`session.id`) before it was stored. The save must use it, as the app may rely on it. */
 interface ReservedId {
   readonly id: string
   user: string | undefined
@@ -65,6 +65,7 @@ interface ReservedId {
 export class Saver implements Tracked {
   readonly #context: SaverContext
   state: RequestSessionState
+  /** The data that the request read or last wrote. A save writes the differences from it. */
   base: Snapshot = NO_DATA
   /** The idle timeout that the app has requested, in milliseconds, or 'default' to restore the store's. */
   idleTimeout: number | 'default' | undefined
@@ -91,10 +92,11 @@ export class Saver implements Tracked {
     return subjectIn(data, this.#context.settings.subject)
   }
 
-  /** Returns the id that the session will have once this data is saved. A new id is stored even without data. */
+  /** Returns the id that the session will have once this data is saved, and reserves a new id if it needs one. */
   idFor(data: Data): string {
     const [{ state }, reserved] = [this, this.#reservedId]
     const user = this.userIn(data)
+    // Without a login or logout, the session keeps its id.
     if (!reserved?.isUsed && (data === this.base.data || user === this.userIn(this.base.data))) {
       if (state.name === 'live' && !isReauthenticated(data, this.base.data, this.#context.settings))
         return state.stored.id
@@ -121,12 +123,12 @@ export class Saver implements Tracked {
     if (state.name !== 'live') return
     const { stored } = state
     const { clock } = this.#context.settings
-    // Near its maximum lifetime, a session never looks renewed, so a recent attempt also counts.
+    // Near its maximum lifetime, a session's deadline cannot move, so a recent attempt also counts as a renewal.
     const isRenewed =
       (idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)) ||
       (idleTimeout === undefined && clock.now() - this.#renewedAt < JUST_RENEWED_MS)
     if (isRenewed && !mustConfirm) return
-    // A region's cached copy is current, and saves a trip to the shard's owner. A client's near cache may be stale.
+    // To confirm only, a region can read its cache, which is always current. A client's cache may be stale.
     const confirmOrTouch = (sessions: ResilientSessions) =>
       isRenewed && sessions.getNow
         ? sessions.getNow<Data>(stored.id, LOCAL_READ)
@@ -166,6 +168,7 @@ export class Saver implements Tracked {
     const { stored } = state
     if (write === 'change') return this.#writeChanges(stored.id, next)
     if (write === 'elevate') return this.#elevate(stored, next)
+    // The last case is 'log out': end the session, and then write the remaining data to an anonymous one.
     this.state = ENDED
     this.base = NO_DATA
     return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id, isLate))
@@ -177,7 +180,7 @@ export class Saver implements Tracked {
     return { idleTimeout: idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : idleTimeout }
   }
 
-  /** Discards the changes, and reports that unless they leave the session empty. */
+  /** Discards the changes, and reports the loss unless the session would have been empty. */
   #dropChanges(next: Snapshot, reason: DropReason = this.state.name === 'away' ? 'away' : 'ended'): void {
     this.base = next
     if (Object.keys(next.data).length > 0) reportDrop(reason, this.#context.settings.onDropped)
@@ -226,6 +229,7 @@ export class Saver implements Tracked {
       return this.#create(next, undefined)
     }
     const { stored } = this.state as RequestSessionState & { name: 'live' }
+    // A new handle means a new stored document, in which the ids of the old one's objects and arrays mean nothing.
     if (stored.handle !== handle) this.base = withoutIdentities(this.base)
     try {
       await this.#writeChanges(stored.id, next)
@@ -241,6 +245,7 @@ export class Saver implements Tracked {
   async #replaceSession(next: Snapshot, id: string | undefined): Promise<void> {
     const { state } = this
     const previous = state.name === 'live' ? state.stored : undefined
+    // Keep a "remember me" timeout, unless the session passes from one user to another.
     if (previous instanceof LazySession && [undefined, this.userIn(next.data)].includes(this.userIn(this.base.data)))
       this.idleTimeout ??= previous.idleTimeoutMs
     try {

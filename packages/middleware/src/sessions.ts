@@ -1,6 +1,6 @@
 /**
- * Wrappers for the session calls that the middleware makes. They return synchronously where the sessions can, and retry
- * a call whose response was lost with the process that ran it.
+ * Wrappers for the middleware's calls to the session store. They use the synchronous variants (`getNow`) where the
+ * store has them, and retry a call whose response was lost because the process that ran it died or disconnected.
  */
 import { types } from 'node:util'
 import {
@@ -24,9 +24,7 @@ import {
   traceLineage,
 } from '@sojourn/core/internal'
 
-/**
- * A region or a client, with the optional calls that not every version has: synchronous calls, locks and `recentEnds`.
- */
+/** A region or a client. Not every version has the synchronous calls, locks and `recentEnds`, so they are optional. */
 export type ResilientSessions = SessionApi & Partial<AtOnce & LockCalls & RecentEndsCall>
 
 export const getSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
@@ -39,17 +37,14 @@ export const touchSession = (
 ): MaybePromise<Session | undefined> =>
   sessions.touchNow ? sessions.touchNow<Data>(id, options) : sessions.touch<Data>(id, options)
 
-/**
- * Retries a call once if its response was lost with the process that ran it. Another process has taken over by then. An
- * id that was generated for the lost response stays unused.
- */
+/** Retries once after CONNECTION_LOST. If the first attempt generated a session id, that id stays unused. */
 export const retryIfResponseLost = <T>(call: () => Promise<T>): Promise<T> =>
   call().catch((error: unknown) => {
     if (isSojournError(error, 'CONNECTION_LOST')) return call()
     throw error
   })
 
-/** The options of a write, and the rule that decides which objects and arrays were assigned as a whole. */
+/** The options of a write, and a test for objects and arrays that the app replaced rather than edited in place. */
 interface ReplaceRequest {
   readonly options: ReplaceOptions & { readonly base: Data }
   readonly isAssigned: IsAssigned
@@ -71,8 +66,8 @@ const changedArrays = (before: unknown, after: unknown, path: string): string[] 
 }
 
 /**
- * Writes the differences between `base` and `next`. If the response is lost with a server, fields and whole arrays are
- * written again. A write with an increment fails instead, because the data does not show whether it was applied.
+ * Writes the differences between `base` and `next`. If the response is lost, it retries, with each changed array as one
+ * value. A write with a counter increment fails instead, because a retry could count it twice.
  */
 export const replaceSession = (
   sessions: ResilientSessions,
@@ -82,12 +77,13 @@ export const replaceSession = (
 ): MaybePromise<Session> => {
   const replace = ({ options, isAssigned }: ReplaceRequest): MaybePromise<Session> => {
     if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
+    // A remote store cannot compare object references, so tell it what was replaced, and where array items came from.
     const { assigned, origins } = traceLineage(options.base, next, '', isAssigned, { assigned: [], origins: [] })
     return sessions.replace(id, next, { ...options, assigned, ...{ [ORIGINS]: new Map(origins) } })
   }
-  const written = replace(write)
-  if (!types.isPromise(written)) return written
-  return written.catch((error: unknown) => {
+  const result = replace(write)
+  if (!types.isPromise(result)) return result
+  return result.catch((error: unknown) => {
     if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, write)) throw error
     return replace(withAtomicArrays(write, next))
   })

@@ -71,7 +71,7 @@ export const isReauthenticated = (next: Data, base: Data, { subject, auth }: Log
   if (!auth || user === undefined || user !== subjectIn(base, subject)) return false
   const [current, previous] = [claimsIn(next, auth), claimsIn(base, auth)]
   const hasNewValue = (name: keyof Claims) =>
-    [current[name] ?? []].flat().some((each) => ![previous[name]].flat().includes(each))
+    [current[name] ?? []].flat().some((value) => ![previous[name]].flat().includes(value))
   return hasNewValue('sid') || hasNewValue('acr') || hasNewValue('amr')
 }
 

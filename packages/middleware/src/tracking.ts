@@ -1,7 +1,10 @@
 /**
- * Tracks the state of a session as one request read it (its base), and writes only the request's changes. Saves run in
- * order, and no change is applied twice, even if a response is lost. The middleware and `SojournStore` both save
- * through these functions.
+ * Saves only what a request changed, so that concurrent requests merge. It keeps a snapshot of the data that the
+ * request read (the "base"), and writes the differences from it. Saves run in order, and no change is applied twice,
+ * even if a response is lost. The middleware and `SojournStore` both save through these functions.
+ *
+ * Stored objects and array elements have identities, by which concurrent edits merge. An edit in place keeps the
+ * identity, and an assignment replaces it. To tell the two apart, snapshots remember which object each copy came from.
  */
 import { types } from 'node:util'
 import {
@@ -33,19 +36,13 @@ import { type ResilientSessions, replaceSession, retryIfResponseLost, withAtomic
 /** A copy of a session's data at one moment. */
 export interface Snapshot {
   readonly data: Data
-  /**
-   * Maps each object and array in the data to its original in the session object. An object without an entry here was
-   * assigned after the snapshot.
-   */
+  /** Maps each object and array in `data` to the corresponding one in the app's session object. */
   readonly sources: ReadonlyMap<object, object>
-  /** The sources of the previous snapshot, if this one reuses its unchanged array items. */
+  /** The `sources` of the previous snapshot, if this one reuses its unchanged array items. */
   readonly shared?: ReadonlyMap<object, object> | undefined
   /** True after a write with an unknown outcome. Writing its new array elements again could insert them twice. */
   readonly isInDoubt?: boolean
-  /**
-   * The base (`on`) and the result (`as`) of the write that stored this data. It is kept until another write builds on
-   * it.
-   */
+  /** The base (`on`) and the result (`as`) of the write that stored this data, until the next write builds on it. */
   readonly written?: { readonly on: Data; readonly as: Session } | undefined
 }
 
@@ -57,7 +54,7 @@ export const NO_DATA: Snapshot = { data: {}, sources: new Map() }
  */
 export const snapshotOf = (session: object, omittedKey?: string, base?: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
-  // Do not share with a base that already reuses items, or the saves of a long-lived socket would form a chain.
+  // Share items for one generation only. Otherwise, the snapshots of a long-lived WebSocket would form a chain.
   const previous = base && !base.shared ? { value: base.data, sources: base.sources } : undefined
   const data = plainFields(session, (copy, original) => sources.set(copy, original), [], omittedKey, previous) as Data
   return { data, sources, shared: previous?.sources }
@@ -105,6 +102,7 @@ export const refreshFields = (sessionObject: Record<string, unknown>, base: Snap
   return { data, sources }
 }
 
+/** The queue of one request's saves. */
 export interface SaveOrder {
   /** The latest save, while it is running. */
   saving: Promise<void> | undefined
@@ -130,7 +128,7 @@ export interface Tracked {
   stored(session: Session): void
 }
 
-/** Makes a write, and uses its data as the new base. With the old base, the next save would repeat increments. */
+/** Makes a write, and makes `next` the new base. Otherwise, the next save would repeat the counter increments. */
 export const writeTracked = (
   tracked: Tracked,
   next: Snapshot,
@@ -143,6 +141,7 @@ export const writeTracked = (
   const result = rejectOnThrow(write)
   if (!types.isPromise(result)) return onWritten(result)
   return result.then(onWritten, (error: unknown) => {
+    // QUORUM_UNMET means that the write is stored in this region, so it counts as the base too.
     if (isSojournError(error, 'QUORUM_UNMET')) onWritten(error.session as Session | undefined)
     throw error
   })
@@ -168,7 +167,7 @@ export const createTracked = async (
 
 /**
  * Writes the differences between the base and `next`.
- * @param ignoredPointer the pointer of an object that is new at each request, and so never counts as assigned
+ * @param ignoredPointer the JSON pointer of an object that is rebuilt for each request, and so never counts as assigned
  * @returns false if the session has ended or expired, or has another id, so that nothing was written
  */
 export const changeTracked = (
@@ -179,7 +178,7 @@ export const changeTracked = (
   options: ReplaceOptions,
   ignoredPointer?: string,
 ): MaybePromise<boolean> => {
-  // Shared items keep the identities with which they were read, but the last write may have replaced those.
+  // Reused array items carry the identities with which they were read, and the last write may have replaced those.
   if (tracked.base.shared) tracked.base = deepCopy(tracked.base)
   const baseSnapshot = tracked.base
   const { data: base, sources, isInDoubt, written } = baseSnapshot
@@ -189,11 +188,11 @@ export const changeTracked = (
     (previous) => sources.get(previous),
   )
   const isAssigned = ignoredPointer === undefined ? byReference : ignoringPointer(byReference, ignoredPointer)
-  // Not a spread: one that gains fields would get a new hidden class on each write.
+  // Not a spread, whose result would get a new V8 hidden class on each write.
   const optionsWithBase = Object.assign({}, options, { base, merge: options.merge?.length ? options.merge : undefined })
-  const replacing = { options: optionsWithBase, isAssigned }
+  const request = { options: optionsWithBase, isAssigned }
   const write = () =>
-    replaceSession(sessions, id, next.data, isInDoubt ? withAtomicArrays(replacing, next.data) : replacing)
+    replaceSession(sessions, id, next.data, isInDoubt ? withAtomicArrays(request, next.data) : request)
   const result = andThen(writeTracked(tracked, next, write), () => true)
   if (!types.isPromise(result)) return result
   return result.catch((error: unknown) => {
@@ -206,8 +205,8 @@ export const changeTracked = (
 }
 
 /**
- * Copies the element ids of the stored arrays to those that a request has written, so that its next write finds their
- * elements, even those that other requests have changed.
+ * Gives the arrays that a request wrote the element ids under which they were stored. The request's next write can then
+ * address those elements, even if other requests have changed them.
  */
 const copyElementIds = (written: unknown, read: unknown, stored: unknown): void => {
   if (written === read) return
@@ -217,16 +216,17 @@ const copyElementIds = (written: unknown, read: unknown, stored: unknown): void 
   if (!Array.isArray(written) || !Array.isArray(stored)) return
   const idsIn = (array: unknown[]) => {
     const ids = idsOf(array)
-    return matchElements(array, written, [], false).map((at) => ids[at])
+    return matchElements(array, written, [], false).map((index) => ids[index])
   }
   const idsAsRead = Array.isArray(read) && tokenFor(read) === tokenFor(stored) ? idsIn(read) : []
+  // Prefer the id that an element had when it was read. Give up unless every element gets a distinct id.
   const ids = idsIn(stored).map((id, index) => idsAsRead[index] ?? id)
   if (ids.includes(undefined) || new Set(ids).size < ids.length) return
   copyIdentity(written, stored)
   identifyElements(written, ids as string[])
 }
 
-/** Returns the same rule, except that nothing at or below the pointer counts as assigned. */
+/** Wraps `isAssigned`, so that nothing at or below the JSON pointer counts as assigned. */
 const ignoringPointer = (isAssigned: IsAssigned, pointer: string): IsAssigned =>
   Object.assign(
     (current: object, previous: object, path: string) =>
@@ -234,24 +234,25 @@ const ignoringPointer = (isAssigned: IsAssigned, pointer: string): IsAssigned =>
     isAssigned,
   )
 
-/** Returns a copy of a snapshot whose counters have their values from `source`. */
+/** Returns a copy of a snapshot whose counters have their values from `source`. In a path, `*` matches any key. */
 const withCounters = (snapshot: Snapshot, source: Data, counters: readonly string[]): Snapshot => {
   const sources = new Map(snapshot.sources)
-  const copy = (data: Data, other: Data, [key = '', ...rest]: readonly string[]): Data => {
-    if (key !== '*') return copyField(data, other, key, rest)
-    return Object.keys(other).reduce((result, name) => copyField(result, other, name, rest), data)
+  const copyPath = (data: Data, sourceData: Data, [key = '', ...rest]: readonly string[]): Data => {
+    if (key !== '*') return copyField(data, sourceData, key, rest)
+    return Object.keys(sourceData).reduce((result, name) => copyField(result, sourceData, name, rest), data)
   }
-  const copyField = (data: Data, other: Data, key: string, rest: readonly string[]): Data => {
-    const [previous = {}, current] = [data[key], other[key]]
-    const isDeeper = isPlainObject(previous) && isPlainObject(current)
-    if (rest.length > 0 ? !isDeeper : typeof current !== 'number') return data
-    const result = { ...data, [key]: rest.length > 0 ? copy(previous as Data, current as Data, rest) : current! }
+  const copyField = (data: Data, sourceData: Data, key: string, rest: readonly string[]): Data => {
+    const [previous = {}, current] = [data[key], sourceData[key]]
+    const areBothObjects = isPlainObject(previous) && isPlainObject(current)
+    if (rest.length > 0 ? !areBothObjects : typeof current !== 'number') return data
+    const result = { ...data, [key]: rest.length > 0 ? copyPath(previous as Data, current as Data, rest) : current! }
     if (sources.has(data)) sources.set(result, sources.get(data)!)
     return result
   }
-  return { data: counters.reduce((data, path) => copy(data, source, keysOf(path)), snapshot.data), sources }
+  return { data: counters.reduce((data, path) => copyPath(data, source, keysOf(path)), snapshot.data), sources }
 }
 
+/** Ends a session, and retries if the response is lost. */
 export const endTracked = async (sessions: ResilientSessions, id: string, reason: EndReason): Promise<void> => {
   await retryIfResponseLost(() => sessions.end(id, { reason }))
 }

@@ -6,7 +6,7 @@ import { type Data, isSojournError, type Session, systemClock, systemRandom } fr
 import type { ResilientSessions } from './sessions.js'
 
 const ID_BYTES = 16
-/** How often a read is attempted if sessions of the key end while it runs. */
+/** The most attempts at a read, which starts over if one of the key's sessions ends meanwhile. */
 const MAX_READS = 3
 
 /** The data of a session that stores a value. */
@@ -46,6 +46,7 @@ export class ValueSessions {
     this.#subject = subject
   }
 
+  /** Loads all sessions of the key. A session's id is its subject plus its `device` field (see {@link create}). */
   async read(attempt = 1): Promise<KeyState> {
     const ids: string[] = []
     for await (const { device } of this.sessions.sessionsOf(this.#subject)) ids.push(`${this.#subject}:${device}`)
@@ -103,7 +104,7 @@ export class ValueSessions {
     for (const { id } of valueSessions) await this.sessions.end(id)
   }
 
-  /** Ends all but the newest session, or all if the key is deleted. Of two concurrent writers, the later sees both. */
+  /** Ends all but the newest session, or all of a deleted key. Of two racing writers, at least one sees both. */
   async endSuperseded(): Promise<void> {
     const { values, isDeleted } = await this.read()
     await this.end(isDeleted ? values : values.slice(0, -1))

@@ -1,6 +1,6 @@
 /**
- * The requests in this process that wait for the same session's lock. Only the first can be next, so only it long-polls
- * the shard's owner. Over `fetch`, a poll for each waiter would use up the connections that the lock's holder needs.
+ * The requests in this process that wait for the same session's lock. Only the first of them can get the lock next, so
+ * only it long-polls. Over HTTP, a poll for each waiter would use up the connections that the lock's holder needs.
  */
 import { type Clock, type SessionKey, sleep } from '@sojourn/core/internal'
 
@@ -8,7 +8,7 @@ import { type Clock, type SessionKey, sleep } from '@sojourn/core/internal'
 const lines = new WeakMap<object, Map<SessionKey, WaitingLine>>()
 
 export interface Waiter {
-  /** The waiter's position in the owner's queue, as last reported. */
+  /** The waiter's last known position in the lock's real queue, which the shard's owner keeps. */
   position?: number
   wake?: () => void
 }
@@ -30,7 +30,7 @@ export class WaitingLine {
     return line
   }
 
-  /** Compares queue positions, because calls may overtake each other on their way to the owner. */
+  /** The waiter with the lowest position. Local arrival order would not do, as calls can overtake each other. */
   get first(): Waiter | undefined {
     let first: Waiter | undefined
     for (const waiter of this.#waiters)

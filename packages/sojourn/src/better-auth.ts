@@ -6,7 +6,7 @@ import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
 
 /** Better Auth keeps the list of a user's sessions under this key, followed by the user's id. */
 const LIST_PREFIX = 'active-sessions-'
-/** Matches the key of a session. All other keys contain punctuation. */
+/** Matches a session token, which is the key of its session. Better Auth's other keys contain punctuation. */
 const TOKEN = /^[a-z\d]{32}$/i
 /** How long a deleted token refuses writes from requests that had already read it. Tokens are never reused. */
 const DELETED_FOR_MS = 60_000
@@ -16,29 +16,29 @@ interface ListEntry {
   readonly expiresAt: number
 }
 
-const readList = async (values: KeyValues, key: string): Promise<string | null> => {
-  const list = [...(await values.entries(key))].map(([token, expiresAt]): ListEntry => ({ token, expiresAt }))
+const readList = async (store: KeyValues, key: string): Promise<string | null> => {
+  const list = [...(await store.entries(key))].map(([token, expiresAt]): ListEntry => ({ token, expiresAt }))
   list.sort((a, b) => a.expiresAt - b.expiresAt || (a.token < b.token ? -1 : 1))
   return list.length === 0 ? null : JSON.stringify(list)
 }
 
 /**
- * Merges a list into the stored one. Better Auth writes the list as it read it, and lists a login before it stores the
- * session. A missing token may therefore be a concurrent login, so it stays until its session is deleted or its time to
- * live ends.
+ * Merges a user's list of sessions into the stored list. A token that the new list lacks may belong to a concurrent
+ * login, so it is removed only if its session was deleted. Otherwise, it stays until its time to live ends.
  */
-const writeList = async (values: KeyValues, key: string, list: readonly ListEntry[], ttl?: number): Promise<void> => {
-  const stored = await values.entries(key)
+const writeList = async (store: KeyValues, key: string, list: readonly ListEntry[], ttl?: number): Promise<void> => {
+  const stored = await store.entries(key)
   const added = new Map<string, number>()
   for (const { token, expiresAt } of list)
-    if (expiresAt > (stored.get(token) ?? Number.NEGATIVE_INFINITY) && !(await values.isDeleted(token)))
+    if (expiresAt > (stored.get(token) ?? Number.NEGATIVE_INFINITY) && !(await store.isDeleted(token)))
       added.set(token, expiresAt)
-  await values.addEntries(key, added, ttl)
+  await store.addEntries(key, added, ttl)
   const listedTokens = new Set(list.map(({ token }) => token))
   const deleted = new Set<string>()
-  for (const token of stored.keys()) if (!listedTokens.has(token) && (await values.isDeleted(token))) deleted.add(token)
+  for (const token of stored.keys()) if (!listedTokens.has(token) && (await store.isDeleted(token))) deleted.add(token)
+  // Remove deleted tokens, and the older entries of tokens whose expiry has just been extended.
   if (deleted.size > 0 || [...added.keys()].some((token) => stored.has(token)))
-    await values.removeEntries(key, (token, expiresAt) => deleted.has(token) || expiresAt < (added.get(token) ?? 0))
+    await store.removeEntries(key, (token, expiresAt) => deleted.has(token) || expiresAt < (added.get(token) ?? 0))
 }
 
 /** Returns the user id in a stored session. Plugins may store any text under a key that looks like a token. */
@@ -50,11 +50,11 @@ const parseUserId = (stored: string | null): unknown => {
   }
 }
 
-const deleteSession = async (values: KeyValues, token: string): Promise<void> => {
-  const stored = await values.get(token)
-  await values.delete(token, DELETED_FOR_MS)
-  const user = parseUserId(stored)
-  if (user !== undefined) await values.removeEntries(`${LIST_PREFIX}${user}`, (listed) => listed === token)
+const deleteSession = async (store: KeyValues, token: string): Promise<void> => {
+  const stored = await store.get(token)
+  await store.delete(token, DELETED_FOR_MS)
+  const userId = parseUserId(stored)
+  if (userId !== undefined) await store.removeEntries(`${LIST_PREFIX}${userId}`, (listedToken) => listedToken === token)
 }
 
 /**
@@ -64,17 +64,17 @@ const deleteSession = async (values: KeyValues, token: string): Promise<void> =>
  * @throws INVALID_OPTION
  */
 export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) => {
-  const values = new KeyValues(options, 'better-auth')
+  const store = new KeyValues(options, 'better-auth')
   return {
-    get: (key: string) => (key.startsWith(LIST_PREFIX) ? readList(values, key) : values.get(key)),
+    get: (key: string) => (key.startsWith(LIST_PREFIX) ? readList(store, key) : store.get(key)),
     /** @param ttl in seconds */
     set: async (key: string, value: string, ttl?: number) =>
-      key.startsWith(LIST_PREFIX) ? writeList(values, key, JSON.parse(value), ttl) : values.set(key, value, ttl),
+      key.startsWith(LIST_PREFIX) ? writeList(store, key, JSON.parse(value), ttl) : store.set(key, value, ttl),
     delete(key: string) {
-      if (key.startsWith(LIST_PREFIX)) return writeList(values, key, [])
-      return TOKEN.test(key) ? deleteSession(values, key) : values.delete(key, 0)
+      if (key.startsWith(LIST_PREFIX)) return writeList(store, key, [])
+      return TOKEN.test(key) ? deleteSession(store, key) : store.delete(key, 0)
     },
-    getAndDelete: (key: string) => values.take(key),
-    increment: (key: string, ttl: number) => values.increment(key, ttl),
+    getAndDelete: (key: string) => store.take(key),
+    increment: (key: string, ttl: number) => store.increment(key, ttl),
   }
 }

@@ -4,10 +4,7 @@ import { BaseSession, type DevicesOptions, devices } from '@sojourn/middleware'
 
 export type { DevicesOptions, DeviceTexts } from '@sojourn/middleware'
 
-/**
- * Returns the id of the stored session, and the app's origin. It avoids `session.id` where it can, because reading it
- * would create an id, or return an app's own field named `id`.
- */
+/** Returns the stored session's id and the app's origin. It avoids `session.id`, whose getter may create an id. */
 const sessionIdAndOrigin = (
   session: SessionRequest['session'],
 ): [id: string | undefined, origin?: string | undefined] => {

@@ -77,7 +77,7 @@ const createSaveHook = (
   const close = (isLate: boolean) => {
     const cookies = requestSession.close(request.session ?? null, isLate)
     if ((isInHook && !isLate) || !types.isPromise(cookies)) return cookies
-    // The save was started through `reply.raw`, which waits for it.
+    // The app is writing to `reply.raw` directly. That response waits for the save, so Fastify must not reply too.
     const restore = pretendSent(reply)
     return cookies.finally(() => systemClock.soon(restore))
   }
@@ -87,17 +87,17 @@ const createSaveHook = (
     report(error)
     answerFailure(reply.raw, error)
   }
-  const save = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report)
+  const saveNow = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report)
   return (done) => {
     isInHook = true
-    const saved = save()
+    const saved = saveNow()
     if (!types.isPromise(saved)) return done()
     const restore = pretendSent(reply)
-    const proceed = (error?: unknown) => {
+    const onSettled = (error?: unknown) => {
       restore()
       done(error as Error | undefined)
     }
-    saved.then(proceed, proceed)
+    saved.then(onSettled, onSettled)
   }
 }
 

@@ -11,15 +11,15 @@ export type { AppSession, MiddlewareOptions }
  * @example Bun.serve({ fetch: sessionHandler({ sessions }, (request, session) => Response.json(session)) })
  * @throws INVALID_OPTION
  */
-export const sessionHandler = <T extends object = { [key: string]: AnyData }, Others extends unknown[] = []>(
+export const sessionHandler = <T extends object = { [key: string]: AnyData }, ExtraArgs extends unknown[] = []>(
   options: MiddlewareOptions,
   handler: (
     request: Request,
     session: AppSession<T>,
-    ...others: Others
+    ...extraArgs: ExtraArgs
   ) => Response | undefined | Promise<Response | undefined>,
-): ((request: Request, ...others: Others) => Promise<Response>) => {
+): ((request: Request, ...extraArgs: ExtraArgs) => Promise<Response>) => {
   const middleware = new SessionMiddleware(options)
-  return (request, ...others) =>
-    respond(middleware, request, (session) => handler(request, session as AppSession<T>, ...others))
+  return (request, ...extraArgs) =>
+    respond(middleware, request, (session) => handler(request, session as AppSession<T>, ...extraArgs))
 }

@@ -2,9 +2,9 @@
 import { ConfigurableModuleBuilder, Inject, type NestModule, type OnApplicationShutdown } from '@nestjs/common'
 import { HttpAdapterHost } from '@nestjs/core'
 import type { SessionApi } from '@sojourn/core'
-import { session as onExpress } from '@sojourn/express'
+import { session as expressMiddleware } from '@sojourn/express'
 import { checkPeer, type MiddlewareOptions } from '@sojourn/middleware'
-import { session as onFastify } from './fastify.js'
+import { session as fastifyPlugin } from './fastify.js'
 
 export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
 
@@ -60,7 +60,7 @@ export class SessionModule extends ConfigurableModuleClass implements NestModule
     host.init$?.subscribe(() => this.#mount())
   }
 
-  /** Nest 10 has no `init$`, so tests mount the middleware here. */
+  /** A hook of Nest. It mounts the middleware in test modules of Nest 10, which has no `init$`. */
   configure() {
     this.#mount()
   }
@@ -70,8 +70,8 @@ export class SessionModule extends ConfigurableModuleClass implements NestModule
     if (this.#isMounted || !httpAdapter) return
     this.#isMounted = true
     const options = { ...this.#options, sessions: this.#sessions }
-    if (httpAdapter.getType() === 'fastify') httpAdapter.getInstance().register(onFastify, options)
-    else httpAdapter.use!(onExpress(options))
+    if (httpAdapter.getType() === 'fastify') httpAdapter.getInstance().register(fastifyPlugin, options)
+    else httpAdapter.use!(expressMiddleware(options))
   }
 
   async onApplicationShutdown() {

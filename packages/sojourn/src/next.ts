@@ -34,9 +34,8 @@ type OpenSessions = () => SessionApi | Promise<SessionApi>
 const replicas = new Map<string, SessionApi>()
 
 /**
- * Opens the sessions for one copy of the app's module. Bundlers load that module several times, and each copy calls its
- * own `open`, because it could belong to a different app. A region or a client can be opened twice. A replica locks its
- * directory, so the replica that is already open is reused.
+ * Calls the app's `open`. Bundlers load the app's module several times, and each copy calls its own `open`. A region or
+ * a client can be opened twice, but a replica locks its directory, so on that error the open replica is reused.
  */
 const openOrReuse = async (open: OpenSessions): Promise<SessionApi> => {
   try {
@@ -60,7 +59,7 @@ const withReplicaReuse = (open: OpenSessions): OpenSessions =>
 const STATIC_FILE =
   /\/_next\/(?:static\/|image$)|\.(?:avif|css|gif|ico|jpe?g|m?js|map|mp4|png|svg|txt|webm(?:anifest)?|webp|woff2?|xml)$/
 
-/** True for a static file. The proxy runs before the response exists, so only the request shows if it is cacheable. */
+/** True for a static file, which must stay cacheable. `proxy` runs before the response, so it judges by the URL. */
 const isStaticFileRequest = ({ method, url }: Request): boolean =>
   (method === 'GET' || method === 'HEAD') && STATIC_FILE.test(new URL(url).pathname)
 
@@ -68,9 +67,9 @@ const isStaticFileRequest = ({ method, url }: Request): boolean =>
 const parseSetCookie = (header: string): object => {
   const [pair = '', ...attributes] = header.split('; ')
   const [name, value] = pair.split('=')
-  const given = Object.fromEntries(attributes.map((attribute) => attribute.split('=')))
-  const { Domain: domain, Path: path, 'Max-Age': maxAge, SameSite: sameSite } = given
-  const flags = { httpOnly: true, secure: 'Secure' in given, partitioned: 'Partitioned' in given }
+  const attributesByName = Object.fromEntries(attributes.map((attribute) => attribute.split('=')))
+  const { Domain: domain, Path: path, 'Max-Age': maxAge, SameSite: sameSite } = attributesByName
+  const flags = { httpOnly: true, secure: 'Secure' in attributesByName, partitioned: 'Partitioned' in attributesByName }
   return { name, value, domain, path, maxAge: Number(maxAge), sameSite: sameSite.toLowerCase(), ...flags }
 }
 
@@ -92,20 +91,20 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
   const sessionsByCookies = new WeakMap<Cookies, Promise<AppSession>>()
 
   /**
-   * The headers of requests that have asked for the lock. The page after a server action gets new `cookies`, but the
-   * same headers, and must not wait for its own lock.
+   * The requests that took the lock, by their headers. The page that is rendered after a server action has new
+   * `cookies` but the same headers, and must not wait for the lock that its own request holds.
    */
-  const lockRequested = new WeakSet<Headers>()
+  const lockingRequests = new WeakSet<Headers>()
 
   const open = async (cookies: Cookies, headers: Headers) => {
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
     // The method is not known here, so `proxy` checks the origin of writes.
     const request = { headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) } }
-    const setCookies = (changed: readonly string[]) => {
-      for (const header of changed) cookies.set(parseSetCookie(header))
+    const setCookies = (setCookieHeaders: readonly string[]) => {
+      for (const header of setCookieHeaders) cookies.set(parseSetCookie(header))
     }
-    const skipsLock = lockRequested.has(headers)
-    lockRequested.add(headers)
+    const skipsLock = lockingRequests.has(headers)
+    lockingRequests.add(headers)
     const requestSession = await middleware.open(request, undefined, setCookies, skipsLock)
     if (options.lock && !skipsLock) {
       // @ts-expect-error: the app installs `next`, and this package does not.
@@ -118,11 +117,11 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
   return {
     async getSession() {
       // @ts-expect-error: the app installs `next`, and this package does not.
-      const next = await import('next/headers.js')
-      const [cookies, headers] = [await next.cookies(), await next.headers()]
-      const found = sessionsByCookies.get(cookies) ?? open(cookies, headers)
-      sessionsByCookies.set(cookies, found)
-      return (await found) as AppSession<T>
+      const nextHeaders = await import('next/headers.js')
+      const [cookies, headers] = [await nextHeaders.cookies(), await nextHeaders.headers()]
+      const sessionPromise = sessionsByCookies.get(cookies) ?? open(cookies, headers)
+      sessionsByCookies.set(cookies, sessionPromise)
+      return (await sessionPromise) as AppSession<T>
     },
     async proxy(request) {
       // @ts-expect-error: the app installs `next`, and this package does not.

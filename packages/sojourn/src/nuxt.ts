@@ -24,9 +24,7 @@ interface RequestEvent {
   readonly waitUntil?: (work: Promise<unknown>) => void
 }
 
-/**
- * The response of a call without a socket, as in serverless functions. Its fields are read when the handler returns.
- */
+/** The response of a call without a socket, as in serverless functions. h3 keeps its body in `_data`. */
 interface SocketlessResponse extends ServerResponse {
   _data?: unknown
 }
@@ -46,8 +44,8 @@ const delayUntilSaved = (body: unknown, saved: Promise<void>): ReadableStream =>
 }
 
 /**
- * Saves the session when h3 ends a socketless response or gives it a stream. Its headers cannot be delayed, so they get
- * the cookie that the session will have after the save.
+ * Saves the session when h3 ends a socketless response or gives it a stream. Such a response's headers cannot wait, so
+ * they get the cookie that the session will have after the save. Only the body waits for the save.
  * @param close starts the save
  * @param closeLate saves at the end of a stream
  */
@@ -98,8 +96,8 @@ export const session = (options: MiddlewareOptions) => {
     if (pendingSaves.size > 0 && node.req.headers.cookie) await Promise.all(pendingSaves)
     const isSocketless = '__unenv__' in node.res
     hasSockets ||= !isSocketless
-    const attach = (session: object) => Object.assign(context, { session })
-    const requestSession = await middleware.open(node.req, attach, undefined, isSocketless && hasSockets)
+    const attachSession = (session: object) => Object.assign(context, { session })
+    const requestSession = await middleware.open(node.req, attachSession, undefined, isSocketless && hasSockets)
     // h3 does not handle errors once a handler has responded.
     const report = (error: unknown) => {
       console.error(error)

@@ -99,7 +99,7 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       else if (expires !== undefined) requestSession.remember(expires.getTime() - (options.clock ?? systemClock).now())
       requestSession.resendCookie()
       const cookies = await requestSession.close(session.data)
-      // A response that only reads the session cannot renew its cookie, so the cookie must last for the whole lifetime.
+      // A loader that only reads the session sends no cookie, so this one must last for the maximum lifetime.
       const needsFullLifetime = maxAge === undefined && expires === undefined && requestSession.id !== undefined
       return (needsFullLifetime ? requestSession.lastingCookies() : cookies).at(-1) ?? ''
     },

@@ -14,8 +14,9 @@ export const sojournDriver = (options: KeyValueOptions) => {
     options,
     hasItem: async (key: string) => (await values.get(key)) !== null,
     getItem: (key: string) => values.get(key),
-    /** @param given its `ttl`, in seconds, overrides the driver's */
-    setItem: (key: string, value: string, given?: { readonly ttl?: number }) => values.set(key, value, given?.ttl),
+    /** @param itemOptions its `ttl`, in seconds, overrides the driver's */
+    setItem: (key: string, value: string, itemOptions?: { readonly ttl?: number }) =>
+      values.set(key, value, itemOptions?.ttl),
     removeItem: (key: string) => values.delete(key),
     getKeys: (base: string) => values.keys(base),
   }
