@@ -122,8 +122,8 @@ class Requests {
   }
 }
 
-describe('a session API that answers synchronously', () => {
-  it('[EXPR-11] gives the same sessions as one that returns promises, for the same requests', async () => {
+describe('a synchronous session API', () => {
+  it('[EXPR-11] SojournStore stores the same sessions whether the session API answers synchronously or by promise', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'], { pairs: [] })
     const counters = ['/n']
     const atOnce = new SojournStore({ sessions: eu, counters })
@@ -145,8 +145,8 @@ describe('a session API that answers synchronously', () => {
   })
 })
 
-describe('a session object', () => {
-  it('[EXPR-1] that is saved in two stores is tracked separately by each', async () => {
+describe('tracking a session object', () => {
+  it('[EXPR-1] two stores that save the same session object each track its changes separately', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'], { pairs: [] })
     const [one, other] = [new SojournStore({ sessions: eu }), new SojournStore({ sessions: us })]
     await one.set('a', { cookie: new session.Cookie(), user: 'ada' })
@@ -161,7 +161,7 @@ describe('a session object', () => {
     expect((await us.get('a'))?.data).toMatchObject({ user: 'ada', views: 2 })
   })
 
-  it('[EXPR-1] that is frozen is tracked like any other', async () => {
+  it('[EXPR-1] SojournStore saves only the changes of a session object, even if the object is frozen', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const held = Object.freeze({ cookie: new session.Cookie(), user: 'ada' })
@@ -232,21 +232,24 @@ const change: express.RequestHandler = (req, res) => {
   res.send(BODY)
 }
 
-describe('a response', () => {
+describe('sending a response', () => {
   it.each([
     ['reads its session', ((_req, res) => void res.send(BODY)) as express.RequestHandler],
     ['changes its session', change],
-  ])('[EXPR-12] that %s is sent in one piece if the save needs only this process', async (_what, route) => {
-    const { eu } = await regionsOf(['eu'])
-    const { ask, heard, pieces } = await appOf(eu, route)
-    for (let times = 0; times < 3; times++) {
-      ask()
-      await heard(BODY)
-      expect(pieces()).toBe(1)
-    }
-  })
+  ])(
+    '[EXPR-12] a request that %s is answered in one socket write if the save stays in this process',
+    async (_what, route) => {
+      const { eu } = await regionsOf(['eu'])
+      const { ask, heard, pieces } = await appOf(eu, route)
+      for (let times = 0; times < 3; times++) {
+        ask()
+        await heard(BODY)
+        expect(pieces()).toBe(1)
+      }
+    },
+  )
 
-  it('[EXPR-12] starts at the end of the tick if the save takes longer, and ends after the save', async () => {
+  it('[EXPR-12] during a slow save, a response begins at the end of the tick, and ends only after the save', async () => {
     const { eu } = await regionsOf(['eu'])
     const save = pause()
     const { ask, heard, pieces } = await appOf(

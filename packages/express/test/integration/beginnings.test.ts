@@ -17,7 +17,7 @@ import { steppedClock } from '../../../../test/support/regions/region.js'
 
 afterEach(closeOpened)
 
-describe('[EXPR-6] a session that is about to expire', () => {
+describe('[EXPR-6] renewal at the start of a request', () => {
   const maxAge = 10 * MINUTE_MS
 
   const begin = async () => {
@@ -39,7 +39,7 @@ describe('[EXPR-6] a session that is about to expire', () => {
     return { clock, eu, slow, upload }
   }
 
-  it('stays alive during a slow request of express-session', async () => {
+  it('a session that is about to expire stays alive during a slow request of express-session', async () => {
     const { clock, eu, slow, upload } = await begin()
     const store: RequestHandler = (req, res) =>
       slow.wait().then(() => res.json(Object.assign(req.session, { views: 1 })))
@@ -48,7 +48,7 @@ describe('[EXPR-6] a session that is about to expire', () => {
     expect(await upload(url)).toMatchObject({ user: 'ada', views: 1 })
   })
 
-  it('stays alive during a slow request of koa-session', async () => {
+  it('a session that is about to expire stays alive during a slow request of koa-session', async () => {
     const { clock, eu, slow, upload } = await begin()
     const routes: Record<string, Route> = {
       '/': ({ fields }) => ({ user: fields.user, views: fields.views }),
@@ -58,7 +58,7 @@ describe('[EXPR-6] a session that is about to expire', () => {
     expect(await upload(await underKoa()(eu, routes, { clock, maxAge }))).toEqual({ user: 'ada', views: 1 })
   })
 
-  it('is not renewed when the app reads it directly from the store', async () => {
+  it('SojournStore does not renew a session that the app reads directly with get() or load()', async () => {
     const { clock, eu } = await begin()
     const { url } = await serve(eu, { '/login': login }, { clock, session: { cookie: { maxAge } } })
     const { id } = await new Browser().json('GET', `${url}/login`)

@@ -90,7 +90,7 @@ describe('logins with Passport', () => {
     ['', undefined],
     ['[FBCR/Télékom;FBDV/iPhone]', '[FBCR/Télékom;FBDV/iPhone]'],
     ['é'.repeat(200), 'é'.repeat(128)],
-  ])('[SUBJ-1] a browser with any user agent can log in: %.8s', async (agent, device) => {
+  ])('[SUBJ-1] a login records any User-Agent as its device, cut to 256 bytes: %.8s', async (agent, device) => {
     const { eu } = await regionsOf(['eu'])
     const { url } = await passportApp(eu)
     // As browsers send it: in UTF-8, where `fetch` takes each byte as a character.
@@ -100,7 +100,7 @@ describe('logins with Passport', () => {
     expect(listed?.device).toBe(device)
   })
 
-  it('[SUBJ-1] endSubject logs the user out everywhere, and no slow request brings a session back', async () => {
+  it('[SUBJ-1] endSubject logs the user out on all devices, and a slow request does not restore the session', async () => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const { url, errors } = await passportApp(eu, slow)
@@ -138,7 +138,7 @@ it.each(NAMING)(
 describe('[EXPR-13] the option `subject` of SojournStore', () => {
   const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
 
-  it("refuses a login that keeps the anonymous visitor's id, and saves a logout under the same id", async () => {
+  it("SojournStore refuses to save a login under the anonymous visitor's id", async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, subject })
     await store.set('a', dataOf({ cart: {} }))
@@ -162,21 +162,24 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
       then(req, res, next)
     }
 
-  it.each(ANSWERS)('gives a login a new id even without regenerate, if the app answers %s', async (_name, answer) => {
-    const { eu } = await regionsOf(['eu'])
-    const routes = { '/guest': set({ views: 1 }), '/login': set({ user: 'ada' }, answer), '/': set({}) }
-    const { url, errors } = await serve(eu, routes, { subject })
-    const browser = new Browser()
-    await browser.json('GET', `${url}/guest`)
-    const guest = browser.copy()
-    await browser.json('GET', `${url}/login`)
-    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
-    expect(Object.keys(await guest.json('GET', url))).toEqual(['cookie'])
-    expect([(await devicesOf(eu, 'ada')).length, errors]).toEqual([1, []])
-  })
+  it.each(ANSWERS)(
+    'SojournStore gives a login a new id even without regenerate(), if the app answers %s',
+    async (_name, answer) => {
+      const { eu } = await regionsOf(['eu'])
+      const routes = { '/guest': set({ views: 1 }), '/login': set({ user: 'ada' }, answer), '/': set({}) }
+      const { url, errors } = await serve(eu, routes, { subject })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/guest`)
+      const guest = browser.copy()
+      await browser.json('GET', `${url}/login`)
+      expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
+      expect(Object.keys(await guest.json('GET', url))).toEqual(['cookie'])
+      expect([(await devicesOf(eu, 'ada')).length, errors]).toEqual([1, []])
+    },
+  )
 
   it.each(ANSWERS)(
-    'ends a login whose user is removed, and keeps the other data, if the app answers %s',
+    'removing the user from a session ends the login and keeps the other data, if the app answers %s',
     async (_name, answer) => {
       const { eu } = await regionsOf(['eu'])
       const routes = { '/login': set({ user: 'ada', views: 1 }), '/logout': set({ user: null }, answer), '/': set({}) }
@@ -192,7 +195,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     },
   )
 
-  it('ends a login whose user is removed, if the app destroys the session after the headers', async () => {
+  it('removing the user ends the login, even if the app destroys the session after sending the headers', async () => {
     const { eu } = await regionsOf(['eu'])
     const destroy: RequestHandler = (req, res) => {
       res.writeHead(200)
@@ -206,7 +209,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     expect(await devicesOf(eu, 'ada')).toEqual([])
   })
 
-  it('ends a login whose user is removed, even if the other data cannot be stored', async () => {
+  it('removing the user ends the login, even if the remaining data is too large to store', async () => {
     const { eu } = await regionsOf(['eu'])
     const routes = {
       '/login': set({ user: 'ada' }),
@@ -219,7 +222,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     expect(await devicesOf(eu, 'ada')).toEqual([])
   })
 
-  it('refuses an invalid return value, and names the allowed ones', async () => {
+  it('a save fails with INVALID_OPTION if the `subject` function returns an object', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, subject: (() => ({})) as never })
     await expect(store.set('a', dataOf({ user: 'ada' }))).rejects.toMatchObject({
@@ -228,7 +231,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     })
   })
 
-  it('works under @fastify/session, which saves a session before the app sets its user', async () => {
+  it('a login is recorded under @fastify/session, which saves the session before the app sets its user', async () => {
     const { eu } = await regionsOf(['eu'])
     const app = await fastifyApp(new SojournStore({ sessions: eu, subject }), { cookie: { secure: false } })
     app.get('/login', async (request) => {
@@ -240,7 +243,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
   })
 })
 
-it("serves a session that Sojourn's middleware stored without a cookie, using the app's cookie settings", async () => {
+it('a stored session without a `cookie` object gets the cookie settings of express-session', async () => {
   const { eu } = await regionsOf(['eu'])
   const routes = { '/login': login, '/': show }
   const cookie = { maxAge: 60_000, sameSite: 'strict' } as const

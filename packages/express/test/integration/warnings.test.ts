@@ -17,10 +17,10 @@ afterEach(async () => {
   await closeOpened()
 })
 
-describe('[EXPR-14] a secure cookie', () => {
+describe('[EXPR-14] secure cookies', () => {
   const cookie = { secure: true }
 
-  it('causes one warning if an insecure connection drops it', async () => {
+  it('SojournStore warns once if express-session withholds a secure cookie over plain HTTP', async () => {
     const { eu } = await regionsOf(['eu'])
     const { url } = await serve(eu, { '/login': login }, { session: { cookie } })
     for (let times = 0; times < 3; times++) expect((await fetch(`${url}/login`)).headers.getSetCookie()).toEqual([])
@@ -28,7 +28,7 @@ describe('[EXPR-14] a secure cookie', () => {
     expect(warned).toEqual(['SOJOURN_COOKIE_DROPPED'])
   })
 
-  it('is sent without a warning behind a trusted HTTPS proxy', async () => {
+  it('a secure cookie is sent without a warning behind a trusted HTTPS proxy', async () => {
     const { eu } = await regionsOf(['eu'])
     const { url } = await serve(eu, { '/login': login }, { session: { cookie, proxy: true } })
     const response = await fetch(`${url}/login`, { headers: { 'x-forwarded-proto': 'https' } })
@@ -54,7 +54,7 @@ it('saving over a live session that was not read first causes one warning', asyn
 })
 
 describe('[EXPR-14] the option onSaveError', () => {
-  it('gets the handle and the error of a save that fails after express-session has answered', async () => {
+  it('onSaveError receives the handle and the error of a save that fails after the response has begun', async () => {
     const { eu } = await regionsOf(['eu'])
     const onSaveError = vi.fn<(failure: SaveFailure) => void>()
     const big: RequestHandler = (req, res) => {
@@ -73,12 +73,15 @@ describe('[EXPR-14] the option onSaveError', () => {
     expect((await browser.json('GET', url)).user).toBe('ada')
   })
 
-  it.each(['x'.repeat(600), '', 5 as never])('is also called for an invalid id: %s', async (sid) => {
-    const { eu } = await regionsOf(['eu'])
-    const onSaveError = vi.fn<(failure: SaveFailure) => void>()
-    const store = new SojournStore({ sessions: eu, onSaveError })
-    await expect(store.set(sid, { cookie: new session.Cookie() })).rejects.toMatchObject({ code: 'INVALID_OPTION' })
-    await until(() => onSaveError.mock.calls.length > 0, 'the call')
-    expect(onSaveError.mock.calls[0]![0].handle).toMatch(/^[0-9a-f]{32}$/)
-  })
+  it.each(['x'.repeat(600), '', 5 as never])(
+    'onSaveError is called for a save with an invalid session id: %s',
+    async (sid) => {
+      const { eu } = await regionsOf(['eu'])
+      const onSaveError = vi.fn<(failure: SaveFailure) => void>()
+      const store = new SojournStore({ sessions: eu, onSaveError })
+      await expect(store.set(sid, { cookie: new session.Cookie() })).rejects.toMatchObject({ code: 'INVALID_OPTION' })
+      await until(() => onSaveError.mock.calls.length > 0, 'the call')
+      expect(onSaveError.mock.calls[0]![0].handle).toMatch(/^[0-9a-f]{32}$/)
+    },
+  )
 })

@@ -7,7 +7,7 @@ it.each<[string, (object: object) => object]>([
   ['frozen', Object.freeze],
   ['not extensible', Object.preventExtensions],
 ])(
-  "[WEB-5] switching a request and its response to V8's dictionary mode keeps all their properties if they are %s",
+  "[WEB-5] Express's request and response keep their properties in V8's dictionary mode if they are %s",
   (_, restrict) => {
     const request = { url: '/' }
     const res = Object.defineProperty({ statusCode: 200 }, 'req', { configurable: true, get: () => request })

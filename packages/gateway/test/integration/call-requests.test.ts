@@ -25,8 +25,8 @@ const post = async ({ listener }: Served, body: unknown, given: Record<string, s
   return { status: answer.statusCode, headers: answer.headers, lines }
 }
 
-describe('[EDGE-3] requests to POST /calls', () => {
-  it('need a token whose scope allows each call, and are refused from web pages', async () => {
+describe('[EDGE-3] POST /calls', () => {
+  it("POST /calls runs only the calls that the token's scope allows, and refuses requests from web pages", async () => {
     const served = await serve()
     const calls = [{ call: 'count' }, { call: 'create', data: {} }, { call: 'sessions' }]
     const reader = { authorization: 'Bearer a-token-that-reads' }
@@ -45,7 +45,7 @@ describe('[EDGE-3] requests to POST /calls', () => {
     expect(served.listener.status().totals.refused).toEqual({ TOKEN_REFUSED: 3, SCOPE_REFUSED: 1 })
   })
 
-  it('are refused if they are malformed, but an invalid call fails alone', async () => {
+  it('POST /calls refuses a malformed body as a whole, but an invalid call in a valid body fails alone', async () => {
     const served = await serve()
     for (const body of ['', 'null', '[]', '{"calls":3}', { calls: [], other: 1 }, { calls: [], name: 'short' }])
       expect(await post(served, body)).toMatchObject({ status: 400, lines: [{ error: { code: 'FRAME_INVALID' } }] })
@@ -66,7 +66,7 @@ describe('[EDGE-3] requests to POST /calls', () => {
     expect(lines).toContainEqual({ call: invalid.length, result: 0 })
   })
 
-  it('are limited in bytes, calls and concurrency', async () => {
+  it('POST /calls refuses a request beyond the limits on bytes, calls or concurrent requests', async () => {
     const gate = new Gate()
     const limits = { maxFrameBytes: 10_000, maxInFlight: 3, maxConnections: 2 }
     const served = await serve({ limits, around: gate.around })
@@ -87,7 +87,7 @@ describe('[EDGE-3] requests to POST /calls', () => {
     expect(served.listener.status()).toMatchObject({ inFlight: 0, kept: { requests: 0, answers: 0, frames: 0 } })
   })
 
-  it('[NET-10] are answered if they are in flight when the server stops', async () => {
+  it('[NET-10] a server that is stopping still answers the POST /calls requests in flight', async () => {
     const gate = new Gate()
     const served = await serve({ around: gate.around })
     gate.shut()

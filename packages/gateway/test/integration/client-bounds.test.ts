@@ -68,7 +68,7 @@ describe('the limits of client connections', () => {
     for (const caller of known) await caller.isRefused('LINK_TIMEOUT')
   })
 
-  it('[BUDGET-1] remembered replies are limited in count and bytes, and a forgotten write is not applied again', async () => {
+  it('[BUDGET-1] the server caches a bounded number of replies, and does not reapply a write whose reply was evicted', async () => {
     const served = await opened.serve({ limits: { maxRemembered: 10, maxRememberedBytes: 12_000 } })
     const client = hex(16)
     const caller = await joined(direct(served), { client })
@@ -93,7 +93,7 @@ describe('the limits of client connections', () => {
     expect(await served.replica.count()).toBe(52)
   })
 
-  it('[BUDGET-1] the server remembers replies for at most maxAwayClients disconnected clients', async () => {
+  it('[BUDGET-1] the server caches replies for at most maxAwayClients disconnected clients', async () => {
     const served = await opened.serve({ limits: { maxAwayClients: 4 } })
     for (let n = 0; n < 12; n++) {
       const caller = await joined(direct(served))
@@ -126,7 +126,7 @@ describe('the limits of client connections', () => {
     ['all at once', 3_000],
     ['little by little', 50],
   ])(
-    '[BUDGET-1] the server stops reading from a client that ignores replies requested %s, so its memory stays bounded',
+    '[BUDGET-1] the server stops reading from a client that sends requests %s and reads no replies',
     async (_how, atOnce) => {
       const served = await opened.serve({ limits: { maxBufferedBytes: 100_000 } })
       await served.replica.create({ text: 'x'.repeat(50_000) }, { id: 'a' })

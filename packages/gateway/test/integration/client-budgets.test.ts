@@ -14,7 +14,7 @@ afterEach(() => opened.close())
 const MB = 1024 * 1024
 
 describe('the budget for watched sessions', () => {
-  it("[BUDGET-1] a read beyond the token's or the server's budget is answered, but not watched", async () => {
+  it('[BUDGET-1] a read beyond the memory budget for cached sessions is answered, but the client may not cache it', async () => {
     const room = 1_000
     const limits = { maxWatchedBytesInAll: room * WEIGHTS.watch }
     const served = await opened.serve({ tokens, limits })
@@ -37,7 +37,7 @@ describe('the budget for watched sessions', () => {
 })
 
 describe('the budget for requests in flight', () => {
-  it('[BUDGET-1] a request beyond the byte budget of its connection, its token or the server is refused with OVERLOADED', async () => {
+  it('[BUDGET-1] a request beyond the byte budget of its connection, token or server fails with OVERLOADED', async () => {
     const gate = new Gate()
     const limits = { maxInFlightBytes: 400_000, maxInFlightBytesInAll: 1_000_000 }
     const served = await opened.serve({ tokens, limits, around: gate.around })
@@ -64,7 +64,7 @@ describe('the budget for requests in flight', () => {
     await until(() => status(served).kept.requests === 0, 'the budget to be given back')
   })
 
-  it('[BUDGET-1] the requests of a closed connection count until they are answered', async () => {
+  it('[BUDGET-1] the requests of a closed connection count against the memory budget until they finish', async () => {
     const gate = new Gate()
     const served = await opened.serve({ tokens, around: gate.around })
     gate.shut()
@@ -80,7 +80,7 @@ describe('the budget for requests in flight', () => {
 })
 
 describe('the budget for scans', () => {
-  it('[BUDGET-1] limits the scans of each token and of the whole server', async () => {
+  it('[BUDGET-1] the server limits concurrent scans for each token and in total', async () => {
     const served = await opened.serve({ tokens, limits: { maxScans: 3, maxScansInAll: 4 } })
     for (let n = 0; n < 300; n++) await served.replica.create({ n })
     const begun = async (token: string) => {
@@ -107,7 +107,7 @@ describe('the budget for scans', () => {
 })
 
 describe('the budget for buffered frames', () => {
-  it('[BUDGET-1] the clients with the most unread replies are disconnected, and the others are served', async () => {
+  it('[BUDGET-1] when unread replies exceed their budget, the server disconnects the clients that have the most', async () => {
     const max = 2 * MB
     const limits = { maxBufferedBytes: MB, maxBufferedBytesInAll: max, maxTokenPercent: 100 }
     const served = await opened.serve({ tokens, limits })
@@ -130,7 +130,7 @@ describe('the budget for buffered frames', () => {
     for (const { socket } of slow) socket.terminate()
   })
 
-  it('[BUDGET-1] the clients with the most bytes in partial frames are disconnected, and the others are served', async () => {
+  it('[BUDGET-1] when partial frames exceed their budget, the server disconnects the clients that have the most', async () => {
     const max = 3 * MB
     const served = await opened.serve({ tokens, limits: { maxFrameBytesInAll: max, maxTokenPercent: 100 } })
     const other = await opened.connect({ url: served.url })

@@ -174,18 +174,21 @@ describe('invalid frames on a client connection', () => {
     ['a frame that is too large', new Uint8Array(100_001), 'FRAME_TOO_LARGE'],
   ]
 
-  it.each(BEFORE)('[NET-7] an unauthenticated caller is disconnected if it sends %s', async (_what, bytes, code) => {
-    const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
-    const caller = await new Caller(direct(served)).open()
-    caller.socket.send(bytes)
-    await caller.isRefused(code)
-    expect(caller.heard).toEqual([])
-    await until(() => served.listener.status().connections === 0, 'the connection to be gone')
-    expect(served.listener.status().totals).toMatchObject({ accepted: 0, refused: { [code]: 1 } })
-  })
+  it.each(BEFORE)(
+    '[NET-7] the server disconnects an unauthenticated client that sends %s',
+    async (_what, bytes, code) => {
+      const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
+      const caller = await new Caller(direct(served)).open()
+      caller.socket.send(bytes)
+      await caller.isRefused(code)
+      expect(caller.heard).toEqual([])
+      await until(() => served.listener.status().connections === 0, 'the connection to be gone')
+      expect(served.listener.status().totals).toMatchObject({ accepted: 0, refused: { [code]: 1 } })
+    },
+  )
 
   it.each(AFTER)(
-    '[NET-7] a client that sends %s is disconnected, writes nothing, and affects no other client',
+    '[NET-7] the server disconnects only the offending client if an authenticated one sends %s',
     async (_what, bytes, code) => {
       const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
       await served.replica.create({ n: 0 }, { id: 'a' })
@@ -251,7 +254,7 @@ describe('invalid frames on a client connection', () => {
     expect(served.replica.status().head).toBe(0)
   })
 
-  it('[NET-7] random bytes and mutated frames get a reply or an error code, and never cause an internal error', async () => {
+  it('[NET-7] random bytes and mutated frames never cause an internal error in the server', async () => {
     const failures: unknown[] = []
     const served = await opened.serve({ failed: (error) => failures.push(error) })
     const random = seeded(11)
@@ -315,7 +318,7 @@ describe('invalid frames on a client connection', () => {
     }
   })
 
-  it("[NET-15] a reply that was read before a change is not cached if it arrives after that change's invalidation", async () => {
+  it('[NET-15] a client does not cache a reply that arrives after the invalidation of its session', async () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
     await once(server, 'listening')
     opened.add({ close: async () => server.close() })
@@ -342,7 +345,7 @@ describe('invalid frames on a client connection', () => {
     expect([await shown(), await shown(), await shown()]).toEqual([{ n: 1 }, { n: 2 }, { n: 2 }])
   })
 
-  it('[NET-7] a call whose frame keeps closing the connection fails long before its timeout', async () => {
+  it('[NET-7] a call that breaks the connection on every retry fails long before its timeout', async () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
     await once(server, 'listening')
     opened.add({ close: async () => server.close() })

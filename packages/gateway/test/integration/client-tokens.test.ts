@@ -111,7 +111,7 @@ describe('client tokens', () => {
     expect(['TOKEN_REFUSED', 'UNAVAILABLE']).toContain(error.code)
   })
 
-  it("[NET-6] a client's remembered replies are not sent to one that uses its name with another token", async () => {
+  it("[NET-6] a client cannot get another client's cached replies by using its name with a different token", async () => {
     const gate = new Gate()
     const bearers = bookOf({ one: { name: 'one', scope: 'write' }, other: { name: 'other', scope: 'write' } })
     const served = await opened.serve({ tokens: bearers, around: gate.around })

@@ -30,8 +30,8 @@ const pending = ({ replica }: Served) => replica.status().pending
 const flood = (client: Client, count: number) =>
   Array.from({ length: count }, (_, n) => client.create({ n }, { write: 'all', timeout: '60s' }).catch(() => {}))
 
-describe('the timeout of a quorum call', () => {
-  it('[QUO-7] is rejected above limits.maxTimeoutMs, with an error that names the limit, and nothing is written', async () => {
+describe('quorum timeouts', () => {
+  it('[QUO-7] a call with a timeout above limits.maxTimeoutMs is rejected, and writes nothing', async () => {
     const { regions, url } = await withoutOne()
     const client = await opened.connect({ url, token: 'one' })
     for (const sessions of [regions.eu, client]) {
@@ -56,8 +56,8 @@ describe('the timeout of a quorum call', () => {
   })
 })
 
-describe('writes at level `all` while a region is down', () => {
-  it('[QUO-7] are limited per connection and per token, so that other clients can still write at majority', async () => {
+describe('quorum calls while a region is down', () => {
+  it('[QUO-7] pending quorum writes are limited per connection and token, so other clients can still write', async () => {
     const served = await withoutOne()
     const hog = await opened.connect({ url: served.url, token: 'hog', timeout: '60s' })
     void flood(hog, 200)
@@ -77,7 +77,7 @@ describe('writes at level `all` while a region is down', () => {
     expect(served.listener.status().kept.quorums).toBe(MAX_QUORUMS / 2)
   })
 
-  it('[QUO-7] stop waiting when their client closes', async () => {
+  it("[QUO-7] a client's quorum writes stop waiting for an unreachable region when the client closes", async () => {
     const served = await withoutOne()
     const client = await opened.connect({ url: served.url, token: 'one' })
     void flood(client, OWN)
@@ -89,7 +89,7 @@ describe('writes at level `all` while a region is down', () => {
     expect(await served.replica.count()).toBe(OWN)
   })
 
-  it('[QUO-7] stop waiting once a vanished client can no longer resume, while its reads stop at once', async () => {
+  it('[QUO-7] after a lost connection, quorum reads stop waiting at once, and writes when the client cannot resume', async () => {
     const regions = opened.add(await openRegions(THREE))
     const limits = { maxAwayMs: 100, maxSilenceMs: 400 }
     const served = await opened.serve({ on: regions.eu, tokens, limits })

@@ -37,7 +37,7 @@ const reasonOf = async (call: Promise<unknown>): Promise<unknown> => {
 }
 
 describe('[LOGOUT-1] verifying a logout token', () => {
-  it('accepts each kind of key, with or without a typ header, and returns the user and session to log out', async () => {
+  it('logoutTokens accepts a valid token with any supported key, and returns the user and session to log out', async () => {
     const { logouts, claims, sign } = open({ audience: ['other', CLIENT_ID] })
     expect(await logouts.verify(await sign({ jti: 'a', sid: 's1' }))).toEqual({
       iss: PROVIDER,
@@ -60,7 +60,7 @@ describe('[LOGOUT-1] verifying a logout token', () => {
     }
   })
 
-  it("rejects every invalid token with a reason, and keeps the token's content out of the error", async () => {
+  it('logoutTokens rejects each kind of invalid token with a reason, and keeps its content out of the error', async () => {
     const { logouts, clock, claims, sign } = open()
     const iat = Math.floor(clock.now() / 1_000)
     const event = 'http://schemas.openid.net/event/backchannel-logout'
@@ -116,7 +116,7 @@ describe('[LOGOUT-1] verifying a logout token', () => {
     expect(await reasonOf(logouts.verify(undefined as never))).toBe('malformed')
   })
 
-  it('rejects HMAC with a public key as secret, and algorithms that are not allowed', async () => {
+  it('logoutTokens rejects a disallowed algorithm, including HMAC with the public key as the secret', async () => {
     const { logouts, claims, sign } = open()
     const secret = createSecretKey(Buffer.from(JSON.stringify(publicJwk(key))))
     const forged = await forge(
@@ -131,7 +131,7 @@ describe('[LOGOUT-1] verifying a logout token', () => {
     expect(await strict.verify(await logoutToken(ed, claims()))).toMatchObject({ sub: 'ada' })
   })
 
-  it('calls the keys function again with `fresh` when no key matches', async () => {
+  it('logoutTokens calls the keys function again with `fresh` when no key matches', async () => {
     const asked: boolean[] = []
     const next = newKey('next', 'ES256')
     const sets: Jwks[] = [JWKS, jwksOf(key, next)]
@@ -150,7 +150,7 @@ describe('[LOGOUT-1] verifying a logout token', () => {
     await expect(broken.verify(await sign())).rejects.toThrow(RangeError)
   })
 
-  it('skips unusable keys of the set, and rejects a set that contains secrets', async () => {
+  it('logoutTokens skips unusable keys of the set, and rejects a set that contains secrets', async () => {
     const encrypts = publicJwk(other, { use: 'enc' })
     const strange = { kty: 'AKP', kid: 'login-1', alg: 'ML-DSA-44', pub: 'AA' }
     const weak = { ...publicJwk(newKey('login-1', 'ES256')), alg: undefined }
@@ -176,7 +176,7 @@ describe('[LOGOUT-1] verifying a logout token', () => {
 })
 
 describe('[LOGOUT-2] replay protection for logout tokens', () => {
-  it('accepts a token only once before it expires, even if it arrives twice concurrently', async () => {
+  it('a logout token is accepted only once, even if it arrives twice concurrently', async () => {
     const { logouts, clock, sign } = open()
     const token = await sign()
     const both = await Promise.all([reasonOf(logouts.verify(token)), reasonOf(logouts.verify(token))])
@@ -187,13 +187,13 @@ describe('[LOGOUT-2] replay protection for logout tokens', () => {
     expect(await reasonOf(logouts.verify(token))).toBe('expired')
   })
 
-  it('does not record the id of a rejected token', async () => {
+  it('a rejected logout token does not use up its id', async () => {
     const { logouts, sign } = open()
     expect(await reasonOf(logouts.verify(await sign({ jti: 'one', nonce: 'n' })))).toBe('nonce')
     expect(await reasonOf(logouts.verify(await sign({ jti: 'one' })))).toBe('none')
   })
 
-  it('accepts a token again after forget(), so that a failed logout can be retried', async () => {
+  it('a logout token is accepted again after forget(), so that a failed logout can be retried', async () => {
     const { logouts, sign } = open()
     const token = await sign()
     logouts.forget(await logouts.verify(token))
@@ -201,7 +201,7 @@ describe('[LOGOUT-2] replay protection for logout tokens', () => {
     expect(await reasonOf(logouts.verify(token))).toBe('replayed')
   })
 
-  it('remembers a bounded number of ids, and evicts expired ones first', async () => {
+  it('logoutTokens remembers a bounded number of token ids, and evicts expired ones first', async () => {
     const { logouts, clock, sign } = open({ limits: { maxRememberedIds: 3 } })
     const tokens = await Promise.all(Array.from({ length: 4 }, () => sign()))
     for (const token of tokens) await logouts.verify(token)

@@ -50,8 +50,8 @@ const refusalOf = async (call: Promise<unknown>): Promise<unknown> => {
 const invalid = (reason: string) => ({ code: 'TOKEN_INVALID', reason })
 const seconds = (ms: number) => Math.floor(ms / 1_000)
 
-describe('[JWT-1] an issued token', () => {
-  it('carries the user, the session and the login methods in the claims of RFC 9068', async () => {
+describe('[JWT-1] issuing a token', () => {
+  it('an access token carries the user, the session and the login methods in the claims of RFC 9068', async () => {
     const { sessions, clock, tokens, login } = await open()
     const id = await login()
     const { handle, auth } = (await sessions.get(id))!
@@ -76,7 +76,7 @@ describe('[JWT-1] an issued token', () => {
     expect(partsOf(await tokens.issue(id))[1].jti).not.toBe(claims.jti)
   })
 
-  it('omits acr and amr if the login did not record them', async () => {
+  it('an access token omits acr and amr if the login did not record them', async () => {
     const { sessions, tokens } = await open()
     const { id } = await sessions.create({}, { subject: 'ada' })
     const claims = partsOf(await tokens.issue(id))[1]
@@ -85,7 +85,7 @@ describe('[JWT-1] an issued token', () => {
     expect(claims).not.toHaveProperty('amr')
   })
 
-  it('uses the audience, client id and ttl that the caller passes', async () => {
+  it('an access token uses the audience, client id and ttl that the caller passes', async () => {
     const { tokens, tokensWith, login } = await open()
     const id = await login()
     const claimsOf = async (options: IssueOptions) => partsOf(await tokens.issue(id, options))[1]
@@ -98,7 +98,7 @@ describe('[JWT-1] an issued token', () => {
     expect(Number(claims.exp) - Number(claims.iat)).toBeLessThanOrEqual(21)
   })
 
-  it('never outlives its session', async () => {
+  it('an access token never outlives its session', async () => {
     const { sessions, clock, tokens, login } = await open()
     const id = await login()
     const { expiresAt } = (await sessions.get(id))!
@@ -111,7 +111,7 @@ describe('[JWT-1] an issued token', () => {
     expect(await refusalOf(tokens.issue(id))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
   })
 
-  it('requires a live session that has a subject', async () => {
+  it('a token is issued only for a live session with a logged-in user', async () => {
     const { sessions, tokens, login } = await open()
     const { id } = await sessions.create({ cart: {} })
     const error = await refusalOf(tokens.issue(id))
@@ -125,7 +125,7 @@ describe('[JWT-1] an issued token', () => {
     expect(await refusalOf(tokens.issue(good))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
   })
 
-  it('can be verified by a standard JWT library with the published keys', async () => {
+  it('a standard JWT library can verify an access token with the published keys', async () => {
     const { tokens, login, clock } = await open()
     const { payload } = await jwtVerify(await tokens.issue(await login()), createLocalJWKSet(tokens.jwks() as never), {
       issuer: ISSUER,
@@ -138,7 +138,7 @@ describe('[JWT-1] an issued token', () => {
 })
 
 describe('[JWT-2] verifying a token', () => {
-  it('returns its claims, frozen', async () => {
+  it('verify() returns the frozen claims of a valid token', async () => {
     const { sessions, tokens, login } = await open()
     const id = await login()
     const token = await tokens.issue(id)
@@ -149,7 +149,7 @@ describe('[JWT-2] verifying a token', () => {
     expect(await tokens.verify(token)).toEqual(claims)
   })
 
-  it('fails after the session ends, for another audience, and outside the validity period, cached or not', async () => {
+  it('verify() checks the session, the audience and the validity period even if the token is cached', async () => {
     for (const isRemembered of [true, false]) {
       const { sessions, clock, tokens, login } = await open()
       const issue = async (id: string) => {
@@ -179,7 +179,7 @@ describe('[JWT-2] verifying a token', () => {
     }
   })
 
-  it('fails once its session has expired, even if the ttl is longer', async () => {
+  it('a token expires with its session, even if its ttl is longer', async () => {
     const { sessions, clock, tokens } = await open()
     const { id } = await sessions.create({}, { subject: 'ada', idleTimeout: '30s' })
     const token = await tokens.issue(id)
@@ -187,7 +187,7 @@ describe('[JWT-2] verifying a token', () => {
     expect(await refusalOf(tokens.verify(token))).toMatchObject(invalid('expired'))
   })
 
-  it('fails as soon as a logout in another region has replicated', async () => {
+  it('verify() rejects a token as soon as a logout in another region has replicated', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const tokensAt = (sessions: Replica) => sessionTokens({ sessions, issuer: ISSUER, audience: AUDIENCE, keys: KEYS })
     const { eu, us } = regions
@@ -206,7 +206,7 @@ describe('[JWT-2] verifying a token', () => {
     expect(await refusalOf(there.verify(token))).toMatchObject(invalid('ended'))
   })
 
-  it('works through a network client, and fails once the server has ended the session', async () => {
+  it('with a network client, a token is valid until the server ends its session', async () => {
     const served = new Opened()
     onTestFinished(() => served.close())
     const { url, replica } = await served.serve({ region: { secret: SECRET } })
@@ -220,7 +220,7 @@ describe('[JWT-2] verifying a token', () => {
     expect(await refusalOf(tokens.verify(token))).toMatchObject(invalid('ended'))
   })
 
-  it('rejects malformed or oversized input, and keeps it out of the error', async () => {
+  it('verify() rejects malformed or oversized input, and keeps it out of the error', async () => {
     const { tokens, tokensWith, login } = await open()
     const token = await tokens.issue(await login())
     const [header, payload, signature] = token.split('.') as [string, string, string]
@@ -252,7 +252,7 @@ describe('[JWT-2] verifying a token', () => {
     expect(await refusalOf(tokens.verify(token, { audiance: 'x' } as never))).toMatchObject({ code: 'INVALID_OPTION' })
   })
 
-  it('rejects a token with a flipped bit', async () => {
+  it('verify() rejects a token with a flipped bit', async () => {
     const { tokens, login } = await open()
     const token = await tokens.issue(await login())
     const parts = token.split('.').map((part) => Buffer.from(part, 'base64url'))
@@ -268,7 +268,7 @@ describe('[JWT-2] verifying a token', () => {
     expect(tokens.status().rememberedTokens).toBe(0)
   })
 
-  it('rejects a correctly signed token with invalid claims, and gives the reason', async () => {
+  it('verify() rejects a correctly signed token with invalid claims, and gives the reason', async () => {
     const { sessions, tokens, login, clock } = await open()
     const id = await login()
     const [header, good] = partsOf(await tokens.issue(id))
@@ -303,8 +303,8 @@ describe('[JWT-2] verifying a token', () => {
   })
 })
 
-describe('[JWT-3] the key list', () => {
-  it('signs and verifies with EdDSA, ES256, RS256 and PS256', async () => {
+describe('[JWT-3] keys and algorithms', () => {
+  it('sessionTokens signs and verifies with EdDSA, ES256, RS256 and PS256', async () => {
     for (const alg of ['EdDSA', 'ES256', 'RS256', 'PS256'] as const) {
       const { tokens, login } = await open({ keys: { active: 'k', keys: [newKey('k', alg)] } })
       const token = await tokens.issue(await login())
@@ -313,7 +313,7 @@ describe('[JWT-3] the key list', () => {
     }
   })
 
-  it('rejects tokens with alg none, HMAC, another type or a foreign key', async () => {
+  it('verify() rejects tokens with alg none, HMAC, another type or a foreign key', async () => {
     const rsa = newKey('rsa', 'RS256')
     const { tokens, login } = await open({ keys: { active: key.kid, keys: [key, rsa] } })
     const [header, claims] = partsOf(await tokens.issue(await login()))
@@ -357,7 +357,7 @@ describe('[JWT-3] the key list', () => {
     expect(tokens.status().rememberedTokens).toBe(0)
   })
 
-  it('is rejected if a key is invalid, and the error does not show the key', async () => {
+  it('sessionTokens rejects an invalid key, and does not show it in the error', async () => {
     const { tokensWith } = await open()
     const secret = createSecretKey(Buffer.from('s'.repeat(32)))
     const jwk = key.privateKey.export({ format: 'jwk' })
@@ -408,7 +408,7 @@ describe('[JWT-3] the key list', () => {
 })
 
 describe('[JWT-4] key rotation', () => {
-  it('keeps tokens of retired keys valid, and invalidates those of removed keys even if cached', async () => {
+  it('after replaceKeys(), tokens of retired keys stay valid, and those of removed keys fail even if cached', async () => {
     const next = newKey('2026-12', 'ES256')
     const { tokens, login } = await open()
     const id = await login()
@@ -428,7 +428,7 @@ describe('[JWT-4] key rotation', () => {
     expect(await tokens.verify(after)).toMatchObject({ sub: 'ada' })
   })
 
-  it('publishes only the public parts of active and retired keys', async () => {
+  it('jwks() publishes only the public parts of active and retired keys', async () => {
     const keys = [key, newKey('es', 'ES256'), newKey('rs', 'RS256'), newKey('ps', 'PS256'), retired(newKey('old'))]
     const { tokens } = await open({ keys: { active: key.kid, keys } })
     const { keys: published } = tokens.jwks()
@@ -445,7 +445,7 @@ describe('[JWT-4] key rotation', () => {
 })
 
 describe('[JWT-5] the cache of verified tokens', () => {
-  it('stays within limits.maxRememberedTokens', async () => {
+  it('the cache of verified tokens stays within limits.maxRememberedTokens', async () => {
     const { tokens, tokensWith, login } = await open()
     const id = await login()
     const few = tokensWith({ limits: { maxRememberedTokens: 10 } })
@@ -461,7 +461,7 @@ describe('[JWT-5] the cache of verified tokens', () => {
     })
   })
 
-  it('keeps a token that is used again', async () => {
+  it('the cache of verified tokens keeps a token that is used again', async () => {
     const { tokens, tokensWith, login } = await open()
     const id = await login()
     const few = tokensWith({ limits: { maxRememberedTokens: 10 } })
@@ -474,7 +474,7 @@ describe('[JWT-5] the cache of verified tokens', () => {
     expect(few.status().rememberedTokens).toBe(6)
   })
 
-  it('drops a token that has expired', async () => {
+  it('the cache of verified tokens drops a token that has expired', async () => {
     const { tokens, login, clock } = await open()
     const token = await tokens.issue(await login(), { ttl: '1m' })
     await tokens.verify(token)
@@ -484,7 +484,7 @@ describe('[JWT-5] the cache of verified tokens', () => {
     expect(tokens.status().rememberedTokens).toBe(0)
   })
 
-  it('does not store a token whose verification overlapped a key replacement', async () => {
+  it('a token is not cached if the keys were replaced while it was being verified', async () => {
     const { tokens, login } = await open()
     const token = await tokens.issue(await login())
     const verified = tokens.verify(token)
@@ -496,7 +496,7 @@ describe('[JWT-5] the cache of verified tokens', () => {
 })
 
 describe('[JWT-6] refreshing a token', () => {
-  it('rotates the session id, and accepts the old id only during the grace period', async () => {
+  it('refresh() rotates the session id, and accepts the old id only during the grace period', async () => {
     const { sessions, clock, tokens, login } = await open()
     const reused: unknown[] = []
     sessions.on('reused', (event) => reused.push(event))
@@ -518,7 +518,7 @@ describe('[JWT-6] refreshing a token', () => {
     expect(await refusalOf(tokens.refresh(again.session.id))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
   })
 
-  it('leaves the session id unchanged if it fails', async () => {
+  it('a failed refresh() leaves the session id unchanged', async () => {
     const { sessions, tokens, login } = await open()
     const { id } = await sessions.create({ cart: {} })
     expect(await refusalOf(tokens.refresh(id))).toMatchObject({ code: 'INVALID_OPTION', option: 'id' })

@@ -22,7 +22,7 @@ const opensNothing = async (sessions: SessionApi, id: string): Promise<void> => 
 }
 
 describe('[STOLEN-1] a stolen disk', () => {
-  it('reveals unencrypted session data, but no usable id and no subject', async () => {
+  it('a stolen disk reveals unencrypted session data, but no usable id and no subject', async () => {
     const [location, copy] = [await temporary(), await temporary()]
     const eu = await openReplica({ region: 'eu', location, subjectKey: SUBJECT_KEY })
     const made = await eu.create({ cart: { tea: 1 } }, { subject: 'ada' })
@@ -43,7 +43,7 @@ describe('[CRED-1] a stolen cookie', () => {
   const cookie = sessionCookie({ keys: ['a key of cookies, of the tests, long enough'] })
   const idIn = (header: string): string => cookie.read(header.split(';')[0])!.id
 
-  it('opens nothing in any region after the user logs in, even if the thief had rotated it', async () => {
+  it("a visitor's stolen cookie opens nothing in any region after the login, even if the thief rotated it", async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu, us, ap } = regions
     const guest = await eu.create({ cart: {} })
@@ -61,7 +61,7 @@ describe('[CRED-1] a stolen cookie', () => {
     }
   })
 
-  it("works only during the grace period of a rotation; later use is reported, and ends the session with reuse: 'end'", async () => {
+  it("with reuse: 'end', using a stolen cookie after the grace period of a rotation ends the session", async () => {
     const clock = steppedClock()
     const eu = await open({ reuse: 'end', ports: { clock } })
     const session = await eu.create({})
@@ -75,7 +75,7 @@ describe('[CRED-1] a stolen cookie', () => {
     await until(async () => (await eu.get(rotated.id)) === undefined, 'the session to end')
   })
 
-  it('opens the session until the user ends it from another device', async () => {
+  it('a stolen cookie opens the session until the user ends it from another device', async () => {
     const eu = await open({ subjectKey: SUBJECT_KEY })
     const session = await eu.create({}, { subject: 'ada', device: 'phone' })
     const stolen = idIn(cookie.serialize(session))
@@ -85,7 +85,7 @@ describe('[CRED-1] a stolen cookie', () => {
     await opensNothing(eu, stolen)
   })
 
-  it('cannot be altered to open another session if cookies are signed', async () => {
+  it('a signed cookie cannot be altered to open another session', async () => {
     const eu = await open()
     const [mine, hers] = [await eu.create({}), await eu.create({})]
     const [value] = cookie.serialize(mine).split(';')
@@ -98,7 +98,7 @@ describe('[STOLEN-3] a stolen token', () => {
   const keys = { active: 'now', keys: [{ kid: 'now', privateKey }] }
   const issuer = 'https://shop.example'
 
-  it('works until its session ends in any region, and the handle in it opens nothing', async () => {
+  it('a stolen access token works only until its session ends in any region', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id, handle } = await eu.create({}, { subject: 'ada' })
@@ -112,7 +112,7 @@ describe('[STOLEN-3] a stolen token', () => {
     await refuses(service.verify(issued), 'TOKEN_INVALID', { reason: 'ended' })
   })
 
-  it('for CSRF protection is rejected for any other session', async () => {
+  it('a stolen CSRF token is rejected for any other session', async () => {
     const eu = await open()
     const [mine, hers] = [await eu.create({}), await eu.create({})]
     const secrets = { keys: ['a key of forms, of the tests, long enough'] }

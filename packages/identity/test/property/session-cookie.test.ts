@@ -11,7 +11,7 @@ const ids = fc.string({ unit: 'binary', minLength: 1, maxLength: 400 }).filter((
 const afters = fc.option(fc.stringMatching(/^[\w.-]{1,128}$/), { nil: undefined })
 
 describe('[COOKIE-6] reading a cookie', () => {
-  it('returns any id and `after` token that was written', () => {
+  it('read() returns any id and `after` position that serialize() wrote', () => {
     fc.assert(
       fc.property(fc.constantFrom(...cookies), ids, afters, (cookie, id, after) => {
         // Longer ones are refused, in another test.
@@ -29,7 +29,7 @@ describe('[COOKIE-6] reading a cookie', () => {
     )
   })
 
-  it('gives the same result among other cookies, whether or not the parsed header is cached', () => {
+  it('readAll() gives the same result whether or not the Cookie header is cached', () => {
     const names = fc.constantFrom('sid', 'sid', 'sid-guest', 'xsid', 'sid2', 'other')
     const values = fc.constantFrom('a', 'b', 'c!!1', 'sid', 'sid=d', '')
     const pairs = fc.tuple(names, fc.constantFrom('=', ' = ', ''), values).map((pair) => pair.join(''))

@@ -32,24 +32,27 @@ const browserOf = async (...cookies: readonly (readonly [options: SessionCookieO
   return { jar, header: () => jar.getCookieString(URL) }
 }
 
-describe('when a browser sends two session cookies after a change of domain or path', () => {
+describe('two cookies after a change of domain or path', () => {
   const changes: readonly (readonly [before: SessionCookieOptions, after: SessionCookieOptions])[] = [
     [{ domain: 'shop.example' }, {}],
     [{}, { domain: 'shop.example' }],
     [{ path: '/app' }, { path: '/' }],
     [{ path: '/' }, { path: '/app' }],
   ]
-  it.each(changes)('the most recently signed cookie wins (change from %j to %j)', async (before, after) => {
-    const { header } = await browserOf([{ ...before, keys }, OTHER_ID], [{ ...after, keys }, ID])
-    const text = await header()
-    expect(text.split('; ')).toHaveLength(2)
-    const cookie = sessionCookie({ name, ...after, keys })
-    expect(cookie.read(text)).toEqual({ id: ID })
-    expect(cookie.readAll(text)).toEqual([{ id: ID }, { id: OTHER_ID }])
-  })
+  it.each(changes)(
+    'of two session cookies, the one signed last wins (options changed from %j to %j)',
+    async (before, after) => {
+      const { header } = await browserOf([{ ...before, keys }, OTHER_ID], [{ ...after, keys }, ID])
+      const text = await header()
+      expect(text.split('; ')).toHaveLength(2)
+      const cookie = sessionCookie({ name, ...after, keys })
+      expect(cookie.read(text)).toEqual({ id: ID })
+      expect(cookie.readAll(text)).toEqual([{ id: ID }, { id: OTHER_ID }])
+    },
+  )
 
   it.each(changes)(
-    '`formerly` deletes the old cookie and keeps the new one (change from %j to %j)',
+    'the option `formerly` deletes the old cookie and keeps the new one (changed from %j to %j)',
     async (before, after) => {
       const { jar, header } = await browserOf([before, OTHER_ID], [after, ID])
       const cookie = sessionCookie({ name, ...after, formerly: [before] })
@@ -62,7 +65,7 @@ describe('when a browser sends two session cookies after a change of domain or p
     },
   )
 
-  it('`formerly` keeps the new cookie even if the browser stores both as one', async () => {
+  it('the option `formerly` keeps the new cookie even if the browser treats old and new as one', async () => {
     const jar = new CookieJar()
     const cookie = sessionCookie({ name, formerly: [{ domain: 'shop.example' }] })
     for (const setCookie of cookie.serializeAll(session(ID, Date.now() + MINUTE)))
@@ -70,7 +73,7 @@ describe('when a browser sends two session cookies after a change of domain or p
     expect(await jar.getCookieString('https://shop.example/')).toBe(`${name}=${ID}`)
   })
 
-  it('http://localhost accepts the same `formerly` as a production site whose cookie has a domain', () => {
+  it('the option `formerly` of a production site with a cookie domain is also valid on http://localhost', () => {
     const formerly = [{}]
     sessionCookie({ name, domain: 'shop.example', formerly })
     sessionCookie({ name, url: 'http://localhost:3000', formerly })
@@ -78,7 +81,7 @@ describe('when a browser sends two session cookies after a change of domain or p
       expect(() => sessionCookie({ url, formerly: [{ domain: 'shop.example' }] })).toThrow('a __Host- cookie never had')
   })
 
-  it('find() returns the session that is still live', async () => {
+  it('of two session cookies, find() uses the one whose session is still live', async () => {
     const replica = await openReplica({ region: 'eu', location: ':memory:' })
     const cookie = sessionCookie({ name })
     const [one, other] = [await replica.create({ n: 1 }), await replica.create({ n: 2 })]
@@ -97,7 +100,7 @@ describe('when a browser sends two session cookies after a change of domain or p
 describe('cookies that pass through a web framework', () => {
   const ids = [ID, 'sess:é/1', 'a!b*c~d', '%41', '*abc']
 
-  it('are unchanged by percent-encoding and decoding', () => {
+  it("a cookie's value is unchanged by a framework's percent-encoding and decoding", () => {
     for (const id of ids)
       for (const cookie of [sessionCookie(), sessionCookie({ keys })]) {
         const value = valueIn(cookie.serialize(session(id), { now: NOW, after: 'eu.12' }))
@@ -107,7 +110,7 @@ describe('cookies that pass through a web framework', () => {
       }
   })
 
-  it('are still read in the older format, even if percent-encoded', () => {
+  it('a cookie in the older format is still read, even if it is percent-encoded', () => {
     const older = [
       [`${ID}::xn7E5-7q77EEyS82XMn16l83RjoYymZRcew8WOVV0NE`, { id: ID }],
       [`${ID}:eu.12:PpLSv7iC7nJy_jFYowILfNyXN1l86xWIszECdeq4br8`, { id: ID, after: 'eu.12' }],
@@ -127,7 +130,7 @@ describe('cookies that pass through a web framework', () => {
     for (const [value, found] of unsigned) expect(sessionCookie().read(`__Host-sid=${value}`)).toEqual(found)
   })
 
-  it('can be read from a request, from its headers, or from the bare value', () => {
+  it("read() accepts a request, its headers, or the cookie's bare value", () => {
     for (const cookie of [sessionCookie(), sessionCookie({ keys })]) {
       const header = `a=b; ${sent(cookie.serialize(session(), { now: NOW }))}`
       const headers = new Headers({ cookie: header })
@@ -140,7 +143,7 @@ describe('cookies that pass through a web framework', () => {
     }
   })
 
-  it('can be set from the name, value and options that attributes() returns', () => {
+  it('attributes() returns the name, value and options with which a framework sets the cookie', () => {
     const cookie = sessionCookie({ keys })
     const { value, ...others } = cookie.attributes(session(), { now: NOW, after: 'eu.12' })
     expect(others).toEqual({
@@ -156,7 +159,7 @@ describe('cookies that pass through a web framework', () => {
     expect(sessionCookie({ name, domain: 'shop.example' }).attributes(null).options.domain).toBe('shop.example')
   })
 
-  it('can carry the Partitioned attribute', () => {
+  it('the option `partitioned` gives the cookie the Partitioned attribute', () => {
     const cookie = sessionCookie({ partitioned: true, sameSite: 'none', formerly: [{}] })
     const [former, current] = cookie.serializeAll(session(), { now: NOW })
     expect(former).toMatch(/^__Host-sid=; .*; Secure; SameSite=None$/)
@@ -167,7 +170,7 @@ describe('cookies that pass through a web framework', () => {
 })
 
 describe("a cookie's Max-Age", () => {
-  it("follows the store's clock when the session has livesForMs", () => {
+  it("a cookie's Max-Age follows the store's clock if the session has livesForMs", () => {
     const cookie = sessionCookie()
     const asleep = { ...session(ID, 1_000_000), livesForMs: 5_000 }
     expect(cookie.serialize(asleep)).toMatch(/Max-Age=5; Expires=Thu, 01 Jan 1970 00:16:40 GMT;/)

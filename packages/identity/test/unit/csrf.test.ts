@@ -19,20 +19,20 @@ const refusalOf = (call: () => unknown): unknown => {
 const refused = (reason: string) => ({ code: 'CSRF_REFUSED', reason })
 
 describe('[CSRF-1] checkCsrf', () => {
-  it("accepts a session's token that was signed with any key of the list", () => {
+  it("checkCsrf accepts a session's token that was signed with any key of the list", () => {
     checkCsrf(csrfToken(session, { keys }), session, { keys })
     checkCsrf(csrfToken(session, { keys: [OLD] }), session, { keys })
     checkCsrf(csrfToken(session, { keys }), { handle: session.handle }, { keys: [randomBytes(32), NEW] })
     expect(csrfToken(session, { keys })).toMatch(/^[\w-]{64}$/)
   })
 
-  it('rejects a token of another session or of an unlisted key', () => {
+  it('checkCsrf rejects a token of another session, or one signed with an unlisted key', () => {
     const token = csrfToken(session, { keys })
     expect(refusalOf(() => checkCsrf(token, another, { keys }))).toMatchObject(refused('mismatch'))
     expect(refusalOf(() => checkCsrf(token, session, { keys: [OLD] }))).toMatchObject(refused('mismatch'))
   })
 
-  it('rejects a token with any one bit flipped', () => {
+  it('checkCsrf rejects a token with any one bit flipped', () => {
     const token = Buffer.from(csrfToken(session, { keys }), 'base64url')
     for (let bit = 0; bit < token.length * 8; bit++) {
       const forged = Buffer.from(token)
@@ -42,7 +42,7 @@ describe('[CSRF-1] checkCsrf', () => {
     }
   })
 
-  it('rejects missing and malformed tokens with a reason, and invalid arguments as INVALID_OPTION', () => {
+  it('checkCsrf rejects missing and malformed tokens with a reason, and invalid arguments as INVALID_OPTION', () => {
     const token = csrfToken(session, { keys })
     for (const missing of [undefined, null, ''])
       expect(refusalOf(() => checkCsrf(missing, session, { keys }))).toMatchObject(refused('missing'))
@@ -73,14 +73,14 @@ describe('[CSRF-1] checkCsrf', () => {
 })
 
 describe('[CSRF-2] csrfToken', () => {
-  it('masks each token differently, so that a compressed page does not leak it', () => {
+  it('csrfToken returns a different token each time, so that a compressed page does not leak it', () => {
     const tokens = Array.from({ length: 200 }, () => csrfToken(session, { keys }))
     expect(new Set(tokens).size).toBe(200)
     for (let at = 0; at < 64; at++)
       expect(new Set(tokens.map((token) => token[at])).size, String(at)).toBeGreaterThan(16)
   })
 
-  it('takes its mask from the `random` option', () => {
+  it('csrfToken takes its nonce from the option `random`', () => {
     const asked: number[] = []
     const random = {
       bytes: (count: number) => {
@@ -108,7 +108,7 @@ describe('[CSRF-3] checkOrigin', () => {
     ...(origin !== undefined && { origin }),
   })
 
-  it('decides by Sec-Fetch-Site when that header is present', () => {
+  it('checkOrigin decides by Sec-Fetch-Site when that header is present', () => {
     expect(check(site('same-origin'))).toBe('same-origin')
     // Sent by a page with the Referrer-Policy no-referrer.
     expect(check(site('same-origin', 'null'))).toBe('same-origin')
@@ -121,7 +121,7 @@ describe('[CSRF-3] checkOrigin', () => {
     expect(check(site('cross-site'), 'POST', { withoutOrigin: 'allow' })).toMatchObject(refused('cross-site'))
   })
 
-  it('falls back to the Origin header', () => {
+  it('checkOrigin decides by the Origin header when Sec-Fetch-Site is absent or invalid', () => {
     expect(check({ origin: 'https://shop.example' })).toBe('listed-origin')
     expect(check({ origin: 'http://localhost:3000' })).toBe('listed-origin')
     const others = ['null', '', 'https://shop.example.evil.example', 'https://shop.example:8443', 'http://shop.example']
@@ -135,14 +135,14 @@ describe('[CSRF-3] checkOrigin', () => {
     expect(check(site('Same-Origin', 'https://evil.example'))).toMatchObject(refused('unlisted-origin'))
   })
 
-  it("rejects a request with neither header, unless withoutOrigin is 'allow'", () => {
+  it("checkOrigin rejects a write without Origin and Sec-Fetch-Site, unless withoutOrigin is 'allow'", () => {
     expect(check({})).toMatchObject(refused('no-origin'))
     expect(String(check({}))).toMatch(/Set withoutOrigin to 'allow'/)
     expect(check({}, 'POST', { withoutOrigin: 'allow' })).toBe('no-origin')
     expect(check({ origin: 'null' }, 'POST', { withoutOrigin: 'allow' })).toMatchObject(refused('unlisted-origin'))
   })
 
-  it('checks every method except GET, HEAD, OPTIONS and TRACE', () => {
+  it('checkOrigin checks every method except GET, HEAD, OPTIONS and TRACE', () => {
     for (const method of ['GET', 'HEAD', 'OPTIONS', 'TRACE'])
       expect(check(site('cross-site'), method)).toBe('safe-method')
     for (const method of ['PUT', 'PATCH', 'DELETE', 'get', 'PROPFIND', ''])
@@ -150,13 +150,13 @@ describe('[CSRF-3] checkOrigin', () => {
     expect(refusalOf(() => checkOrigin({ headers: {} }, { origins }))).toMatchObject(refused('no-origin'))
   })
 
-  it('accepts the headers of both Node.js and Fetch requests', () => {
+  it('checkOrigin accepts the headers of both Node.js and Fetch requests', () => {
     const request = new Request('https://shop.example', { method: 'POST', headers: { origin: 'https://shop.example' } })
     expect(checkOrigin(request, { origins })).toBe('listed-origin')
     expect(check(new Headers())).toMatchObject(refused('no-origin'))
   })
 
-  it("compares Origin with the request's URL when there is no Host header", () => {
+  it("checkOrigin compares Origin with the request's URL when there is no Host header", () => {
     const post = (origin: string) => new Request('https://shop.example/cart', { method: 'POST', headers: { origin } })
     expect(checkOrigin(post('https://shop.example'))).toBe('same-origin')
     expect(refusalOf(() => checkOrigin(post('https://evil.example')))).toMatchObject(refused('unlisted-origin'))
@@ -176,14 +176,14 @@ describe('[CSRF-3] checkOrigin', () => {
       ['https://tea.shop.example', 'https://eu.tea.shop.example'],
       ['https://shop.example', 'https://myshop.example', 'http://a.shop.example', 'https://a.shop.example.org'],
     ],
-  ])('accepts only the origins that match an entry of the allowed list: %s', (listed, allowed, others) => {
+  ])('checkOrigin accepts only the origins that match the entry %s of `origins`', (listed, allowed, others) => {
     const from = (origin: string) => ({ method: 'POST', headers: { origin, 'sec-fetch-site': 'cross-site' } })
     const options = { origins: [listed] }
     for (const origin of allowed) expect(checkOrigin(from(origin), options)).toBe('listed-origin')
     for (const origin of others) expect(() => checkOrigin(from(origin), options), origin).toThrow('CSRF_REFUSED')
   })
 
-  it('rejects a list entry that no browser would send as its origin', () => {
+  it('checkOrigin rejects an entry of `origins` that no browser would send', () => {
     for (const origin of [
       '*',
       'null',

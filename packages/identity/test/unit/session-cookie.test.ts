@@ -27,13 +27,13 @@ const refusalOf = (options: unknown): unknown => {
 }
 
 describe('[COOKIE-1] the session cookie', () => {
-  it('has the __Host- prefix, HttpOnly, Secure and SameSite=Lax by default', () => {
+  it('the session cookie has the __Host- prefix, HttpOnly, Secure and SameSite=Lax by default', () => {
     expect(setBy(sessionCookie())).toBe(
       `__Host-sid=${ID}; Path=/; Max-Age=1800; Expires=Fri, 27 Nov 2026 12:30:01 GMT; HttpOnly; Secure; SameSite=Lax`,
     )
   })
 
-  it('is stored by a browser, and sent only to its host and over HTTPS', async () => {
+  it('a browser sends the session cookie only to the host that set it, and only over HTTPS', async () => {
     const jar = browser()
     await jar.setCookie(sessionCookie().serialize(session(ID, Date.now() + MINUTE)), 'https://shop.example/login')
     const to = async (url: string) => (await jar.getCookieString(url)) !== ''
@@ -44,7 +44,7 @@ describe('[COOKIE-1] the session cookie', () => {
     expect(kept).toMatchObject({ httpOnly: true, secure: true, hostOnly: true, sameSite: 'lax', path: '/' })
   })
 
-  it('can have a domain and a path under the __Secure- prefix', async () => {
+  it('the session cookie can have a domain and a path under the __Secure- prefix', async () => {
     const cookie = sessionCookie({ name: '__Secure-sid', domain: 'shop.example', path: '/app', sameSite: 'strict' })
     const jar = browser()
     await jar.setCookie(cookie.serialize(session(ID, Date.now() + MINUTE)), 'https://www.shop.example/app')
@@ -91,14 +91,14 @@ describe('[COOKIE-2] sessionCookie', () => {
     [{ name: '__Secure-a', formerly: { path: '/app' } }, 'formerly', /a list such as/],
     [{ limits: { maxHeaderBytes: 0 } }, 'limits.maxHeaderBytes', /a whole number, 1 or more/],
   ]
-  it.each(cases)('rejects invalid options, and says what is allowed: %j', (options, option, message) => {
+  it.each(cases)('sessionCookie rejects invalid options, and says what is allowed: %j', (options, option, message) => {
     const error = refusalOf(options)
     expect(error).toMatchObject({ code: 'INVALID_OPTION', option })
     expect(String(error)).toMatch(message)
     expect(String(error)).not.toContain(NEW)
   })
 
-  it('refuses to serialize an invalid id, expiry or `after` token', () => {
+  it('serialize() rejects an invalid id, expiry or `after` position', () => {
     const cookie = sessionCookie()
     const fault = (...args: unknown[]): unknown => {
       try {
@@ -124,8 +124,8 @@ describe('[COOKIE-2] sessionCookie', () => {
   })
 })
 
-describe('[COOKIE-3] on http://localhost', () => {
-  it('the cookie has no prefix and no Secure attribute, and insecureLocalhost or a request for another host warns once', async () => {
+describe('[COOKIE-3] http://localhost', () => {
+  it('on http://localhost, the cookie has no prefix or Secure attribute, and its use on another host warns', async () => {
     // Another test file in this process may already have triggered the warning.
     vi.resetModules()
     const { sessionCookie } = await import('@sojourn/identity')
@@ -154,7 +154,7 @@ describe('[COOKIE-3] on http://localhost', () => {
 })
 
 describe('[COOKIE-4] the lifetime of a cookie', () => {
-  it('is that of its session, rounded up to whole seconds', () => {
+  it("a cookie's lifetime is that of its session, rounded up to whole seconds", () => {
     const cookie = sessionCookie({ keys: [NEW] })
     const lifeOf = (setCookie: string) => {
       const [, maxAge, expires] = /Max-Age=(\d+); Expires=([^;]+);/.exec(setCookie)!
@@ -168,12 +168,12 @@ describe('[COOKIE-4] the lifetime of a cookie', () => {
     }
   })
 
-  it('is measured by the `clock` option', () => {
+  it("a cookie's lifetime is measured by the option `clock`", () => {
     const clock = { now: () => NOW, monotonic: () => 0, after: vi.fn(), soon: vi.fn(), endOfTurn: vi.fn() }
     expect(sessionCookie({ clock }).serialize(session())).toMatch(/Max-Age=1800;/)
   })
 
-  it('ends at once if the session has expired or is cleared', async () => {
+  it('clear(), or serializing an expired session, deletes the cookie', async () => {
     const cookie = sessionCookie()
     expect(cookie.serialize(session(ID, NOW), { now: NOW })).toBe(cookie.clear())
     const jar = browser()
@@ -187,14 +187,14 @@ describe('[COOKIE-5] cookie signatures', () => {
   const before = sessionCookie({ keys: [OLD] })
   const rotated = sessionCookie({ keys: [NEW, OLD] })
 
-  it('are made with the first key, and verified with any key of the list', () => {
+  it('a cookie is signed with the first key, and verified with any key of the list', () => {
     expect(rotated.read(sent(setBy(before)))).toEqual({ id: ID })
     expect(before.read(sent(setBy(rotated)))).toBeUndefined()
     expect(sessionCookie({ keys: [OTHER, NEW] }).read(sent(setBy(rotated)))).toEqual({ id: ID })
     expect(sessionCookie({ keys: [OTHER] }).read(sent(setBy(rotated)))).toBeUndefined()
   })
 
-  it("cover the id, the `after` token and the cookie's name", () => {
+  it("a cookie's signature covers the id, the `after` position and the cookie's name", () => {
     const header = sent(setBy(rotated, ID, 'eu.12'))
     expect(rotated.read(header)).toEqual({ id: ID, after: 'eu.12' })
     const [id, after, time, signature] = header.slice('__Host-sid='.length).split('!') as [string, ...string[]]
@@ -222,12 +222,12 @@ describe('[COOKIE-5] cookie signatures', () => {
     expect(elsewhere.read(header.replace('sid', 'admin'))).toBeUndefined()
   })
 
-  it('accept keys as bytes', () => {
+  it("a cookie's signing key may be given as bytes", () => {
     const bytes = sessionCookie({ keys: [new TextEncoder().encode(NEW)] })
     expect(bytes.read(sent(setBy(sessionCookie({ keys: [NEW] }))))).toEqual({ id: ID })
   })
 
-  it('are ignored when no keys are set, so that an app can stop signing', () => {
+  it("a cookie's signature is ignored if no keys are set, so that an app can stop signing", () => {
     expect(sessionCookie().read(sent(setBy(rotated, ID, 'eu.12')))).toEqual({ id: ID, after: 'eu.12' })
   })
 })
@@ -236,7 +236,7 @@ describe('[COOKIE-6] reading a Cookie header', () => {
   const cookie = sessionCookie()
   const value = `__Host-sid=${ID}`
 
-  it('finds the session cookie among other and malformed cookies', () => {
+  it('read() finds the session cookie among other and malformed cookies', () => {
     for (const header of [
       value,
       `a=b; ${value}; c=d`,
@@ -254,7 +254,7 @@ describe('[COOKIE-6] reading a Cookie header', () => {
       expect(cookie.read(header), header).toEqual({ id: ID })
   })
 
-  it('returns undefined if the cookie is missing, malformed, oversized or repeated too often', () => {
+  it('read() returns undefined if the cookie is missing, malformed, oversized or repeated too often', () => {
     for (const header of [
       undefined,
       null,
@@ -278,14 +278,14 @@ describe('[COOKIE-6] reading a Cookie header', () => {
       expect(cookie.read(header as string), String(header).slice(0, 40)).toBeUndefined()
   })
 
-  it('picks the signed one of two cookies with the same name', () => {
+  it('read() picks the signed one of two cookies with the same name', () => {
     const signed = sessionCookie({ keys: [NEW] })
     const good = sent(setBy(signed))
     expect(signed.read(`__Host-sid=fixed; ${good}`)).toEqual({ id: ID })
     expect(signed.read(`${good}; __Host-sid=fixed`)).toEqual({ id: ID })
   })
 
-  it('obeys the limits maxHeaderBytes and maxSameName', () => {
+  it('read() obeys the limits maxHeaderBytes and maxSameName', () => {
     const narrow = sessionCookie({ limits: { maxHeaderBytes: value.length + 4, maxSameName: 1 } })
     expect(narrow.read(`${value}; a=`)).toEqual({ id: ID })
     expect(narrow.read(`${value}; a=b`)).toBeUndefined()

@@ -53,14 +53,14 @@ const logsOut = async (keys: Jwks, key: ReturnType<typeof newKey>, options = {},
 }
 
 describe('signature algorithms', () => {
-  it.each(ALGORITHMS)('each work for both session tokens and logout tokens: %s', async (alg) => {
+  it.each(ALGORITHMS)('the algorithm %s works for both session tokens and logout tokens', async (alg) => {
     const key = keyFor(alg)
     const tokens = tokensOf([key])
     expect(await tokens.verify(await tokens.issue('id'))).toMatchObject({ sub: 'ada' })
     expect(await logsOut({ keys: [publicJwk(key)] }, key)).toBe('ada')
   })
 
-  it('can be named Ed25519 or EdDSA interchangeably', async () => {
+  it('the algorithm names Ed25519 and EdDSA are interchangeable', async () => {
     const { privateKey } = newKey('a')
     const [older, newer] = (['EdDSA', 'Ed25519'] as const).map((alg) => ({ kid: 'a', alg, privateKey }))
     for (const [one, other] of [
@@ -77,7 +77,7 @@ describe('signature algorithms', () => {
 describe("a provider's key set", () => {
   const key = newKey('a')
 
-  it('may contain duplicates, and up to 256 keys', async () => {
+  it("a provider's key set may contain duplicates, and up to 256 keys", async () => {
     const many = Array.from({ length: 254 }, (_, index) => publicJwk(key, { kid: `other-${index}` }))
     expect(await logsOut({ keys: [publicJwk(key), publicJwk(key), ...many] }, key)).toBe('ada')
     expect(await logsOut({ keys: [publicJwk(key), ...many] }, key, {}, { kid: undefined })).toBe('ada')
@@ -85,14 +85,14 @@ describe("a provider's key set", () => {
     await expect(logsOut(tooMany, key)).rejects.toThrow(/at most 256 keys/)
   })
 
-  it('verifies no token whose kid matches two different keys', async () => {
+  it('a logout token is rejected if its kid matches two different keys of the provider', async () => {
     const keys = { keys: [publicJwk(key), publicJwk(newKey('a'))] }
     await expect(logsOut(keys, key)).rejects.toMatchObject({ reason: 'key' })
   })
 })
 
-describe('a signing key', () => {
-  it('is accepted as a CryptoKey (extractable or not), as PEM text, or as the bytes of a PEM file', async () => {
+describe('signing keys', () => {
+  it('a signing key may be a CryptoKey, PEM text, or the bytes of a PEM file', async () => {
     const pair = await generateKeyPair('ES256', { extractable: true })
     const closed = await generateKeyPair('ES256')
     const pem = await exportPKCS8(pair.privateKey)
@@ -117,7 +117,7 @@ describe('a signing key', () => {
     }
   })
 
-  it('that is unusable is rejected with an error that says what it is and what to do', async () => {
+  it('an unusable key is rejected with an error that says what it is and what to do', async () => {
     const { privateKey } = generateKeyPairSync('ed25519')
     const encrypted = { type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'p' } as const
     const pem = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
@@ -139,7 +139,7 @@ describe('a signing key', () => {
     for (const [key, why] of cases) expect(refusalOf({ kid: 'a', ...key })).toMatch(why)
   })
 
-  it('is rejected with advice if it is not extractable and the runtime cannot derive its public key', async () => {
+  it('a non-extractable CryptoKey is rejected with advice if the runtime cannot derive its public key', async () => {
     const { privateKey } = await generateKeyPair('EdDSA')
     const from = vi.spyOn(KeyObject, 'from').mockImplementation(() => {
       throw new TypeError('not extractable')

@@ -21,7 +21,7 @@ const twoRegions = async (options: Parameters<typeof openRegions<'eu' | 'us'>>[1
 }
 
 it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
-  '[SIGNAL-1] an end signal aborts within a second after its session ends, never before, while a shard owner leaves or dies (seed %i)',
+  "[SIGNAL-1] an end signal aborts within a second of its session's end, even if a shard moves (seed %i)",
   async (seed) => {
     const random = seeded(seed)
     const world = new VirtualProcesses(`signals ${seed}`, { shards: 2 ** random.below(3), subjectKey })
@@ -58,7 +58,7 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
   },
 )
 
-it('[SIGNAL-1] an end or a shorter timeout from another region aborts the end signal within a second of its arrival', async () => {
+it("[SIGNAL-1] an end signal aborts within a second after another region's logout or shorter timeout arrives", async () => {
   const { regions, clock, socket } = await twoRegions()
   const made = await Promise.all([0, 1, 2].map(() => regions.eu.create({})))
   await regions.settled()
@@ -75,7 +75,7 @@ it('[SIGNAL-1] an end or a shorter timeout from another region aborts the end si
   expect(await ended()).toEqual([true, true, false])
 })
 
-it("[SIGNAL-2] end signals of idle sockets cost only a few calls a second, and abort even if the shard's list of ends overflows", async () => {
+it("[SIGNAL-2] end signals share one poll, and still abort if the shard's list of recent ends overflows", async () => {
   const { regions, clock, socket } = await twoRegions({ pairs: [] })
   const { us } = regions
   const made = await Promise.all(Array.from({ length: 300 }, () => us.create({})))
@@ -97,7 +97,7 @@ it("[SIGNAL-2] end signals of idle sockets cost only a few calls a second, and a
   expect(sockets.flatMap(({ signal }, at) => (signal.aborted ? at : []))).toEqual([0, 299])
 })
 
-it('[SIGNAL-3] an end signal is retained while its connection, request or socket is reachable, and otherwise until its session ends', async () => {
+it('[SIGNAL-3] an end signal is kept as long as its request or socket, or without either until its session ends', async () => {
   const { regions, clock, socket } = await twoRegions({ pairs: [] })
   const { us } = regions
   const closed: string[] = []
@@ -132,7 +132,7 @@ it('[SIGNAL-3] an end signal is retained while its connection, request or socket
   expect(recentEnds).not.toHaveBeenCalled()
 })
 
-it("[CRED-4] with reuse: 'end', a session ends when its id was rotated in two regions and both new ids are rotated again", async () => {
+it("[CRED-4] with reuse: 'end', a session ends if two holders of one id each keep rotating it", async () => {
   const { regions, clock } = await twoRegions({ reuse: 'end' })
   const { id, handle } = await regions.eu.create({})
   await regions.settled()
@@ -147,7 +147,7 @@ it("[CRED-4] with reuse: 'end', a session ends when its id was rotated in two re
 })
 
 it.each(Array.from({ length: runs(10) }, (_, seed) => seed))(
-  '[CRED-4] a single client that rotates in two regions in parallel and loses responses is never reported for reuse (seed %i)',
+  '[CRED-4] a client that rotates its id in two regions at once is never reported for id reuse (seed %i)',
   async (seed) => {
     const random = seeded(seed)
     const { regions, clock } = await twoRegions()

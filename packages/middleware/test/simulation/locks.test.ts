@@ -34,7 +34,7 @@ const append = (visit: AnyData, text: string) => {
 const APART_MS = 5
 
 it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
-  '[TURN-1] [TURN-3] [TURN-4] locked requests run one at a time and in arrival order, while processes leave or die (seed %i)',
+  '[TURN-1] [TURN-3] [TURN-4] locked requests run one at a time in arrival order, even if processes die (seed %i)',
   async (seed) => {
     const random = seeded(seed)
     const { world, all, open, log } = await begin(`turns ${seed}`, { shards: 1 + random.below(2) })
@@ -85,7 +85,7 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
   },
 )
 
-it('[TURN-2] waiting for a lock ends with LOCK_TIMEOUT, and a full queue rejects at once with OVERLOADED', async () => {
+it('[TURN-2] a request gets LOCK_TIMEOUT if it waits too long for a lock, and OVERLOADED if the queue is full', async () => {
   const { world, all, open, now } = await begin('bounds', { limits: { maxTurnsPerSession: 2, maxTurns: 4 } }, '1s')
   const [a, b] = all
   const turns = () => a.region.status().shards[0]!.replica!.turns
@@ -133,7 +133,7 @@ it('[TURN-3] [TURN-5] an aborted request keeps its lock briefly, and can save la
   expect(await log(a)).toBe('12346')
 })
 
-it("[TURN-5] a lock holder that was cut off does not overwrite the next holder's write", async () => {
+it("[TURN-5] a lock holder that was cut off by a network partition does not overwrite the next holder's write", async () => {
   const { world, all, open, log } = await begin('cut off')
   const [a, b] = all
   const holder = await open(b)
@@ -161,7 +161,7 @@ it.each([1_200, 5_000])(
   },
 )
 
-it('[TURN-5] a lock holder that reacquires its lock late, from a new shard owner, does not overwrite a newer change', async () => {
+it('[TURN-5] a stalled lock holder that reclaims its lock from a new shard owner does not overwrite a newer write', async () => {
   const { world, all, id, open } = await begin('late claim')
   const [a, b, c] = all
   const holder = await open(b)
@@ -175,7 +175,7 @@ it('[TURN-5] a lock holder that reacquires its lock late, from a new shard owner
   await expect(append(holder, '2')).rejects.toMatchObject({ code: 'LOCK_LOST' })
 })
 
-it('[TURN-2] only one waiter per process long-polls for the lock, and the others renew their queue positions together', async () => {
+it('[TURN-2] only one waiter per process long-polls for a lock, and the others renew their tickets in one batch', async () => {
   const { world, all, open, now } = await begin('polls')
   const [, b] = all
   const holder = await open(b)

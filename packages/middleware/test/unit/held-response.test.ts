@@ -24,23 +24,23 @@ const responseOf = async (answer: (response: ServerResponse) => void) => {
   }
 }
 
-describe('a response that is held back until the session is saved', () => {
+describe('holdResponse', () => {
   it.each<[string, (response: ServerResponse) => ServerResponse]>([
     ['setHeader', (response) => response.setHeader('set-cookie', 'a=1').writeHead(201)],
     ['writeHead', (response) => response.writeHead(201, { 'Set-Cookie': 'a=1' })],
     ['writeHead with a list', (response) => response.writeHead(201, 'Made', ['Set-Cookie', 'a=1'])],
     ['writeHead with pairs', (response) => response.writeHead(201, [['Set-Cookie', 'a=1']])],
-  ])('sends both the session cookie and a cookie that the app passed to %s', async (_name, head) => {
+  ])('a response carries both the session cookie and a cookie that the app passed to %s', async (_name, head) => {
     const response = await responseOf((response) => head(response).end())
     expect([response.status, response.headers.getSetCookie()]).toEqual([201, ['a=1', 'session=1']])
   })
 
-  it('fails with status 500, without crashing the process, if a deferred call is invalid', async () => {
+  it('an invalid call that was queued during the save causes status 500, and no crash', async () => {
     expect((await responseOf((response) => response.end(5))).status).toBe(500)
     expect((await responseOf((response) => response.writeHead(200, { a: '\n' }).end())).status).toBe(500)
   })
 
-  it('does not modify a Set-Cookie array that several responses share', async () => {
+  it('adding the session cookie does not modify a Set-Cookie array that several responses share', async () => {
     const shared = ['a=1']
     await responseOf((response) => response.setHeader('set-cookie', shared).end())
     expect(shared).toEqual(['a=1'])

@@ -6,7 +6,7 @@ import { toToldField, withFormerMetrics } from '../../../server/src/deprecated.j
 afterEach(() => vi.restoreAllMocks())
 
 describe('[UPGRADE-2] API names from the first version', () => {
-  it('still work on a replica, and warn once', async () => {
+  it("a replica's deprecated members still work, and each warns once", async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockReturnValue()
     await using replica = await openReplica({
       region: 'eu',
@@ -26,7 +26,7 @@ describe('[UPGRADE-2] API names from the first version', () => {
     expect([links.us!.behind, totals.rotten]).toEqual([links.us!.unacked, totals.corrupt])
   })
 
-  it('of metrics are still exported next to the current names', () => {
+  it('renamed metrics are also exported under their former names', () => {
     const text =
       '# HELP sojourn_corrupt_records_total Records\n# TYPE sojourn_corrupt_records_total counter\nsojourn_corrupt_records_total{region="eu"} 2\n'
     expect(withFormerMetrics(text)).toBe(
@@ -34,7 +34,7 @@ describe('[UPGRADE-2] API names from the first version', () => {
     )
   })
 
-  it('are still used in `told`, which reports a notified region as "told"', () => {
+  it('the deprecated field `told` still reports a notified region as "told"', () => {
     expect(toToldField({ us: 'notified', ap: 'unreachable' })).toEqual({ us: 'told', ap: 'unreachable' })
   })
 })
