@@ -19,7 +19,11 @@ export interface TokenBook {
   check(presented: string): Bearer | undefined
 }
 
-/** Returns true if `scope` includes `needed`, as `admin` includes `write`. */
+/**
+ * Returns true if `scope` includes `needed`.
+ * @example
+ * allows('admin', 'write') // true: each scope contains those before it
+ */
 export const allows = (scope: TokenScope, needed: TokenScope): boolean =>
   SCOPES.indexOf(scope) >= SCOPES.indexOf(needed)
 
