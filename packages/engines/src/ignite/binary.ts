@@ -1,22 +1,23 @@
 /** Encodes and decodes the data types of Apache Ignite's binary client protocol. All numbers are little-endian. */
 import { SojournError } from '@sojourn/core/internal'
 
+// The type codes that precede a value.
 const STRING = 9
 const BYTE_ARRAY = 12
 const NULL = 101
 
 /** Returns an encoder for integers of 1, 2, 4 or 8 bytes. The values themselves must fit into 32 bits. */
-const integer =
+const integerEncoder =
   (size: number) =>
   (value: number): Buffer => {
     const bytes = Buffer.alloc(size)
     bytes.writeIntLE(value, 0, Math.min(size, 4))
     return bytes
   }
-export const byte = integer(1)
-export const short = integer(2)
-export const int = integer(4)
-export const long = integer(8)
+export const byte = integerEncoder(1)
+export const short = integerEncoder(2)
+export const int = integerEncoder(4)
+export const long = integerEncoder(8)
 
 /** The chunks of a message, which are concatenated only when it is sent. */
 export type MessageParts = readonly Uint8Array[]
@@ -32,7 +33,7 @@ export const byteArray = (bytes: Uint8Array): MessageParts => [byte(BYTE_ARRAY),
 /** Java's `String.hashCode`. Ignite identifies a cache by this hash of its name. */
 export const hashCode = (text: string): number => {
   let hash = 0
-  for (let at = 0; at < text.length; at++) hash = (Math.imul(hash, 31) + text.charCodeAt(at)) | 0
+  for (let index = 0; index < text.length; index++) hash = (Math.imul(hash, 31) + text.charCodeAt(index)) | 0
   return hash
 }
 

@@ -17,6 +17,7 @@ const OPERATIONS = {
   begin: 4000,
   end: 4001,
 }
+// Protocol codes: the properties of a cache, their values, the modes of a transaction, and a request flag.
 const PROPERTIES = { name: 0, mode: 1, atomicity: 2, synchronization: 4, readFromBackup: 6 }
 const REPLICATED = 1
 const TRANSACTIONAL = 0
@@ -25,11 +26,11 @@ const OPTIMISTIC = 0
 const SERIALIZABLE = 2
 const IN_TRANSACTION = 2
 /**
- * In a cache configuration, four strings lie between the atomicity mode and the synchronization mode. These are the
- * numbers of bytes to skip before each string.
+ * A cache configuration has four strings between the two modes that `prepare` checks. These are the numbers of bytes to
+ * skip before each string.
  */
 const CONFIGURATION_GAPS = [9, 2, 16, 63]
-/** How often a transaction is attempted, without a delay, while it conflicts with others. */
+/** Attempts of a transaction that conflicts with other transactions. They follow each other without a delay. */
 const MAX_ATTEMPTS = 8
 
 export type IgniteTransaction<T> = (read: ReadValues, changes: ValueChanges) => Promise<T>
@@ -38,7 +39,7 @@ export class IgniteCache {
   readonly #location: IgniteLocation
   readonly #id: Buffer
   readonly #timeoutMs: number
-  /** The latest transaction of each connection. They run one at a time, because a node limits open transactions. */
+  /** The last queued transaction of each connection. They run in turn, because a node limits open transactions. */
   readonly #lastTransactions = new WeakMap<IgniteConnection, Promise<unknown>>()
 
   constructor(location: IgniteLocation, timeoutMs: number) {
@@ -59,6 +60,7 @@ export class IgniteCache {
     ]
     await connection.request(OPERATIONS.getOrCreate, withLength([short(properties.length), ...properties.flat()]))
     const response = await connection.request(OPERATIONS.getConfiguration, [this.#id, byte(0)])
+    // The configuration starts with its length, followed by the atomicity mode.
     const atomicity = response.raw(8).readInt32LE(4)
     for (const gap of CONFIGURATION_GAPS) {
       response.raw(gap)
@@ -126,16 +128,17 @@ export class IgniteCache {
 
   async #attempt<T>(connection: IgniteConnection, transaction: IgniteTransaction<T>): Promise<T> {
     const settings = [byte(OPTIMISTIC), byte(SERIALIZABLE), long(this.#timeoutMs), ...string('sojourn')]
-    const id = (await connection.request(OPERATIONS.begin, settings)).raw(4)
-    const flags = [byte(IN_TRANSACTION), id]
+    const transactionId = (await connection.request(OPERATIONS.begin, settings)).raw(4)
+    const flags = [byte(IN_TRANSACTION), transactionId]
     const changes: ValueChanges = new Map()
     const result = await transaction((keys) => this.read(connection, keys, flags), changes)
     splitLargeValues(changes)
     const puts = [...changes].filter(([, value]) => value !== undefined)
-    const removed = [...changes].filter(([, value]) => value === undefined)
+    const removals = [...changes].filter(([, value]) => value === undefined)
     if (puts.length > 0) await this.#requestWithKeys(connection, OPERATIONS.putAll, flags, puts)
-    if (removed.length > 0) await this.#requestWithKeys(connection, OPERATIONS.removeKeys, flags, removed)
-    await connection.request(OPERATIONS.end, [id, byte(1)])
+    if (removals.length > 0) await this.#requestWithKeys(connection, OPERATIONS.removeKeys, flags, removals)
+    // The byte 1 means commit.
+    await connection.request(OPERATIONS.end, [transactionId, byte(1)])
     return result
   }
 }

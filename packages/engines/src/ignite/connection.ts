@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import { dialStream } from '@sojourn/net'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
-import { codeOf, LOST_CONNECTION, storeError } from '../shared/failure.js'
+import { codeOf, NETWORK_ERROR, storeError } from '../shared/failure.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { byte, long, type MessageParts, ResponseReader, short, string, withLength } from './binary.js'
 import type { IgniteLocation } from './location.js'
@@ -48,7 +48,7 @@ export class IgniteConnection implements DatabaseSession {
     this.#socket = dialStream(host, tls(host.host))
       .on('readable', () => this.#receive())
       .on('error', (error) =>
-        this.#close(storeError(this.name, error.message || codeOf(error), LOST_CONNECTION.test(codeOf(error)))),
+        this.#close(storeError(this.name, error.message || codeOf(error), NETWORK_ERROR.test(codeOf(error)))),
       )
       .on('close', () => this.abort())
   }
@@ -83,6 +83,7 @@ export class IgniteConnection implements DatabaseSession {
       response.raw(6)
       throw this.#readError(response)
     }
+    // The node's UUID, after one byte for its type.
     this.#nodeId = response.raw(17).toString('hex', 1)
   }
 
@@ -96,6 +97,7 @@ export class IgniteConnection implements DatabaseSession {
     this.#lastId = (this.#lastId % MAX_ID) + 1
     const response = await this.#send(this.#lastId, [short(operation), long(this.#lastId), ...parts])
     const flags = response.integer(2)
+    // Skip the new topology version.
     if (flags & FLAGS.topologyChanged) response.raw(12)
     if (!(flags & FLAGS.error)) return response
     // Skip the status code.
@@ -120,6 +122,7 @@ export class IgniteConnection implements DatabaseSession {
     })
   }
 
+  /** Reads all complete responses. It alternates between a 4-byte length and a body of that length. */
   #receive(): void {
     for (;;) {
       const size = this.#expectedBytes ?? 4

@@ -2,12 +2,12 @@
  * Stores a region in one Apache Ignite cache, by implementing the `Database` interface.
  *
  * Each shard has two logs: its journal, and the sequence of its row writes. A small record per log stores where the log
- * ends and which run (one opening of the shard) may write. Every write is a transaction that first checks this record,
- * which fences previous owners.
+ * ends, and the `run`: the fencing token of the shard's latest opening. Every write is a transaction that first checks
+ * this record, so a previous owner cannot write.
  */
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
-import { hex } from '../shared/bytes.js'
+import { toHex } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
   Append,
@@ -42,7 +42,6 @@ const PAGE_KEYS = 256
 
 /** The end of the journal, of the row writes, or of the dropped part of the journal. */
 interface StoredLogEnd extends LogEnd {
-  /** The opening of the shard that may write. */
   readonly run: string
   /** The total size of all entries up to this point. */
   readonly bytes: number
@@ -59,7 +58,7 @@ const termKey = (term: string) => `term/${term}`
 const toJsonBytes = (value: unknown) => Buffer.from(JSON.stringify(value))
 const fromJsonBytes = <T>(bytes: Buffer | undefined): T | undefined => bytes && JSON.parse(`${bytes}`)
 const decodeLogEnd = (bytes: Buffer | undefined): StoredLogEnd => fromJsonBytes(bytes) ?? EMPTY_LOG
-const range = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, at) => first + at)
+const range = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, index) => first + index)
 /** Returns true if the writer still owns the log, and the log ends where the writer expects. */
 const isNextWrite = ({ opening, after }: LogWrite, end: StoredLogEnd) => end.run === opening.run && end.number === after
 
@@ -75,9 +74,9 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     region: SharedStorageOptions,
   ) {
     const { clock, random } = region
-    const dial = (host: DatabaseHost) => async () =>
+    const connectAttemptFor = (host: DatabaseHost) => async () =>
       IgniteConnection.open(host, await withCurrentLogin(), clock, limits.connectTimeoutMs)
-    const open = () => connectToFirstReady(clock, location.hosts.map(dial), isTransientFailure)
+    const open = () => connectToFirstReady(clock, location.hosts.map(connectAttemptFor), isTransientFailure)
     const name = `Ignite at ${formatHosts(location.hosts)}`
     this.name = `the keys ${location.prefix}… of the cache ${location.cache}`
     this.#cache = new IgniteCache(location, limits.timeoutMs)
@@ -91,11 +90,11 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
 
   #transact<T>(
     purpose: ConnectionPurpose,
-    body: (read: ReadValues, changes: ValueChanges, isRepeat: boolean) => Promise<T>,
+    body: (read: ReadValues, changes: ValueChanges, isRetry: boolean) => Promise<T>,
     timeoutMs?: number,
   ): Promise<T> {
-    const call = (connection: IgniteConnection, isRepeat: boolean) =>
-      this.#cache.transact(connection, (read, changes) => body(read, changes, isRepeat))
+    const call = (connection: IgniteConnection, isRetry: boolean) =>
+      this.#cache.transact(connection, (read, changes) => body(read, changes, isRetry))
     // A commit can fail after some nodes have applied it, so the outcome of a failure is unknown.
     return this.#pool.run(purpose, call, timeoutMs).catch((error) => Promise.reject(withMayHaveApplied(error)))
   }
@@ -132,15 +131,15 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
       }),
   }
 
-  /** Each heartbeat has its own key, so that transactions conflict only when the list of terms changes. */
+  /** Each heartbeat has its own key, and `terms` lists them. So posts conflict only when that list changes. */
   async postHeartbeat(
     heartbeat: ProcessHeartbeat | undefined,
     expired: readonly string[],
     timeoutMs: number,
   ): Promise<HeartbeatListing> {
     const post = async (read: ReadValues, changes: ValueChanges) => {
-      const [list, stored] = await read(heartbeat ? ['terms', termKey(heartbeat.term)] : ['terms'])
-      const storedTerms = fromJsonBytes<string[]>(list) ?? []
+      const [termList, stored] = await read(heartbeat ? ['terms', termKey(heartbeat.term)] : ['terms'])
+      const storedTerms = fromJsonBytes<string[]>(termList) ?? []
       const terms = [...new Set(heartbeat ? [...storedTerms, heartbeat.term] : storedTerms)].filter(
         (term) => !expired.includes(term),
       )
@@ -162,9 +161,9 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   async readLogEnds(shards: readonly { readonly shard: number }[], timeoutMs?: number): Promise<ShardEnd[]> {
     const keys = shards.flatMap(({ shard }) => [endKey(shard, 'journal'), endKey(shard, 'rows')])
     const ends = await this.#read('reads', keys, timeoutMs)
-    return shards.map(({ shard }, at) => {
-      const { run, number } = decodeLogEnd(ends[2 * at])
-      return { shard, run, head: number, written: decodeLogEnd(ends[2 * at + 1]).number }
+    return shards.map(({ shard }, index) => {
+      const { run, number } = decodeLogEnd(ends[2 * index])
+      return { shard, run, head: number, written: decodeLogEnd(ends[2 * index + 1]).number }
     })
   }
 
@@ -173,10 +172,11 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     return this.#pool.run('bulk', (connection) =>
       this.#cache.transact(connection, async (read, changes) => {
         const ends = (await read(keys)).map(decodeLogEnd)
-        const [journal, rows, dropped] = ends as [StoredLogEnd, StoredLogEnd, StoredLogEnd]
+        const [journal, rows, droppedEnd] = ends as [StoredLogEnd, StoredLogEnd, StoredLogEnd]
+        // The token is already `run` if this is a retry after a lost response.
         if (journal.run !== previousRun && journal.run !== run) return undefined
-        for (const [at, end] of ends.entries()) changes.set(keys[at]!, toJsonBytes({ ...end, run }))
-        const extent = { firstEntry: dropped.number + 1, bytes: journal.bytes - dropped.bytes }
+        for (const [index, end] of ends.entries()) changes.set(keys[index]!, toJsonBytes({ ...end, run }))
+        const extent = { firstEntry: droppedEnd.number + 1, bytes: journal.bytes - droppedEnd.bytes }
         return {
           shard,
           run,
@@ -191,14 +191,14 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {
     const keys = appends.map(({ opening }) => endKey(opening.shard, 'journal'))
-    return this.#transact('appends', async (read, changes, isRepeat) => {
+    return this.#transact('appends', async (read, changes, isRetry) => {
       const ends = await read(keys)
-      return appends.map((append, at) => {
+      return appends.map((append, index) => {
         const { opening, after, id, bytes } = append
-        const end = decodeLogEnd(ends[at])
-        if (!isNextWrite(append, end)) return fencingErrorOf(append, end, isRepeat)
+        const end = decodeLogEnd(ends[index])
+        if (!isNextWrite(append, end)) return fencingErrorOf(append, end, isRetry)
         changes.set(entryKey(opening.shard, after + 1), bytes)
-        changes.set(keys[at]!, toJsonBytes({ ...end, number: after + 1, last: id, bytes: end.bytes + bytes.length }))
+        changes.set(keys[index]!, toJsonBytes({ ...end, number: after + 1, last: id, bytes: end.bytes + bytes.length }))
         return undefined
       })
     })
@@ -211,14 +211,14 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
       'bulk',
       numbers.map((number) => entryKey(shard, number)),
     )
-    return numbers.map((number, at) => ({ number, bytes: entries[at] }))
+    return numbers.map((number, index) => ({ number, bytes: entries[index] }))
   }
 
   dropEntries({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
     const keys = range(first, last).map((number) => entryKey(shard, number))
     return this.#transact('bulk', async (read, changes) => {
-      const [dropped, ...entries] = await read([endKey(shard, 'dropped'), ...keys])
-      const end = decodeLogEnd(dropped)
+      const [droppedEnd, ...entries] = await read([endKey(shard, 'dropped'), ...keys])
+      const end = decodeLogEnd(droppedEnd)
       if (end.run !== run) return undefined
       const size = entries.reduce((sum, entry) => sum + (entry?.length ?? 0), 0)
       for (const key of keys) changes.set(key, undefined)
@@ -233,22 +233,22 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
 
   async writeRows(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
     const { shard } = write.opening
-    const refusal = await this.#transact('bulk', async (read, changes, isRepeat) => {
+    const fencingError = await this.#transact('bulk', async (read, changes, isRetry) => {
       const end = decodeLogEnd((await read([endKey(shard, 'rows')]))[0])
-      if (!isNextWrite(write, end)) return fencingErrorOf(write, end, isRepeat)
+      if (!isNextWrite(write, end)) return fencingErrorOf(write, end, isRetry)
       await updateKeyLists(read, changes, shard, rows)
-      for (const row of rows) changes.set(rowKey(shard, hex(row.key)), row.type === 'put' ? row.value : undefined)
+      for (const row of rows) changes.set(rowKey(shard, toHex(row.key)), row.type === 'put' ? row.value : undefined)
       await removePieces(read, changes)
       changes.set(endKey(shard, 'rows'), toJsonBytes({ ...end, number: write.after + 1, last: write.id }))
       return undefined
     })
-    if (refusal) throw refusal
+    if (fencingError) throw fencingError
   }
 
   readRows(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
     return this.#read(
       'reads',
-      keys.map(({ opening, key }) => rowKey(opening.shard, hex(key))),
+      keys.map(({ opening, key }) => rowKey(opening.shard, toHex(key))),
     )
   }
 
@@ -261,7 +261,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
         keys.map((key) => rowKey(shard, key)),
       )
       // A missing row is returned empty. The store then treats it as corrupt, and fetches the record from its peers.
-      yield keys.map((key, at) => [Buffer.from(key, 'hex'), values[at] ?? Buffer.alloc(0)])
+      yield keys.map((key, index) => [Buffer.from(key, 'hex'), values[index] ?? Buffer.alloc(0)])
     }
   }
 

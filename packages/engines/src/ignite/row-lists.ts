@@ -3,7 +3,7 @@
  * order. The keys are hashed into lists, and each list is one cache value.
  */
 import type { RowWrite } from '@sojourn/core/internal'
-import { hex } from '../shared/bytes.js'
+import { toHex } from '../shared/bytes.js'
 import { groupBy } from '../shared/group-by.js'
 import { hashCode } from './binary.js'
 import type { ReadValues, ValueChanges } from './values.js'
@@ -21,12 +21,13 @@ export const updateKeyLists = async (
   shard: number,
   rows: readonly RowWrite[],
 ): Promise<void> => {
-  const groups = [...groupBy(rows, ({ key }) => listKey(shard, hashCode(hex(key)) & (LISTS_PER_SHARD - 1)))]
+  const groups = [...groupBy(rows, ({ key }) => listKey(shard, hashCode(toHex(key)) & (LISTS_PER_SHARD - 1)))]
   const lists = await read(groups.map(([name]) => name))
-  for (const [at, [name, writes]] of groups.entries()) {
-    const keys = new Set(decodeKeyList(lists[at]))
-    if (writes.every(({ type, key }) => keys.has(hex(key)) === (type === 'put'))) continue
-    for (const { type, key } of writes) keys[type === 'put' ? 'add' : 'delete'](hex(key))
+  for (const [index, [name, writes]] of groups.entries()) {
+    const keys = new Set(decodeKeyList(lists[index]))
+    // Leave the list alone if the writes neither add nor remove a key.
+    if (writes.every(({ type, key }) => keys.has(toHex(key)) === (type === 'put'))) continue
+    for (const { type, key } of writes) keys[type === 'put' ? 'add' : 'delete'](toHex(key))
     changes.set(name, keys.size > 0 ? Buffer.from([...keys].join(' ')) : undefined)
   }
 }

@@ -16,8 +16,8 @@ const pieceKey = (key: string, index: number) => key + '+'.repeat(index)
 /** Replaces each large value in `changes` with its pieces. */
 export const splitLargeValues = (changes: ValueChanges): void => {
   for (const [key, value] of [...changes])
-    for (let at = 0; value && at <= value.length; at += PIECE_BYTES)
-      changes.set(pieceKey(key, at / PIECE_BYTES), value.subarray(at, at + PIECE_BYTES))
+    for (let offset = 0; value && offset <= value.length; offset += PIECE_BYTES)
+      changes.set(pieceKey(key, offset / PIECE_BYTES), value.subarray(offset, offset + PIECE_BYTES))
 }
 
 /** Returns the whole value, given its first piece. `read` must itself rejoin pieces, so this recurses. */
@@ -35,6 +35,6 @@ export const joinPieces = async (
 export const removePieces = async (read: ReadValues, changes: ValueChanges): Promise<void> => {
   const keys = [...changes.keys()].map((key) => pieceKey(key, 1))
   for (const [index, rest] of (await read(keys)).entries())
-    for (let at = 0; rest && at <= rest.length; at += PIECE_BYTES)
-      changes.set(pieceKey(keys[index]!, at / PIECE_BYTES), undefined)
+    for (let offset = 0; rest && offset <= rest.length; offset += PIECE_BYTES)
+      changes.set(pieceKey(keys[index]!, offset / PIECE_BYTES), undefined)
 }

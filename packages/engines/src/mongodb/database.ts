@@ -35,7 +35,7 @@ import { paginate } from '../shared/pages.js'
 import { type DatabaseCall, withMayHaveApplied } from '../shared/reconnecting-connection.js'
 import { dropEntries, readEntriesAfter, readJournalExtent } from './journal.js'
 import type { MongoLocation } from './location.js'
-import { appendToLogs, fenceLog, type Log, readLastStep, readSteps, stepIdOf } from './log.js'
+import { appendToLogs, fenceLog, type Log, readLastRecord, readRecords, recordIdOf } from './log.js'
 import { rowVersions, VersionedRows } from './rows.js'
 import { type MongoDriver, MongoSession } from './session.js'
 
@@ -44,6 +44,7 @@ interface MongoOpening extends OpenedShard {
   readonly rows: VersionedRows
 }
 
+/** A named text: the description of the region, or an entry of the key-value store that its processes share. */
 interface Note {
   readonly _id: string
   readonly text: string
@@ -61,8 +62,8 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
   readonly leases: Leases<MongoOpening>
   readonly #pool: ConnectionPool<MongoSession>
   /**
-   * Openings with a failed write, which accept no further writes until the shard is reopened. Otherwise a log position
-   * would be tried with two different contents, whose parts could mix.
+   * Shards with a failed write, which accept no further writes until they are reopened. The failed write may still
+   * arrive, and the documents of a second write at the same log position could mix with its documents.
    */
   readonly #failedOpenings = new WeakSet<OpenedShard>()
 
@@ -87,11 +88,7 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
   }
 
   #run<T>(purpose: ConnectionPurpose, call: DatabaseCall<MongoSession, T>, timeoutMs?: number): Promise<T> {
-    return this.#pool.run(
-      purpose,
-      (session, isRepeat) => session.awaitCall(call(session, isRepeat), isRepeat),
-      timeoutMs,
-    )
+    return this.#pool.run(purpose, (session, isRetry) => session.awaitCall(call(session, isRetry), isRetry), timeoutMs)
   }
 
   async findRegion(): Promise<RegionDescription | undefined> {
@@ -150,40 +147,42 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
   }
 
   readLatestRun(shard: number): Promise<string> {
-    return this.#run('bulk', async (session) => (await readLastStep(session, journalLogName(shard))).run)
+    return this.#run('bulk', async (session) => (await readLastRecord(session, journalLogName(shard))).run)
   }
 
   takeOverShard(shard: number, previousRun: string, run: string): Promise<MongoOpening | undefined> {
     return this.#run('bulk', async (session) => {
-      // The row log is read first and fenced last, so that successful openings have the same order in both logs.
-      const rowsEnd = await readLastStep(session, rowLogName(shard))
+      // The row log is read first and fenced last, so that competing processes win both logs in the same order.
+      const rowsEnd = await readLastRecord(session, rowLogName(shard))
       const name = journalLogName(shard)
-      const end = await readLastStep(session, name)
-      const head = end.run === previousRun || end.run === run ? await fenceLog(session, name, end, run) : undefined
-      const written = head && (await fenceLog(session, rowLogName(shard), rowsEnd, run))
-      if (!head || !written) return undefined
-      const rows = new VersionedRows(rowLogName(shard), written)
+      const end = await readLastRecord(session, name)
+      const journalFence =
+        end.run === previousRun || end.run === run ? await fenceLog(session, name, end, run) : undefined
+      const rowsFence = journalFence && (await fenceLog(session, rowLogName(shard), rowsEnd, run))
+      if (!journalFence || !rowsFence) return undefined
+      const rows = new VersionedRows(rowLogName(shard), rowsFence)
       const [extent, storageId] = await Promise.all([
-        readJournalExtent(session, name, head.number),
+        readJournalExtent(session, name, journalFence.number),
         session.readStorageId(),
         rows.recover(session),
       ])
-      const journal = { name, epoch: head.epoch }
-      return { shard, run, storageId, head: head.number, written: written.number, ...extent, journal, rows }
+      const journal = { name, epoch: journalFence.epoch }
+      return { shard, run, storageId, head: journalFence.number, written: rowsFence.number, ...extent, journal, rows }
     })
   }
 
-  /** Fetches the confirmed steps of all shards in one query, and searches a log only if its step is missing. */
-  readLogEnds(open: readonly ConfirmedShard<MongoOpening>[], timeoutMs: number): Promise<ShardEnd[]> {
-    const ids = open.flatMap(({ opening, head, written }) => [
-      stepIdOf(opening.journal, head),
-      stepIdOf(opening.rows.log, written),
+  /** Fetches each log's last confirmed write in one query. Only if that is missing does it search for the log's end. */
+  readLogEnds(openShards: readonly ConfirmedShard<MongoOpening>[], timeoutMs: number): Promise<ShardEnd[]> {
+    const ids = openShards.flatMap(({ opening, head, written }) => [
+      recordIdOf(opening.journal, head),
+      recordIdOf(opening.rows.log, written),
     ])
     const read = async (session: MongoSession) => {
-      const found = await readSteps(session, ids)
-      const endOf = (log: Log, number: number) => found.get(stepIdOf(log, number)) ?? readLastStep(session, log.name)
+      const found = await readRecords(session, ids)
+      const endOf = (log: Log, number: number) =>
+        found.get(recordIdOf(log, number)) ?? readLastRecord(session, log.name)
       return Promise.all(
-        open.map(async ({ shard, opening, head, written }) => {
+        openShards.map(async ({ shard, opening, head, written }) => {
           const { run, number } = await endOf(opening.journal, head)
           return { shard, run: run!, head: number, written: (await endOf(opening.rows.log, written)).number }
         }),
@@ -194,22 +193,22 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
 
   async append(appends: readonly Append<MongoOpening>[]): Promise<(SojournError | undefined)[]> {
     const accepted = appends.filter(({ opening }) => !this.#failedOpenings.has(opening))
-    const appendSteps = accepted.map((write) => ({
+    const pendingRecords = accepted.map((write) => ({
       log: write.opening.journal,
       write,
       content: { bytes: write.bytes, size: write.bytes.length },
     }))
-    const refusals = await this.#write('appends', accepted, (session, isRepeat) =>
-      appendToLogs(session, appendSteps, isRepeat),
+    const fencingErrors = await this.#write('appends', accepted, (session, isRetry) =>
+      appendToLogs(session, pendingRecords, isRetry),
     )
     return appends.map((append) =>
-      accepted.includes(append) ? refusals[accepted.indexOf(append)] : earlierWriteError(),
+      accepted.includes(append) ? fencingErrors[accepted.indexOf(append)] : earlierWriteError(),
     )
   }
 
   async writeRows(write: LogWrite<MongoOpening>, rows: readonly RowWrite[]): Promise<void> {
     if (this.#failedOpenings.has(write.opening)) throw earlierWriteError()
-    await this.#write('bulk', [write], (session, isRepeat) => write.opening.rows.write(session, write, rows, isRepeat))
+    await this.#write('bulk', [write], (session, isRetry) => write.opening.rows.write(session, write, rows, isRetry))
   }
 
   async #write<T>(
@@ -227,17 +226,18 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
 
   readEntries({ journal, head }: MongoOpening, after: number): Promise<JournalEntry[]> {
     return this.#run('bulk', (session) =>
+      // Entries from before this opening can have any earlier epoch, so the search starts from epoch 0.
       readEntriesAfter(session, after < head ? { ...journal, epoch: 0 } : journal, after),
     )
   }
 
   /**
-   * A drop that a pause delays past its ownership check is harmless: the rows already contain these entries, for the
-   * next owner too.
+   * If this process is paused after the ownership check, the late drop is still harmless: the rows already contain
+   * these entries, so the next owner does not need them.
    */
   dropEntries({ journal, run }: MongoOpening, _first: number, last: number): Promise<number | undefined> {
     return this.#run('bulk', async (session) =>
-      (await readLastStep(session, journal.name)).run === run ? dropEntries(session, journal, last) : undefined,
+      (await readLastRecord(session, journal.name)).run === run ? dropEntries(session, journal, last) : undefined,
     )
   }
 

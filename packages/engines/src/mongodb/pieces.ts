@@ -14,17 +14,17 @@ export interface PieceHead {
   readonly isCut?: boolean
 }
 
-/** A range filter for all ids that begin with `name/`. */
+/** A range filter for all ids that begin with `name/`. "0" is the character that follows "/". */
 export const idRangeUnder = (name: string) => ({ $gt: `${name}/`, $lt: `${name}0` })
 
 /** Pads a number with zeros, so that ids sort in numeric order. */
 export const zeroPadded = (number: number): string => `${number}`.padStart(16, '0')
 
 /** Inserts the extra pieces of large documents, and returns the documents cut to their first piece. */
-export const splitLargeDocuments = async <H extends PieceHead>(
+export const splitLargeDocuments = async <Doc extends PieceHead>(
   session: MongoSession,
-  documents: readonly H[],
-): Promise<H[]> => {
+  documents: readonly Doc[],
+): Promise<Doc[]> => {
   const pieces: PieceHead[] = []
   const heads = documents.map((document) => {
     const { _id, bytes } = document
@@ -38,7 +38,6 @@ export const splitLargeDocuments = async <H extends PieceHead>(
   return heads
 }
 
-/** Returns the whole byte string of a document. */
 export const joinPieces = async (
   session: MongoSession,
   { _id, bytes, isCut }: PieceHead,

@@ -1,14 +1,18 @@
 /**
- * Atomic writes of a shard's rows in MongoDB, without transactions. A write inserts new versions of its rows, commits
- * them all with one step in the shard's row log, and then deletes the previous versions. If a new owner's fence took
- * the position of that step, the versions stay uncommitted and are never read.
+ * Atomic writes of a shard's rows in MongoDB, without transactions:
+ *
+ * 1. Insert a new version of each row. Readers ignore it for the moment.
+ * 2. Append one record to the shard's row log (see `log.ts`), which commits all these versions.
+ * 3. Delete the previous versions.
+ *
+ * If a new owner's fence has taken the position of that record, the versions stay uncommitted and are never read.
  */
 import type { Row, RowWrite } from '@sojourn/core/internal'
-import { hex } from '../shared/bytes.js'
+import { toHex } from '../shared/bytes.js'
 import type { LogWrite } from '../shared/database.js'
 import { PAGE_ROWS } from '../shared/pages.js'
 import { ONE_PAGE } from './journal.js'
-import { appendToLogs, type Log, type LogStep, logSteps, stepIdOf } from './log.js'
+import { appendToLogs, type Log, type LogRecord, logRecords, recordIdOf } from './log.js'
 import { idRangeUnder, joinPieces, type PieceHead, splitLargeDocuments, zeroPadded } from './pieces.js'
 import type { MongoSession } from './session.js'
 
@@ -16,7 +20,7 @@ import type { MongoSession } from './session.js'
 export interface RowVersion extends PieceHead {
   /** The shard and the key of the row. */
   readonly key: string
-  /** The id of the log step that commits this version. */
+  /** The id of the log record that commits this version. */
   readonly step: string
 }
 
@@ -29,74 +33,76 @@ export class VersionedRows {
   readonly log: Log
   readonly #fencePositions: readonly number[]
   readonly #fenceIds: ReadonlySet<string>
-  /** The id of the last committed step. Versions of later steps are not visible yet. */
-  #committedStepId: string
+  /** The id of the last commit record. Versions of later records are not visible yet. */
+  #lastCommitId: string
 
-  constructor(name: string, fence: LogStep) {
+  constructor(name: string, fence: LogRecord) {
     this.log = { name, epoch: fence.epoch }
     this.#fencePositions = fence.seals!
-    this.#fenceIds = new Set(this.#fencePositions.map((position) => this.#stepIdAt(position)))
-    this.#committedStepId = fence._id
+    this.#fenceIds = new Set(this.#fencePositions.map((position) => this.#recordIdAt(position)))
+    this.#lastCommitId = fence._id
   }
 
-  #stepIdAt(position: number): string {
+  #recordIdAt(position: number): string {
     return `${this.log.name}/${zeroPadded(position)}`
   }
 
   keyOf(key: Uint8Array): string {
-    return `${this.log.name}/${hex(key)}`
+    return `${this.log.name}/${toHex(key)}`
   }
 
   /** Cleans up after previous owners: deletes uncommitted versions, and those that the last commit replaced. */
   async recover(session: MongoSession): Promise<void> {
     await deleteVersions(session, { step: { $in: [...this.#fenceIds] } })
+    // The last commit is at the nearest earlier position that holds no fence.
     let position = this.#fencePositions.at(-1)!
     while (this.#fencePositions.includes(position)) position--
-    const step = this.#stepIdAt(position)
-    const last = await rowVersions(session)
-      .find({ step }, { projection: { key: 1 } })
+    const commitId = this.#recordIdAt(position)
+    const lastCommitted = await rowVersions(session)
+      .find({ step: commitId }, { projection: { key: 1 } })
       .toArray()
-    if (last.length > 0) await this.#removeReplaced(session, step, last)
+    if (lastCommitted.length > 0) await this.#removeReplaced(session, commitId, lastCommitted)
   }
 
   /** @throws STORE_FENCED */
-  async write(session: MongoSession, write: LogWrite, rows: readonly RowWrite[], isRepeat: boolean): Promise<void> {
+  async write(session: MongoSession, write: LogWrite, rows: readonly RowWrite[], isRetry: boolean): Promise<void> {
     const { log } = this
-    const step = stepIdOf(log, write.after + 1)
+    const commitId = recordIdOf(log, write.after + 1)
     const position = zeroPadded(write.after + 1 + log.epoch)
-    const staged = rows.map((row): RowVersion => {
+    const newVersions = rows.map((row): RowVersion => {
       const key = this.keyOf(row.key)
-      return { _id: `${key}/${position}`, key, step, ...(row.type === 'put' && { bytes: row.value }) }
+      return { _id: `${key}/${position}`, key, step: commitId, ...(row.type === 'put' && { bytes: row.value }) }
     })
-    if (this.#committedStepId < step) {
-      const stage = async () => session.insert('rows', await splitLargeDocuments(session, staged))
-      const [refusal] = await appendToLogs(
+    // A retry skips the commit if an earlier attempt has made it.
+    if (this.#lastCommitId < commitId) {
+      const insertVersions = async () => session.insert('rows', await splitLargeDocuments(session, newVersions))
+      const [fencingError] = await appendToLogs(
         session,
         [{ log, write, content: { seals: this.#fencePositions } }],
-        isRepeat,
-        stage,
+        isRetry,
+        insertVersions,
       )
-      if (refusal) throw refusal
+      if (fencingError) throw fencingError
       // The response to an abandoned attempt can arrive after later writes, so check again.
-      if (this.#committedStepId < step) this.#committedStepId = step
+      if (this.#lastCommitId < commitId) this.#lastCommitId = commitId
     }
-    await this.#removeReplaced(session, step, staged)
+    await this.#removeReplaced(session, commitId, newVersions)
   }
 
-  /** Cleans up after the commit `step`. Deletes older versions, its own deletion markers, and older steps. */
-  async #removeReplaced(session: MongoSession, step: string, written: readonly RowVersion[]): Promise<void> {
-    for (let at = 0; at < written.length; at += PAGE_ROWS) {
-      const keys = written.slice(at, at + PAGE_ROWS).map(({ key }) => key)
-      await deleteVersions(session, { key: { $in: keys }, step: { $lt: step } })
+  /** Cleans up after a commit: deletes the versions that it replaced, its deletion markers, and earlier commits. */
+  async #removeReplaced(session: MongoSession, commitId: string, written: readonly RowVersion[]): Promise<void> {
+    for (let start = 0; start < written.length; start += PAGE_ROWS) {
+      const keys = written.slice(start, start + PAGE_ROWS).map(({ key }) => key)
+      await deleteVersions(session, { key: { $in: keys }, step: { $lt: commitId } })
     }
     await Promise.all([
-      rowVersions(session).deleteMany({ step, bytes: { $exists: false } }),
-      logSteps(session).deleteMany({ _id: { ...idRangeUnder(this.log.name), $lt: step }, isSeal: false }),
+      rowVersions(session).deleteMany({ step: commitId, bytes: { $exists: false } }),
+      logRecords(session).deleteMany({ _id: { ...idRangeUnder(this.log.name), $lt: commitId }, isSeal: false }),
     ])
   }
 
-  #isCommitted({ step }: RowVersion): boolean {
-    return step <= this.#committedStepId && !this.#fenceIds.has(step)
+  #isCommitted({ step: commitId }: RowVersion): boolean {
+    return commitId <= this.#lastCommitId && !this.#fenceIds.has(commitId)
   }
 
   /** Returns the value of a row, which is its latest committed version. */
@@ -110,6 +116,7 @@ export class VersionedRows {
   /** Returns the page of rows after `last`. After {@link recover} and between writes, each row has one version. */
   async readPageAfter(session: MongoSession, last: Row | undefined): Promise<Row[]> {
     const { name } = this.log
+    // Start after all versions of the last row.
     const ids = { ...idRangeUnder(name), ...(last && { $gt: idRangeUnder(this.keyOf(last[0])).$lt }) }
     const filter = { _id: ids, step: { $nin: [...this.#fenceIds] }, bytes: { $exists: true } }
     const page = await rowVersions(session)

@@ -6,7 +6,7 @@ import { type Clock, isSojournError, type SojournError } from '@sojourn/core/int
 import type { Collection, Db, MongoBulkWriteError, MongoClient } from 'mongodb'
 import { locationError } from '../shared/address.js'
 import { TIMED_OUT, withTimeout } from '../shared/deadline.js'
-import { codeOf, isTransientFailure, LOST_CONNECTION, storeError, throwMissingDriver } from '../shared/failure.js'
+import { codeOf, isTransientFailure, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared/failure.js'
 import type { EngineSettings } from '../shared/options.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import type { MongoLocation } from './location.js'
@@ -40,15 +40,13 @@ export class MongoSession implements DatabaseSession {
   readonly #database: Db
   readonly #location: MongoLocation
   readonly #clock: Clock
-  /**
-   * The timeout of a first attempt. It is shorter than the call's, which leaves time to retry or to learn the cause.
-   */
+  /** The timeout of a first attempt. It is shorter than the call's, to leave time for a retry. */
   readonly #attemptMs: number
   #isOpen = true
 
   /** @throws INVALID_OPTION */
   constructor(
-    driver: MongoDriver,
+    Client: MongoDriver,
     location: MongoLocation,
     { connectTimeoutMs, timeoutMs }: EngineSettings,
     clock: Clock,
@@ -57,7 +55,7 @@ export class MongoSession implements DatabaseSession {
     this.#attemptMs = Math.min(connectTimeoutMs, Math.ceil(timeoutMs / 2))
     this.#location = location
     try {
-      this.#client = new driver(location.urlFor(location), {
+      this.#client = new Client(location.urlFor(location), {
         // The engine retries by itself, because it must know about every attempt.
         ...{ retryWrites: false, retryReads: false },
         ...{ connectTimeoutMS: connectTimeoutMs, socketTimeoutMS: timeoutMs },
@@ -87,17 +85,17 @@ export class MongoSession implements DatabaseSession {
    * Awaits a driver call, and converts its errors to STORE_FAILED. A first attempt times out early, because the driver
    * hangs forever if a socket closes just before it writes.
    */
-  async awaitCall<T>(pending: Promise<T>, isRepeat: boolean): Promise<T> {
+  async awaitCall<T>(pending: Promise<T>, isRetry: boolean): Promise<T> {
     try {
-      const result = await (isRepeat ? pending : withTimeout(this.#clock, this.#attemptMs, pending))
+      const result = await (isRetry ? pending : withTimeout(this.#clock, this.#attemptMs, pending))
       if (result === TIMED_OUT) throw storeError(this.#location.name, 'no answer', true)
       return result
     } catch (error) {
       // The driver keeps using the password that it was created with. A new client gets the current one.
       if ((error as MongoBulkWriteError).code === WRONG_PASSWORD) this.abort()
-      const failed = this.#translateError(error)
-      if (isTransientFailure(failed)) this.abort()
-      throw failed
+      const failure = this.#translateError(error)
+      if (isTransientFailure(failure)) this.abort()
+      throw failure
     }
   }
 
@@ -106,7 +104,7 @@ export class MongoSession implements DatabaseSession {
     const { name, message, code, errorResponse } = error as MongoBulkWriteError
     // A bulk write wraps the connection's error in its own.
     const isConnectionLost =
-      !this.#isOpen || TRANSIENT_NAMES.test(`${name} ${errorResponse?.name}`) || LOST_CONNECTION.test(codeOf(error))
+      !this.#isOpen || TRANSIENT_NAMES.test(`${name} ${errorResponse?.name}`) || NETWORK_ERROR.test(codeOf(error))
     return storeError(
       this.#location.name,
       message,
@@ -132,10 +130,10 @@ export class MongoSession implements DatabaseSession {
     } catch (error) {
       const { code, writeErrors = [], result } = error as Partial<MongoBulkWriteError>
       if (code !== DUPLICATE_KEY) throw error
-      const refused = [writeErrors].flat()
-      const otherError = result?.getWriteConcernError() ?? refused.find((each) => each.code !== DUPLICATE_KEY)
+      const errors = [writeErrors].flat()
+      const otherError = result?.getWriteConcernError() ?? errors.find((cause) => cause.code !== DUPLICATE_KEY)
       if (otherError) throw Object.assign(new Error(otherError.errmsg), { code: otherError.code })
-      return new Set(refused.map(({ index }) => documents[index]!._id))
+      return new Set(errors.map(({ index }) => documents[index]!._id))
     }
   }
 

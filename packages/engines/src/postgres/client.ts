@@ -34,7 +34,7 @@ export const connectClient = async (
 ): Promise<PostgresClient> => {
   const errors: Error[] = []
   for (const ssl of transportsOf(location, server.host)) {
-    const client = new driver.Client({ ...configOf(location, ssl, timeoutMs), ...server }) as PostgresClient
+    const client = new driver.Client({ ...clientConfigOf(location, ssl, timeoutMs), ...server }) as PostgresClient
     // Without an error listener, a lost connection would crash the process.
     client.on('error', () => {})
     if (location.channelBinding === 'require') requireChannelBinding(client)
@@ -51,7 +51,7 @@ export const connectClient = async (
   throw Object.assign(errors.at(-1)!, { message: [...new Set(errors.map(({ message }) => message))].join('; ') })
 }
 
-const configOf = (
+const clientConfigOf = (
   { user, password, database, options, applicationName, channelBinding, connectTimeoutMs }: PostgresLocation,
   ssl: ConnectionOptions | false,
   timeoutMs: number,
@@ -71,7 +71,7 @@ const refuseLogin = ({ connection }: PostgresClient, reason: string): void => {
 }
 
 /** Maps the server's authentication messages to the method names of `require_auth`. */
-const METHODS = {
+const AUTH_METHOD_BY_MESSAGE = {
   authenticationCleartextPassword: 'password',
   authenticationMD5Password: 'md5',
   // Only this message proves that the server knows the password.
@@ -85,7 +85,7 @@ const requireAuthMethods = (client: PostgresClient, allowed: readonly string[]):
     if (!allowed.includes(method))
       refuseLogin(client, `the server's login method is ${method}, which require_auth or PGREQUIREAUTH does not allow`)
   }
-  for (const [message, method] of Object.entries(METHODS))
+  for (const [message, method] of Object.entries(AUTH_METHOD_BY_MESSAGE))
     client.connection.prependListener(message, () => {
       usedMethod = method
       checkMethod(usedMethod)

@@ -2,7 +2,7 @@
 import type { Clock } from '@sojourn/core/internal'
 import { loadDriver } from './client.js'
 import { parseLocation } from './location.js'
-import { resolvePostgres } from './options.js'
+import { resolvePostgresOptions } from './options.js'
 import { PostgresSession } from './session.js'
 import { revokeAccessSql, tableNameOf } from './tables.js'
 
@@ -13,8 +13,8 @@ export interface PostgresConnection {
   /** Returns the quoted name of a table, with that schema and prefix. */
   table(name: string): string
   query<R extends object>(text: string, values: readonly unknown[]): Promise<R[]>
-  /** Executes several statements in one transaction. @param created new tables to make private to their owner */
-  execute(text: string, created?: readonly string[]): Promise<void>
+  /** Executes several statements in one transaction. @param newTables tables that only their owner may access */
+  execute(text: string, newTables?: readonly string[]): Promise<void>
   close(): void
 }
 
@@ -25,14 +25,14 @@ export interface PostgresConnection {
  */
 export const openPostgres = async (url: string, clock: Clock): Promise<PostgresConnection> => {
   const location = parseLocation(url)
-  const limits = resolvePostgres({})
+  const limits = resolvePostgresOptions({})
   const session = await PostgresSession.open({ driver: await loadDriver(), location, limits, clock })
   return {
     schema: location.schema,
     prefix: location.prefix,
     table: (name) => tableNameOf(location, name),
     query: (text, values) => session.query({ text }, values),
-    execute: (text, created) => session.execute(created ? `${text}; ${revokeAccessSql(created)}` : text),
+    execute: (text, newTables) => session.execute(newTables ? `${text}; ${revokeAccessSql(newTables)}` : text),
     close: () => session.abort(),
   }
 }

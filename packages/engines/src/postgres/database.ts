@@ -32,7 +32,7 @@ export class PostgresDatabase implements Database {
   readonly #compactions: Batcher<undefined, undefined>
   readonly #openSession: () => Promise<PostgresSession>
   readonly #clock: Clock
-  /** The physical location (ctid) of each shard's head row after its last append. It saves an index lookup. */
+  /** The last known address (ctid) of the row that stores each journal's end. It saves an index lookup. */
   readonly #ctidHints = new WeakMap<OpenedShard, string | undefined>()
   readonly #closeController = new AbortController()
 
@@ -65,9 +65,9 @@ export class PostgresDatabase implements Database {
     this.#compactions = new Batcher({
       ...{ clock, maxWaiting, maxInFlight: 1, maxItems: maxWaiting, maxBytes: 0 },
       sizeOf: () => 0,
-      send: async (shards) => {
+      send: async (requests) => {
         await this.#vacuum()
-        return shards
+        return requests
       },
     })
   }
@@ -103,18 +103,18 @@ export class PostgresDatabase implements Database {
       appends.length === 1
         ? [this.#sql.append, [...rows[0]!, appends[0]!.bytes]]
         : [this.#sql.appendAll, toColumnParameters(rows, appends)]
-    return this.#pool.run('appends', async (session, isRepeat) => {
+    return this.#pool.run('appends', async (session, isRetry) => {
       const written = await session.query<{ shard: number; hint: string }>(statement, values)
       const hintByShard = new Map(written.map(({ shard, hint }) => [shard, hint]))
       for (const { opening } of appends) this.#ctidHints.set(opening, hintByShard.get(opening.shard))
-      const refusals =
-        hintByShard.size === appends.length ? [] : await this.#explainRefusals(session, appends, JOURNAL_PART, isRepeat)
-      return appends.map(({ opening }, at) => (hintByShard.has(opening.shard) ? undefined : refusals[at]))
+      const errors =
+        hintByShard.size === appends.length ? [] : await this.#fencingErrors(session, appends, JOURNAL_PART, isRetry)
+      return appends.map(({ opening }, index) => (hintByShard.has(opening.shard) ? undefined : errors[index]))
     })
   }
 
-  /** Reads the ends of the logs to find out why these writes were not applied. */
-  async #explainRefusals(session: PostgresSession, writes: readonly LogWrite[], part: number, isRepeat: boolean) {
+  /** Reads the logs' ends to learn why writes changed nothing. Undefined means that a write was applied earlier. */
+  async #fencingErrors(session: PostgresSession, writes: readonly LogWrite[], part: number, isRetry: boolean) {
     const shards = writes.map(({ opening }) => opening.shard)
     const ids = writes.map(({ id }) => id)
     const ends = await session.query<LogEnd & { shard: number }>(this.#sql.ends, [shards, part, ids])
@@ -122,7 +122,7 @@ export class PostgresDatabase implements Database {
       fencingErrorOf(
         write,
         ends.find(({ shard }) => shard === write.opening.shard),
-        isRepeat,
+        isRetry,
       ),
     )
   }
@@ -137,25 +137,26 @@ export class PostgresDatabase implements Database {
   }
 
   async writeRows(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
-    const deleted = rows.flatMap((row) => (row.type === 'del' ? [row.key] : []))
+    const deletedKeys = rows.flatMap((row) => (row.type === 'del' ? [row.key] : []))
     const { bytes, starts, sizes } = packByteStrings(
       rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : [])),
     )
-    const keys = (numbers: readonly number[]) => numbers.filter((_, at) => at % 2 === 0)
-    const values = (numbers: readonly number[]) => numbers.filter((_, at) => at % 2 === 1)
+    // Keys and values alternate in the packed bytes.
+    const ofKeys = (numbers: readonly number[]) => numbers.filter((_, index) => index % 2 === 0)
+    const ofValues = (numbers: readonly number[]) => numbers.filter((_, index) => index % 2 === 1)
     const parameters = [
       ...writeParameters(write),
-      deleted,
+      deletedKeys,
       bytes,
-      keys(starts),
-      keys(sizes),
-      values(starts),
-      values(sizes),
+      ofKeys(starts),
+      ofKeys(sizes),
+      ofValues(starts),
+      ofValues(sizes),
     ]
-    await this.#pool.run('bulk', async (session, isRepeat) => {
+    await this.#pool.run('bulk', async (session, isRetry) => {
       if ((await session.query(this.#sql.write, parameters)).length === 1) return
-      const [refusal] = await this.#explainRefusals(session, [write], ROWS_PART, isRepeat)
-      if (refusal) throw refusal
+      const [fencingError] = await this.#fencingErrors(session, [write], ROWS_PART, isRetry)
+      if (fencingError) throw fencingError
     })
   }
 

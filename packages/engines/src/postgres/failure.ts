@@ -1,6 +1,6 @@
 /** Classifies errors of PostgreSQL and its driver, and converts them to errors that tell the operator what to do. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
-import { codeOf, isTransientFailure, LOST_CONNECTION } from '../shared/failure.js'
+import { codeOf, isTransientFailure, NETWORK_ERROR } from '../shared/failure.js'
 
 /** Advice by SQLSTATE code. */
 const ADVICE: Readonly<Record<string, string>> = {
@@ -27,7 +27,7 @@ export const isTransient = (error: unknown): boolean => {
   // The driver reports a lost connection without a code.
   return code === ''
     ? error instanceof Error && /^Connection terminated|not queryable|timeout expired/.test(error.message)
-    : TRANSIENT.test(code) || LOST_CONNECTION.test(code)
+    : TRANSIENT.test(code) || NETWORK_ERROR.test(code)
 }
 
 /** Returns true if the server has no free connection. Poolers have no code for this, so their message is matched. */
@@ -35,7 +35,8 @@ export const isAtConnectionLimit = (error: unknown): boolean =>
   isSojournError(error) && (codeOf(error.cause) === '53300' || /max.?client/i.test(error.message))
 
 /**
- * Returns true if the TLS handshake failed or `pg_hba.conf` refused the connection, so the other transport may work.
+ * Returns true if a failed attempt with TLS may succeed in plain text, or the other way round: `pg_hba.conf` refused it
+ * (28000), or the TLS handshake failed. Only errors that the server sent have a `severity`.
  */
 export const mayNeedOtherTransport = (error: unknown): boolean =>
   codeOf(error) === '28000' || !(isTransient(error) || 'severity' in Object(error))

@@ -4,7 +4,7 @@ import { createSharedEngine } from '../shared/region.js'
 import { loadDriver } from './client.js'
 import { PostgresDatabase } from './database.js'
 import { parseLocation } from './location.js'
-import { type PostgresOptions, resolvePostgres } from './options.js'
+import { type PostgresOptions, resolvePostgresOptions } from './options.js'
 
 export { openPostgres } from './connection.js'
 export { POSTGRES_OPTIONS, type PostgresOptions } from './options.js'
@@ -16,7 +16,7 @@ export { POSTGRES_OPTIONS, type PostgresOptions } from './options.js'
  * @throws INVALID_OPTION, which names the option
  */
 export const postgresEngine = (options: PostgresOptions = {}): SharedEngine => {
-  const limits = resolvePostgres(options)
+  const limits = resolvePostgresOptions(options)
   return createSharedEngine(
     limits,
     parseLocation,

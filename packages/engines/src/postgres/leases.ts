@@ -1,6 +1,6 @@
 /**
  * Shard leases in PostgreSQL. A lease is the right of one process to run a shard, and expires by the database server's
- * clock. It belongs to a run, which is the random name of one opening of the shard.
+ * clock. It is tied to a `run`: the random fencing token that a process picks each time it opens the shard.
  */
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
 import type { ConnectionPool } from '../shared/connection-pool.js'
@@ -15,7 +15,7 @@ export class PostgresLeases implements Leases {
   readonly #pool: ConnectionPool<PostgresSession>
   readonly #sql: Statements
   readonly #region: SharedStorageOptions
-  /** The runs of the shards that are open or opening here. Only these leases are renewed, so any others expire. */
+  /** The tokens of the shards that are open or being opened here. Only their leases are renewed; the rest expire. */
   readonly #activeRuns = new Set<string>()
 
   constructor(pool: ConnectionPool<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
@@ -61,22 +61,22 @@ export class PostgresLeases implements Leases {
   async #acquire(shard: number, run: string): Promise<OpenedShard | undefined> {
     const { member, leaseMs } = this.#region
     const values = [shard, run, member.id, member.address, leaseMs]
-    const [journal, rows] = await this.#pool.run('reads', (session) =>
+    const [journalEnd, rowsEnd] = await this.#pool.run('reads', (session) =>
       session.query<{ number: number; place: string }>(this.#sql.open(session.timeline), values),
     )
-    if (journal === undefined || rows === undefined) return undefined
-    const [size] = await this.#pool.run('bulk', (session) =>
+    if (journalEnd === undefined || rowsEnd === undefined) return undefined
+    const [extent] = await this.#pool.run('bulk', (session) =>
       session.query<{ first: number | null; bytes: number }>(this.#sql.size, [shard]),
     )
-    const first = size!.first ?? journal.number + 1
+    const firstEntry = extent!.first ?? journalEnd.number + 1
     return {
       shard,
       run,
-      storageId: rows.place,
-      head: journal.number,
-      written: rows.number,
-      firstEntry: first,
-      bytes: size!.bytes,
+      storageId: rowsEnd.place,
+      head: journalEnd.number,
+      written: rowsEnd.number,
+      firstEntry,
+      bytes: extent!.bytes,
     }
   }
 

@@ -15,7 +15,6 @@ export interface PostgresLocation extends PostgresTls {
   readonly authMethods: readonly string[] | undefined
   /** The schema of the tables. Undefined selects the first schema in the search path. */
   readonly schema: string | undefined
-  /** The prefix of all table names. */
   readonly prefix: string
   readonly applicationName: string
   /** True if the URL declares a pooler. Undeclared poolers are detected when connecting. */
@@ -71,21 +70,21 @@ const parseAuthMethods = (parameters: UrlParameters): PostgresLocation['authMeth
   const text = parameters.text('require_auth')
   if (!text) return undefined
   const negation = text.startsWith('!') ? '!' : ''
-  const given = text.split(',')
-  if (!given.every((each) => AUTH_METHODS.some((method) => each === negation + method)))
+  const listedMethods = text.split(',')
+  if (!listedMethods.every((listed) => AUTH_METHODS.some((method) => listed === negation + method)))
     throw parameters.invalidError(
       'require_auth',
       `must list some of ${AUTH_METHODS.join(', ')}; all or none with a "!"`,
     )
-  return negation ? AUTH_METHODS.filter((method) => !given.includes(negation + method)) : given
+  return negation ? AUTH_METHODS.filter((method) => !listedMethods.includes(negation + method)) : listedMethods
 }
 
 /** Accepts `db1:5432,db2`, `[::1]:5432`, `%2Fvar%2Frun%2Fpostgresql` and `?host=/var/run/postgresql&port=5433`. */
 const parseHosts = (authority: string, parameters: UrlParameters): PostgresLocation['hosts'] => {
   const ports = (parameters.text('port') ?? '').split(',')
   const names = (parameters.text('host') ?? authority).split(',')
-  return names.map((name, at) =>
-    parseHost(name, ports[at] || ports[0] || process.env.PGPORT || STANDARD_PORT, process.env.PGHOST),
+  return names.map((name, index) =>
+    parseHost(name, ports[index] || ports[0] || process.env.PGPORT || STANDARD_PORT, process.env.PGHOST),
   )
 }
 

@@ -15,15 +15,14 @@ export const POSTGRES_OPTIONS = {
   ...ENGINE_OPTIONS,
 }
 
-/** The validated options with their defaults. Durations are in milliseconds. */
 export interface PostgresSettings extends EngineSettings {
   readonly connections: number
 }
 
-const read = settingsReader(POSTGRES_OPTIONS, 'postgresEngine')
+const readOptions = settingsReader(POSTGRES_OPTIONS, 'postgresEngine')
 
 /** @throws INVALID_OPTION, which names the option */
-export const resolvePostgres = (given: Parameters<typeof read>[0]): PostgresSettings => {
-  const options = read(given)
+export const resolvePostgresOptions = (userOptions: Parameters<typeof readOptions>[0]): PostgresSettings => {
+  const options = readOptions(userOptions)
   return { ...toEngineSettings(options), connections: options.connections }
 }

@@ -38,8 +38,8 @@ type ParameterName = (typeof KNOWN_PARAMETERS)[number]
 export class UrlParameters {
   readonly #fromUrl: ReadonlyMap<string, string>
 
-  constructor(given: ReadonlyMap<string, string>) {
-    this.#fromUrl = given
+  constructor(fromUrl: ReadonlyMap<string, string>) {
+    this.#fromUrl = fromUrl
   }
 
   /** Returns the value from the URL, or otherwise from the environment. */

@@ -11,11 +11,11 @@ export class PoolerClient {
   readonly #settingsSql: string
   #idle: Promise<unknown> = Promise.resolve()
 
-  /** @param settings a statement that returns no rows, and is run at the start of each transaction */
-  constructor(driver: PostgresDriver, client: Client, settings: string) {
+  /** @param settingsSql a statement that returns no rows, and is run at the start of each transaction */
+  constructor(driver: PostgresDriver, client: Client, settingsSql: string) {
     this.#driver = driver
     this.#client = client
-    this.#settingsSql = settings
+    this.#settingsSql = settingsSql
   }
 
   /** Resolves when all statements sent so far have completed. */
@@ -29,6 +29,7 @@ export class PoolerClient {
       values?.length ? this.#queryWithValues(text, values) : this.#client.query(`${this.#settingsSql}; ${text}`),
     )
     this.#idle = result.catch(() => {})
+    // Several statements in one text give an array of results. The caller's result is the last.
     return result.then((results) => [results].flat().at(-1)!)
   }
 

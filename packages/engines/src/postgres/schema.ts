@@ -9,11 +9,11 @@ const CREATION_LOCK = 0x50_4a_52_4e
 /**
  * Returns the SQL that creates all tables.
  *
- * Each row of `heads` is the end of a log: part 0 of a shard is its journal, and part 1 its row writes. The process
- * that opens the shard sets `run`, and every write must match it, which fences previous owners. `last` is the id of the
- * last write.
- *
- * The note `timeline` records since when the current server has been the primary: see `open` in `statements.ts`.
+ * - `heads` has the ends of each shard's two logs: part 0 is its journal, and part 1 its row writes. `run` is the
+ *   fencing token, which the process that opens the shard sets and every write must match. `last` is the id of the
+ *   log's last write.
+ * - `notes` is a key-value store. Its entry `timeline` records since when the current server has been the primary: see
+ *   `open` in `statements.ts`.
  */
 const creationSql = (
   tables: TableNames,
@@ -57,7 +57,7 @@ export const prepareTables = async (
   tables: TableNames,
   wanted: RegionDescription,
 ): Promise<RegionDescription> => {
-  const [found] = await session.query<{ any: boolean; all: boolean; schema: boolean }>(
+  const [exists] = await session.query<{ any: boolean; all: boolean; schema: boolean }>(
     {
       text: `select to_regclass($1) is not null as any, to_regclass($2) is not null as all,
         to_regnamespace($3) is not null as schema`,
@@ -66,10 +66,10 @@ export const prepareTables = async (
     [tables.region, tables.notes, tables.schema],
   )
   // Even `create schema if not exists` needs the CREATE privilege, so it runs only if the schema is missing.
-  const isSchemaMissing = tables.schema !== undefined && !found!.schema
+  const isSchemaMissing = tables.schema !== undefined && !exists!.schema
   // Only new tables are made private, because other roles may depend on their access to existing ones.
-  const revokeSql = found!.any ? '' : revokeAccessSql(TABLES.map((name) => tables[name]))
-  if (!found!.all) await session.execute(creationSql(tables, isSchemaMissing, wanted, session.timeline) + revokeSql)
+  const revokeSql = exists!.any ? '' : revokeAccessSql(TABLES.map((name) => tables[name]))
+  if (!exists!.all) await session.execute(creationSql(tables, isSchemaMissing, wanted, session.timeline) + revokeSql)
   return (await readDescription(session, tables))!
 }
 
@@ -85,6 +85,6 @@ export const findRegion = async (
   tables: TableNames,
 ): Promise<RegionDescription | undefined> => {
   const text = 'select to_regclass($1) is not null as any'
-  const [found] = await session.query<{ any: boolean }>({ text }, [tables.region])
-  return found!.any ? readDescription(session, tables) : undefined
+  const [exists] = await session.query<{ any: boolean }>({ text }, [tables.region])
+  return exists!.any ? readDescription(session, tables) : undefined
 }

@@ -29,7 +29,7 @@ export class PostgresSession implements DatabaseSession {
   /** Sends the statements if the server is behind a pooler. Undefined for a direct connection. */
   #pooler: PoolerClient | undefined
   #isOpen = true
-  /** Set when the server stopped waiting for its synchronous standby, in which case it still reports success. */
+  /** True if the server stopped waiting for its synchronous standby. It then only warns, and still reports success. */
   #isUnreplicated = false
   #timeline = "''"
 
@@ -152,6 +152,7 @@ const SERVER_STATE_QUERY: Statement = {
     current_setting('fsync')::bool or coalesce(current_setting('neon.timeline_id', true), '') <> '' as durable`,
 }
 
+/** The WAL timeline id, which is the first 8 digits of a WAL file's name. */
 const TIMELINE_SQL = 'left(pg_walfile_name(pg_current_wal_insert_lsn()), 8)'
 
 /**
@@ -175,5 +176,6 @@ const settingsSql = (timeoutMs: number, scope: 'connection' | 'transaction'): st
     synchronous_commit: "regexp_replace(current_setting('synchronous_commit'), 'off|local', 'on')",
     client_min_messages: "'warning'",
   }).map(([name, value]) => `set_config('${name}', ${value}, ${scope === 'transaction'})`)
+  // The condition calls each function, and is never true, so the statement returns no rows.
   return `select where concat(${calls.join(', ')}) = ''`
 }

@@ -1,6 +1,9 @@
 /**
  * The SQL statements of the PostgreSQL engine. `schema.ts` describes the tables. Each operation is one statement, so it
  * takes one round trip and holds no lock while the client is paused.
+ *
+ * The three writes begin with the same parameters: $1 the shard, $2 the fencing token (`run`), $3 the number of the
+ * previous write, $4 the id of this write. They change nothing unless $2 and $3 match the log's row in `heads`.
  */
 import { PAGE_BYTES, PAGE_ROWS } from '../shared/pages.js'
 import type { TableNames } from './tables.js'
@@ -33,7 +36,7 @@ const headRowSql = (heads: string, shard: string, hint: string): string =>
     (select ctid from ${heads} h where h.shard = ${shard} and part = ${JOURNAL_PART}))`
 
 const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
-  /** Appends to one journal, but only if it ends where the writer expects. Returns the next hint. */
+  /** Appends $6 to one journal. $5 is the ctid hint, and the result has the next one. */
   append: `with step as (
       update ${heads} set number = number + 1, last = $4
       where ctid = ${headRowSql(heads, '$1', '$5::tid')} and run = $2 and number = $3 returning shard, number, ctid as hint),
@@ -50,6 +53,7 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
       returning head.shard, head.number, head.ctid as hint, given.start, given.size),
     entry as (insert into ${journal} select shard, number, substring($8::bytea from start for size) from step)
     select shard, hint from step`,
+  /** Deletes the rows with the keys $5, and upserts the keys and values that are packed into $6 (see `packed.ts`). */
   write: `with step as (
       update ${heads} set number = number + 1, last = $4
       where shard = $1 and part = ${ROWS_PART} and run = $2 and number = $3 returning shard),
@@ -69,6 +73,7 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
     select shard, run, number::float8 as number, last from ${heads} where shard = any($1::int[]) and part = $2`,
   entries: `select number::float8 as number, bytes from (
     ${pageSql(journal, 'number', 'bytes', 'and number > $2')}) entry order by 1`,
+  /** Deletes journal entries up to $3, and returns their size. `owners` is 0 if the token $2 is outdated. */
   drop: `with owner as (select shard from ${heads} where shard = $1 and part = ${JOURNAL_PART} and run = $2),
     dropped as (
       delete from ${journal} j using owner where j.shard = owner.shard and number <= $3
@@ -84,8 +89,8 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
 })
 
 /**
- * Records when a new server became the primary. Each statement queries the timeline itself, because a connection to a
- * pooler survives a failover.
+ * Records the time at which a new server is first seen as the primary. Each statement queries the WAL timeline itself,
+ * because a connection to a pooler survives a failover.
  */
 const recordFailoverSql = ({ notes }: TableNames, timeline: string): string =>
   `update ${notes} set text = ${timeline}, since = clock_timestamp() where name = 'timeline' and text <> ${timeline}`
@@ -95,8 +100,8 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
    * Takes a free lease and fences the previous owner, atomically. It is idempotent: it also takes a lease that this
    * process already holds, because the response to the first attempt can be lost.
    *
-   * A promoted standby may lack the latest leases, on which their owners still rely. So after a failover, no lease is
-   * granted until those have expired.
+   * A promoted standby may lack the latest leases, on which their owners still rely. So for one lease period ($5 ms)
+   * after a failover, no lease can be taken.
    */
   open: (timeline: string) => `with failover as (${recordFailoverSql(tables, timeline)}),
     lease as (
@@ -113,8 +118,8 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
   size: `select min(number)::float8 as first, coalesce(sum(octet_length(bytes)), 0)::float8 as bytes
     from ${journal} where shard = $1`,
   /**
-   * Renews the leases of the given runs. Returns the live members and the owner of each shard. The rows for this
-   * process's own shards also have the ends of their logs.
+   * Renews this process's membership, and its leases with the fencing tokens $4. Returns the live members and the owner
+   * of each shard. The rows for this process's own shards also have the ends of their logs.
    */
   renew: (timeline: string) => `with failover as (${recordFailoverSql(tables, timeline)}),
     me as (
@@ -148,9 +153,9 @@ export type Statements = {
 }
 
 export const statementsFor = (tables: TableNames): Statements => {
-  const named = Object.entries({ ...storageStatements(tables), ...regionStatements(tables) }).map(([key, text]) => {
+  const entries = Object.entries({ ...storageStatements(tables), ...regionStatements(tables) }).map(([key, text]) => {
     const name = `sojourn_${key}`
     return [key, typeof text === 'string' ? { name, text } : (timeline: string) => ({ name, text: text(timeline) })]
   })
-  return Object.fromEntries(named) as Statements
+  return Object.fromEntries(entries) as Statements
 }

@@ -1,6 +1,4 @@
-/**
- * Translates the TLS parameters of a PostgreSQL URL into Node.js TLS options, with the meaning that they have in psql.
- */
+/** Translates the TLS parameters of a PostgreSQL URL into Node.js TLS options, with the same meaning as in psql. */
 import type { ConnectionOptions, SecureVersion } from 'node:tls'
 import { readText } from '@sojourn/net'
 import { locationError } from '../shared/address.js'
@@ -11,7 +9,7 @@ const MODES = ['disable', 'allow', 'prefer', 'require', 'no-verify', 'verify-ca'
 const VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'] as const
 
 /** Splits a CRL file, which has one list per authority in the chain. Node.js reads only the first list of a string. */
-const NEXT_CRL = /(?<=-----END X509 CRL-----\s*)(?=-----BEGIN)/
+const CRL_BOUNDARY = /(?<=-----END X509 CRL-----\s*)(?=-----BEGIN)/
 
 export interface PostgresTls {
   readonly sslmode: (typeof MODES)[number]
@@ -79,7 +77,7 @@ export const transportsOf = (settings: PostgresTls, host: string): (ConnectionOp
     ...(sslcert !== undefined && { cert: readText(sslcert, 'sslcert') }),
     ...(sslkey !== undefined && { key: readText(sslkey, 'sslkey') }),
     ...(sslpassword !== undefined && { passphrase: sslpassword }),
-    ...(sslcrl !== undefined && { crl: readText(sslcrl, 'sslcrl').split(NEXT_CRL) }),
+    ...(sslcrl !== undefined && { crl: readText(sslcrl, 'sslcrl').split(CRL_BOUNDARY) }),
     ...(minVersion !== undefined && { minVersion }),
     ...(maxVersion !== undefined && { maxVersion }),
     ...(sslmode !== 'verify-full' && {

@@ -5,7 +5,7 @@
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
-import { codeOf, LOST_CONNECTION, storeError, throwMissingDriver } from '../shared/failure.js'
+import { codeOf, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared/failure.js'
 import type { EngineSettings } from '../shared/options.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import type { RedisLocation } from './location.js'
@@ -117,7 +117,7 @@ export class RedisConnection implements DatabaseSession {
     if (this.#location.database !== 0) await this.#client.select(this.#location.database)
   }
 
-  /** Pipelines the scripts in one packet, and then waits once for the replicas. @throws STORE_FAILED */
+  /** Pipelines the scripts, and then waits once for the replicas if the URL has `?wait=`. @throws STORE_FAILED */
   async run(calls: readonly ScriptCall[]): Promise<ScriptReply[]> {
     const { wait } = this.#location
     try {
@@ -125,7 +125,7 @@ export class RedisConnection implements DatabaseSession {
       const pendingReplies = calls.map((call) => this.#evaluate(call))
       this.#client.stream.uncork()
       const replies = await Promise.all(pendingReplies)
-      if (wait > 0 && calls.some(({ script }, at) => script.writes && 'result' in replies[at]!)) {
+      if (wait > 0 && calls.some(({ script }, index) => script.writes && 'result' in replies[index]!)) {
         const replicas = await this.#client.wait(wait, WAIT_MS)
         if (replicas < wait)
           throw storeError(this.#name, `${replicas} replicas have the write, and ?wait= asks for ${wait}`, true)
@@ -136,6 +136,7 @@ export class RedisConnection implements DatabaseSession {
     }
   }
 
+  /** Runs a script by its hash, and sends its text only if the server has not cached it. */
   async #evaluate(call: ScriptCall, isCached = true): Promise<ScriptReply> {
     const { script, tag, values } = call
     const keys = script.keys.map((key) => `${this.#location.prefix}{${tag}}:${key}`)
@@ -156,7 +157,7 @@ export class RedisConnection implements DatabaseSession {
     const error = (this.#connectionError ?? thrown) as Error
     // Strip the arguments that the server quotes for an unknown command, because they contain data.
     const message = error.message.replace(/, with args.*/s, '') || codeOf(error)
-    const isTransient = TRANSIENT.test(message) || LOST_CONNECTION.test(codeOf(error))
+    const isTransient = TRANSIENT.test(message) || NETWORK_ERROR.test(codeOf(error))
     return storeError(this.#name, message, isTransient, ADVICE.find(([pattern]) => pattern.test(message))?.[1])
   }
 

@@ -4,7 +4,7 @@
  */
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
 import { formatHosts } from '../shared/address.js'
-import { bufferOf } from '../shared/bytes.js'
+import { asBuffer } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
   Append,
@@ -34,7 +34,7 @@ import type { RedisLocation } from './location.js'
 import { SCRIPTS, type Script } from './scripts.js'
 import { RedisSession, type Routes } from './session.js'
 
-type Values = ScriptCall['values']
+type ScriptArguments = ScriptCall['values']
 
 export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly name: string
@@ -64,7 +64,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     purpose: ConnectionPurpose,
     script: Script,
     tag: ScriptCall['tag'],
-    values: Values,
+    values: ScriptArguments,
     timeoutMs?: number,
   ): Promise<T> {
     const [result] = await this.#pool.run(purpose, (session) => session.run<T>([{ script, tag, values }]), timeoutMs)
@@ -72,8 +72,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   }
 
   async findRegion(): Promise<RegionDescription | undefined> {
-    const note = await this.#runScript<Buffer | null>('reads', SCRIPTS.find, 'region', [])
-    return note ? JSON.parse(`${note}`) : undefined
+    const description = await this.#runScript<Buffer | null>('reads', SCRIPTS.find, 'region', [])
+    return description ? JSON.parse(`${description}`) : undefined
   }
 
   async prepareRegion(wanted: RegionDescription): Promise<RegionDescription> {
@@ -115,8 +115,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   async readLogEnds(shards: readonly { readonly shard: number }[], timeoutMs?: number): Promise<ShardEnd[]> {
     const calls = shards.map(({ shard }) => ({ script: SCRIPTS.end, tag: shard, values: [] }))
     const ends = await this.#pool.run('reads', (session) => session.run<(Buffer | null)[]>(calls), timeoutMs)
-    return ends.map(([run, head, written], at) => ({
-      shard: calls[at]!.tag,
+    return ends.map(([run, head, written], index) => ({
+      shard: calls[index]!.tag,
       run: `${run ?? ''}`,
       head: Number(head),
       written: Number(written),
@@ -124,31 +124,31 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   }
 
   async takeOverShard(shard: number, previousRun: string, run: string): Promise<OpenedShard | undefined> {
-    const [server, ...numbers] =
+    const [serverId, ...numbers] =
       (await this.#runScript<Buffer[] | null>('reads', SCRIPTS.take, shard, [previousRun, run])) ?? []
-    if (server === undefined) return undefined
-    const [head, written, first, bytes] = numbers.map(Number) as [number, number, number, number]
+    if (serverId === undefined) return undefined
+    const [head, written, firstEntry, bytes] = numbers.map(Number) as [number, number, number, number]
     return {
       shard,
       run,
       head,
       written,
-      firstEntry: first,
+      firstEntry,
       bytes,
-      storageId: server.length > 0 ? `${server} ${this.name}` : undefined,
+      storageId: serverId.length > 0 ? `${serverId} ${this.name}` : undefined,
     }
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {
-    return this.#appendToLogs('appends', SCRIPTS.append, appends, ({ bytes }) => [bufferOf(bytes)])
+    return this.#appendToLogs('appends', SCRIPTS.append, appends, ({ bytes }) => [asBuffer(bytes)])
   }
 
   async writeRows(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
-    const deleted = rows.flatMap((row) => (row.type === 'del' ? [row.key] : []))
-    const put = rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : []))
-    const values = [deleted.length, ...[...deleted, ...put].map(bufferOf)]
-    const [refusal] = await this.#appendToLogs('bulk', SCRIPTS.write, [write], () => values)
-    if (refusal) throw refusal
+    const deletedKeys = rows.flatMap((row) => (row.type === 'del' ? [row.key] : []))
+    const keysAndValues = rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : []))
+    const values = [deletedKeys.length, ...[...deletedKeys, ...keysAndValues].map(asBuffer)]
+    const [fencingError] = await this.#appendToLogs('bulk', SCRIPTS.write, [write], () => values)
+    if (fencingError) throw fencingError
   }
 
   /** Runs one write script per log. Returns an error for each rejected write, and undefined for the others. */
@@ -156,18 +156,18 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     purpose: ConnectionPurpose,
     script: Script,
     writes: readonly W[],
-    contentOf: (write: W) => Values,
+    contentOf: (write: W) => ScriptArguments,
   ) {
     const calls = writes.map((write) => {
       const { opening, after, id } = write
       return { script, tag: opening.shard, values: [opening.run, after, id, ...contentOf(write)] }
     })
-    return this.#pool.run(purpose, async (session, isRepeat) => {
-      // If one script fails, the others may still have run.
+    return this.#pool.run(purpose, async (session, isRetry) => {
+      // If one script fails, the others may still have run. A script returns the log's end only if it refused to write.
       const ends = await session.run<Buffer[] | null>(calls).catch((error) => Promise.reject(withMayHaveApplied(error)))
-      return ends.map((end, at) =>
+      return ends.map((end, index) =>
         end
-          ? fencingErrorOf(writes[at]!, { run: `${end[0]}`, number: Number(end[1]), last: `${end[2]}` }, isRepeat)
+          ? fencingErrorOf(writes[index]!, { run: `${end[0]}`, number: Number(end[1]), last: `${end[2]}` }, isRetry)
           : undefined,
       )
     })
@@ -187,15 +187,17 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     const calls = shards.map(([tag, shardKeys]) => ({
       script: SCRIPTS.read,
       tag,
-      values: shardKeys.map(({ key }) => bufferOf(key)),
+      values: shardKeys.map(({ key }) => asBuffer(key)),
     }))
     const found = await this.#pool.run('reads', (session) => session.run<(Buffer | null)[]>(calls))
-    const values = new Map(calls.map(({ tag }, at) => [tag, found[at]!.values()]))
-    return keys.map(({ opening }) => values.get(opening.shard)!.next().value ?? undefined)
+    // Restore the order of `keys`: each key takes the next value of its shard.
+    const valuesByShard = new Map(calls.map(({ tag }, index) => [tag, found[index]!.values()]))
+    return keys.map(({ opening }) => valuesByShard.get(opening.shard)!.next().value ?? undefined)
   }
 
   scanRows({ shard }: OpenedShard): AsyncIterable<Row[]> {
     return paginate<Row>((last) =>
+      // The lower bound for ZRANGEBYLEX: "(" excludes the last key, and "-" is the beginning.
       this.#runScript('bulk', SCRIPTS.scan, shard, [last ? Buffer.concat([Buffer.from('('), last[0]]) : '-']),
     )
   }

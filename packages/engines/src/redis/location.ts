@@ -22,7 +22,7 @@ const STANDARD_PORT = 6379
 
 /**
  * @example parseLocation('rediss://app:secret@cache1,cache2:6380/2?wait=1')
- * @param hasPassword true if the option `password` supplies it
+ * @param hasPassword true if the engine's `password` option is set
  * @throws INVALID_OPTION, without the password
  */
 export const parseLocation = (location: string, hasPassword = false): RedisLocation => {

@@ -1,6 +1,6 @@
 /**
  * The Lua scripts of the Redis engine, and the keys that they use. Every script is idempotent, so it can be retried
- * after a lost response. A run is the random name of one opening of a shard; only the latest run may write.
+ * after a lost response. `run` is the fencing token: a random id of a shard's latest opening, needed for each write.
  */
 import { createHash } from 'node:crypto'
 import { PAGE_BYTES, PAGE_ROWS } from '../shared/pages.js'
@@ -15,11 +15,12 @@ export interface Script {
 
 /**
  * Each shard has four keys:
- * - `ends`: the current run, the ends of the journal and of the row writes, and the size of the journal
+ * - `ends`: the fencing token, the numbers of the last journal entry (`head`) and row write (`written`), and the
+ *   journal's first entry and size
  * - `journal` and `rows`: hashes with the data
  * - `order`: a sorted set of the row keys, for scans
  *
- * The region has the keys `notes` and `heartbeats`.
+ * The region has two hashes: `heartbeats`, and `notes` for its description and the texts that its processes share.
  */
 type Key = 'ends' | 'journal' | 'rows' | 'order' | 'notes' | 'heartbeats'
 
@@ -29,9 +30,11 @@ const script = (access: 'reads' | 'writes', keys: readonly Key[], body: string):
 }
 
 /**
- * The common start of both writes, whose first arguments are the run, the previous number and the write's id. It
- * advances the log, or returns the log's end if that does not match. A retried write stores its id again, so that WAIT
- * has a write to wait for. A full server rejects only the first write of a script, so scripts stay atomic.
+ * The common start of `append` and `write`. Arguments: the fencing token, the previous write's number, and this write's
+ * id. It advances the log if the first two match, and otherwise returns the log's end.
+ *
+ * A retry of an applied write stores its id again, so that WAIT has a write to wait for. A server that is out of memory
+ * rejects only the first write of a script, so scripts stay atomic.
  */
 const advanceLogLua = (log: 'head' | 'written') => `
   local run, number, last, size = unpack(call('HMGET', ends, 'run', '${log}', '${log}:id', 'bytes'))
@@ -66,7 +69,7 @@ export const SCRIPTS = {
       if call('HSET', rows, ARGV[at], ARGV[at + 1]) == 1 then call('ZADD', order, 0, ARGV[at]) end
     end`,
   ),
-  /** Arguments: the run, and the numbers of the first and last entry. */
+  /** Drops journal entries, and returns their size. Arguments: the fencing token, and the first and last entry. */
   drop: script(
     'writes',
     ['ends', 'journal'],
@@ -106,7 +109,7 @@ export const SCRIPTS = {
     return page`,
   ),
   end: script('reads', ['ends'], `return call('HMGET', ends, 'run', 'head', 'written')`),
-  /** Opens a shard. Arguments: the previous run and the new one. */
+  /** Opens a shard by replacing its fencing token. Arguments: the previous token and the new one. */
   take: script(
     'writes',
     ['ends'],
@@ -117,6 +120,7 @@ export const SCRIPTS = {
     call('HSET', ends, 'run', ARGV[2])
     return {server, unpack(call('HMGET', ends, 'head', 'written', 'first', 'bytes'))}`,
   ),
+  /** Stores the region's description unless there is one, and returns the stored one. */
   prepare: script(
     'writes',
     ['notes'],
@@ -125,9 +129,9 @@ export const SCRIPTS = {
     return call('HGET', notes, 'region')`,
   ),
   /**
-   * Posts a heartbeat. Arguments: the region's description, the heartbeat, and the expired terms. Returns the
-   * milliseconds since this server took over, and all heartbeats. A server that has lost its data gets the description
-   * back.
+   * Posts a heartbeat. Arguments: the region's description, the heartbeat, and the terms (ids) of expired heartbeats.
+   * Returns the milliseconds since this server became the primary, and all heartbeats. It also restores the description
+   * on a server that has lost its data.
    */
   post: script(
     'writes',

@@ -1,6 +1,6 @@
 /**
- * Routes script calls to a Redis primary, or to the primaries of a cluster. A region has few hash tags, so it learns
- * each tag's node from the first MOVED reply, and needs no slot table.
+ * Routes script calls to a Redis primary, or to the primaries of a cluster. A region has only one hash tag per shard,
+ * so this class learns each tag's node from the first MOVED reply, and needs no slot table.
  */
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { isTransientFailure, storeError } from '../shared/failure.js'
@@ -18,16 +18,17 @@ export type Routes = Map<ScriptCall['tag'], DatabaseHost>
 export class RedisSession implements DatabaseSession {
   readonly #options: ConnectionOptions
   readonly #routes: Routes
+  /** The first connection that opened. It gets the calls of all tags that have not been redirected. */
   readonly #seedConnection: Promise<RedisConnection>
   readonly #connectionsByAddress = new Map<string, Promise<RedisConnection>>()
   readonly #connectionsByTag = new Map<ScriptCall['tag'], Promise<RedisConnection>>()
   #isOpen = true
 
-  private constructor(first: RedisConnection, options: ConnectionOptions, routes: Routes) {
+  private constructor(seed: RedisConnection, options: ConnectionOptions, routes: Routes) {
     this.#options = options
     this.#routes = routes
-    this.#seedConnection = Promise.resolve(first)
-    this.#connectionsByAddress.set(formatHosts([first.host]), this.#seedConnection)
+    this.#seedConnection = Promise.resolve(seed)
+    this.#connectionsByAddress.set(formatHosts([seed.host]), this.#seedConnection)
   }
 
   /** @param routes outlives the session, so that the cluster is still found when the nodes in the URL are down */
@@ -61,9 +62,9 @@ export class RedisSession implements DatabaseSession {
     const groups = groupBy(calls, ({ tag }) => this.#connectionsByTag.get(tag) ?? this.#seedConnection)
     await Promise.all(
       [...groups].map(async ([connection, group]) => {
-        for (const [at, reply] of (await (await connection).run(group)).entries())
-          if ('result' in reply) results.set(group[at]!, reply.result)
-          else this.#redirect(group[at]!.tag, reply.movedTo)
+        for (const [index, reply] of (await (await connection).run(group)).entries())
+          if ('result' in reply) results.set(group[index]!, reply.result)
+          else this.#redirect(group[index]!.tag, reply.movedTo)
       }),
     )
   }

@@ -19,9 +19,10 @@ export interface Address {
   readonly prefix: string
 }
 
-const ADDRESS = /^([a-z+]+):\/\/(?:([^/?#]*)@)?([^/?#]*)(?:\/([^?#@]*))?(?:\?(?![^=]*@)([^#]*))?$/i
+/** Captures `scheme://login@authority/path?query`. An "@" in the path means an unencoded password, and fails. */
+const URL_PATTERN = /^([a-z+]+):\/\/(?:([^/?#]*)@)?([^/?#]*)(?:\/([^?#@]*))?(?:\?(?![^=]*@)([^#]*))?$/i
 
-/** The default prefix, and the allowed ones, for tables and collections. `KEY_PREFIX` is the same for keys. */
+/** The default and the valid prefixes of table and collection names. `KEY_PREFIX` has those of keys. */
 const NAME_PREFIX = {
   fallback: 'sojourn_',
   pattern: /^[a-z_][a-z0-9_]{0,39}$/,
@@ -41,7 +42,7 @@ const percentDecode = (text: string, partName: string): string => {
   }
 }
 
-interface Dialect {
+interface UrlRules {
   /** The allowed parameter names. Undefined if the driver validates them. */
   readonly known?: readonly string[]
   /** Parameters that an app's own URL may contain, and that are silently dropped. */
@@ -49,20 +50,20 @@ interface Dialect {
   readonly prefixRule?: typeof NAME_PREFIX
 }
 
-/** @throws INVALID_OPTION, without the password */
+/** Parses a location, which is the URL of a region's database. @throws INVALID_OPTION, without the password */
 export const parseAddress = (
   location: string,
   schemes: readonly string[],
-  { prefixRule = NAME_PREFIX, ...dialect }: Dialect,
+  { prefixRule = NAME_PREFIX, ...parameterRules }: UrlRules,
 ): Address => {
-  const [, rawScheme = '', login = '', authority = '', path = '', query = ''] = ADDRESS.exec(location.trim()) ?? []
+  const [, rawScheme = '', login = '', authority = '', path = '', query = ''] = URL_PATTERN.exec(location.trim()) ?? []
   const scheme = rawScheme.toLowerCase()
   if (!schemes.includes(scheme))
     throw locationError(
       `use ${schemes[0]}://user:password@host:port/database. Encode "/", "?" and "#" in a password as %2F, %3F and %23`,
     )
   const [user = '', ...password] = login.split(':')
-  const parameters = parseParameters(query, dialect)
+  const parameters = parseParameters(query, parameterRules)
   const prefix = parameters.get('prefix') ?? prefixRule.fallback
   if (!prefixRule.pattern.test(prefix)) throw locationError(`prefix must be 1 to 40 of ${prefixRule.allowed}`)
   return {
@@ -76,7 +77,7 @@ export const parseAddress = (
   }
 }
 
-const parseParameters = (query: string, { known, ignored }: Dialect): Map<string, string> => {
+const parseParameters = (query: string, { known, ignored }: UrlRules): Map<string, string> => {
   const parameters = new Map<string, string>()
   for (const pair of query.split('&')) {
     if (pair === '') continue

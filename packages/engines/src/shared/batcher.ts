@@ -4,39 +4,37 @@
  */
 import { type Clock, SojournError } from '@sojourn/core/internal'
 
-export interface BatcherOptions<Item, Answer> {
+export interface BatcherOptions<Item, Result> {
   readonly clock: Clock
   /** Sends one batch. Returns a result or an error for each item, in the same order. */
-  readonly send: (items: readonly Item[]) => Promise<readonly (Answer | SojournError)[]>
-  /** The maximum number of round trips in flight. */
+  readonly send: (items: readonly Item[]) => Promise<readonly (Result | SojournError)[]>
   readonly maxInFlight: number
-  /** The maximum number of items in a batch. */
   readonly maxItems: number
-  /** The maximum size of a batch. A single larger item is sent alone. */
+  /** A single item that is larger than this is sent alone. */
   readonly maxBytes: number
   /** The maximum number of queued items. Further ones are rejected with OVERLOADED. */
   readonly maxWaiting: number
   readonly sizeOf: (item: Item) => number
 }
 
-interface QueuedItem<Item, Answer> {
+interface QueuedItem<Item, Result> {
   readonly item: Item
-  readonly resolve: (result: Answer) => void
+  readonly resolve: (result: Result) => void
   readonly reject: (error: unknown) => void
 }
 
-export class Batcher<Item, Answer> {
-  readonly #options: BatcherOptions<Item, Answer>
-  #queue: QueuedItem<Item, Answer>[] = []
+export class Batcher<Item, Result> {
+  readonly #options: BatcherOptions<Item, Result>
+  #queue: QueuedItem<Item, Result>[] = []
   #batchesInFlight = 0
   #isScheduled = false
 
-  constructor(options: BatcherOptions<Item, Answer>) {
+  constructor(options: BatcherOptions<Item, Result>) {
     this.#options = options
   }
 
   /** Queues an item, and resolves with its result. @throws OVERLOADED, or the item's own error */
-  add(item: Item): Promise<Answer> {
+  add(item: Item): Promise<Result> {
     const { maxWaiting } = this.#options
     return new Promise((resolve, reject) => {
       if (this.#queue.length >= maxWaiting) {
@@ -63,7 +61,7 @@ export class Batcher<Item, Answer> {
     })
   }
 
-  #takeBatch(): QueuedItem<Item, Answer>[] {
+  #takeBatch(): QueuedItem<Item, Result>[] {
     const { maxItems, maxBytes, sizeOf } = this.#options
     let count = 0
     for (let bytes = 0; count < Math.min(maxItems, this.#queue.length); count++) {
@@ -73,11 +71,11 @@ export class Batcher<Item, Answer> {
     return this.#queue.splice(0, count)
   }
 
-  async #send(batch: readonly QueuedItem<Item, Answer>[]): Promise<void> {
+  async #send(batch: readonly QueuedItem<Item, Result>[]): Promise<void> {
     try {
       const results = await this.#options.send(batch.map(({ item }) => item))
-      for (const [at, { resolve, reject }] of batch.entries()) {
-        const result = results[at] as Answer | SojournError
+      for (const [index, { resolve, reject }] of batch.entries()) {
+        const result = results[index] as Result | SojournError
         if (result instanceof SojournError) reject(result)
         else resolve(result)
       }

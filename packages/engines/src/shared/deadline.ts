@@ -12,6 +12,5 @@ export const withTimeout = <T>(clock: Clock, limitMs: number, promise: Promise<T
     promise.then(resolve, reject).finally(() => timer.cancel())
   })
 
-/** Resolves after a delay. */
-export const pause = (clock: Clock, delayMs: number): Promise<void> =>
+export const sleep = (clock: Clock, delayMs: number): Promise<void> =>
   new Promise((resolve) => clock.after(delayMs, resolve).hold())

@@ -7,8 +7,8 @@ export const codeOf = (error: unknown): string => {
   return typeof code === 'string' ? code : ''
 }
 
-/** Network errors. ENOTFOUND is among them, because a container's name does not resolve while it restarts. */
-export const LOST_CONNECTION = /^(ECONN|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EAI_AGAIN|ENOTFOUND|ENOENT)/
+/** ENOTFOUND is included because a container's name does not resolve while the container restarts. */
+export const NETWORK_ERROR = /^(ECONN|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EAI_AGAIN|ENOTFOUND|ENOENT)/
 
 const TRANSIENT_CODE = 'EAGAIN'
 
@@ -26,9 +26,7 @@ export const storeError = (server: string, message: string, isTransient = false,
 export const isTransientFailure = (error: unknown): boolean =>
   isSojournError(error) && codeOf(error.cause) === TRANSIENT_CODE
 
-/**
- * Returns a handler for a failed import that says what to install. Drivers are optional, because most apps need none.
- */
+/** Returns a handler for a failed import that says what to install. Drivers are optional dependencies. */
 export const throwMissingDriver =
   (scheme: string, name: string, versions: string) =>
   (cause: unknown): never => {

@@ -1,6 +1,4 @@
-/**
- * Connects to the first usable server of a list. Attempts are staggered, so an unresponsive server costs little time.
- */
+/** Connects to the first usable server of a list. Attempts overlap, so an unresponsive server costs little time. */
 import { type Clock, messageOf, SojournError } from '@sojourn/core/internal'
 import type { DatabaseSession } from './reconnecting-connection.js'
 
@@ -11,11 +9,11 @@ const STAGGER_MS = 250
  * Resolves with the first connection that opens, and closes any that open later.
  * @throws one error that names the failures of all attempts
  */
-export const connectToFirstReady = <S extends DatabaseSession>(
+export const connectToFirstReady = <Session extends DatabaseSession>(
   clock: Clock,
-  attempts: readonly (() => Promise<S>)[],
+  attempts: readonly (() => Promise<Session>)[],
   isTransient: (error: unknown) => boolean,
-): Promise<S> =>
+): Promise<Session> =>
   new Promise((resolve, reject) => {
     const errors: SojournError[] = []
     const rejectWithAllErrors = () => {
@@ -42,6 +40,7 @@ export const connectToFirstReady = <S extends DatabaseSession>(
         (error: SojournError) => {
           timer.cancel()
           errors[attemptIndex] = error
+          // After a failure, try the next server at once, unless the timer has already started that attempt.
           if (++failedCount === attempts.length) rejectWithAllErrors()
           else if (startedCount === attemptIndex + 1) startNextAttempt()
         },

@@ -17,11 +17,11 @@ export type { EngineOptions }
 
 const MIN_RECONNECT_DELAY_MS = 50
 
-type Password = () => string | Promise<string>
+type PasswordProvider = () => string | Promise<string>
 
 export const ENGINE_OPTIONS = {
   password: optional(
-    secretOption(typedOption<Password>('() => string | Promise<string>', FUNCTION_RULE)),
+    secretOption(typedOption<PasswordProvider>('() => string | Promise<string>', FUNCTION_RULE)),
     'Called for each new connection: for a rotated password, or a token that expires',
     'the one in the address',
   ),
@@ -35,10 +35,9 @@ export const ENGINE_OPTIONS = {
   maxWaiting: limit(10_000, 'Requests waiting for an answer. Beyond it: `OVERLOADED`'),
 }
 
-/** The validated options with their defaults. Durations are in milliseconds. */
 export interface EngineSettings extends ReconnectLimits {
   readonly connectTimeoutMs: number
-  readonly password: Password | undefined
+  readonly password: PasswordProvider | undefined
 }
 
 export const toEngineSettings = (options: SettingsOf<typeof ENGINE_OPTIONS>): EngineSettings => ({
@@ -50,10 +49,6 @@ export const toEngineSettings = (options: SettingsOf<typeof ENGINE_OPTIONS>): En
   maxWaiting: options.maxWaiting,
 })
 
-/**
- * Validates the options.
- * @param functionName the function to name in errors
- * @throws INVALID_OPTION, which names the option
- */
-export const resolveEngineOptions = (given: EngineOptions, functionName: string): EngineSettings =>
-  toEngineSettings(settingsReader(ENGINE_OPTIONS, functionName)(given))
+/** @throws INVALID_OPTION, which names the invalid option and `functionName` */
+export const resolveEngineOptions = (options: EngineOptions, functionName: string): EngineSettings =>
+  toEngineSettings(settingsReader(ENGINE_OPTIONS, functionName)(options))

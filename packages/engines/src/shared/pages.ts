@@ -9,9 +9,10 @@ export const paginate = async function* <T>(
   fetchPageAfter: (last: T | undefined) => Promise<T[]>,
 ): AsyncGenerator<T[]> {
   for (let page = await fetchPageAfter(undefined); page.length > 0; ) {
-    const next = fetchPageAfter(page.at(-1))
-    next.catch(() => {})
+    const nextPage = fetchPageAfter(page.at(-1))
+    // Avoids an unhandled rejection while the caller is busy. The `await` below still throws the error.
+    nextPage.catch(() => {})
     yield page
-    page = await next
+    page = await nextPage
   }
 }

@@ -1,11 +1,10 @@
 /** A database connection that opens on demand, reconnects with backoff, and retries calls until their timeout. */
 import { type Clock, isSojournError, messageOf, type Random, SojournError } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net'
-import { pause, TIMED_OUT, withTimeout } from './deadline.js'
+import { sleep, TIMED_OUT, withTimeout } from './deadline.js'
 
-/** One open connection of a driver. */
+/** One open connection of a driver. Not to be confused with a user's session. */
 export interface DatabaseSession {
-  /** False if the connection was lost or closed. */
   readonly isOpen: boolean
   /** Closes the connection after all pending statements have completed. */
   end(): Promise<void>
@@ -13,48 +12,45 @@ export interface DatabaseSession {
   abort(): void
 }
 
-/** The timeouts and limits of a connection. */
 export interface ReconnectLimits {
   /** The longest time for a call, including all reconnections. */
   readonly timeoutMs: number
   /** The longest delay before the second attempt to connect. It doubles with each further attempt. */
   readonly minBackoffMs: number
-  /** The longest delay between two attempts to connect. */
   readonly maxBackoffMs: number
   /** The maximum number of pending calls. Further ones are rejected with OVERLOADED. */
   readonly maxWaiting: number
 }
 
-export interface ReconnectOptions<S extends DatabaseSession> {
+export interface ReconnectOptions<Session extends DatabaseSession> {
   readonly limits: ReconnectLimits
   readonly clock: Clock
   readonly random: Random
   /** Names the database in error messages, such as `PostgreSQL at db.example.net`. */
   readonly name: string
-  readonly open: () => Promise<S>
+  readonly open: () => Promise<Session>
   /** Returns true for a transient error, after which the call is retried, on a new connection if necessary. */
   readonly isTransient: (error: unknown) => boolean
 }
 
-/** @param isRepeat true if an earlier attempt may have been executed */
-export type DatabaseCall<S, T> = (session: S, isRepeat: boolean) => Promise<T>
+/** @param isRetry true if an earlier attempt was sent, and so may have been executed */
+export type DatabaseCall<Session, T> = (session: Session, isRetry: boolean) => Promise<T>
 
-export class ReconnectingConnection<S extends DatabaseSession> {
-  readonly #options: ReconnectOptions<S>
+export class ReconnectingConnection<Session extends DatabaseSession> {
+  readonly #options: ReconnectOptions<Session>
   readonly #backoff: Backoff
-  #session: S | undefined
-  #opening: Promise<S> | undefined
+  #session: Session | undefined
+  #connecting: Promise<Session> | undefined
   #pendingCalls = 0
   #isClosed = false
 
-  constructor(options: ReconnectOptions<S>) {
+  constructor(options: ReconnectOptions<Session>) {
     this.#options = options
     const { random, limits } = options
     this.#backoff = new Backoff({ random, minMs: limits.minBackoffMs, maxMs: limits.maxBackoffMs, leastShare: 0.5 })
   }
 
-  /** The open connection, or undefined while disconnected. */
-  get session(): S | undefined {
+  get session(): Session | undefined {
     return this.#session?.isOpen ? this.#session : undefined
   }
 
@@ -63,7 +59,7 @@ export class ReconnectingConnection<S extends DatabaseSession> {
    * even if an earlier attempt is executed after it was reported as failed.
    * @throws OVERLOADED; STORE_FAILED if there is no answer in time; the error of the call
    */
-  async run<T>(call: DatabaseCall<S, T>, timeoutMs = this.#options.limits.timeoutMs): Promise<T> {
+  async run<T>(call: DatabaseCall<Session, T>, timeoutMs = this.#options.limits.timeoutMs): Promise<T> {
     const { clock, limits, name } = this.#options
     if (this.#pendingCalls >= limits.maxWaiting)
       throw new SojournError('OVERLOADED', `${limits.maxWaiting} statements wait for ${name} (maxWaiting)`, {
@@ -77,17 +73,17 @@ export class ReconnectingConnection<S extends DatabaseSession> {
     }
   }
 
-  async #runWithRetries<T>(call: DatabaseCall<S, T>, deadline: number, timeoutMs: number): Promise<T> {
+  async #runWithRetries<T>(call: DatabaseCall<Session, T>, deadline: number, timeoutMs: number): Promise<T> {
     const { clock, name, isTransient } = this.#options
     let lastError: unknown
-    let isSent = false
+    let wasSent = false
     let hasUnansweredAttempt = false
     for (let remainingMs = timeoutMs; remainingMs > 0; remainingMs = deadline - clock.monotonic())
       try {
-        const session = this.session ?? (await withTimeout(clock, remainingMs, this.#open()))
+        const session = this.session ?? (await withTimeout(clock, remainingMs, this.#connectOnce()))
         if (session === TIMED_OUT) break
-        const pendingResult = call(session, isSent)
-        isSent = true
+        const pendingResult = call(session, wasSent)
+        wasSent = true
         const result = await withTimeout(clock, deadline - clock.monotonic(), pendingResult)
         if (result !== TIMED_OUT) {
           this.#backoff.reset()
@@ -98,27 +94,28 @@ export class ReconnectingConnection<S extends DatabaseSession> {
         break
       } catch (error) {
         if (this.#isClosed || !isTransient(error)) throw hasUnansweredAttempt ? withMayHaveApplied(error) : error
-        hasUnansweredAttempt = isSent
+        hasUnansweredAttempt = wasSent
         lastError = error
       }
     const reason = lastError instanceof SojournError ? ` (${messageOf(lastError)})` : ''
     const message = `${name} did not answer within ${timeoutMs} ms${reason}`
-    throw new SojournError('STORE_FAILED', message, { cause: lastError, ...(isSent && { mayHaveApplied: true }) })
+    throw new SojournError('STORE_FAILED', message, { cause: lastError, ...(wasSent && { mayHaveApplied: true }) })
   }
 
   /** Opens the next connection. Concurrent callers share one attempt. */
-  #open(): Promise<S> {
-    this.#opening ??= this.#connect().finally(() => {
-      this.#opening = undefined
+  #connectOnce(): Promise<Session> {
+    this.#connecting ??= this.#connect().finally(() => {
+      this.#connecting = undefined
     })
-    return this.#opening
+    return this.#connecting
   }
 
-  async #connect(): Promise<S> {
+  async #connect(): Promise<Session> {
     const { clock, name, open } = this.#options
     const closedError = () => new SojournError('STORE_FAILED', `the connection to ${name} is closed`)
-    if (!this.#backoff.isFresh) await pause(clock, this.#backoff.next())
+    if (!this.#backoff.isFresh) await sleep(clock, this.#backoff.next())
     if (this.#isClosed) throw closedError()
+    // Count this attempt, so that the next one waits unless a call succeeds in between.
     this.#backoff.skip()
     const session = await open()
     if (this.#isClosed) {

@@ -6,7 +6,7 @@ import type { OpenedStorage, Roster, SharedEngine, SharedStorage, SharedStorageO
 import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
 import type { DatabaseHost } from './address.js'
-import { hex } from './bytes.js'
+import { toHex } from './bytes.js'
 import type { Database, RegionDescription } from './database.js'
 import { TIMED_OUT, withTimeout } from './deadline.js'
 import { type DatabaseLocation, type DatabaseLogin, databaseLocationOf } from './login.js'
@@ -16,8 +16,7 @@ import { createSharedRequests, ShardStorage, type SharedRequests } from './stora
 
 /** The version of the stored layout. Increase it when the layout changes. */
 const FORMAT = 1
-/** The number of shards of a new region, if the options give none. */
-const NEW_REGION_SHARDS = 16
+const DEFAULT_SHARDS = 16
 const MAX_SHARDS = 256
 
 /** How many attempts to renew a lease fit into one lease period. */
@@ -31,15 +30,15 @@ const NO_REGION = { region: '', member: { id: '', address: '' }, shards: undefin
 /** Splits a location into its URLs. A comma also separates the hosts of one URL, so a scheme must follow it. */
 const URL_SEPARATOR = /,(?=[a-z+]+:\/\/)/i
 
-/** The suffix `#shards` that a split adds to a location. It is unambiguous, because database URLs have no fragment. */
+/** A region that was split into 32 shards has the location `URL#32`. Database URLs have no fragment of their own. */
 const SPLIT_SUFFIX = /#(\d{1,3})$/
 
-/** Returns the URLs in a location, and the text that a split appends to their table prefix. */
+/** Returns the URLs in a location, and an `infix` that keeps a split's tables apart: `sojourn_32_rows`. */
 const splitIntoUrls = (location: string) => {
-  const split = SPLIT_SUFFIX.exec(location)?.[1]
+  const shardCount = SPLIT_SUFFIX.exec(location)?.[1]
   return {
     addresses: location.replace(SPLIT_SUFFIX, '').split(URL_SEPARATOR),
-    infix: split === undefined ? '' : `${split}_`,
+    infix: shardCount === undefined ? '' : `${shardCount}_`,
   }
 }
 
@@ -52,14 +51,15 @@ const withInfix = <L extends { readonly prefix: string }>(location: L, infix: st
 export const createSharedEngine = <
   L extends DatabaseLogin & { readonly hosts: readonly DatabaseHost[]; readonly prefix: string },
 >(
-  limits: EngineSettings,
+  settings: EngineSettings,
   parse: (address: string) => L,
   openDatabase: (target: DatabaseLocation<L>, region: SharedStorageOptions) => Promise<Database>,
 ): SharedEngine => ({
   async sourceAddress(location, clock) {
     // A host that is a path is a Unix socket, which has no network address.
-    const first = parse(location.split(URL_SEPARATOR)[0]!).hosts.find(({ host }) => !host.startsWith('/'))
-    const address = first && (await withTimeout(clock, limits.connectTimeoutMs, sourceAddress(first.host, first.port)))
+    const firstHost = parse(location.split(URL_SEPARATOR)[0]!).hosts.find(({ host }) => !host.startsWith('/'))
+    const address =
+      firstHost && (await withTimeout(clock, settings.connectTimeoutMs, sourceAddress(firstHost.host, firstHost.port)))
     return address === TIMED_OUT ? undefined : address
   },
 
@@ -67,7 +67,7 @@ export const createSharedEngine = <
     const { addresses, infix } = splitIntoUrls(location)
     const target = withInfix(parse(addresses[0]!), infix)
     const database = await openDatabase(
-      databaseLocationOf(target, () => target, limits, ports.clock),
+      databaseLocationOf(target, () => target, settings, ports.clock),
       { ...NO_REGION, ...ports },
     )
     return (await database.findRegion().finally(() => database.close()))?.region
@@ -76,21 +76,21 @@ export const createSharedEngine = <
   splitLocation: (location, shards) => `${location}#${shards}`,
 
   async connect(location, options) {
-    const { region, shards = NEW_REGION_SHARDS } = options
+    const { region, shards = DEFAULT_SHARDS } = options
     if (!Number.isInteger(Math.log2(shards)) || shards > MAX_SHARDS)
       throw shardsOptionError(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
     const { addresses, infix } = splitIntoUrls(location)
     let storedShards: number | undefined
     return connectToServers(addresses.length, shards, async ({ index, count }) => {
       const readLogin = () => parse(splitIntoUrls(options.currentLocation?.() ?? location).addresses[index] ?? '')
-      const target = databaseLocationOf(withInfix(parse(addresses[index]!), infix), readLogin, limits, options.clock)
+      const target = databaseLocationOf(withInfix(parse(addresses[index]!), infix), readLogin, settings, options.clock)
       const database = await openDatabase(target, options)
       try {
         const wanted = { format: FORMAT, region, shards: storedShards ?? shards, server: `${index + 1} of ${count}` }
         const stored = await database.prepareRegion(wanted)
         storedShards ??= stored.shards
         checkDescription(database.name, stored, { ...wanted, shards: storedShards })
-        return new DatabaseRegion(database, stored.shards, options, limits)
+        return new DatabaseRegion(database, stored.shards, options, settings)
       } catch (error) {
         await database.close()
         throw error
@@ -124,6 +124,7 @@ const checkDescription = (
     throw shardsOptionError(`is ${shards} in ${name}, but ${wanted.shards} on another server`)
 }
 
+/** One process's access to a region on one database server. */
 class DatabaseRegion implements SharedStorage {
   readonly shards: number
   readonly leaseMs: number
@@ -131,34 +132,37 @@ class DatabaseRegion implements SharedStorage {
   readonly #options: SharedStorageOptions
   readonly #database: Database
   readonly #requests: SharedRequests
-  /** The latest opening of each shard in this process. */
+  /** The storage of each shard that this process has opened, including closed ones until they are reopened. */
   readonly #openedShards = new Map<number, ShardStorage>()
-  /** The timeout of one attempt to renew the leases. */
   readonly #renewalTimeoutMs: number
 
-  constructor(database: Database, shards: number, options: SharedStorageOptions, limits: EngineSettings) {
+  constructor(database: Database, shards: number, options: SharedStorageOptions, settings: EngineSettings) {
     this.shards = shards
     this.leaseMs = options.leaseMs
     this.notes = database.notes
     this.#options = options
     this.#database = database
-    this.#requests = createSharedRequests(database, options, limits.maxWaiting)
-    this.#renewalTimeoutMs = Math.min(limits.timeoutMs, Math.max(MIN_RENEWAL_MS, options.leaseMs / RENEWALS_PER_LEASE))
+    this.#requests = createSharedRequests(database, options, settings.maxWaiting)
+    this.#renewalTimeoutMs = Math.min(
+      settings.timeoutMs,
+      Math.max(MIN_RENEWAL_MS, options.leaseMs / RENEWALS_PER_LEASE),
+    )
   }
 
   async renew(): Promise<Roster> {
-    const open = [...this.#openedShards.values()].filter(({ isOpen }) => isOpen)
-    const confirmedBeforeRenewal = open.map(({ confirmed }) => confirmed)
+    const openShards = [...this.#openedShards.values()].filter(({ isOpen }) => isOpen)
+    // Taken before the request, because writes confirmed during it may rightly be missing from its result.
+    const confirmedBeforeRenewal = openShards.map(({ confirmed }) => confirmed)
     const {
       members,
       owners: leased,
       ends,
     } = await this.#database.leases.renew(confirmedBeforeRenewal, this.#renewalTimeoutMs)
     const owners = Array.from({ length: this.shards }, (_, shard) => leased.get(shard))
-    for (const [at, confirmed] of confirmedBeforeRenewal.entries()) {
+    for (const [index, confirmed] of confirmedBeforeRenewal.entries()) {
       const { shard, run } = confirmed
-      const end = ends.find((each) => each.shard === shard)
-      const isIntact = end !== undefined && !open[at]!.detectLostWrites(end, confirmed) && end.run === run
+      const end = ends.find((candidate) => candidate.shard === shard)
+      const isIntact = end !== undefined && !openShards[index]!.detectLostWrites(end, confirmed) && end.run === run
       // The shard has lost writes or was taken over. Report it as free, so that this process reopens it.
       if (!isIntact && owners[shard]?.id === this.#options.member.id) owners[shard] = undefined
     }
@@ -168,7 +172,7 @@ class DatabaseRegion implements SharedStorage {
   async open(shard: number): Promise<OpenedStorage | undefined> {
     const previous = this.#openedShards.get(shard)
     if (previous?.isOpen) return undefined
-    const opening = await this.#database.leases.open(shard, hex(this.#options.random.bytes(16)))
+    const opening = await this.#database.leases.open(shard, toHex(this.#options.random.bytes(16)))
     if (opening === undefined) return undefined
     previous?.detectLostWrites(opening)
     const storage = new ShardStorage(opening, this.#requests)

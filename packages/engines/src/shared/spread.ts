@@ -8,12 +8,12 @@ export interface ServerPosition {
   readonly count: number
 }
 
-type Connect = (part: ServerPosition) => Promise<SharedStorage>
+type Connect = (position: ServerPosition) => Promise<SharedStorage>
 
 /**
  * Connects to all servers. An unreachable one is retried later, while the others are already in use.
- * @param shards the number for a new region
- * @throws the first error if no server can be reached, or if one refuses the region
+ * @param shards the number of shards, if the region is new
+ * @throws if no server can be reached, or if any server refuses the region
  */
 export const connectToServers = async (count: number, shards: number, connect: Connect): Promise<SharedStorage> => {
   if (shards < count) refuseOption('shards', `is ${shards}, fewer than the ${count} servers`)
@@ -21,7 +21,8 @@ export const connectToServers = async (count: number, shards: number, connect: C
   const servers = Array.from({ length: count }, (_, index) => new Server(() => connect({ index, count })))
   const results = await Promise.allSettled(servers.map((server) => server.connect()))
   const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
-  const error = errors.find((each) => !isSojournError(each, 'STORE_FAILED')) ?? errors[count - 1]
+  // Fail on any error other than an outage. `errors[count - 1]` exists only if every server has failed.
+  const error = errors.find((reason) => !isSojournError(reason, 'STORE_FAILED')) ?? errors[count - 1]
   const connected = servers.flatMap(({ storage }) => storage ?? [])
   try {
     if (error !== undefined) throw error
@@ -94,7 +95,7 @@ class SpreadStorage implements SharedStorage {
     return this.#servers[shard % this.#servers.length]!.connectedStorage.open(shard)
   }
 
-  /** Notes are stored on the first server. */
+  /** The region's key-value notes are stored on the first server. */
   get notes(): SharedStorage['notes'] {
     return this.#servers[0]!.connectedStorage.notes
   }

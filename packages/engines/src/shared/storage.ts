@@ -13,14 +13,13 @@ import type {
 } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
-import { hex } from './bytes.js'
+import { toHex } from './bytes.js'
 import type { Append, ConfirmedShard, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
 import { lostWritesMessage, TAKEN_OVER_MESSAGE } from './fencing.js'
 import { PAGE_BYTES, PAGE_ROWS } from './pages.js'
 
-/** The largest batches, counted over all shards. */
-const MAX_APPENDS = 256
-const MAX_READS = 1_024
+const MAX_APPENDS_PER_BATCH = 256
+const MAX_READS_PER_BATCH = 1_024
 /** Read batches in flight at once. Append batches go one at a time, because each waits for the disk. */
 const MAX_READS_IN_FLIGHT = 4
 
@@ -39,20 +38,20 @@ export const createSharedRequests = (
   { clock, random, lost }: SharedStorageOptions,
   maxWaiting: number,
 ): SharedRequests => {
-  const bounds = { clock, maxWaiting, maxBytes: PAGE_BYTES }
-  const idPrefix = hex(random.bytes(8))
-  let count = 0
+  const batchLimits = { clock, maxWaiting, maxBytes: PAGE_BYTES }
+  const idPrefix = toHex(random.bytes(8))
+  let writeCount = 0
   return {
     database,
     onWritesLost: lost,
-    newId: () => `${idPrefix}${++count}`,
+    newId: () => `${idPrefix}${++writeCount}`,
     appends: new Batcher({
-      ...{ ...bounds, maxInFlight: 1, maxItems: MAX_APPENDS },
+      ...{ ...batchLimits, maxInFlight: 1, maxItems: MAX_APPENDS_PER_BATCH },
       sizeOf: ({ bytes }) => bytes.length,
       send: (appends) => database.append(appends),
     }),
     reads: new Batcher({
-      ...{ ...bounds, maxInFlight: MAX_READS_IN_FLIGHT, maxItems: MAX_READS },
+      ...{ ...batchLimits, maxInFlight: MAX_READS_IN_FLIGHT, maxItems: MAX_READS_PER_BATCH },
       sizeOf: ({ key }) => key.length,
       send: (keys) => database.readRows(keys),
     }),
@@ -62,7 +61,7 @@ export const createSharedRequests = (
 export class ShardStorage implements OpenedStorage {
   readonly journal: Journal
   readonly rows: ShardRows
-  /** The id of the physical database, which the `Storage` port calls `place`. */
+  /** The id of the physical database, which differs in a copy of it. */
   readonly place: string | undefined
   readonly #opening: OpenedShard
   readonly #requests: SharedRequests
@@ -92,7 +91,7 @@ export class ShardStorage implements OpenedStorage {
     }
   }
 
-  /** Returns true if the database lacks writes that it confirmed before `end` was read. Reports the loss only once. */
+  /** Returns true if the database has lost writes: its logs end at `end`, before writes that it had confirmed. */
   detectLostWrites(end: ShardEnd, { head, written } = this.confirmed): boolean {
     const lostWrites = Math.max(0, head - end.head) + Math.max(0, written - end.written)
     if (lostWrites === 0) return false
@@ -177,8 +176,8 @@ class ShardRows implements Rows {
   readonly #opening: OpenedShard
   readonly #requests: SharedRequests
   #lastWriteNumber: number
-  /** Writes are sent one at a time, so that a retry can recognize a write whose response was lost. */
-  #writing: Promise<unknown> = Promise.resolve()
+  /** The last queued write. Writes go one at a time, so that a retry can tell by its id whether it was applied. */
+  #lastWrite: Promise<unknown> = Promise.resolve()
 
   constructor(opening: OpenedShard, requests: SharedRequests) {
     this.#opening = opening
@@ -195,15 +194,15 @@ class ShardRows implements Rows {
   }
 
   write(writes: readonly RowWrite[]): Promise<void> {
-    const writing = this.#writing.then(() => this.#write(writes))
-    this.#writing = writing.catch(() => {})
-    return writing
+    const result = this.#lastWrite.then(() => this.#write(writes))
+    this.#lastWrite = result.catch(() => {})
+    return result
   }
 
   async #write(writes: readonly RowWrite[]): Promise<void> {
     if (writes.length === 0) return
     const { database, newId } = this.#requests
-    const latestPerKey = [...new Map(writes.map((write) => [hex(write.key), write])).values()]
+    const latestPerKey = [...new Map(writes.map((write) => [toHex(write.key), write])).values()]
     await database.writeRows({ opening: this.#opening, after: this.#lastWriteNumber, id: newId() }, latestPerKey)
     this.#lastWriteNumber++
   }

@@ -9,26 +9,23 @@ export const TLS_PARAMETERS = ['ca', 'cert', 'key'] as const
 /** Returns the options for a host, or undefined without TLS. It rereads the files, because certificates are renewed. */
 export type TlsOptionsProvider = (host: string) => ConnectionOptions | undefined
 
-/**
- * @param tlsScheme the scheme that turns TLS on
- * @param listedHosts the servers in the location
- * @throws INVALID_OPTION
- */
+/** @throws INVALID_OPTION if the URL has TLS parameters, but not the scheme `tlsScheme` that turns TLS on */
 export const parseTlsParameters = (
   { scheme, parameters }: Address,
   tlsScheme: string,
   listedHosts: readonly DatabaseHost[],
 ): TlsOptionsProvider => {
-  const given = TLS_PARAMETERS.filter((name) => parameters.has(name))
+  const presentParameters = TLS_PARAMETERS.filter((name) => parameters.has(name))
   if (scheme !== tlsScheme) {
-    if (given.length > 0) throw locationError(`${given[0]} is for TLS. Begin the address with ${tlsScheme}://`)
+    if (presentParameters.length > 0)
+      throw locationError(`${presentParameters[0]} is for TLS. Begin the address with ${tlsScheme}://`)
     return () => undefined
   }
-  const names = listedHosts.map(({ host }) => host)
+  const listedNames = listedHosts.map(({ host }) => host)
   return (host) => ({
-    ...Object.fromEntries(given.map((name) => [name, readText(parameters.get(name)!, name)])),
+    ...Object.fromEntries(presentParameters.map((name) => [name, readText(parameters.get(name)!, name)])),
     // A cluster may redirect to addresses that are not in its certificate, so also accept the listed names.
-    ...(!names.includes(host) && { checkServerIdentity: checkIdentityOr(names) }),
+    ...(!listedNames.includes(host) && { checkServerIdentity: checkIdentityOr(listedNames) }),
     // The SNI server name must not be an IP address.
     ...(!/^[\d.]+$|:/.test(host) && { servername: host }),
   })
