@@ -14,12 +14,11 @@ import { mongodbStore } from './mongodb.js'
 import { postgresStore } from './postgres.js'
 import { type ArchiveEntry, type ArchiveStore, sanitize } from './store.js'
 
-/** A connection to an archive. */
 export interface Archive {
   /** Returns the matching entries, latest first. */
   find(options?: FindOptions): Promise<ArchiveEntry[]>
   /**
-   * Deletes the entries of a subject. Entries of its earlier logins that arrive later are dropped.
+   * Deletes the entries of a subject (a user), including those of its earlier logins that have yet to arrive.
    * @returns the number of deleted entries
    */
   forget(subject: string): Promise<number>
@@ -27,14 +26,14 @@ export interface Archive {
 }
 
 /** Connects to the backend that the `to` option names: a directory, MongoDB or PostgreSQL. */
-export const connectStore = async (input: ArchiveOptions['to'], destination: Destination): Promise<ArchiveStore> => {
-  const to = typeof input === 'string' ? input : String(await input())
+export const connectStore = async (target: ArchiveOptions['to'], destination: Destination): Promise<ArchiveStore> => {
+  const to = typeof target === 'string' ? target : String(await target())
   checkOption(to, 'the result of to()', ARCHIVE_OPTIONS.to)
   if (to.startsWith('file:')) return new DirectoryStore(resolve(pathOfUrl(to)))
   return to.startsWith('mongodb') ? mongodbStore(to, destination) : postgresStore(to, destination)
 }
 
-/** Hashes a subject (a user), so that its erasure can be recorded without keeping its name. */
+/** Hashes a subject, so that its erasure can be recorded without keeping its name. */
 export const erasureHash = (subject: string): string => hash('sha256', `sojourn erasure of ${subject}`, 'hex')
 
 /**
@@ -63,9 +62,9 @@ export const openArchive = async (to: ArchiveOptions['to'], clock: Clock = syste
       if ('subject' in options) checkOption(options.subject, 'subject', FIND_OPTIONS.subject)
       return destination.run(() => store.find({ ...query, subject: query.subject && sanitize(query.subject) }))
     },
-    async forget(input) {
-      checkOption(input, 'subject', FIND_OPTIONS.subject)
-      const subject = sanitize(input)
+    async forget(rawSubject) {
+      checkOption(rawSubject, 'subject', FIND_OPTIONS.subject)
+      const subject = sanitize(rawSubject)
       await destination.run(() => store.recordErasure({ hash: erasureHash(subject), time: new Date(clock.now()) }))
       return destination.run(() => store.erase(subject))
     },

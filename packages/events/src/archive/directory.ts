@@ -14,18 +14,18 @@ const dayFileOf = (time: Date | string): string => `${new Date(time).toISOString
 /** Yields the lines that contain `text`, with their offsets. Searching the bytes avoids parsing most lines. */
 const linesWith = async function* (file: FileHandle, text: string): AsyncGenerator<[line: Buffer, offset: number]> {
   const needle = Buffer.from(text)
-  let rest = Buffer.alloc(0)
+  let unread = Buffer.alloc(0)
   let offset = 0
   for await (const chunk of file.createReadStream({ start: 0, autoClose: false })) {
-    rest = Buffer.concat([rest, chunk])
-    for (let end = rest.indexOf(NEWLINE); end >= 0; end = rest.indexOf(NEWLINE)) {
-      const line = rest.subarray(0, end)
+    unread = Buffer.concat([unread, chunk])
+    for (let end = unread.indexOf(NEWLINE); end >= 0; end = unread.indexOf(NEWLINE)) {
+      const line = unread.subarray(0, end)
       if (line.includes(needle)) yield [line, offset]
-      rest = rest.subarray(end + 1)
+      unread = unread.subarray(end + 1)
       offset += end + 1
     }
   }
-  if (rest.includes(needle)) yield [rest, offset]
+  if (unread.includes(needle)) yield [unread, offset]
 }
 
 /** Parses a line. Returns undefined if it was erased or is incomplete. */
@@ -68,19 +68,21 @@ export class DirectoryStore implements ArchiveStore {
     for (const name of new Set(files))
       await appendLines(
         join(this.#directory, name),
-        entries.filter((_, at) => files[at] === name),
+        entries.filter((_, index) => files[index] === name),
       )
   }
 
   async find(query: ArchiveQuery): Promise<ArchiveEntry[]> {
+    // The default "{" occurs in every entry, so a query without a subject or handle parses all lines.
     const { subject, handle = '{', since, until, limit } = query
     let found: ArchiveEntry[] = []
-    for (const name of await this.#dayFiles()) {
+    for (const name of await this.#dayFilesLatestFirst()) {
       if (found.length === limit || (since && name < dayFileOf(since))) break
       if (until && name > dayFileOf(until)) continue
       await withFile(join(this.#directory, name), 'r', async (file) => {
         for await (const [line] of linesWith(file, subject === undefined ? handle : subjectField(subject))) {
           const entry = parseEntry(line)
+          // Trim whenever twice the limit has accumulated, to bound the memory.
           if (entry && matches(entry, query) && found.push(entry) > 2 * limit) found = latestEntries(found, limit)
         }
       }).catch(ignoreMissing)
@@ -89,10 +91,10 @@ export class DirectoryStore implements ArchiveStore {
     return found
   }
 
-  /** Overwrites lines with spaces, because a rewritten file would lose the lines that others append meanwhile. */
+  /** Blanks lines in place, because rewriting the file would lose the lines that other processes append meanwhile. */
   async erase(subject: string): Promise<number> {
     const ids = new Set<string>()
-    for (const name of await this.#dayFiles())
+    for (const name of await this.#dayFilesLatestFirst())
       await withFile(join(this.#directory, name), 'r+', async (file) => {
         for await (const [line, offset] of linesWith(file, subjectField(subject))) {
           const entry = parseEntry(line)
@@ -112,22 +114,21 @@ export class DirectoryStore implements ArchiveStore {
   }
 
   async findErasures(hashes: readonly string[]): Promise<ErasureRecord[]> {
-    const read = async (hash: string): Promise<ErasureRecord[]> => {
+    const readErasure = async (hash: string): Promise<ErasureRecord[]> => {
       const text = await readFile(join(this.#erasuresDirectory, hash), 'utf8').catch(ignoreMissing)
       const time = text?.split('\n').map(tryParseJson).findLast(Boolean)
       return time ? [{ hash, time: new Date(time as string) }] : []
     }
-    return (await Promise.all(hashes.map(read))).flat()
+    return (await Promise.all(hashes.map(readErasure))).flat()
   }
 
   async prune(before: Date): Promise<boolean> {
-    for (const name of await this.#dayFiles())
+    for (const name of await this.#dayFilesLatestFirst())
       if (name < dayFileOf(before)) await rm(join(this.#directory, name), { force: true })
     return false
   }
 
-  /** Lists the day files, latest first. */
-  async #dayFiles(): Promise<string[]> {
+  async #dayFilesLatestFirst(): Promise<string[]> {
     return (await readdir(this.#directory))
       .filter((name) => DAY_FILE.test(name))
       .sort()

@@ -2,11 +2,11 @@
 import { SojournError } from '@sojourn/core/internal'
 import type * as Mongo from 'mongodb'
 import { type Destination, loadPackage } from '../sinks/destination.js'
-import { type ArchiveEntry, type ArchiveStore, entryOfRow, PRUNE_ENTRIES } from './store.js'
+import { type ArchiveEntry, type ArchiveStore, DELETE_BATCH_SIZE, entryOfRow } from './store.js'
 
 const COLLECTION = 'sojourn_archive'
 const DUPLICATE_KEY = 11_000
-const CONNECT_MS = 15_000
+const CONNECT_TIMEOUT_MS = 15_000
 
 interface TimedDocument {
   readonly _id: string
@@ -18,7 +18,7 @@ const toMaps = (value: unknown): unknown => {
   if (typeof value !== 'object' || value === null) return value
   return Array.isArray(value)
     ? value.map(toMaps)
-    : new Map(Object.entries(value).map(([name, each]) => [name, toMaps(each)]))
+    : new Map(Object.entries(value).map(([name, field]) => [name, toMaps(field)]))
 }
 
 const documentOf = ({ id, ...entry }: ArchiveEntry) => ({
@@ -42,7 +42,7 @@ const connect = async (url: string, destination: Destination): Promise<Mongo.Db>
       w: 'majority',
       readPreference: 'primary',
       ignoreUndefined: true,
-      serverSelectionTimeoutMS: CONNECT_MS,
+      serverSelectionTimeoutMS: CONNECT_TIMEOUT_MS,
     })
   } catch (error) {
     throw new SojournError('INVALID_OPTION', (error as Error).message.replace(/mongodb\S*:\/\/.*/s, 'the URL'))
@@ -82,10 +82,10 @@ export const mongodbStore = async (url: string, destination: Destination): Promi
       (await erasures.find({ _id: { $in: hashes } }).toArray()).map(({ _id, time }) => ({ hash: _id, time })),
     async prune(before) {
       const expired = await entries
-        .find({ time: { $lt: before } }, { projection: { _id: 1 }, limit: PRUNE_ENTRIES })
+        .find({ time: { $lt: before } }, { projection: { _id: 1 }, limit: DELETE_BATCH_SIZE })
         .toArray()
       await entries.deleteMany({ _id: { $in: expired.map(({ _id }) => _id) } })
-      return expired.length === PRUNE_ENTRIES
+      return expired.length === DELETE_BATCH_SIZE
     },
   }
 }

@@ -1,6 +1,6 @@
 /** Stores the archive in PostgreSQL. docs/events.md describes the tables. */
 import type { Destination } from '../sinks/destination.js'
-import { type ArchiveStore, type ErasureRecord, entryOfRow, PRUNE_ENTRIES } from './store.js'
+import { type ArchiveStore, DELETE_BATCH_SIZE, type ErasureRecord, entryOfRow } from './store.js'
 
 const COLUMNS = 'id, subject, handle, type, reason, time, created_at, region, device, auth, data'
 
@@ -28,12 +28,12 @@ export const postgresStore = async (url: string, destination: Destination): Prom
   const { prefix, query, execute } = connection
   const [table, erasures] = [connection.table('archive'), connection.table('archive_erasures')]
   const deleteBatch = async (condition: string, value: unknown): Promise<number> => {
-    const selectIds = `select id from ${table} where ${condition} order by time limit ${PRUNE_ENTRIES}`
+    const selectIds = `select id from ${table} where ${condition} order by time limit ${DELETE_BATCH_SIZE}`
     return (await query(`delete from ${table} where id = any(array(${selectIds})) returning 1`, [value])).length
   }
   /**
-   * Waits until a synchronous standby has an existing row, which can be visible before the standby has it. Locking the
-   * row makes this transaction wait for the standby, but requires the update privilege.
+   * Waits until a synchronous standby has a row that an earlier attempt inserted: the primary can show the row first.
+   * Locking the row makes this transaction wait for the standby, but requires the update privilege.
    */
   const awaitStandby = async (id: string): Promise<void> => {
     const privileges = await query("select where has_table_privilege($1, 'update')", [table])
@@ -50,14 +50,14 @@ export const postgresStore = async (url: string, destination: Destination): Prom
       const rows = JSON.stringify(entries.map((entry) => ({ ...entry, created_at: entry.createdAt })))
       // Insert in id order, because two regions that insert the same entries could otherwise deadlock.
       const source = `select ${COLUMNS} from jsonb_populate_recordset(null::${table}, $1) order by id`
-      const added = await query(`insert into ${table} (${COLUMNS}) ${source} on conflict do nothing returning 1`, [
+      const inserted = await query(`insert into ${table} (${COLUMNS}) ${source} on conflict do nothing returning 1`, [
         rows,
       ])
-      if (added.length === 0) await awaitStandby(entries[0]!.id)
+      if (inserted.length === 0) await awaitStandby(entries[0]!.id)
     },
     async find(filter) {
       const conditions = CONDITIONS.filter(([name]) => filter[name] !== undefined)
-      const where = ['true', ...conditions.map(([, condition], at) => `${condition} $${at + 2}`)].join(' and ')
+      const where = ['true', ...conditions.map(([, condition], index) => `${condition} $${index + 2}`)].join(' and ')
       const columns = COLUMNS.replace('created_at', 'created_at as "createdAt"')
       const values = [filter.limit, ...conditions.map(([name]) => filter[name])]
       return (await query(`select ${columns} from ${table} where ${where} order by time desc limit $1`, values)).map(
@@ -75,6 +75,6 @@ export const postgresStore = async (url: string, destination: Destination): Prom
       await query(`insert into ${erasures} values ($1, $2) on conflict (hash) do update set time = $2`, [hash, time])
     },
     findErasures: (hashes) => query<ErasureRecord>(`select hash, time from ${erasures} where hash = any($1)`, [hashes]),
-    prune: async (before) => (await deleteBatch('time < $1', before)) === PRUNE_ENTRIES,
+    prune: async (before) => (await deleteBatch('time < $1', before)) === DELETE_BATCH_SIZE,
   }
 }

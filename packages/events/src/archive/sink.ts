@@ -1,33 +1,33 @@
-/** The event sink that writes ended sessions to the archive, and deletes entries that are older than `keep`. */
+/** The event sink that writes ended sessions to the archive, and deletes entries older than the option `keep`. */
 import { ARCHIVE_OPTIONS, ARCHIVED_TYPES, type EventSink, settingsReader, type Timer } from '@sojourn/core/internal'
-import { type Destination, sinkOf } from '../sinks/destination.js'
+import { createSink, type Destination } from '../sinks/destination.js'
 import type { ArchiveOptions } from '../sinks/options.generated.js'
 import { connectStore, erasureHash } from './archive.js'
 import { type ArchiveEntry, type ArchiveStore, entriesOf } from './store.js'
 
 const PRUNE_INTERVAL_MS = 60_000
 
-/** Returns the entries whose subject was erased after the session logged in. */
-const erasedAmong = async (entries: readonly ArchiveEntry[], store: ArchiveStore): Promise<ArchiveEntry[]> => {
+/** Returns the entries whose subject (user) was erased after the session logged in. */
+const findErased = async (entries: readonly ArchiveEntry[], store: ArchiveStore): Promise<ArchiveEntry[]> => {
   const withSubject = entries.filter(({ subject }) => subject !== undefined)
   if (withSubject.length === 0) return []
   const hashes = withSubject.map(({ subject }) => erasureHash(subject!))
   const erasures = new Map((await store.findErasures([...new Set(hashes)])).map(({ hash, time }) => [hash, time]))
-  return withSubject.filter(({ auth, createdAt, time }, at) => {
-    const erasedAt = erasures.get(hashes[at]!)
+  return withSubject.filter(({ auth, createdAt, time }, index) => {
+    const erasedAt = erasures.get(hashes[index]!)
     return erasedAt !== undefined && new Date(auth?.time ?? createdAt ?? time) <= erasedAt
   })
 }
 
-/** Inserts entries, except those of subjects (users) that have been erased. */
+/** Inserts entries, except those of erased subjects. */
 export const writeEntries = async (entries: readonly ArchiveEntry[], store: ArchiveStore): Promise<void> => {
-  const erased = new Set(await erasedAmong(entries, store))
-  const kept = entries.filter((entry) => !erased.has(entry))
-  if (kept.length === 0) return
-  await store.insert(kept)
-  // `forget` records an erasure before it deletes. A concurrent erasure has therefore either deleted these entries
-  // already, or is visible to this second check.
-  for (const subject of new Set((await erasedAmong(kept, store)).map((entry) => entry.subject!)))
+  const erased = new Set(await findErased(entries, store))
+  const remaining = entries.filter((entry) => !erased.has(entry))
+  if (remaining.length === 0) return
+  await store.insert(remaining)
+  // An erasure may have run during the insert. `Archive.forget` records an erasure before it deletes, so either it has
+  // deleted these entries, or this second check sees it.
+  for (const subject of new Set((await findErased(remaining, store)).map((entry) => entry.subject!)))
     await store.erase(subject)
 }
 
@@ -39,21 +39,21 @@ const startPruning = async (store: ArchiveStore, keepMs: number, destination: De
   const prune = async (): Promise<void> => {
     const hasMore = await store.prune(new Date(clock.now() - keepMs))
     destination.checkOpen()
-    // A failure closes the connection. The next batch then reopens the sink, which reports a lasting cause.
+    // A failure closes the connection. The next batch then reopens the sink, and reports the error if it persists.
     timer = clock.after(hasMore ? 1 : PRUNE_INTERVAL_MS, () => prune().catch(() => destination.close()))
   }
   await prune()
 }
 
 /**
- * Creates the sink that implements the `archive` option of a region. If you list it in `events` instead, it fills the
- * archive without delaying purges.
+ * Creates the sink behind the `archive` option of a region. With that option, an expired session is purged from the
+ * disk only once it is archived. If you list the sink in `events` instead, purges do not wait for it.
  * @example archiveSink({ to: 'postgres://audit@db.example.net/shop', keep: '90d', data: ['/user'] })
  * @throws INVALID_OPTION
  */
 export const archiveSink = (options: ArchiveOptions): EventSink => {
   const { to, keep, data } = settingsReader(ARCHIVE_OPTIONS, 'archive')(options)
-  return sinkOf('archive', 'the archive', { types: ARCHIVED_TYPES, data }, async (destination) => {
+  return createSink('archive', 'the archive', { types: ARCHIVED_TYPES, data }, async (destination) => {
     const store = await connectStore(to, destination)
     await store.create()
     if (keep !== undefined) await startPruning(store, keep, destination)

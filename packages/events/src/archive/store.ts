@@ -13,6 +13,7 @@ import {
 export interface ArchiveEntry {
   /** The id of the event. */
   readonly id: string
+  /** The user that the session belonged to. */
   readonly subject?: string
   readonly handle: SessionKey
   /** `revived` cancels an earlier `expired`. */
@@ -36,14 +37,13 @@ export interface ArchiveQuery {
   readonly limit: number
 }
 
-/** Records that a subject was erased, without naming it. */
+/** Records that a subject (a user) was erased. It holds only a hash of the subject. */
 export interface ErasureRecord {
   readonly hash: string
   readonly time: Date
 }
 
 export interface ArchiveStore {
-  /** Creates tables and indexes that are missing. */
   create(): Promise<void>
   /** Rejects if the archive was never created. */
   check(): Promise<unknown>
@@ -55,14 +55,13 @@ export interface ArchiveStore {
   erase(subject: string): Promise<number>
   /** Records that a subject was erased, so that its late entries can be dropped. */
   recordErasure(erasure: ErasureRecord): Promise<void>
-  /** Returns the recorded erasures of these hashed subjects. */
   findErasures(hashes: readonly string[]): Promise<readonly ErasureRecord[]>
   /** Deletes some of the entries that are older than `before`. @returns true if there may be more */
   prune(before: Date): Promise<boolean>
 }
 
 /** The most entries that one statement deletes, so that it does not block inserts for long. */
-export const PRUNE_ENTRIES = 5_000
+export const DELETE_BATCH_SIZE = 5_000
 
 /** Matches JSON escapes. The first group captures NUL and lone surrogates, which `JSON.stringify` always escapes. */
 const ESCAPES = /\\(?:(u0000|ud[89a-f]..)|.)/g
@@ -74,11 +73,14 @@ const ESCAPES = /\\(?:(u0000|ud[89a-f]..)|.)/g
 export const sanitize = <T>(value: T): T =>
   JSON.parse(JSON.stringify(value).replace(ESCAPES, (text, forbidden) => (forbidden ? '\ufffd' : text)))
 
-/** Converts an event to zero or one entries. After a gap, `state` events stand in for the missed transitions. */
+/**
+ * Converts an event to zero or one entries. A sink that fell too far behind gets a `state` event for each changed
+ * session instead of the events that it missed, so a `state` of `ended` or `expired` also makes an entry.
+ */
 export const entriesOf = (event: CloudEvent): ArchiveEntry[] => {
   const { subject: handle, region } = event
   const { state = eventKind(event), subject, reason, createdAt, device, auth, session: data } = event.data
-  const type = ARCHIVED_TYPES.find((each) => each === state)
+  const type = ARCHIVED_TYPES.find((archivedType) => archivedType === state)
   if (type === undefined) return []
   // An entry without details gets a different id, so that it cannot displace a complete one from another region.
   const id = createdAt === undefined && !event.id.endsWith(PARTIAL_SUFFIX) ? event.id + PARTIAL_SUFFIX : event.id

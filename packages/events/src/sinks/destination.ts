@@ -11,11 +11,11 @@ import {
   SojournError,
 } from '@sojourn/core/internal'
 
-/** The longest wait for a close, so that an unresponsive server cannot delay a shutdown. */
-const CLOSE_MS = 2_000
-/** The longest wait for a call. It only matters for callers without their own timeout, such as CLI commands. */
-const CALL_MS = 10 * 60_000
-const MAX_CAUSES = 8
+/** Limits the wait for a close, so that an unresponsive server cannot delay a shutdown. */
+const CLOSE_TIMEOUT_MS = 2_000
+/** Only matters for callers without their own timeout, such as CLI commands. */
+const CALL_TIMEOUT_MS = 10 * 60_000
+const MAX_CAUSE_DEPTH = 8
 
 /** Imports an optional driver in a way that bundlers do not follow. @throws INVALID_OPTION if it is not installed */
 export const loadPackage = async <T>(name: string, install = name): Promise<T> => {
@@ -29,16 +29,16 @@ export const loadPackage = async <T>(name: string, install = name): Promise<T> =
 /** Collects the messages of an error and its causes, because drivers nest the useful one. */
 const reasonsOf = (error: unknown, depth = 0): string[] => {
   if (isSojournError(error)) return [messageOf(error)]
-  if (!(error instanceof Error) || depth === MAX_CAUSES) return []
-  const inner = error.cause ?? (error as AggregateError).errors?.at(-1)
-  return [error.message.replace(/\.$/, ''), ...reasonsOf(inner, depth + 1)].filter((text) => text !== '')
+  if (!(error instanceof Error) || depth === MAX_CAUSE_DEPTH) return []
+  const cause = error.cause ?? (error as AggregateError).errors?.at(-1)
+  return [error.message.replace(/\.$/, ''), ...reasonsOf(cause, depth + 1)].filter((text) => text !== '')
 }
 
 export class Destination {
   readonly clock: Clock
   readonly #name: string
-  readonly #releases: (() => unknown)[] = []
-  readonly #pendingRejections = new Set<(error: Error) => void>()
+  readonly #cleanups: (() => unknown)[] = []
+  readonly #pendingRejects = new Set<(error: Error) => void>()
   #isClosed = false
 
   /** @param name identifies the destination in errors, and must not contain credentials */
@@ -52,13 +52,13 @@ export class Destination {
    * @throws SINK_FAILED if the destination was closed while the resource was being opened
    */
   addResource<T>(resource: T, release: (resource: T) => unknown): T {
-    this.#releases.push(() => release(resource))
+    this.#cleanups.push(() => release(resource))
     if (this.#isClosed) void this.close()
     this.checkOpen()
     return resource
   }
 
-  /** Stops abandoned work. @throws SINK_FAILED if the destination is closed */
+  /** Lets background work stop after a close. @throws SINK_FAILED if the destination is closed */
   checkOpen(): void {
     if (this.#isClosed) throw new SojournError('SINK_FAILED', 'the connection is closed')
   }
@@ -70,7 +70,7 @@ export class Destination {
   async run<T>(work: () => Promise<T>): Promise<T> {
     try {
       this.checkOpen()
-      return await this.#withTimeout(CALL_MS, work())
+      return await this.#withTimeout(CALL_TIMEOUT_MS, work())
     } catch (cause) {
       const code = isSojournError(cause, 'INVALID_OPTION') ? cause.code : 'SINK_FAILED'
       // The driver's error is not attached as the cause, because it may contain credentials and events.
@@ -80,9 +80,9 @@ export class Destination {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const fail of this.#pendingRejections) fail(new Error('the connection is closed'))
-    const released = Promise.allSettled(this.#releases.splice(0).map(async (release) => release()))
-    await this.#withTimeout(CLOSE_MS, released).catch(() => {})
+    for (const fail of this.#pendingRejects) fail(new Error('the connection is closed'))
+    const released = Promise.allSettled(this.#cleanups.splice(0).map(async (release) => release()))
+    await this.#withTimeout(CLOSE_TIMEOUT_MS, released).catch(() => {})
   }
 
   async #withTimeout<T>(limitMs: number, work: Promise<T>): Promise<T> {
@@ -93,27 +93,27 @@ export class Destination {
     })
     const timer = this.clock.after(limitMs, () => fail(new Error(`no answer within ${limitMs} ms`)))
     timer.hold()
-    this.#pendingRejections.add(fail)
+    this.#pendingRejects.add(fail)
     try {
       return await outcome
     } finally {
       timer.cancel()
-      this.#pendingRejections.delete(fail)
+      this.#pendingRejects.delete(fail)
     }
   }
 }
 
-type SinkTraits = Omit<EventSink, 'name' | 'open' | 'send' | 'close'> & { readonly name?: string | undefined }
+type SinkProperties = Omit<EventSink, 'name' | 'open' | 'send' | 'close'> & { readonly name?: string | undefined }
 
 /**
- * Builds a sink that can be closed at any time and opened again.
- * @param destinationName the destination's name for errors
- * @param connect returns the `send` of a new connection
+ * Builds a sink that can be closed at any time and opened again. Each `open` creates a new `Destination`.
+ * @param kind the sink's default name, such as `kafka`
+ * @param connect connects, and returns the function that sends a batch over that connection
  */
-export const sinkOf = (
+export const createSink = (
   kind: string,
   destinationName: string,
-  { name = kind, types, data, records, maxBatchEvents, deadLetters }: SinkTraits,
+  { name = kind, types, data, records, maxBatchEvents, deadLetters }: SinkProperties,
   connect: (destination: Destination) => Promise<EventSink['send']>,
 ): EventSink => {
   let current: { readonly destination: Destination; send?: EventSink['send'] } | undefined

@@ -7,7 +7,7 @@ import type { FileOptions, KafkaOptions, NatsOptions, RabbitmqOptions, WebhookOp
 import { FILE_OPTIONS } from './options.js'
 import { rabbitmqSink } from './rabbitmq.js'
 import { stdoutSink } from './stdout.js'
-import { parseQueryOptions, pathOfUrl, splitAt } from './url.js'
+import { parseQueryOptions, pathOfUrl, splitAtFirst } from './url.js'
 import { webhookSink } from './webhook.js'
 
 /** The options of all kinds of sinks. Each kind rejects the options of the others. */
@@ -21,9 +21,9 @@ export type AnySinkOptions = Omit<
  * @example sinkFromUrl('kafka://broker:9092/sessions?types=ended,expired&tls')
  * @throws INVALID_OPTION
  */
-export const sinkFromUrl = (given: string, options: AnySinkOptions = {}): EventSink => {
-  const url = String(given).trim()
-  const [base, query] = splitAt(url, '?')
+export const sinkFromUrl = (rawUrl: string, options: AnySinkOptions = {}): EventSink => {
+  const url = String(rawUrl).trim()
+  const [base, query] = splitAtFirst(url, '?')
   if (/^kafka:/i.test(url)) return kafkaSink({ ...options, url })
   if (/^nats:/i.test(url)) return natsSink({ ...options, url })
   if (/^amqps?:/i.test(url)) return rabbitmqSink({ ...options, url })

@@ -9,11 +9,11 @@ import { SojournError } from '@sojourn/core/internal'
 export const NEWLINE = 0x0a
 
 /** Characters that `JSON.stringify` does not escape, but that can control a terminal or reorder a line. */
-const CONTROLS = /[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g
+const CONTROL_CHARACTERS = /[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g
 const escapeControl = (control: string): string => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`
 
 export const jsonLines = (values: readonly object[]): string =>
-  values.map((value) => `${JSON.stringify(value).replace(CONTROLS, escapeControl)}\n`).join('')
+  values.map((value) => `${JSON.stringify(value).replace(CONTROL_CHARACTERS, escapeControl)}\n`).join('')
 
 /** A `catch` handler that ignores ENOENT, because another process may have rotated or deleted the file. */
 export const ignoreMissing = (error: NodeJS.ErrnoException): undefined => {
@@ -49,6 +49,7 @@ export const appendLines = (path: string, values: readonly object[], mode = 0o60
       if ((await file.write(bytes)).bytesWritten < bytes.length)
         throw new SojournError('SINK_FAILED', 'the disk is full')
       await file.datasync()
+      // A new file is durable only once its directory is synced too.
       if (size === 0 && process.platform !== 'win32') await withFile(dirname(path), 'r', (folder) => folder.sync())
     },
     mode,

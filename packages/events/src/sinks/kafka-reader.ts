@@ -33,9 +33,9 @@ export const readKafka = async function* (url: string): AsyncGenerator<readonly 
   const consumer = source.addResource(new Consumer({ ...clientOptions(), groupId: 'sojourn' }), (opened) =>
     opened.close(),
   )
-  const offsetsAt = (timestamp: bigint) =>
+  const listOffsets = (timestamp: bigint) =>
     source.run(async () => (await consumer.listOffsets({ topics: [topic], timestamp })).get(topic)!)
-  const batchesAt = async (partition: number, fetchOffset: bigint): Promise<Kafka.RecordsBatch[]> => {
+  const fetchBatches = async (partition: number, fetchOffset: bigint): Promise<Kafka.RecordsBatch[]> => {
     const { id, partitions } = (await consumer.metadata({ topics: [topic] })).topics.get(topic)!
     const partitionRequest = {
       partition,
@@ -49,16 +49,16 @@ export const readKafka = async function* (url: string): AsyncGenerator<readonly 
       topics: [{ topicId: id, partitions: [partitionRequest] }],
     })
     const batches = responses[0]?.partitions[0]?.records
-    // Treating this as the end of the partition could miss a logout.
+    // Taking an empty response for the end of the partition could miss a logout.
     if (!batches?.length)
       throw new SojournError('SINK_FAILED', `partition ${partition} has nothing at offset ${fetchOffset}. Try again`)
     return batches
   }
   try {
-    for (const [partition, first] of (await offsetsAt(ListOffsetTimestamps.EARLIEST)).entries()) {
-      const end = (await offsetsAt(ListOffsetTimestamps.LATEST))[partition]!
-      for (let offset = first; offset < end; )
-        for (const batch of await source.run(() => batchesAt(partition, offset))) {
+    for (const [partition, firstOffset] of (await listOffsets(ListOffsetTimestamps.EARLIEST)).entries()) {
+      const endOffset = (await listOffsets(ListOffsetTimestamps.LATEST))[partition]!
+      for (let offset = firstOffset; offset < endOffset; )
+        for (const batch of await source.run(() => fetchBatches(partition, offset))) {
           yield eventsIn(batch, offset, partition)
           // Compaction may have removed the last records of a batch, but leaves its range of offsets.
           offset = batch.firstOffset + BigInt(batch.lastOffsetDelta + 1)

@@ -13,7 +13,7 @@ type Codec = (typeof Kafka.compressionsAlgorithms)['snappy']
 
 const patchedCodecs = new WeakSet<Codec>()
 
-/** Patches the driver's codec, which has no option for this. Unframed input is decompressed as before. */
+/** Patches the driver's codec, which has no option for this. Unframed input goes to the original function. */
 export const addSnappyFraming = (codec: Codec): void => {
   if (patchedCodecs.has(codec)) return
   patchedCodecs.add(codec)
@@ -22,10 +22,10 @@ export const addSnappyFraming = (codec: Codec): void => {
     const bytes = Buffer.isBuffer(data) ? data : data.buffer
     if (!MAGIC.equals(bytes.subarray(0, MAGIC.length))) return decompressSync(data)
     const blocks: Buffer[] = []
-    for (let at = HEADER_BYTES; at < bytes.length; ) {
-      const start = at + LENGTH_BYTES
-      at = start + bytes.readUInt32BE(at)
-      blocks.push(decompressSync(bytes.subarray(start, at)))
+    for (let offset = HEADER_BYTES; offset < bytes.length; ) {
+      const start = offset + LENGTH_BYTES
+      offset = start + bytes.readUInt32BE(offset)
+      blocks.push(decompressSync(bytes.subarray(start, offset)))
     }
     return Buffer.concat(blocks)
   }

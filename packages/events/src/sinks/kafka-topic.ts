@@ -8,7 +8,7 @@ import { KAFKA_OPTIONS } from './options.js'
 import { parseBrokerUrl, settingsWithUrl } from './url.js'
 
 const STANDARD_PORT = 9092
-/** The driver's retries are long enough for a leader election. The outbox retries longer failures. */
+/** The driver retries long enough for a leader election. After that, the region sends the batch again later. */
 const RETRY_OPTIONS = { timeout: 20_000, connectTimeout: 20_000, retries: 8, retryDelay: 250 }
 
 export const loadKafka = () => loadPackage<typeof Kafka>('@platformatic/kafka', '@platformatic/kafka@1')

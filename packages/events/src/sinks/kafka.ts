@@ -1,7 +1,7 @@
 /** The sink that produces events to a Kafka topic. */
 import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, type EventSink, KEY_BYTES, type RejectedEvent, SojournError } from '@sojourn/core/internal'
-import { sinkOf } from './destination.js'
+import { createSink } from './destination.js'
 import { kafkaTopic, loadKafka } from './kafka-topic.js'
 import type { KafkaOptions } from './options.generated.js'
 import { CONTENT_TYPE } from './session-queues.js'
@@ -15,9 +15,11 @@ const BROKER_DEFAULT = -1
 const TOO_LARGE_CODES = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']
 
 /**
- * Converts an event to messages. Compaction keeps the last message of each key, which may come from a snapshot or from
- * a region that had not seen the logout yet. The record of an ended session therefore gets a unique key that nothing
- * overwrites, and a second message without a value deletes the session's data.
+ * Converts an event to messages, usually one with the session's handle (its public name) as the key.
+ *
+ * With the option `records`, the topic is compacted, so only the last message of each key survives. A logout could then
+ * be overwritten by a snapshot, or by a region that has not seen it yet. So an ended session gets two messages: its
+ * record under a unique key, and a tombstone that deletes the session's data under the usual key.
  */
 const messagesOf = ({ id, subject = id, data }: CloudEvent, value: Buffer, topic: string): Message[] => {
   const key = Buffer.from(subject)
@@ -31,11 +33,11 @@ const messagesOf = ({ id, subject = id, data }: CloudEvent, value: Buffer, topic
 const ensureTopic = async (admin: Kafka.Admin, { topic, settings }: ReturnType<typeof kafkaTopic>): Promise<void> => {
   if ((await admin.listTopics()).includes(topic)) return
   if (!settings.create) throw new SojournError('SINK_FAILED', `the topic ${topic} does not exist, and create is false`)
-  const compacted = [
+  const compactionConfigs = [
     { name: 'cleanup.policy', value: 'compact,delete' },
     { name: 'retention.ms', value: `${settings.recordRetention}` },
   ]
-  const configs = settings.records ? compacted : []
+  const configs = settings.records ? compactionConfigs : []
   try {
     await admin.createTopics({ topics: [topic], partitions: BROKER_DEFAULT, replicas: BROKER_DEFAULT, configs })
   } catch (error) {
@@ -53,20 +55,20 @@ const createBatchSender = (produce: (messages: Message[]) => Promise<boolean>, t
   let requestBytes = maxBytes
   return async (events: readonly CloudEvent[]): Promise<RejectedEvent[]> => {
     const rejected: RejectedEvent[] = []
-    const waiting = events.flatMap((event) => {
+    const unsent = events.flatMap((event) => {
       const value = Buffer.from(JSON.stringify(event))
       const bytes = value.length + OVERHEAD_BYTES
       if (bytes <= maxBytes) return { id: event.id, bytes, messages: messagesOf(event, value, topic) }
       rejected.push({ id: event.id, reason: `${bytes} bytes exceed maxBatchBytes` })
       return []
     })
-    while (waiting.length > 0) {
-      let { bytes } = waiting[0]!
+    while (unsent.length > 0) {
+      let { bytes } = unsent[0]!
       let count = 1
-      while (count < waiting.length && bytes + waiting[count]!.bytes <= requestBytes) bytes += waiting[count++]!.bytes
-      if (await produce(waiting.slice(0, count).flatMap(({ messages }) => messages))) waiting.splice(0, count)
+      while (count < unsent.length && bytes + unsent[count]!.bytes <= requestBytes) bytes += unsent[count++]!.bytes
+      if (await produce(unsent.slice(0, count).flatMap(({ messages }) => messages))) unsent.splice(0, count)
       else if (count > 1) requestBytes = bytes / 2
-      else rejected.push({ id: waiting.shift()!.id, reason: `${bytes} bytes exceed the topic's max.message.bytes` })
+      else rejected.push({ id: unsent.shift()!.id, reason: `${bytes} bytes exceed the topic's max.message.bytes` })
     }
     return rejected
   }
@@ -80,7 +82,7 @@ const createBatchSender = (produce: (messages: Message[]) => Promise<boolean>, t
 export const kafkaSink = (options: KafkaOptions): EventSink => {
   const target = kafkaTopic(options)
   const { topic, destinationName, settings, clientOptions } = target
-  return sinkOf('kafka', destinationName, settings, async (destination) => {
+  return createSink('kafka', destinationName, settings, async (destination) => {
     const { Admin, Producer, ProduceAcks, compatibilityPartitioner } = await loadKafka()
     const admin = destination.addResource(new Admin(clientOptions()), (opened) => opened.close())
     await ensureTopic(admin, target)

@@ -4,7 +4,7 @@ import type * as Nats from '@nats-io/transport-node'
 import { EVENT_TYPE_PREFIX, type EventSink, eventKind, refuseOption, type SettingsOf } from '@sojourn/core/internal'
 import { checkIdentityOr, readText } from '@sojourn/net'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
-import { loadPackage, sinkOf } from './destination.js'
+import { createSink, loadPackage } from './destination.js'
 import type { NatsOptions } from './options.generated.js'
 import { NATS_OPTIONS } from './options.js'
 import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
@@ -47,6 +47,7 @@ const ensureStream = async ({ streams }: JetStream.JetStreamManager, prefix: str
     name: prefix.replaceAll('.', '_').toUpperCase(),
     subjects: [`${prefix}.*`],
     num_replicas: settings.replicas,
+    // In nanoseconds.
     max_age: settings.retention * 1e6,
   })
 }
@@ -63,7 +64,7 @@ export const natsSink = (options: NatsOptions): EventSink => {
   if (!/^[\w-]+(\.[\w-]+)*$/.test(prefix))
     refuseOption('url', 'the prefix of subjects must be words separated by dots, without wildcards')
   const queues = new SessionQueues()
-  return sinkOf('nats', `NATS at ${url.servers}`, settings, async (destination) => {
+  return createSink('nats', `NATS at ${url.servers}`, settings, async (destination) => {
     const nats = await loadPackage<typeof Nats>('@nats-io/transport-node', PACKAGES)
     const { jetstream } = await loadPackage<typeof JetStream>('@nats-io/jetstream', PACKAGES)
     const connection = await nats.connect({

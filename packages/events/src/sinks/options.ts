@@ -22,20 +22,20 @@ import {
   wholeNumberRule,
 } from '@sojourn/core/internal'
 
-/** These tables are declared in core, because replicas validate them too. */
+/** These two are declared in core, because a region also validates them. */
 export { ARCHIVE_OPTIONS, SINK_OPTIONS }
 
-const FILE = textRule('the path of a file')
+const FILE_RULE = textRule('the path of a file')
 const CERTIFICATES = {
-  caFile: optional(FILE, 'The certificate authorities to trust', 'those of Node.js'),
-  certFile: optional(FILE, 'A client certificate'),
-  keyFile: optional(FILE, 'The key of the client certificate'),
+  caFile: optional(FILE_RULE, 'The certificate authorities to trust', 'those of Node.js'),
+  certFile: optional(FILE_RULE, 'A client certificate'),
+  keyFile: optional(FILE_RULE, 'The key of the client certificate'),
 }
 
 export const BROKER_OPTIONS = {
   ...SINK_OPTIONS,
   password: optional(secretOption(textRule('a password')), 'The password of the user in `url`', 'the one in `url`'),
-  passwordFile: optional(FILE, 'A file with the `password`, read for each connection'),
+  passwordFile: optional(FILE_RULE, 'A file with the `password`, read for each connection'),
   tls: option(FLAG_RULE, false, 'Connect with TLS. `caFile` and `certFile` imply it'),
   ...CERTIFICATES,
   create: option(FLAG_RULE, true, 'Create the topic, stream or exchange if it is missing'),
@@ -72,7 +72,7 @@ export const NATS_OPTIONS = {
     'Servers, separated by commas, and the prefix of subjects',
   ),
   ...BROKER_OPTIONS,
-  credentialsFile: optional(FILE, 'A `.creds` file, instead of a user or token in `url`'),
+  credentialsFile: optional(FILE_RULE, 'A `.creds` file, instead of a user or token in `url`'),
   replicas: limit(1, 'Copies of a stream that the sink creates', 5),
   retention: option(RETENTION_RULE, '7d', 'How long such a stream keeps events'),
 }
@@ -110,7 +110,7 @@ export const WEBHOOK_OPTIONS = {
     ),
     'Signs requests. During a rotation, give both secrets, separated by a space',
   ),
-  secretFile: optional(FILE, 'A file with the `secret`. One of the two is required'),
+  secretFile: optional(FILE_RULE, 'A file with the `secret`. One of the two is required'),
   allowPrivate: option(FLAG_RULE, false, 'Allow loopback, private and link-local addresses'),
   timeout: option(DURATION_RULE, '10s', 'How long a request may take'),
   concurrency: limit(8, 'Requests at the same time, each for another session', 256),
@@ -123,13 +123,13 @@ export const WEBHOOK_OPTIONS = {
 }
 
 export const FILE_OPTIONS = {
-  path: required(FILE, 'The file. Its directory is created if it is missing'),
+  path: required(FILE_RULE, 'The file. Its directory is created if it is missing'),
   ...SINK_OPTIONS,
   maxFileBytes: limit(128 * 1024 * 1024, 'Bytes after which the file is rotated'),
   maxFiles: optional(wholeNumberRule(1), 'Rotated files to keep', 'all'),
 }
 
-const DATE = typedOption<Date>('Date', {
+const DATE_RULE = typedOption<Date>('Date', {
   allowed: 'a valid Date',
   takes: (value) => value instanceof Date && !Number.isNaN(value.getTime()),
 })
@@ -137,8 +137,8 @@ const DATE = typedOption<Date>('Date', {
 export const FIND_OPTIONS = {
   subject: optional(textRule('the subject of a login, a string'), 'Only the entries of this user'),
   handle: optional(HANDLE_RULE, 'Only the entries of this session'),
-  since: optional(DATE, 'Only entries at or after this time'),
-  until: optional(DATE, 'Only entries before this time'),
+  since: optional(DATE_RULE, 'Only entries at or after this time'),
+  until: optional(DATE_RULE, 'Only entries before this time'),
   limit: limit(100, 'The most entries to return', 100_000),
 }
 

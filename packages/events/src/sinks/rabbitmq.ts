@@ -2,20 +2,20 @@
 import { type EventSink, SojournError } from '@sojourn/core/internal'
 import type * as Amqp from 'amqplib'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
-import { loadPackage, sinkOf } from './destination.js'
+import { createSink, loadPackage } from './destination.js'
 import type { RabbitmqOptions } from './options.generated.js'
 import { RABBITMQ_OPTIONS } from './options.js'
 import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
 import { parseBrokerUrl, settingsWithUrl } from './url.js'
 
 const STANDARD_PORTS = { amqp: 5672, amqps: 5671 }
-const CONNECT_MS = 20_000
+const CONNECT_TIMEOUT_MS = 20_000
 const CLOSE_TIMEOUT_MS = 1_000
 
 const createPublisher = (channel: Amqp.ConfirmChannel, exchange: string, unroutable: 'retry' | 'reject'): Deliver => {
   // The server confirms even an unroutable message, but returns it to the publisher first.
-  const returned = new Set<unknown>()
-  channel.on('return', ({ properties }) => returned.add(properties.messageId))
+  const returnedIds = new Set<unknown>()
+  channel.on('return', ({ properties }) => returnedIds.add(properties.messageId))
   // Pending confirms only fail with "channel closed", so remember the real cause.
   let channelError: Error | undefined
   channel.on('error', (error) => {
@@ -25,9 +25,9 @@ const createPublisher = (channel: Amqp.ConfirmChannel, exchange: string, unrouta
     const { id, type } = event
     const properties = { messageId: id, type, contentType: CONTENT_TYPE, persistent: true, mandatory: true }
     const body = Buffer.from(JSON.stringify(event))
-    const error = await new Promise((confirmed) => channel.publish(exchange, type, body, properties, confirmed))
+    const error = await new Promise((resolve) => channel.publish(exchange, type, body, properties, resolve))
     if (error) throw channelError ?? error
-    if (!returned.delete(id)) return undefined
+    if (!returnedIds.delete(id)) return undefined
     const reason = `no queue is bound to the exchange ${exchange} for ${type}`
     if (unroutable === 'reject') return reason
     throw new SojournError('SINK_FAILED', `${reason}. Bind one, or set queue, types or unroutable`)
@@ -46,19 +46,20 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
   const url = parseBrokerUrl(settings.url, STANDARD_PORTS[protocol])
   const queues = new SessionQueues()
   let connectionCount = 0
-  return sinkOf('rabbitmq', `RabbitMQ at ${url.servers}`, settings, async (destination) => {
+  return createSink('rabbitmq', `RabbitMQ at ${url.servers}`, settings, async (destination) => {
     const { connect } = await loadPackage<typeof Amqp>('amqplib')
+    // Each reconnection tries the next server.
     const { host: hostname, port } = url.hosts[connectionCount++ % url.hosts.length]!
     const login = url.user && { username: url.user, password: passwordOf(url, settings) ?? '' }
     let connection: Amqp.ChannelModel | undefined
     // The driver's close waits for a response, so abort the socket if the server stays silent.
-    const { signal } = destination.addResource(new AbortController(), (socket) => {
-      destination.clock.after(CLOSE_TIMEOUT_MS, () => socket.abort())
+    const { signal } = destination.addResource(new AbortController(), (controller) => {
+      destination.clock.after(CLOSE_TIMEOUT_MS, () => controller.abort())
       return connection?.close()
     })
     connection = await connect({ protocol, hostname, port, vhost: encodeURIComponent(url.path || '/'), ...login }, {
       ...certificatesOf(settings),
-      timeout: CONNECT_MS,
+      timeout: CONNECT_TIMEOUT_MS,
       noDelay: true,
       signal,
     } as Amqp.SocketOptions)

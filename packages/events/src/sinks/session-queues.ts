@@ -8,7 +8,7 @@ import type { Destination } from './destination.js'
 /** The media type of an event in the structured mode of CloudEvents. */
 export const CONTENT_TYPE = 'application/cloudevents+json'
 
-/** Resolves with undefined when the event is stored, or with a reason if it is permanently rejected. */
+/** Sends one event. Resolves with undefined once it is stored, or with the reason for a permanent rejection. */
 export type Deliver = (event: CloudEvent) => Promise<string | undefined>
 
 /**
@@ -16,7 +16,7 @@ export type Deliver = (event: CloudEvent) => Promise<string | undefined>
  * a failed batch skips the events that are already settled, so every attempt makes progress.
  */
 export class SessionQueues {
-  /** The outcomes of events in unfinished batches. Shards share a sink, so several batches can be unfinished. */
+  /** The result of each delivered event whose batch is unfinished. Shards share a sink, so batches can overlap. */
   readonly #outcomes = new WeakMap<CloudEvent, string | undefined>()
 
   async send(
@@ -31,16 +31,17 @@ export class SessionQueues {
       if (queues.has(event.subject)) queues.get(event.subject)!.push(event)
       else queues.set(event.subject, [event])
     }
-    const waiting = queues.values()
+    // All workers share this iterator, so each queue goes to exactly one worker.
+    const unclaimedQueues = queues.values()
     const runWorker = async (): Promise<void> => {
-      for (const queue of waiting)
+      for (const queue of unclaimedQueues)
         for (const event of queue) {
           destination.checkOpen()
           this.#outcomes.set(event, await deliver(event))
         }
     }
-    const outcomes = await Promise.allSettled(Array.from({ length: Math.min(concurrency, queues.size) }, runWorker))
-    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+    const results = await Promise.allSettled(Array.from({ length: Math.min(concurrency, queues.size) }, runWorker))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
     return events.flatMap((event) => {
       const reason = this.#outcomes.get(event)
       this.#outcomes.delete(event)

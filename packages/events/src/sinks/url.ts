@@ -8,7 +8,7 @@ import {
   settingsReader,
 } from '@sojourn/core/internal'
 
-export const decoded = (text: string): string => {
+export const percentDecode = (text: string): string => {
   try {
     return decodeURIComponent(text)
   } catch {
@@ -16,15 +16,14 @@ export const decoded = (text: string): string => {
   }
 }
 
-/** Splits a text at the first separator. */
-export const splitAt = (text: string, separator: string): [before: string, after?: string] => {
-  const at = text.indexOf(separator)
-  return at < 0 ? [text] : [text.slice(0, at), text.slice(at + 1)]
+export const splitAtFirst = (text: string, separator: string): [before: string, after?: string] => {
+  const index = text.indexOf(separator)
+  return index < 0 ? [text] : [text.slice(0, index), text.slice(index + 1)]
 }
 
 /** Converts the text of an option to its type. Invalid text is returned unchanged, so that validation rejects it. */
-const fromText = (text: string, option: Option | undefined): unknown => {
-  const word = option?.words?.find((each) => each.toLowerCase() === text.toLowerCase())
+const parseOptionValue = (text: string, option: Option | undefined): unknown => {
+  const word = option?.words?.find((candidate) => candidate.toLowerCase() === text.toLowerCase())
   if (word !== undefined) return word
   if (option?.kind === 'list') return text.split(',')
   if (option?.kind === 'boolean' && /^(true|false|)$/.test(text)) return text !== 'false'
@@ -35,8 +34,8 @@ const fromText = (text: string, option: Option | undefined): unknown => {
 export const parseQueryOptions = (query: string | undefined, table: Options): object =>
   Object.fromEntries(
     (query ? query.split('&') : []).map((pair) => {
-      const [name, text = ''] = splitAt(pair, '=')
-      return [name, fromText(decoded(text), table[name])]
+      const [name, text = ''] = splitAtFirst(pair, '=')
+      return [name, parseOptionValue(percentDecode(text), table[name])]
     }),
   )
 
@@ -48,16 +47,17 @@ const MISPLACED_OPTION_HINTS = Object.fromEntries(
 /** Validates the options, merged with those that follow `separator` in their `url`. @throws INVALID_OPTION */
 export const settingsWithUrl = <T extends Options>(
   table: T,
-  owner: string,
-  given: GivenOf<T> & { readonly url: string },
+  functionName: string,
+  options: GivenOf<T> & { readonly url: string },
   separator: '?' | '#',
 ): SettingsOf<T> => {
-  const read = settingsReader(table, owner, MISPLACED_OPTION_HINTS)
-  read(given)
-  const [url, query] = splitAt(given.url.trim(), separator)
+  const validate = settingsReader(table, functionName, MISPLACED_OPTION_HINTS)
+  // Validate once before parsing, to be sure that `url` is a string.
+  validate(options)
+  const [url, query] = splitAtFirst(options.url.trim(), separator)
   // If a password contains the separator, its remainder would appear in an error as an unknown option.
   if (query?.includes('@')) refuseOption('url', `has "@" after "${separator}". ${ENCODING_HINT}`)
-  return read({ ...parseQueryOptions(query, table), ...given, url })
+  return validate({ ...parseQueryOptions(query, table), ...options, url })
 }
 
 const ENCODING_HINT = 'Encode "/", "?", "#" and "@" in passwords and options as %2F, %3F, %23 and %40'
@@ -75,20 +75,20 @@ export interface BrokerUrl {
 /** Parses `scheme://user:password@host:port,host/path`. `URL` rejects several hosts. @throws INVALID_OPTION */
 export const parseBrokerUrl = (url: string, standardPort: number): BrokerUrl => {
   const [, login, authority = '', path = ''] = /^\w+:\/\/(?:([^/]*)@)?([^/]*)(?:\/([^@]*))?$/.exec(url) ?? []
-  const parsedHosts = authority.split(',').map((each) => {
-    const [, host, port = standardPort] = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d+))?$/i.exec(each.trim()) ?? []
+  const parsedHosts = authority.split(',').map((hostText) => {
+    const [, host, port = standardPort] = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d+))?$/i.exec(hostText.trim()) ?? []
     if (host !== undefined && Number(port) >= 1 && Number(port) <= 65_535) return { host, port: Number(port) }
     return refuseOption('url', `needs hosts as host or host:port, separated by commas. ${ENCODING_HINT}`)
   })
-  const [user, password] = login ? splitAt(login, ':') : []
+  const [user, password] = login ? splitAtFirst(login, ':') : []
   return {
     hosts: parsedHosts.map(({ host, port }) => ({ host: host.replace(/^\[|\]$/g, ''), port })),
     servers: parsedHosts.map(({ host, port }) => `${host}:${port}`),
-    user: user && decoded(user),
-    password: password && decoded(password),
-    path: decoded(path.replace(/\/$/, '')),
+    user: user && percentDecode(user),
+    password: password && percentDecode(password),
+    path: percentDecode(path.replace(/\/$/, '')),
   }
 }
 
 /** The path of `file:relative`, `file://./relative`, `file:/absolute` or `file:///absolute`. */
-export const pathOfUrl = (url: string): string => decoded(url.replace(/^file:(\/\/(localhost(?=\/))?)?/i, ''))
+export const pathOfUrl = (url: string): string => percentDecode(url.replace(/^file:(\/\/(localhost(?=\/))?)?/i, ''))

@@ -10,7 +10,7 @@ import {
 } from '@sojourn/core/internal'
 import { openEndpoint, readText } from '@sojourn/net'
 import { certificatesOf } from './credentials.js'
-import { sinkOf } from './destination.js'
+import { createSink } from './destination.js'
 import type { WebhookOptions } from './options.generated.js'
 import { WEBHOOK_OPTIONS } from './options.js'
 import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
@@ -18,10 +18,10 @@ import { settingsWithUrl } from './url.js'
 
 /** Statuses that reject an event for good. 400 is excluded, because many endpoints use it for a wrong signature. */
 const REJECTING_STATUSES = [413, 422]
-/** Statuses that mean the endpoint is overloaded or down, and so do not count as an attempt. */
+/** Statuses that mean the endpoint is overloaded or down. They do not count toward `maxAttempts`. */
 const UNAVAILABLE_STATUSES = [429, 502, 503, 504]
 const MAX_RETRY_AFTER_MS = 5 * 60_000
-/** Keeps batches small, so that a slow endpoint finishes one before the outbox times out. */
+/** Keeps batches small, so that even a slow endpoint finishes one within the region's timeout for a batch. */
 const EVENTS_PER_CONNECTION = 16
 
 const readSigningKeys = ({ secret, secretFile }: Pick<WebhookOptions, 'secret' | 'secretFile'>): Buffer[] => {
@@ -32,7 +32,7 @@ const readSigningKeys = ({ secret, secretFile }: Pick<WebhookOptions, 'secret' |
   return text
     .trim()
     .split(/\s+/)
-    .map((each) => Buffer.from(each.replace(/^whsec_/, ''), 'base64'))
+    .map((encoded) => Buffer.from(encoded.replace(/^whsec_/, ''), 'base64'))
 }
 
 const headersOf = ({ id }: CloudEvent, body: string, keys: readonly Buffer[], now: number) => {
@@ -60,12 +60,13 @@ export const webhookSink = (options: WebhookOptions): EventSink => {
   const settings = settingsWithUrl(WEBHOOK_OPTIONS, 'webhookSink', options, '#')
   const { allowPrivate, timeout: timeoutMs, concurrency, maxAttempts = Number.POSITIVE_INFINITY } = settings
   const url = new URL(settings.url)
+  // Called here only to reject an invalid secret at once. Each connection reads the keys again.
   readSigningKeys(settings)
   const queues = new SessionQueues()
-  const attempts = new WeakMap<CloudEvent, number>()
+  const failedAttempts = new WeakMap<CloudEvent, number>()
   let pausedUntil = Number.NEGATIVE_INFINITY
-  const traits = { ...settings, maxBatchEvents: concurrency * EVENTS_PER_CONNECTION }
-  return sinkOf('webhook', `the webhook at ${url.host}`, traits, async (destination) => {
+  const properties = { ...settings, maxBatchEvents: concurrency * EVENTS_PER_CONNECTION }
+  return createSink('webhook', `the webhook at ${url.host}`, properties, async (destination) => {
     const { clock } = destination
     const keys = readSigningKeys(settings)
     const endpoint = await openEndpoint(url, { clock, timeoutMs, allowPrivate, tls: certificatesOf(settings) })
@@ -78,8 +79,8 @@ export const webhookSink = (options: WebhookOptions): EventSink => {
       const reason = `answered ${statusCode}${headers.location ? ', and redirects are not followed' : ''}`
       if (headers['retry-after']) pausedUntil = clock.monotonic() + retryAfterMs(headers['retry-after'], clock.now())
       if (UNAVAILABLE_STATUSES.includes(statusCode)) throw new SojournError('SINK_FAILED', reason)
-      attempts.set(event, (attempts.get(event) ?? 0) + 1)
-      if (REJECTING_STATUSES.includes(statusCode) || attempts.get(event)! >= maxAttempts) return reason
+      failedAttempts.set(event, (failedAttempts.get(event) ?? 0) + 1)
+      if (REJECTING_STATUSES.includes(statusCode) || failedAttempts.get(event)! >= maxAttempts) return reason
       throw new SojournError('SINK_FAILED', reason)
     }
     return (events) => queues.send(events, destination, deliver, concurrency)
