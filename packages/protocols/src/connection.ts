@@ -1,6 +1,7 @@
 /**
  * One client connection of the Redis or Memcached listener. It runs pipelined commands concurrently, writes their
- * replies in order, and stops reading while too much is pending. Parsing and reply formats are left to a `Dialogue`.
+ * replies in order, and stops reading while too much is pending. A `Dialogue`, the protocol's codec, parses the
+ * commands and formats the replies.
  *
  * A barrier is a command that must run alone: after all earlier commands of the connection, and before all later ones.
  */
@@ -9,21 +10,18 @@ import { isSojournError, rejectOnThrow, SojournError } from '@sojourn/core/inter
 import { allows, type TokenBook, type TokenScope } from '@sojourn/region/clients'
 import { type Caller, type Dialogue, type Request, requestWithReply } from './dialogue.js'
 import { Input } from './input.js'
-import { Keys } from './keyspace/keys.js'
+import { KeyspaceView } from './keyspace/keys.js'
 import type { Keyspace } from './keyspace/keyspace.js'
-import { type Bytes, textOf } from './keyspace/values.js'
+import { type ByteString, textOf } from './keyspace/values.js'
 import type { ProtocolLimits } from './options.js'
 import type { RoundParticipant, Rounds } from './rounds.js'
 
 const MAX_UNAUTHENTICATED_BYTES = 4_096
 /** The estimated memory of a pending request, without its arguments. */
-const REQUEST_BYTES = 1_024
+const REQUEST_OVERHEAD_BYTES = 1_024
 /** After this many commands in one tick, the connection yields to the others. */
 const MAX_COMMANDS_PER_TICK = 1_024
-/**
- * Larger output is written before the listener's round (one tick's batch of work) ends, because unwritten output counts
- * toward no limit.
- */
+/** Output normally waits for the end of the tick. More than this is written at once, as no limit would count it. */
 const MAX_DEFERRED_BYTES = 4_096
 
 /** The services that the listener provides to its connections. */
@@ -33,7 +31,6 @@ export interface ProtocolHost {
   readonly limits: ProtocolLimits
   readonly rounds: Rounds
   readonly dialogue: new (caller: Caller) => Dialogue
-  /** Returns the listener's current statistics. */
   server(): Caller['server']
   /** Counts the socket as authenticated. @throws OVERLOADED if there are too many connections */
   admit(socket: Socket): void
@@ -41,29 +38,29 @@ export interface ProtocolHost {
   addHeldBytes(bytes: number): void
   /** Records a finished command. @param error set if the command was accepted, and then failed */
   ran(command: string, ms: number, error?: unknown): void
-  /** Counts and reports an error. */
   failed(error: unknown): void
 }
 
 export class ProtocolConnection implements Caller, RoundParticipant {
   readonly id: number
-  readonly keys: Keys
+  readonly keys: KeyspaceView
   readonly limits: ProtocolLimits
   readonly #host: ProtocolHost
   readonly #socket: Socket
   readonly #dialogue: Dialogue
   readonly #input = new Input()
   /** One slot for each command whose reply is not ready yet, or must wait for an earlier reply. */
-  readonly #pending: { reply: Bytes | undefined; bytes: number; readonly isBarrier: boolean }[] = []
+  readonly #pending: { reply: ByteString | undefined; bytes: number; readonly isBarrier: boolean }[] = []
   #pendingBytes = 0
   /** A parsed barrier that waits until the pending commands have finished. */
   #waitingBarrier: Request | undefined
   #output = ''
+  /** The memory that was last reported to the listener. */
   #heldBytes = 0
   #login: { readonly token: string; readonly scope: TokenScope } | undefined
   /** While `draining`, commands that have already arrived still run. While `closing`, only replies are written. */
   #state: 'open' | 'draining' | 'closing' = 'open'
-  /** The monotonic time since which the server has waited for a token, the rest of a command, or the client's close. */
+  /** The monotonic time since which the client owes us a token, the rest of a command, or its close. */
   #waitingSince: number | undefined
   #isScheduled = false
   /** True if command processing last stopped because the input held no complete command. */
@@ -71,7 +68,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
 
   constructor(id: number, socket: Socket, host: ProtocolHost) {
     this.id = id
-    this.keys = new Keys(host.keyspace, () => this.requireScope('admin'))
+    this.keys = new KeyspaceView(host.keyspace, () => this.requireScope('admin'))
     this.limits = host.limits
     this.#host = host
     this.#socket = socket
@@ -81,12 +78,12 @@ export class ProtocolConnection implements Caller, RoundParticipant {
       if (this.#state !== 'open') return
       this.#input.push(chunk)
       // Reading all sockets before replying to any is faster. Large input is processed at once, to enforce limits.
-      if (this.#input.length > MAX_UNAUTHENTICATED_BYTES) this.#processAndFlush()
+      if (this.#input.length > MAX_UNAUTHENTICATED_BYTES) this.#runAndFlush()
       else this.#schedule()
     })
     socket.on('drain', () => this.#schedule())
     socket.on('end', () => this.drain())
-    socket.on('close', () => this.#processAndFlush())
+    socket.on('close', () => this.#runAndFlush())
   }
 
   get server(): Caller['server'] {
@@ -105,12 +102,12 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     return this.#login ? this.limits.maxCommandBytes : MAX_UNAUTHENTICATED_BYTES
   }
 
-  authenticate(tokenBytes: Bytes): void {
+  authenticate(tokenBytes: ByteString): void {
     const token = textOf(tokenBytes)
-    const bearer = this.#host.tokens.check(token)
-    if (bearer === undefined) throw new SojournError('TOKEN_REFUSED', 'the server does not know the token')
+    const tokenInfo = this.#host.tokens.check(token)
+    if (tokenInfo === undefined) throw new SojournError('TOKEN_REFUSED', 'the server does not know the token')
     if (this.#login === undefined) this.#host.admit(this.#socket)
-    this.#login = { token, scope: bearer.scope }
+    this.#login = { token, scope: tokenInfo.scope }
     this.#waitingSince = undefined
   }
 
@@ -129,7 +126,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
       this.abort(new SojournError('TOKEN_REFUSED', 'the token is no longer valid'))
   }
 
-  /** Closes the connection if the client is overdue. An idle client may stay, because pools keep connections open. */
+  /** Closes a connection that has stalled for `maxSilenceMs`. An idle one may stay, as pools keep connections open. */
   closeIfOverdue(now: number): void {
     const { maxSilenceMs } = this.limits
     if (now - (this.#waitingSince ?? now) < maxSilenceMs) return
@@ -137,7 +134,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     this.abort(new SojournError('TIMEOUT', `no ${missing} within ${maxSilenceMs} ms (limits.maxSilenceMs)`))
   }
 
-  reportError(error: unknown): Bytes {
+  reportError(error: unknown): ByteString {
     this.#host.failed(error)
     return this.#dialogue.formatError(isSojournError(error) ? error : undefined)
   }
@@ -149,7 +146,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
   /** Replies to the commands that have already arrived, and then closes. */
   drain(): void {
     if (this.#state === 'open') this.#state = 'draining'
-    this.#processAndFlush()
+    this.#runAndFlush()
   }
 
   /** Closes at once. The error is sent only if the client cannot mistake it for the reply to a command that ran. */
@@ -167,27 +164,29 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     this.#host.rounds.add(this)
   }
 
+  /** Called once per tick, before `flush`: see `rounds.ts`. */
   runCommands(): void {
     this.#isScheduled = false
-    this.#process()
+    this.#collectAndRun()
     if (this.#output.length > MAX_DEFERRED_BYTES) this.flush()
   }
 
-  #processAndFlush(): void {
-    this.#process()
+  #runAndFlush(): void {
+    this.#collectAndRun()
     this.flush()
   }
 
   /** Moves finished replies to the output, in order, and runs further commands. */
-  #process(): void {
+  #collectAndRun(): void {
     while (this.#pending[0]?.reply !== undefined) {
       const { reply, bytes } = this.#pending.shift()!
       this.#output += reply
       this.#pendingBytes -= bytes
     }
-    if (!this.#socket.destroyed) this.#needsInput = this.#runCommands()
+    if (!this.#socket.destroyed) this.#needsInput = this.#runUntilBlocked()
   }
 
+  /** Writes the output, closes a finished connection, and pauses reading while commands cannot run. */
   flush(): void {
     const socket = this.#socket
     const needsInput = this.#needsInput
@@ -206,7 +205,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
   }
 
   /** Runs commands until a limit is reached. Returns true if it stopped because it needs more input. */
-  #runCommands(): boolean {
+  #runUntilBlocked(): boolean {
     const { maxInFlight } = this.limits
     const maxBytes = this.#login ? this.limits.maxBufferedBytes : MAX_UNAUTHENTICATED_BYTES
     const pending = this.#pending
@@ -234,7 +233,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     }
   }
 
-  /** Runs a request in its keys' order. A synchronous reply with nothing ahead of it skips the queue. */
+  /** Runs a request after earlier ones on the same keys. A synchronous reply with none ahead of it skips the queue. */
   #run({ name, keys, bytes, isBarrier, run }: Request): void {
     const { clock, keyOrder } = this.#host.keyspace
     const start = clock.monotonic()
@@ -244,8 +243,8 @@ export class ProtocolConnection implements Caller, RoundParticipant {
       this.#output += result
       return
     }
-    const slot = { reply: undefined as Bytes | undefined, bytes: REQUEST_BYTES + bytes, isBarrier }
-    const onReply = (reply: Bytes, error?: unknown) => {
+    const slot = { reply: undefined as ByteString | undefined, bytes: REQUEST_OVERHEAD_BYTES + bytes, isBarrier }
+    const onReply = (reply: ByteString, error?: unknown) => {
       this.#host.ran(name, clock.monotonic() - start, error)
       slot.reply = reply
       slot.bytes += reply.length

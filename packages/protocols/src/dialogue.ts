@@ -1,13 +1,14 @@
 /**
- * The interface between a `ProtocolConnection` and its wire protocol. A `Dialogue` parses input into requests and
- * formats errors. The connection, which the dialogue sees as its `Caller`, schedules the requests and checks tokens.
+ * The interface between a `ProtocolConnection` and its wire protocol. A `Dialogue` is the codec of one connection: it
+ * parses input into requests, and formats errors. The connection, which the dialogue sees as its `Caller`, schedules
+ * the requests and checks tokens.
  */
 import { type MaybePromise, SojournError } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
 import type { Input } from './input.js'
 import type { Key } from './keyspace/entry.js'
-import type { Keys } from './keyspace/keys.js'
-import type { Bytes } from './keyspace/values.js'
+import type { KeyspaceView } from './keyspace/keys.js'
+import type { ByteString } from './keyspace/values.js'
 import type { ProtocolLimits } from './options.js'
 
 /** The estimated memory overhead of one argument, or of one part of a reply. */
@@ -18,17 +19,17 @@ export interface Request {
   readonly name: string
   /** The size of the command, for memory accounting. */
   readonly bytes: number
-  /** The keys that it uses. Requests that share a key run one at a time. */
+  /** The keys that the command uses. Requests that share a key run one at a time. */
   readonly keys: readonly Key[]
   /** If true, it runs after all earlier requests of the connection, and before all later ones. */
   readonly isBarrier: boolean
-  run(): MaybePromise<Bytes>
+  run(): MaybePromise<ByteString>
 }
 
 /** The parts of a connection that its protocol may use. */
 export interface Caller {
   readonly id: number
-  readonly keys: Keys
+  readonly keys: KeyspaceView
   readonly limits: ProtocolLimits
   /** The size limit for the next command, which is low before authentication. */
   readonly maxCommandBytes: number
@@ -36,11 +37,11 @@ export interface Caller {
   /** Statistics for `INFO` and `stats`. `accepted` connections and `commands` are totals since the start. */
   readonly server: { readonly [figure in 'connections' | 'accepted' | 'commands' | 'uptimeSeconds']: number }
   /** @throws TOKEN_REFUSED, OVERLOADED */
-  authenticate(token: Bytes): void
-  /** Requires a token with this scope. @throws TOKEN_REFUSED, SCOPE_REFUSED */
+  authenticate(token: ByteString): void
+  /** @throws TOKEN_REFUSED, SCOPE_REFUSED */
   requireScope(scope: TokenScope): void
   /** Reports an error to the listener, and returns the error reply for the client. */
-  reportError(error: unknown): Bytes
+  reportError(error: unknown): ByteString
   /** Closes the connection after the pending replies. */
   quit(): void
 }
@@ -53,11 +54,10 @@ export interface Dialogue {
   /** Parses the next command, if it is complete. @throws if the input is invalid, which closes the connection */
   next(input: Input): Request | undefined
   /** Formats an error reply. Undefined stands for an unexpected internal error. */
-  formatError(error: SojournError | undefined): Bytes
+  formatError(error: SojournError | undefined): ByteString
 }
 
-/** Creates a request whose reply is already known. */
-export const requestWithReply = (name: string, reply: Bytes): Request => ({
+export const requestWithReply = (name: string, reply: ByteString): Request => ({
   name,
   bytes: 0,
   keys: [],
@@ -66,27 +66,27 @@ export const requestWithReply = (name: string, reply: Bytes): Request => ({
 })
 
 /** Replaces line breaks, so that text from a client cannot inject a reply. */
-export const toSingleLine = (text: Bytes): Bytes => text.replace(/[\r\n]/g, ' ')
+export const toSingleLine = (text: ByteString): ByteString => text.replace(/[\r\n]/g, ' ')
 
 /**
  * Rejects an HTTP request line, because a web page could make a browser send commands to a local port in a request
  * body. @throws FRAME_INVALID
  */
-export const refuseHttp = (line: Bytes): void => {
+export const refuseHttp = (line: ByteString): void => {
   if (/^[A-Z]+ \S+ HTTP\/\d/.test(line)) throw new SojournError('FRAME_INVALID', 'this port does not speak HTTP')
 }
 
 /** @throws FRAME_TOO_LARGE */
 export const checkCommandSize = (bytes: number, { maxCommandBytes: limit, isAuthenticated }: Caller): void => {
   if (bytes <= limit) return
-  const why = isAuthenticated ? '(limits.maxCommandBytes)' : 'before authentication'
-  throw new SojournError('FRAME_TOO_LARGE', `a command of more than ${limit} bytes ${why}`, { limit })
+  const hint = isAuthenticated ? '(limits.maxCommandBytes)' : 'before authentication'
+  throw new SojournError('FRAME_TOO_LARGE', `a command of more than ${limit} bytes ${hint}`, { limit })
 }
 
 /** Returns a function that adds up the parts of a reply, and throws FRAME_TOO_LARGE when they exceed the limit. */
 export const createReplyLimiter = ({ limits: { maxReplyBytes: limit } }: Caller) => {
   let bytes = 0
-  return <T extends Bytes | null>(part: T): T => {
+  return <T extends ByteString | null>(part: T): T => {
     bytes += PART_OVERHEAD_BYTES + (part?.length ?? 0)
     if (bytes <= limit) return part
     throw new SojournError('FRAME_TOO_LARGE', `a reply of more than ${limit} bytes (limits.maxReplyBytes)`, { limit })

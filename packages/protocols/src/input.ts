@@ -1,9 +1,6 @@
-/**
- * Buffers the unparsed input of a connection. Time and memory stay linear in the input, however it is split into
- * chunks.
- */
+/** Buffers the unparsed input of a connection. Time and memory stay linear in the input, however it is chunked. */
 import { SojournError } from '@sojourn/core/internal'
-import type { Bytes } from './keyspace/values.js'
+import type { ByteString } from './keyspace/values.js'
 
 const [CR, LF] = [13, 10]
 const EMPTY: Buffer = Buffer.alloc(0)
@@ -32,6 +29,7 @@ export class Input {
     const { length } = this
     if (length === 0) this.#buffer = chunk
     else {
+      // Grow by doubling, and drop the bytes that were consumed.
       if (this.#end + chunk.length > this.#buffer.length) {
         this.#buffer = Buffer.concat([this.#buffer.subarray(this.#start, this.#end)], 2 * length + chunk.length)
         this.#start = 0
@@ -43,20 +41,20 @@ export class Input {
   }
 
   /** Consumes a line and returns it without its line ending, or undefined if incomplete. @throws FRAME_TOO_LARGE */
-  readLine(maxBytes: number): Bytes | undefined {
+  readLine(maxBytes: number): ByteString | undefined {
     const buffer = this.#buffer
-    let at = this.#start + this.#scannedBytes
-    while (at < this.#end && buffer[at] !== LF) at++
-    const count = at - this.#start
+    let index = this.#start + this.#scannedBytes
+    while (index < this.#end && buffer[index] !== LF) index++
+    const count = index - this.#start
     this.#scannedBytes = count
     if (count > maxBytes) throw new SojournError('FRAME_TOO_LARGE', `a line of more than ${maxBytes} bytes`)
-    return at === this.#end
+    return index === this.#end
       ? undefined
-      : this.#consume(count > 0 && buffer[at - 1] === CR ? count - 1 : count, count + 1)
+      : this.#consume(count > 0 && buffer[index - 1] === CR ? count - 1 : count, count + 1)
   }
 
   /** Consumes `count` bytes and the CR LF after them. Returns undefined if incomplete. @throws FRAME_INVALID */
-  readBlock(count: number): Bytes | undefined {
+  readBlock(count: number): ByteString | undefined {
     if (this.length < count + 2) return undefined
     const end = this.#start + count
     if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF)
@@ -65,16 +63,17 @@ export class Input {
   }
 
   /** Consumes `count` bytes. Returns undefined if they have not all arrived. */
-  readBytes(count: number): Bytes | undefined {
+  readBytes(count: number): ByteString | undefined {
     return this.length < count ? undefined : this.#consume(count, count)
   }
 
-  #consume(count: number, consumed: number): Bytes {
+  /** Returns the next `count` bytes, and advances by `advanceBy`, which may include a line ending. */
+  #consume(count: number, advanceBy: number): ByteString {
     let bytes = ''
     // For the short names and lengths in commands, a loop is faster than a native call.
     if (count > 8) bytes = this.#buffer.toString('latin1', this.#start, this.#start + count)
-    else for (let at = 0; at < count; at++) bytes += String.fromCharCode(this.#buffer[this.#start + at]!)
-    this.#start += consumed
+    else for (let index = 0; index < count; index++) bytes += String.fromCharCode(this.#buffer[this.#start + index]!)
+    this.#start += advanceBy
     this.#scannedBytes = 0
     if (this.length === 0) {
       this.#buffer = EMPTY
@@ -85,4 +84,4 @@ export class Input {
 }
 
 /** Copies a substring. V8 would otherwise keep the whole line in memory for as long as the substring is stored. */
-export const copyString = (part: Bytes): Bytes => Buffer.from(part, 'latin1').toString('latin1')
+export const copyString = (part: ByteString): ByteString => Buffer.from(part, 'latin1').toString('latin1')

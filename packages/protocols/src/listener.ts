@@ -9,7 +9,8 @@ import { ProtocolConnection, type ProtocolHost } from './connection.js'
 import { PROTOCOL_LIMITS, type ProtocolLimits } from './options.js'
 import { Rounds } from './rounds.js'
 
-const SWEEP_MS = 1_000
+/** How often stalled connections are closed, and expired reads of keys forgotten. */
+const SWEEP_INTERVAL_MS = 1_000
 
 export interface ListenerOptions extends Pick<ProtocolHost, 'keyspace' | 'tokens' | 'dialogue'> {
   /** The listener's name in the settings, for error messages. */
@@ -32,6 +33,7 @@ export class ProtocolListener {
   readonly #name: string
   readonly #host: ProtocolHost
   readonly #server: Server
+  /** Limits the connections that have not authenticated yet. */
   readonly #handshakeBudget: ConnectionBudget
   /** All open sockets, including those still in the TLS handshake. */
   readonly #sockets = new Set<Socket>()
@@ -47,7 +49,7 @@ export class ProtocolListener {
   constructor({ name, limits = defaultsOf(PROTOCOL_LIMITS), tls, ran, failed, ...shared }: ListenerOptions) {
     const { clock } = shared.keyspace
     const startedAt = clock.monotonic()
-    const count = (counts: Map<string, number>, label: string) => counts.set(label, (counts.get(label) ?? 0) + 1)
+    const increment = (counts: Map<string, number>, label: string) => counts.set(label, (counts.get(label) ?? 0) + 1)
     this.#name = name
     this.#host = {
       ...shared,
@@ -56,17 +58,17 @@ export class ProtocolListener {
       server: () => ({
         connections: this.#authenticatedCount,
         accepted: this.#acceptedCount,
-        commands: [...this.#commandCounts.values()].reduce((sum, each) => sum + each, 0),
+        commands: [...this.#commandCounts.values()].reduce((sum, value) => sum + value, 0),
         uptimeSeconds: Math.floor((clock.monotonic() - startedAt) / 1_000),
       }),
       admit: (socket) => this.#admit(socket),
       addHeldBytes: (bytes) => this.#addHeldBytes(bytes),
       ran: (command, ms, error) => {
-        count(this.#commandCounts, command)
+        increment(this.#commandCounts, command)
         ran?.(command, ms, error)
       },
       failed: (error) => {
-        count(this.#errorCounts, isSojournError(error) ? error.code : 'BUG')
+        increment(this.#errorCounts, isSojournError(error) ? error.code : 'BUG')
         failed?.(error)
       },
     }
@@ -88,7 +90,6 @@ export class ProtocolListener {
     this.#server.on(tlsFiles.credentials.cert ? 'secureConnection' : 'connection', (socket) => this.#accept(socket))
   }
 
-  /** The bound address. Undefined before `listen`. */
   get address() {
     return this.#address
   }
@@ -173,7 +174,7 @@ export class ProtocolListener {
     const limit = this.#host.limits.maxBytesInAll
     this.#heldBytes += bytes
     if (bytes < 0 || this.#heldBytes <= limit || this.#connections.size === 0) return
-    const largest = [...this.#connections].reduce((most, each) => (each.heldBytes > most.heldBytes ? each : most))
+    const largest = [...this.#connections].reduce((max, other) => (other.heldBytes > max.heldBytes ? other : max))
     this.#connections.delete(largest)
     largest.abort(
       new SojournError('OVERLOADED', `clients hold more than ${limit} bytes (${this.#name}.limits.maxBytesInAll)`, {
@@ -187,6 +188,6 @@ export class ProtocolListener {
     const now = clock.monotonic()
     for (const connection of this.#connections) connection.closeIfOverdue(now)
     reads.sweep()
-    this.#timer = clock.after(Math.min(SWEEP_MS, this.#host.limits.maxSilenceMs), () => this.#sweep())
+    this.#timer = clock.after(Math.min(SWEEP_INTERVAL_MS, this.#host.limits.maxSilenceMs), () => this.#sweep())
   }
 }

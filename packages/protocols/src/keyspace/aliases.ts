@@ -1,6 +1,6 @@
 /**
- * Reads keys by alias. Key names are never stored, so `SCAN` lists each key as an alias that contains its session's
- * handle (see `listing.ts`). Aliases can be read and deleted, but not written.
+ * Reads keys by alias. Key names are never stored, so `SCAN` lists each key under an alias that contains the handle
+ * (public name) of its session: see `listing.ts`. Aliases can be read and deleted, but not written.
  */
 import { hash } from 'node:crypto'
 import { dataFromJson, SojournError } from '@sojourn/core/internal'
@@ -9,9 +9,7 @@ import type { Keyspace } from './keyspace.js'
 import { handleInAlias } from './listing.js'
 import { decodeValue, type StoredKey } from './values.js'
 
-/**
- * @param requireAdmin throws unless the client is an admin. Handles are public, so one alone must not reveal a session.
- */
+/** @param requireAdmin throws unless the client is an admin. A handle alone must not reveal a session's data. */
 export const createAliasStore = (keyspace: Keyspace, requireAdmin: () => void): EntryStore => ({
   async find({ db, name }) {
     requireAdmin()

@@ -1,22 +1,22 @@
 /**
- * The data model that the Redis and Memcached commands share. A command looks up the `Entry` of a `Key`, decides on a
- * `Change`, and an `EntryStore` applies it.
+ * The data model that the Redis and Memcached commands share. A command looks up the `KeyEntry` of a `Key` and decides
+ * on a `KeyChange`, which an `EntryStore` then applies.
  */
 import { type MaybePromise, SojournError } from '@sojourn/core/internal'
-import type { Bytes, KeyItem } from './values.js'
+import type { ByteString, KeyItem } from './values.js'
 
-/** Leaves space in the session id for the database number and a generation. */
+/** Leaves space in the session id for the database number, and for the random part that a reused key gets. */
 export const MAX_KEY_BYTES = 480
 
 export interface Key {
   readonly db: number
-  readonly name: Bytes
+  readonly name: ByteString
   /** The id of the key's first session. It contains the name, so it is just as secret. */
   readonly id: string
 }
 
 /** @throws INVALID_DATA */
-export const keyOf = (db: number, name: Bytes): Key => {
+export const keyOf = (db: number, name: ByteString): Key => {
   if (name.length > MAX_KEY_BYTES)
     throw new SojournError('INVALID_DATA', `a key of ${name.length} bytes; at most ${MAX_KEY_BYTES} are allowed`)
   return { db, name, id: `key:${db}:${name}` }
@@ -27,7 +27,7 @@ export const FOREVER = Number.POSITIVE_INFINITY
 
 export interface KeyEntry extends KeyItem {
   readonly ttlMs: number
-  /** Identifies the key's current session. It differs after the key is reused, and is the same in all regions. */
+  /** The public name of the key's session. It changes when the key is reused, and is the same in all regions. */
   readonly handle: string
   /** Changes whenever the value or the expiry does. */
   readonly version: string
@@ -52,9 +52,7 @@ export const DELETE: KeyChange = { kind: 'delete' }
 /** Computes a command's reply and change. It must be pure, because it runs again if the entry changes concurrently. */
 export type DecideKeyChange<R> = (entry: KeyEntry | undefined) => readonly [reply: R, change?: KeyChange | undefined]
 
-/**
- * Why a key is looked up. With `read`, the client receives the value. With `peek`, it learns only that the key exists.
- */
+/** `read` gives the client the value, `peek` only facts such as existence or TTL, and `change` precedes a write. */
 export type LookupPurpose = 'read' | 'peek' | 'change'
 
 /** The storage behind a key: sessions, locks or aliases. */

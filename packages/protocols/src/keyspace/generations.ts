@@ -1,7 +1,11 @@
 /**
- * Maps a key to its successive sessions (generations). A Redis key can be set again after it was deleted, but the id of
- * an ended session cannot be reused. So only the first session has the key as its id. Later ones add a random part, and
- * are found through a subject that is a hash of the key (ADR 33).
+ * Maps a key to its successive sessions, its generations (ADR 33). A Redis key can be set again after it was deleted,
+ * but the id of an ended session cannot be reused:
+ *
+ * 1. The first `SET k` creates a session with the id `key:0:k`, and `DEL k` ends it for good.
+ * 2. The next `SET k` creates a session with the id `RANDOM:key:0:k`.
+ * 3. To be found again, that session is stored like a user's login: its subject is a hash of the key, and its `device`
+ *    is the random part.
  */
 import {
   type AtOnce,
@@ -24,9 +28,9 @@ import type { StoredKey } from './values.js'
 export type KeySessions = SessionApi & AtOnce
 export type KeySession = Session<StoredKey> & { readonly idleTimeoutMs?: number | undefined }
 
-const GENERATION_BYTES = 12
+const RANDOM_PART_BYTES = 12
 const LOCK_TTL_MS = 10_000
-const RETRY_MS = 50
+const LOCK_RETRY_MS = 50
 
 const subjectOf = ({ id }: Key): string => KEY_SUBJECT + sessionKey(id)
 
@@ -53,10 +57,7 @@ export class Generations {
     return andThen(this.#sessions.getNow<StoredKey>(key.id), (first) => first ?? this.#findLaterGeneration(key))
   }
 
-  /**
-   * Returns the ids of the key's live later sessions, with the newest last. The random part of each id is stored as its
-   * `device`.
-   */
+  /** Returns the ids of the key's live sessions after the first generation, with the newest last. */
   async #laterGenerationIds(key: Key): Promise<string[]> {
     const ids: string[] = []
     for await (const { device } of this.#sessions.sessionsOf(subjectOf(key))) ids.push(`${device}:${key.id}`)
@@ -66,13 +67,14 @@ export class Generations {
   async #findLaterGeneration(key: Key): Promise<KeySession | undefined> {
     const ids = await this.#laterGenerationIds(key)
     const newest = ids.pop()
-    // Several regions reused the key concurrently. End the older sessions, or they would reappear after the newest.
+    // If regions reused the key concurrently, end the older sessions, or they would reappear when the newest ends.
     for (const id of ids) await this.#sessions.end(id, { reason: 'displaced', write: 'local' })
     return newest === undefined ? undefined : this.#sessions.getNow<StoredKey>(newest)
   }
 
   /**
-   * Returns `live` if another server has created a session or is about to, and `ended` if the key is deleted and final.
+   * Creates the key's next session. Returns 'live' if another server has created one or is about to, and 'ended' if the
+   * key was deleted and may not be set again.
    */
   async create(key: Key, data: StoredKey, idleTimeout: Duration): Promise<KeySession | 'live' | 'ended'> {
     try {
@@ -89,16 +91,16 @@ export class Generations {
   async #createLaterGeneration(key: Key, data: StoredKey, idleTimeout: Duration): Promise<KeySession | 'live'> {
     const { locks, random, clock } = this.#options
     const subject = subjectOf(key)
-    const lock = { ...key, id: subject }
-    const device = Buffer.from(random.bytes(GENERATION_BYTES)).toString('base64url')
-    if (!(await locks.apply(lock, undefined, { kind: 'swap', value: device, ttlMs: LOCK_TTL_MS })))
-      return new Promise((resolve) => clock.after(RETRY_MS, () => resolve('live')))
+    const lockKey = { ...key, id: subject }
+    const device = Buffer.from(random.bytes(RANDOM_PART_BYTES)).toString('base64url')
+    if (!(await locks.apply(lockKey, undefined, { kind: 'swap', value: device, ttlMs: LOCK_TTL_MS })))
+      return new Promise((resolve) => clock.after(LOCK_RETRY_MS, () => resolve('live')))
     try {
       if ((await this.#laterGenerationIds(key)).length > 0) return 'live'
       return await this.#sessions.create(data, { id: `${device}:${key.id}`, subject, device, idleTimeout })
     } finally {
-      const held = await locks.find(lock, 'change')
-      if (held?.value === device) await locks.apply(lock, held, DELETE)
+      const currentLock = await locks.find(lockKey, 'change')
+      if (currentLock?.value === device) await locks.apply(lockKey, currentLock, DELETE)
     }
   }
 
@@ -109,6 +111,7 @@ export class Generations {
     // Start all ends together, so that an unmet quorum for one does not prevent the others.
     const ends = Promise.all([key.id, ...laterIds].map((id) => this.#sessions.end(id)))
     const [wasFirstLive] = await ends.catch(() => [])
+    // Another region may have a later generation that is unknown here. Ending the subject reaches that one too.
     const mayBeReused =
       laterIds.length > 0 ||
       (!wasFirstLive &&
@@ -118,8 +121,8 @@ export class Generations {
   }
 
   /**
-   * Recreates the first session if it has expired and was purged. A key is final only through that session's end, so
-   * there must be a session to end.
+   * Recreates the first session if it has expired and was purged. Only the end of that session stops a `keyspace.final`
+   * key from being set again, so there must be a session to end.
    */
   async #restoreFirstGeneration({ id }: Key): Promise<void> {
     await this.#sessions.create({ value: '' }, { id, write: 'local' }).catch((error: unknown) => {

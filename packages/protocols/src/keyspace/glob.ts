@@ -1,13 +1,13 @@
 /** Redis-style glob patterns (`*`, `?`, `[a-z]`, `[^a]` and `\`), for `KEYS`, `SCAN` and the keyspace settings. */
-import { type Bytes, bytesOf } from './values.js'
+import { type ByteString, bytesOf } from './values.js'
 
-export type Matcher = (key: Bytes) => boolean
+export type Matcher = (key: ByteString) => boolean
 
 const TOKENS = /\\.|\[(?:\\.|[^\]\\])*\]?|./gs
 const RANGES = /\\(.)|([^\]])(?:-([^\]]))?/gs
 
 /** Returns the matcher for a token that stands for one character, or undefined for `*`. */
-const matcherOf = (token: string): Matcher | undefined => {
+const charMatcherOf = (token: string): Matcher | undefined => {
   if (token === '*') return undefined
   if (token === '?') return () => true
   if (token[0] !== '[') return (char) => char === token.at(-1)
@@ -19,20 +19,22 @@ const matcherOf = (token: string): Matcher | undefined => {
 }
 
 /** Compiles a pattern. It backtracks only to the last `*`, whereas a regular expression could take exponential time. */
-export const compileGlob = (pattern: Bytes): Matcher => {
+export const compileGlob = (pattern: ByteString): Matcher => {
+  // Fast path for `prefix*suffix`.
   const [singleStarMatch, head = '', tail = ''] = /^([^*?[\\]*)\*([^*?[\\]*)$/.exec(pattern) ?? []
   if (singleStarMatch)
     return (key) => key.length >= head.length + tail.length && key.startsWith(head) && key.endsWith(tail)
-  const steps = (pattern.match(TOKENS) ?? []).map(matcherOf)
+  const steps = (pattern.match(TOKENS) ?? []).map(charMatcherOf)
   return (key) => {
-    let [step, at, afterStar, starAt] = [0, 0, -1, 0]
-    while (at < key.length) {
-      if (step < steps.length && steps[step] === undefined) [afterStar, starAt] = [++step, at]
-      else if (steps[step]?.(key[at]!)) [step, at] = [step + 1, at + 1]
+    // On a mismatch, let the last `*` absorb one more character, and resume with the step after it.
+    let [step, index, afterStar, starEnd] = [0, 0, -1, 0]
+    while (index < key.length) {
+      if (step < steps.length && steps[step] === undefined) [afterStar, starEnd] = [++step, index]
+      else if (steps[step]?.(key[index]!)) [step, index] = [step + 1, index + 1]
       else if (afterStar < 0) return false
-      else [step, at] = [afterStar, ++starAt]
+      else [step, index] = [afterStar, ++starEnd]
     }
-    return steps.slice(step).every((each) => each === undefined)
+    return steps.slice(step).every((matcher) => matcher === undefined)
   }
 }
 

@@ -16,7 +16,7 @@ const STRINGS_AND_SPACES = new RegExp(`${STRING}|\\s+`, 'g')
 export const escapeFieldName = (name: string): string => name.replace(/^_*__proto__$/, '_$&')
 export const unescapeFieldName = (field: string): string => field.replace(/^_(_*__proto__)$/, '$1')
 
-/** A value with its source text. `before` includes its name, and `after` the whitespace up to the next comma. */
+/** A value with its source text, so that `before + text + after` restores it. `before` includes the member's name. */
 interface SourceValue {
   readonly before: string
   readonly text: string
@@ -26,13 +26,14 @@ interface SourceValue {
 }
 
 /** Returns undefined unless the text is a JSON object. */
-const parse = (json: string): SourceValue | undefined => {
+const parseSource = (json: string): SourceValue | undefined => {
   if (!/^\s*\{/.test(json) || tryParseJson(json) === undefined) return undefined
   const tokens = [...json.matchAll(TOKENS)]
   let tokenIndex = 0
   const endOfLastToken = () => tokens[tokenIndex - 1]!.index + tokens[tokenIndex - 1]![0].length
   const parseMembers = (depth: number) => {
     const members = new Map<string, SourceValue>()
+    // Each round consumes "{" or ",", and then a name, ":" and a value. The loop ends by consuming "}".
     while (tokens[tokenIndex++]![0] !== '}') {
       if (tokens[tokenIndex]![0] === '}') continue
       const [from, name] = [endOfLastToken(), JSON.parse(tokens[tokenIndex]![0])]
@@ -64,22 +65,22 @@ const normalizeJson = (text: string): string =>
   text.replace(STRINGS_AND_SPACES, (part) => (part[0] === '"' ? JSON.stringify(JSON.parse(part)) : ''))
 
 const toData = ({ text, members }: SourceValue): Data | string =>
-  members ? Object.fromEntries([...members].map(([field, each]) => [field, toData(each)])) : normalizeJson(text)
+  members ? Object.fromEntries([...members].map(([field, member]) => [field, toData(member)])) : normalizeJson(text)
 
 /** Returns nested objects whose leaves are JSON texts, or undefined unless the text is a JSON object. */
 export const parseFields = (json: string): Data | undefined => {
-  const source = parse(json)
+  const source = parseSource(json)
   return source && (toData(source) as Data)
 }
 
-/** The storage format of leaves, which are all values other than objects. */
+/** How leaves, which are all values other than objects, are stored in the session. */
 interface LeafFormat {
   isSame(text: string, stored: unknown): boolean
   print(stored: unknown): string
 }
 
 export const TEXT_LEAVES: LeafFormat = { isSame: (text, stored) => normalizeJson(text) === stored, print: String }
-/** Earlier versions stored leaves as parsed values. */
+/** The format of older releases, which stored leaves as parsed values. */
 export const PARSED_LEAVES: LeafFormat = {
   isSame: (text, stored) => sameValue(JSON.parse(text), stored),
   print: JSON.stringify,
@@ -93,17 +94,17 @@ const patchText = (source: SourceValue | undefined, merged: unknown, leaves: Lea
   const fields = new Set([...members.keys(), ...Object.keys(merged)])
   let isChanged = !source?.members
   const parts = [...fields].flatMap((field) => {
-    const old = members.get(field)
-    const text = Object.hasOwn(merged, field) ? patchText(old, merged[field], leaves) : undefined
-    isChanged ||= text !== old?.text
+    const original = members.get(field)
+    const text = Object.hasOwn(merged, field) ? patchText(original, merged[field], leaves) : undefined
+    isChanged ||= text !== original?.text
     if (text === undefined) return []
-    return old ? old.before + text + old.after : `${JSON.stringify(unescapeFieldName(field))}:${text}`
+    return original ? original.before + text + original.after : `${JSON.stringify(unescapeFieldName(field))}:${text}`
   })
   return isChanged ? `{${parts.join(',')}}` : source!.text
 }
 
 /** Writes merged fields into the text of the last write. Unchanged parts keep their order, spacing and digits. */
 export const applyFields = (json: string, merged: Data, leaves: LeafFormat): string => {
-  const source = parse(json)
+  const source = parseSource(json)
   return source ? source.before + patchText(source, merged, leaves) + source.after : json
 }

@@ -9,16 +9,16 @@ import type { Keyspace } from './keyspace.js'
 import { handleInAlias } from './listing.js'
 import { RecentWrites } from './recent-writes.js'
 import { DeferredDeletions } from './replacements.js'
-import { SessionStore } from './session-store.js'
+import { SessionEntryStore } from './session-store.js'
 
 const MAX_ATTEMPTS = 100
 /** A deletion may take a round trip to other regions, so this many run in parallel. */
 const DELETE_BATCH_SIZE = 128
 
-export class Keys {
+export class KeyspaceView {
   readonly keyspace: Keyspace
   readonly recentWrites: RecentWrites
-  readonly #sessions: SessionStore
+  readonly #sessions: SessionEntryStore
   readonly #aliases: EntryStore
   #transaction: DeferredDeletions | undefined
 
@@ -26,7 +26,7 @@ export class Keys {
     this.#aliases = createAliasStore(keyspace, requireAdmin)
     this.keyspace = keyspace
     this.recentWrites = new RecentWrites(keyspace)
-    this.#sessions = new SessionStore(keyspace, this.recentWrites)
+    this.#sessions = new SessionEntryStore(keyspace, this.recentWrites)
   }
 
   #storeOf({ name }: Key): EntryStore {
@@ -35,13 +35,13 @@ export class Keys {
   }
 
   /** Reads a key for a command that returns the value to the client, which may later save a modified version. */
-  read<R>(key: Key, reply: (entry: KeyEntry | undefined) => R): MaybePromise<R> {
-    return andThen(this.#storeOf(key).find(key, 'read'), reply)
+  read<R>(key: Key, toReply: (entry: KeyEntry | undefined) => R): MaybePromise<R> {
+    return andThen(this.#storeOf(key).find(key, 'read'), toReply)
   }
 
   /** Looks a key up for a command that does not return its value. */
-  peek<R>(key: Key, reply: (entry: KeyEntry | undefined) => R): MaybePromise<R> {
-    return andThen(this.#storeOf(key).find(key, 'peek'), reply)
+  peek<R>(key: Key, toReply: (entry: KeyEntry | undefined) => R): MaybePromise<R> {
+    return andThen(this.#storeOf(key).find(key, 'peek'), toReply)
   }
 
   /** Applies the change that `decide` returns, and retries on a conflict. An expiry in the past deletes the key. */
@@ -59,15 +59,11 @@ export class Keys {
     })
   }
 
-  /**
-   * Sets a key's expiry. This does not count as a read, so a write that is based on a deleted session is still dropped
-   * afterwards.
-   */
+  /** Sets a key's expiry. It does not count as a read, so a later write based on a deleted session is still dropped. */
   touch(key: Key, ttlMs: number): MaybePromise<KeyEntry | undefined> {
     return this.change(key, (entry) => [entry, entry && { kind: 'expire', ttlMs }])
   }
 
-  /** Sets a key's expiry, and reads the key. */
   async touchAndRead(key: Key, ttlMs: number): Promise<KeyEntry | undefined> {
     const found = await this.touch(key, ttlMs)
     return ttlMs > 0 ? this.read(key, (entry) => entry) : found
@@ -81,8 +77,8 @@ export class Keys {
   }
 
   /**
-   * Runs the commands of a transaction, in which deleting and then writing a key replaces its value. No other command
-   * of this connection may run meanwhile.
+   * Runs the commands of a transaction, in which deleting and then writing a key replaces its value instead of ending
+   * its session. No other command of this connection may run meanwhile.
    */
   async transact<R>(commands: () => Promise<R>): Promise<R> {
     const transaction = new DeferredDeletions(this.#sessions)
@@ -97,12 +93,12 @@ export class Keys {
   /** Deletes the keys, and returns how many of them existed. */
   async deleteAll(keys: readonly Key[]): Promise<number> {
     const remaining = [...new Map(keys.map((key) => [key.id, key])).values()]
-    let deleted = 0
+    let deletedCount = 0
     while (remaining.length > 0) {
       const existed = await Promise.all(remaining.splice(0, DELETE_BATCH_SIZE).map((key) => this.delete(key)))
-      deleted += existed.filter(Boolean).length
+      deletedCount += existed.filter(Boolean).length
     }
-    return deleted
+    return deletedCount
   }
 
   /** Deletes all keys of a database, or of all databases if `db` is undefined. */

@@ -15,8 +15,9 @@ import { KeyReads } from './reads.js'
 
 export interface KeyspaceOptions {
   readonly sessions: KeySessions & { readonly limits: { readonly maxTimeoutMs: number } }
+  /** Sends a request to the process that runs the shard. */
   readonly ask: AskKeyOwner
-  /** The number of other regions. */
+  /** Returns the number of other regions. */
   readonly peers: () => number
   /** Called for each write that is dropped because it arrived after its key was deleted. */
   readonly dropped?: () => void
@@ -27,9 +28,7 @@ export interface KeyspaceOptions {
 
 /**
  * Stores keys and values as the sessions of a region.
- * @example
- * const keyspace = new Keyspace({ sessions: replica, ask: (request) => answerAsOwner(replica, request), peers: () => 0
- * })
+ * @example new Keyspace({ sessions: replica, ask: (request) => answerAsOwner(replica, request), peers: () => 0 })
  */
 export class Keyspace {
   readonly sessions: KeyspaceOptions['sessions']
@@ -69,13 +68,13 @@ export class Keyspace {
       random: options.random ?? systemRandom,
     })
     this.isLock = matchAnyOf(settings.locks)
-    const [merges, isWhole, isUnpooled] = [
+    const [matchesMerge, matchesWhole, matchesUnpooled] = [
       matchAnyOf(settings.merge),
       matchAnyOf(settings.whole),
       matchAnyOf(settings.unpooled),
     ]
-    this.isMerged = (name) => merges(name) && !isWhole(name)
-    this.isUnpooled = (name) => isUnpooled(name) || this.isMerged(name)
+    this.isMerged = (name) => matchesMerge(name) && !matchesWhole(name)
+    this.isUnpooled = (name) => matchesUnpooled(name) || this.isMerged(name)
   }
 
   /** Returns the time on the clock by which sessions expire. */

@@ -1,11 +1,11 @@
 /**
  * Lists keys for `SCAN`, `KEYS` and `FLUSHDB`. Key names contain session ids and are never stored, so each key is
- * listed under an alias, made of its prefix and its session's handle.
+ * listed under an alias with its prefix and its session's handle (public name), such as `sess:sojourn-handle-3f9a…`.
  */
 import { isHandle, type SessionApi, type StoredSession } from '@sojourn/core/internal'
 import type { KeyspaceSettings } from '../options.js'
 import type { Key } from './entry.js'
-import { type Bytes, bytesOf, type ListingLabel, type StoredKey } from './values.js'
+import { type ByteString, bytesOf, type ListingLabel, type StoredKey } from './values.js'
 
 /** The default prefixes of session libraries. Only known prefixes are stored, as any other part could be an id. */
 const DEFAULT_PREFIXES = [
@@ -27,27 +27,27 @@ const MAX_PAUSED_SCANS = 8
 const MAX_PAGE_SESSIONS = 1_000
 
 /** Returns the handle in an alias, or undefined if the name is not an alias. */
-export const handleInAlias = (name: Bytes): string | undefined =>
+export const handleInAlias = (name: ByteString): string | undefined =>
   name.endsWith(ALIAS_MARKER, name.length - HANDLE_CHARS) && isHandle(name.slice(-HANDLE_CHARS))
     ? name.slice(-HANDLE_CHARS)
     : undefined
 
 export interface ListedKey {
-  readonly name: Bytes
+  readonly name: ByteString
   readonly handle: string
   readonly type: 'string' | 'hash'
 }
 
-interface Scan {
+interface ScanState {
   readonly sessions: AsyncIterator<StoredSession>
   next: IteratorResult<StoredSession>
 }
 
 export class Listing {
   readonly #sessions: SessionApi
-  readonly #prefixes: readonly Bytes[]
+  readonly #prefixes: readonly ByteString[]
   /** Unfinished scans by their cursor. Without them, each page would have to start over from the first session. */
-  readonly #pausedScans = new Map<number, Scan>()
+  readonly #pausedScans = new Map<number, ScanState>()
 
   constructor(sessions: SessionApi, { prefixes }: KeyspaceSettings) {
     this.#sessions = sessions
@@ -56,7 +56,7 @@ export class Listing {
 
   /** Returns the fields to store in a key's session, so that the key can be listed. */
   labelOf({ db, name }: Key): ListingLabel {
-    const prefix = this.#prefixes.find((each) => name.startsWith(each))
+    const prefix = this.#prefixes.find((known) => name.startsWith(known))
     return prefix === undefined ? { $db: db } : { $db: db, prefix }
   }
 
@@ -72,8 +72,9 @@ export class Listing {
       const { key: handle, data } = scan.next.value
       const position = Number.parseInt(handle.slice(0, CURSOR_CHARS), 16)
       if (position < cursor) continue
+      // A page may end only where the cursor would advance. Otherwise the scan would never finish.
       if (remaining-- <= 0 && position > cursor) {
-        this.#pause(position, scan)
+        this.#pauseScan(position, scan)
         return { cursor: position, keys }
       }
       const { $db, hash, prefix = '' }: StoredKey = data
@@ -92,24 +93,24 @@ export class Listing {
     } while (cursor !== 0)
   }
 
-  /** Ends the sessions of all keys. Sessions that native clients created are kept. */
+  /** Ends the sessions of all keys. Sessions that were created through Sojourn's own API are kept. */
   async flush(db: number | undefined): Promise<void> {
     for await (const keys of this.pages(db))
       await Promise.all(keys.map(({ handle }) => this.#sessions.endHandle(handle, { reason: 'revoked' })))
   }
 
-  async #startScan(): Promise<Scan> {
+  async #startScan(): Promise<ScanState> {
     const sessions = this.#sessions.sessions()[Symbol.asyncIterator]()
     return { sessions, next: await sessions.next() }
   }
 
-  #pause(cursor: number, scan: Scan): void {
-    this.#abandon(cursor)
+  #pauseScan(cursor: number, scan: ScanState): void {
+    this.#closeScan(cursor)
     this.#pausedScans.set(cursor, scan)
-    if (this.#pausedScans.size > MAX_PAUSED_SCANS) this.#abandon(this.#pausedScans.keys().next().value!)
+    if (this.#pausedScans.size > MAX_PAUSED_SCANS) this.#closeScan(this.#pausedScans.keys().next().value!)
   }
 
-  #abandon(cursor: number): void {
+  #closeScan(cursor: number): void {
     // Closing the iterator fails only if its shard is gone, and then there is nothing to release.
     this.#pausedScans
       .get(cursor)

@@ -1,6 +1,6 @@
 /**
- * The store for keys that match `keyspace.locks`, which are kept in the memory of the shard's owner. PHP sets and
- * deletes a lock in every request, and as a session each one would leave a tombstone.
+ * The store for keys that match `keyspace.locks`, which are kept in the memory of the process that runs the shard. PHP
+ * sets and deletes a lock in every request, and stored as sessions, each of them would leave a tombstone.
  */
 import { SojournError, sessionKey } from '@sojourn/core/internal'
 import { type EntryStore, FOREVER, type KeyChange, type KeyEntry } from './entry.js'

@@ -1,6 +1,6 @@
 /**
- * Keyspace requests that the session API cannot express, and that go to the process that runs the shard: inspecting a
- * session by its handle, and reading or swapping a lock.
+ * Keyspace requests that the session API cannot express: inspecting a session by its handle (public name), and reading
+ * or swapping a lock. They go to the shard's owner, the process that runs it.
  */
 import { type SessionKey, SojournError } from '@sojourn/core/internal'
 import type { Inspection } from '@sojourn/wire'

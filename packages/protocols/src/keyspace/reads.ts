@@ -1,20 +1,19 @@
 /**
  * Remembers each connection's last read of a key, so that a later write can be merged against it, or dropped if the key
- * was deleted in between. This works only for unpooled keys, whose apps save a session on the connection that read it.
+ * was deleted in between. This works only for "unpooled" keys, whose apps save on the connection that did the read.
  */
 import type { Clock, Data } from '@sojourn/core/internal'
 import type { KeyspaceSettings } from '../options.js'
 
 export interface KeyRead {
-  /** The handle of the session that was read. */
+  /** The public name of the session that was read. */
   readonly handle: string
   /** The fields as they were read, which are the base of a merge. The next write clears them. */
   fields: Data | undefined
-  /** The monotonic time of the read. */
   readonly readAt: number
   readonly bytes: number
-  /** The id of the key. */
   readonly id: string
+  /** The map that contains this read. */
   readonly reader: ConnectionReads
 }
 
@@ -22,7 +21,7 @@ export interface KeyRead {
 export type ConnectionReads = Map<string, KeyRead>
 
 /** Memory estimates: a fixed overhead for each read, and a multiple of the text size for its parsed fields. */
-const READ_BYTES = 384
+const READ_OVERHEAD_BYTES = 384
 const FIELDS_FACTOR = 4
 /** Eviction shrinks the reads to this share of the limit. Doing it in bulk keeps the cost per read constant. */
 const EVICTION_TARGET_RATIO = 0.9
@@ -31,7 +30,7 @@ export class KeyReads {
   readonly #settings: KeyspaceSettings
   readonly #clock: Clock
   /** The reads of all connections, oldest first. */
-  readonly #all = new Set<KeyRead>()
+  readonly #allReads = new Set<KeyRead>()
   #bytes = 0
   #evictedCount = 0
 
@@ -52,14 +51,14 @@ export class KeyReads {
   add(
     reader: ConnectionReads,
     id: string,
-    seen: Pick<KeyRead, 'handle' | 'fields'> & { readonly textBytes: number },
+    result: Pick<KeyRead, 'handle' | 'fields'> & { readonly textBytes: number },
   ): void {
-    const { handle, fields } = seen
-    const bytes = READ_BYTES + id.length + (fields ? seen.textBytes * FIELDS_FACTOR : 0)
+    const { handle, fields } = result
+    const bytes = READ_OVERHEAD_BYTES + id.length + (fields ? result.textBytes * FIELDS_FACTOR : 0)
     const read = { handle, fields, readAt: this.#clock.monotonic(), bytes, id, reader }
     this.forget(reader.get(id))
     reader.set(id, read)
-    this.#all.add(read)
+    this.#allReads.add(read)
     this.#bytes += bytes
     if (this.#bytes > this.#settings.maxReadBytes) this.sweep(this.#settings.maxReadBytes * EVICTION_TARGET_RATIO)
   }
@@ -69,7 +68,7 @@ export class KeyReads {
     return read && read.readAt >= this.#expiryCutoff ? read : undefined
   }
 
-  /** Records that the connection has seen the key's current session, if any. Forgets its read of another session. */
+  /** Records that the connection has seen the key's current session, and forgets its read of any other session. */
   observeSession(reader: ConnectionReads, id: string, handle: string | undefined): void {
     const read = reader.get(id)
     if (read?.handle !== handle) this.forget(read)
@@ -78,7 +77,7 @@ export class KeyReads {
   /** Forgets expired reads, and then the oldest ones until the rest fits into `maxBytes`. */
   sweep(maxBytes = this.#settings.maxReadBytes): void {
     const cutoff = this.#expiryCutoff
-    for (const read of this.#all) {
+    for (const read of this.#allReads) {
       if (read.readAt >= cutoff) {
         if (this.#bytes <= maxBytes) return
         this.#evictedCount++
@@ -90,7 +89,7 @@ export class KeyReads {
   forget(read: KeyRead | undefined): void {
     if (read === undefined) return
     read.reader.delete(read.id)
-    this.#all.delete(read)
+    this.#allReads.delete(read)
     this.#bytes -= read.bytes
   }
 }

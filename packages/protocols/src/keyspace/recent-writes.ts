@@ -1,10 +1,8 @@
-/**
- * Implements Redis's `WAIT`: remembers the sessions that a connection changed last, and waits for their replication.
- */
+/** Implements Redis's `WAIT`: remembers the sessions that a connection last wrote, and waits for their replication. */
 import { isSojournError, sessionKey, type WriteOptions } from '@sojourn/core/internal'
 import type { Keyspace } from './keyspace.js'
 
-/** Regions acknowledge a shard's commits in order, so the latest writes also cover earlier ones in the same shards. */
+/** The size of the ring buffer. A shard replicates in order, so a later write also covers its earlier ones. */
 const MAX_WRITES = 128
 
 export class RecentWrites {
@@ -23,6 +21,7 @@ export class RecentWrites {
   /** Waits until `peerCount` regions have the writes. Returns that number, or a lower one after the timeout. */
   async waitForReplication(peerCount: number, timeoutMs: number): Promise<number> {
     const { sessions, generations } = this.#keyspace
+    // The quorum counts this region too.
     const options: WriteOptions = { write: peerCount + 1, timeout: `${timeoutMs}ms` }
     const peerCounts = [...new Set(this.#sessionIds)].map(async (id) => {
       try {

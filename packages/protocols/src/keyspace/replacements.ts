@@ -29,7 +29,7 @@ export class DeferredDeletions implements EntryStore {
     }
     if (!this.#deleted.has(key.id)) return this.#store.apply(key, entry, change)
     const replacement = { ...change, ttlMs: change.ttlMs ?? FOREVER, isWhole: true }
-    const applied = andThen(this.#store.find(key, 'change'), (old) => this.#store.apply(key, old, replacement))
+    const applied = andThen(this.#store.find(key, 'change'), (stored) => this.#store.apply(key, stored, replacement))
     return andThen(applied, (isApplied) => isApplied && this.#deleted.delete(key.id))
   }
 }

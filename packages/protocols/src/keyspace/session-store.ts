@@ -1,7 +1,10 @@
 /**
  * Stores ordinary keys as sessions, for one connection. It translates a command's change into session calls, merges a
- * write against the connection's last read, and drops late writes. A write is late if the session that its request read
- * has since been deleted, so applying it would undo a logout.
+ * write against the connection's last read, and drops late writes, which would undo a logout:
+ *
+ * 1. A web request reads a key.
+ * 2. A logout deletes the key.
+ * 3. The request saves its copy. This write is late.
  */
 import {
   andThen,
@@ -28,15 +31,15 @@ import type { KeySession } from './generations.js'
 import type { Keyspace } from './keyspace.js'
 import type { ConnectionReads } from './reads.js'
 import type { RecentWrites } from './recent-writes.js'
-import { type Bytes, decodeValue, type Hash, type StoredKey, toStored } from './values.js'
+import { type ByteString, decodeValue, type Hash, type StoredKey, toStored } from './values.js'
 
 /** Thrown to abort an update, and always caught within this file. */
 const OUTDATED = new Error('another server has changed the key')
 
 /**
- * Returns a merge base against which both `value` and `flags` count as changed. Flags say how to decode the value, so
- * between regions the two must win or lose together. A field that really changed keeps its base, or the write would be
- * reported as a conflict.
+ * Memcached's flags say how to decode the value, so in a merge between regions both must come from the same write.
+ * Returns a merge base against which both count as changed: an unchanged one is set to null. One that really changed
+ * keeps its base value, or the write would be reported as a conflict.
  */
 const baseCouplingFlags = (read: StoredKey, next: StoredKey) => ({
   ...read,
@@ -56,7 +59,7 @@ class SessionEntry implements KeyEntry {
     this.#maxLifetimeMs = maxLifetimeMs
   }
 
-  get value(): Bytes | Hash {
+  get value(): ByteString | Hash {
     return decodeValue(this.session.data)
   }
 
@@ -64,7 +67,7 @@ class SessionEntry implements KeyEntry {
     return this.session.data.flags
   }
 
-  /** Capped at the idle timeout: a renewal adds the touch granularity, but clients expect at most what they set. */
+  /** Capped at the idle timeout: a renewal adds some slack, but clients expect at most the TTL that they set. */
   get ttlMs(): number {
     const { idleTimeoutMs = FOREVER, livesForMs = FOREVER } = this.session
     return idleTimeoutMs >= this.#maxLifetimeMs ? FOREVER : Math.max(1, Math.round(Math.min(idleTimeoutMs, livesForMs)))
@@ -79,20 +82,20 @@ class SessionEntry implements KeyEntry {
 const overwrite = (draft: Record<string, unknown>, next: Record<string, unknown>): void => {
   for (const name of Object.keys(draft)) if (!Object.hasOwn(next, name)) delete draft[name]
   for (const [name, value] of Object.entries(next)) {
-    const old = Object.hasOwn(draft, name) ? draft[name] : undefined
-    if (isPlainObject(old) && isPlainObject(value)) overwrite(old, value)
+    const current = Object.hasOwn(draft, name) ? draft[name] : undefined
+    if (isPlainObject(current) && isPlainObject(value)) overwrite(current, value)
     else Object.defineProperty(draft, name, { value, enumerable: true, writable: true, configurable: true })
   }
 }
 
-export class SessionStore implements EntryStore<SessionEntry> {
+export class SessionEntryStore implements EntryStore<SessionEntry> {
   readonly #keyspace: Keyspace
-  readonly #writes: RecentWrites
+  readonly #recentWrites: RecentWrites
   readonly #connectionReads: ConnectionReads = new Map()
 
-  constructor(keyspace: Keyspace, writes: RecentWrites) {
+  constructor(keyspace: Keyspace, recentWrites: RecentWrites) {
     this.#keyspace = keyspace
-    this.#writes = writes
+    this.#recentWrites = recentWrites
   }
 
   find(key: Key, purpose: LookupPurpose): MaybePromise<SessionEntry | undefined> {
@@ -137,11 +140,12 @@ export class SessionStore implements EntryStore<SessionEntry> {
     })
   }
 
-  /** @param base the fields as the request read them */
+  /** @param base the fields as the web request read them, against which the write is merged */
   #set(key: Key, entry: SessionEntry | undefined, write: KeyWrite, base: Data | undefined): MaybePromise<boolean> {
     // Several libraries save on every request, even if nothing has changed. That needs only a renewal.
-    const isSame = write.kind === 'save' && entry?.value === write.value && (entry.flags ?? 0) === (write.flags ?? 0)
-    if (isSame && write.ttlMs !== undefined)
+    const isUnchanged =
+      write.kind === 'save' && entry?.value === write.value && (entry.flags ?? 0) === (write.flags ?? 0)
+    if (isUnchanged && write.ttlMs !== undefined)
       return andThen(this.#renew(entry, write.ttlMs), (isLive) => isLive || this.#dropIfDeleted(entry))
     return this.#write(key, entry, write, base, this.#keyspace.isMerged(key.name))
   }
@@ -154,7 +158,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
   async #delete(key: Key, entry: SessionEntry | undefined): Promise<boolean> {
     const wasLive = await this.#keyspace.generations.end(key)
     this.#keyspace.reads.observeSession(this.#connectionReads, key.id, undefined)
-    this.#writes.add(entry?.session.id ?? key.id)
+    this.#recentWrites.add(entry?.session.id ?? key.id)
     return wasLive || entry === undefined
   }
 
@@ -170,11 +174,11 @@ export class SessionStore implements EntryStore<SessionEntry> {
   }
 
   #recordWrite({ id }: KeySession): true {
-    this.#writes.add(id)
+    this.#recentWrites.add(id)
     return true
   }
 
-  /** Creates or replaces the session. A value whose fields do not fit is retried as one opaque value. */
+  /** Creates or replaces the session. If the store rejects the value as fields, retries it as one opaque value. */
   #write(
     key: Key,
     entry: SessionEntry | undefined,
@@ -183,13 +187,13 @@ export class SessionStore implements EntryStore<SessionEntry> {
     isMerged: boolean,
   ): MaybePromise<boolean> {
     const next = toStored(write, this.#keyspace.listing.labelOf(key), isMerged)
-    const written = rejectOnThrow<KeySession | boolean>(() =>
+    const pendingWrite = rejectOnThrow<KeySession | boolean>(() =>
       entry === undefined ? this.#create(key, next, write) : this.#replace(entry.session, next, write, base),
     )
     const onWritten = (result: KeySession | boolean) =>
       typeof result === 'boolean' ? result : this.#recordWrite(result)
-    if (!(written instanceof Promise)) return onWritten(written)
-    return written.then(onWritten, async (error: unknown) => {
+    if (!(pendingWrite instanceof Promise)) return onWritten(pendingWrite)
+    return pendingWrite.then(onWritten, async (error: unknown) => {
       if (error === OUTDATED) return false
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return write.kind === 'save' && this.#dropIfDeleted(entry!)
       const mayFitUnsplit = isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA')
@@ -216,12 +220,13 @@ export class SessionStore implements EntryStore<SessionEntry> {
     const touch = ttlMs !== undefined
     const idleTimeout = touch ? this.#toIdleTimeout(ttlMs) : undefined
     if (kind === 'save') {
+      // With the connection's read as the base, only the fields that the client has changed are written.
       const fields = next.fields && data.fields && base
-      const read = fields ? { ...data, fields } : data
+      const mergeBase = fields ? { ...data, fields } : data
       return sessions.replaceNow(id, next, {
         touch,
         idleTimeout,
-        base: next.flags === undefined ? read : baseCouplingFlags(read, next),
+        base: next.flags === undefined ? mergeBase : baseCouplingFlags(mergeBase, next),
       })
     }
     const swap = (draft: StoredKey) => {
@@ -232,8 +237,8 @@ export class SessionStore implements EntryStore<SessionEntry> {
   }
 
   /**
-   * The maximum lifetime stands for a key without expiry. A short timeout is passed with its unit, because the store
-   * warns that a small number may have meant seconds.
+   * The maximum lifetime stands for a key without expiry. A short timeout is passed as text with its unit, because a
+   * small bare number would trigger the store's warning that seconds may have been meant.
    */
   #toIdleTimeout(ttlMs: number): Duration {
     const { maxLifetimeMs } = this.#keyspace

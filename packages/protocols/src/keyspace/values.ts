@@ -9,43 +9,41 @@ import {
   unescapeFieldName,
 } from './json-fields.js'
 
-/**
- * A binary string with one character per byte (Latin-1). Unlike buffers, these compare by value and work as map keys.
- */
-export type Bytes = string
-export type Hash = ReadonlyMap<Bytes, Bytes>
+/** A string with one character per byte (Latin-1). Unlike buffers, these compare by value and work as map keys. */
+export type ByteString = string
+export type Hash = ReadonlyMap<ByteString, ByteString>
 
 export interface KeyItem {
-  readonly value: Bytes | Hash
+  readonly value: ByteString | Hash
   /** The opaque number that Memcached clients store with a value. */
   readonly flags?: number | undefined
 }
 
 /** The data of a key's session. SPEC.md specifies this format. */
 export type StoredKey = {
-  /** The database number. Its presence also distinguishes keys from the sessions of native clients. */
+  /** The database number. Sessions that were created through Sojourn's own API lack it. */
   readonly $db?: number
-  readonly prefix?: Bytes
+  readonly prefix?: ByteString
   readonly flags?: number
   /** The bytes of the last write. */
   readonly value?: Value
   /** The mergeable fields of a key in `keyspace.merge`. They take precedence where they differ from `value`. */
   readonly fields?: Data
-  /** Earlier versions wrote this in place of `fields`. */
+  /** Older releases wrote this in place of `fields`. */
   readonly json?: Data
   readonly hash?: Data
 }
 
 const isAscii = (text: string): boolean => Buffer.byteLength(text) === text.length
-export const bytesOf = (text: string): Bytes => (isAscii(text) ? text : Buffer.from(text).toString('latin1'))
-export const textOf = (bytes: Bytes): string => (isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1').toString())
+export const bytesOf = (text: string): ByteString => (isAscii(text) ? text : Buffer.from(text).toString('latin1'))
+export const textOf = (bytes: ByteString): string => (isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1').toString())
 
-const toStoredValue = (bytes: Bytes): Value => (isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1'))
-const fromStoredValue = (value: Value): Bytes =>
+const toStoredValue = (bytes: ByteString): Value => (isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1'))
+const fromStoredValue = (value: Value): ByteString =>
   value instanceof Uint8Array ? Buffer.from(value).toString('latin1') : bytesOf(String(value))
 
 /** Returns undefined unless the bytes are valid UTF-8, which JSON requires. */
-const strictTextOf = (bytes: Bytes): string | undefined => {
+const strictTextOf = (bytes: ByteString): string | undefined => {
   const text = textOf(bytes)
   return bytesOf(text) === bytes ? text : undefined
 }
@@ -58,7 +56,7 @@ export const toStored = ({ value, flags }: KeyItem, label: ListingLabel, isMerge
   if (typeof value !== 'string')
     return {
       ...label,
-      hash: Object.fromEntries([...value].map(([name, each]) => [escapeFieldName(name), toStoredValue(each)])),
+      hash: Object.fromEntries([...value].map(([name, field]) => [escapeFieldName(name), toStoredValue(field)])),
     }
   const fields = isMerged ? parseFields(strictTextOf(value) ?? '') : undefined
   // Assigned field by field, because spreading objects is several times slower.
@@ -69,10 +67,10 @@ export const toStored = ({ value, flags }: KeyItem, label: ListingLabel, isMerge
   return stored
 }
 
-const decodeUncached = ({ value, fields, json, hash }: StoredKey): Bytes | Hash => {
+const decodeUncached = ({ value, fields, json, hash }: StoredKey): ByteString | Hash => {
   const pairs = Object.entries(hash ?? {})
   if (pairs.length > 0 || value === undefined)
-    return new Map(pairs.map(([field, each]) => [unescapeFieldName(field), fromStoredValue(each)]))
+    return new Map(pairs.map(([field, stored]) => [unescapeFieldName(field), fromStoredValue(stored)]))
   const bytes = fromStoredValue(value)
   const merged = fields ?? json
   const text = merged && strictTextOf(bytes)
@@ -80,10 +78,10 @@ const decodeUncached = ({ value, fields, json, hash }: StoredKey): Bytes | Hash 
 }
 
 /** Caches decoded values for as long as the store caches their data objects. */
-const decodedValues = new WeakMap<StoredKey, Bytes | Hash>()
+const decodedValues = new WeakMap<StoredKey, ByteString | Hash>()
 
 /** Returns a key's value: the bytes of the last write, with any merged fields applied. */
-export const decodeValue = (stored: StoredKey): Bytes | Hash => {
+export const decodeValue = (stored: StoredKey): ByteString | Hash => {
   if (typeof stored.value === 'string' && !(stored.fields ?? stored.json ?? stored.hash)) return bytesOf(stored.value)
   if (!decodedValues.has(stored)) decodedValues.set(stored, decodeUncached(stored))
   return decodedValues.get(stored)!

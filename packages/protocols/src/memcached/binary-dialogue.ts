@@ -5,7 +5,7 @@
 import { messageOf, SojournError } from '@sojourn/core/internal'
 import { type Caller, checkCommandSize, type Dialogue, type Request, requestWithReply } from '../dialogue.js'
 import type { Input } from '../input.js'
-import { type Bytes, bytesOf } from '../keyspace/values.js'
+import { type ByteString, bytesOf } from '../keyspace/values.js'
 import { type BinaryOperation, FAILURES, OPERATIONS, type Packet, type Response } from './binary.js'
 import { createTokenStripper, parseKey } from './key-names.js'
 
@@ -25,8 +25,8 @@ interface Header {
 
 /** The part of a packet's body that precedes the value: the extras and the key. */
 interface BodyPrefix extends Pick<Packet, 'extras' | 'name'> {
-  /** The key without its token prefix, if the operation takes a key. */
-  readonly bareName: Bytes | undefined
+  /** The key without its `token=…@` prefix, if the operation takes a key. */
+  readonly bareName: ByteString | undefined
 }
 
 /** @throws FRAME_INVALID */
@@ -44,7 +44,7 @@ const parseHeader = (bytes: Buffer): Header => {
   }
 }
 
-const encodeResponse = (request: Pick<Header, 'opcode' | 'opaque'>, response: Response): Bytes => {
+const encodeResponse = (request: Pick<Header, 'opcode' | 'opaque'>, response: Response): ByteString => {
   const { status = 0, extras = '', name = '', value = '', cas = 0n } = response
   const header = Buffer.alloc(HEADER_BYTES)
   header[0] = RESPONSE_MAGIC
@@ -74,6 +74,7 @@ const responseForError = (error: SojournError | undefined): Response => {
   return { ...(STATUS_BY_CODE[error.code] ?? FAILURES.INTERNAL), value }
 }
 
+/** Checks that the packet has exactly those of extras, key and value that its operation takes. */
 const isWellFormed = ({ extraBytes, name, hasValue }: BinaryOperation, header: Header): boolean =>
   extraBytes.includes(header.extraBytes) &&
   (name === 'any' || header.keyBytes > 0 === (name === 'key')) &&
@@ -81,7 +82,7 @@ const isWellFormed = ({ extraBytes, name, hasValue }: BinaryOperation, header: H
 
 export class BinaryDialogue implements Dialogue {
   readonly #caller: Caller
-  readonly #stripToken: (name: Bytes) => Bytes
+  readonly #stripToken: (name: ByteString) => ByteString
   /** The header of the packet whose body has not fully arrived. */
   #header: Header | undefined
   #bodyPrefix: BodyPrefix | undefined
@@ -101,7 +102,7 @@ export class BinaryDialogue implements Dialogue {
     return this.#bodyPrefix?.name.length ?? 0
   }
 
-  formatError(error: SojournError | undefined): Bytes {
+  formatError(error: SojournError | undefined): ByteString {
     return encodeResponse(this.#errorTarget, responseForError(error))
   }
 
@@ -113,7 +114,7 @@ export class BinaryDialogue implements Dialogue {
       checkCommandSize(HEADER_BYTES + this.#header.extraBytes + this.#header.keyBytes, this.#caller)
     }
     const header = this.#header
-    this.#bodyPrefix ??= this.#takeBodyPrefix(header, input)
+    this.#bodyPrefix ??= this.#readBodyPrefix(header, input)
     const prefix = this.#bodyPrefix
     const value = prefix && input.readBytes(header.bodyBytes - header.extraBytes - header.keyBytes)
     if (prefix === undefined || value === undefined) return undefined
@@ -129,10 +130,8 @@ export class BinaryDialogue implements Dialogue {
     }
   }
 
-  /**
-   * Reads the key before the value, because a token in it raises the size limit. @throws TOKEN_REFUSED, FRAME_TOO_LARGE
-   */
-  #takeBodyPrefix({ opcode, extraBytes, keyBytes, bodyBytes }: Header, input: Input): BodyPrefix | undefined {
+  /** Reads the key first, as a token in it raises the size limit. @throws TOKEN_REFUSED, FRAME_TOO_LARGE */
+  #readBodyPrefix({ opcode, extraBytes, keyBytes, bodyBytes }: Header, input: Input): BodyPrefix | undefined {
     if (input.length < extraBytes + keyBytes) return undefined
     const [extras, name] = [Buffer.from(input.readBytes(extraBytes)!, 'latin1'), input.readBytes(keyBytes)!]
     const bareName = OPERATIONS.get(opcode)?.name === 'key' ? this.#stripToken(name) : undefined
@@ -144,7 +143,7 @@ export class BinaryDialogue implements Dialogue {
     header: Header,
     operation: BinaryOperation,
     { extras, name, bareName }: BodyPrefix,
-    value: Bytes,
+    value: ByteString,
   ): Request {
     const { label, scope, quietStatus } = operation
     const caller = this.#caller
@@ -161,7 +160,7 @@ export class BinaryDialogue implements Dialogue {
         })
         return [responses]
           .flat()
-          .map((each) => ((each.status ?? 0) === quietStatus ? '' : encodeResponse(header, each)))
+          .map((response) => ((response.status ?? 0) === quietStatus ? '' : encodeResponse(header, response)))
           .join('')
       } catch (error) {
         return this.#errorResponse(header, error)
@@ -170,7 +169,7 @@ export class BinaryDialogue implements Dialogue {
     return { name: label, bytes: HEADER_BYTES + header.bodyBytes, keys, isBarrier: keys.length === 0, run }
   }
 
-  #errorResponse(header: Header, error: unknown): Bytes {
+  #errorResponse(header: Header, error: unknown): ByteString {
     this.#errorTarget = header
     return this.#caller.reportError(error)
   }

@@ -2,7 +2,7 @@
 import type { MaybePromise } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
 import { DELETE } from '../keyspace/entry.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import {
   casOf,
   decideStore,
@@ -21,16 +21,16 @@ import {
 
 export interface Packet extends Pick<MemcachedCall, 'key' | 'keys' | 'caller' | 'value'> {
   readonly extras: Buffer
-  /** The key as the client sent it, including any token prefix. */
-  readonly name: Bytes
+  /** The key as the client sent it, including any `token=…@` prefix. */
+  readonly name: ByteString
   readonly cas: bigint | undefined
 }
 
 export interface Response {
   readonly status?: number
-  readonly extras?: Bytes
-  readonly name?: Bytes
-  readonly value?: Bytes
+  readonly extras?: ByteString
+  readonly name?: ByteString
+  readonly value?: ByteString
   readonly cas?: bigint
 }
 
@@ -64,7 +64,7 @@ export const FAILURES = {
 /** An increment with this expiry does not create a missing counter. */
 const NO_INITIAL = 0xffff_ffff
 
-const bigEndian = (number: number | bigint, bytes: number): Bytes =>
+const bigEndian = (number: number | bigint, bytes: number): ByteString =>
   Buffer.from(number.toString(16).padStart(2 * bytes, '0'), 'hex').toString('latin1')
 
 const readTtlMs = ({ keys, extras }: Packet, offset: number): number =>
@@ -108,6 +108,7 @@ const storageOperation = (mode: StoreMode, notStored: Response = FAILURES.NOT_ST
   }
 }
 
+/** The extras of an increment are the step (8 bytes), the initial value (8) and the expiry (4). */
 const counterOperation = (label: string, sign: bigint): BinaryOperation => ({
   label,
   scope: 'write',
@@ -129,7 +130,7 @@ const counterOperation = (label: string, sign: bigint): BinaryOperation => ({
   },
 })
 
-const deletion: BinaryOperation = {
+const deleteOperation: BinaryOperation = {
   label: 'delete',
   scope: 'write',
   extraBytes: [0],
@@ -199,7 +200,7 @@ export const OPERATIONS: ReadonlyMap<number, BinaryOperation> = new Map([
   ...withQuietVariant(0x03, 0x13, storageOperation('replace', FAILURES.NOT_FOUND)),
   ...withQuietVariant(0x0e, 0x19, storageOperation('append')),
   ...withQuietVariant(0x0f, 0x1a, storageOperation('prepend')),
-  ...withQuietVariant(0x04, 0x14, deletion),
+  ...withQuietVariant(0x04, 0x14, deleteOperation),
   ...withQuietVariant(0x05, 0x15, counterOperation('incr', 1n)),
   ...withQuietVariant(0x06, 0x16, counterOperation('decr', -1n)),
   ...withQuietVariant(0x07, 0x17, keylessOperation('quit', undefined, quit)),

@@ -1,10 +1,8 @@
-/**
- * The Memcached protocol of a listener. It detects text or binary from a connection's first byte, and delegates to it.
- */
+/** The Memcached codec of a connection. The first byte decides between the text and the binary protocol. */
 import type { SojournError } from '@sojourn/core/internal'
 import type { Caller, Dialogue, Request } from '../dialogue.js'
 import type { Input } from '../input.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import { BinaryDialogue, REQUEST_MAGIC } from './binary-dialogue.js'
 import { TextDialogue } from './text-dialogue.js'
 
@@ -15,7 +13,7 @@ import { TextDialogue } from './text-dialogue.js'
 export class MemcachedDialogue implements Dialogue {
   readonly #caller: Caller
   #delegate: Dialogue
-  #isChosen = false
+  #isDetected = false
 
   constructor(caller: Caller) {
     this.#caller = caller
@@ -30,13 +28,13 @@ export class MemcachedDialogue implements Dialogue {
     return this.#delegate.heldBytes
   }
 
-  formatError(error: SojournError | undefined): Bytes {
+  formatError(error: SojournError | undefined): ByteString {
     return this.#delegate.formatError(error)
   }
 
   next(input: Input): Request | undefined {
-    if (!this.#isChosen && input.firstByte === REQUEST_MAGIC) this.#delegate = new BinaryDialogue(this.#caller)
-    this.#isChosen ||= input.length > 0
+    if (!this.#isDetected && input.firstByte === REQUEST_MAGIC) this.#delegate = new BinaryDialogue(this.#caller)
+    this.#isDetected ||= input.length > 0
     return this.#delegate.next(input)
   }
 }

@@ -1,23 +1,21 @@
-/**
- * The types and operations that Memcached's text, meta and binary commands share: expiries, CAS, storing and counters.
- */
+/** What Memcached's text, meta and binary commands share: types, expiries, CAS values, storing and counters. */
 import { hash } from 'node:crypto'
 import { type MaybePromise, SojournError, VERSION } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
 import type { Caller } from '../dialogue.js'
 import { type DecideKeyChange, FOREVER, type Key, type KeyEntry } from '../keyspace/entry.js'
-import type { Keys } from '../keyspace/keys.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { KeyspaceView } from '../keyspace/keys.js'
+import type { ByteString } from '../keyspace/values.js'
 
 export interface MemcachedCall {
   /** The arguments, without the command name and `noreply`. */
-  readonly args: readonly Bytes[]
-  readonly value: Bytes
+  readonly args: readonly ByteString[]
+  readonly value: ByteString
   /** `allKeys` has the keys among the arguments, and `key` is the first of them. */
   readonly allKeys: readonly Key[]
   readonly key: Key
   /** The connection's view of the keyspace. */
-  readonly keys: Keys
+  readonly keys: KeyspaceView
   readonly caller: Caller
 }
 
@@ -31,7 +29,7 @@ export interface MemcachedCommand {
   readonly lengthAt?: number
   readonly takesNoreply?: boolean
   /** Returns the reply without its final line ending, or undefined to send none. */
-  run(call: MemcachedCall): MaybePromise<Bytes | undefined>
+  run(call: MemcachedCall): MaybePromise<ByteString | undefined>
 }
 
 export type MemcachedCommands = { readonly [name: string]: MemcachedCommand }
@@ -48,25 +46,29 @@ export const refuse = (text: string): never => {
   throw new SojournError('COMMAND_REFUSED', text)
 }
 
-const isUnsigned = (text: Bytes, bits: number): boolean =>
+const isUnsigned = (text: ByteString, bits: number): boolean =>
   /^\d{1,20}$/.test(text) && BigInt(text) >> BigInt(bits) === 0n
 
-export const parseUnsigned = (text: Bytes, bits: number, errorText = BAD_FORMAT): bigint =>
+export const parseUnsigned = (text: ByteString, bits: number, errorText = BAD_FORMAT): bigint =>
   isUnsigned(text, bits) ? BigInt(text) : refuse(errorText)
 
-export const parseTtlMs = ({ keyspace }: Keys, text: Bytes, errorText = BAD_FORMAT): number => {
+export const parseTtlMs = ({ keyspace }: KeyspaceView, text: ByteString, errorText = BAD_FORMAT): number => {
   const seconds = /^-?\d{1,10}$/.test(text) ? Number(text) : refuse(errorText)
   return seconds === 0 ? FOREVER : Math.ceil(seconds * 1_000 - (seconds > MAX_RELATIVE_SECONDS ? keyspace.now() : 0))
 }
 
-export const stringOf = ({ value }: KeyEntry): Bytes =>
+export const stringOf = ({ value }: KeyEntry): ByteString =>
   typeof value === 'string' ? value : refuse('the key holds a Redis hash')
 
 /** The CAS value is a hash of the content, so it is the same in every region. It is positive, and fits a double. */
 export const casOf = (entry: KeyEntry): bigint =>
   BigInt(`0x1${hash('sha256', `${entry.handle} ${entry.flags ?? 0} ${stringOf(entry)}`).slice(0, 13)}`)
 
-export const retrieve = (keys: Keys, key: Key, ttlMs: number | undefined): MaybePromise<KeyEntry | undefined> =>
+export const retrieve = (
+  keys: KeyspaceView,
+  key: Key,
+  ttlMs: number | undefined,
+): MaybePromise<KeyEntry | undefined> =>
   ttlMs === undefined ? keys.read(key, (entry) => entry) : keys.touchAndRead(key, ttlMs)
 
 /**
@@ -74,7 +76,7 @@ export const retrieve = (keys: Keys, key: Key, ttlMs: number | undefined): Maybe
  * server has changed the key since, because its CAS must not match a value that the client has never seen.
  */
 export const writeItem = async <R>(
-  keys: Keys,
+  keys: KeyspaceView,
   key: Key,
   decide: DecideKeyChange<R>,
 ): Promise<[R, KeyEntry | undefined]> => {
@@ -83,11 +85,12 @@ export const writeItem = async <R>(
     return [decision, decision[1]]
   })
   if (!(change && 'value' in change)) return [reply, undefined]
+  // This writes nothing: it only looks up the session that the write went to.
   const { handle = '', version = '', ttlMs = 0 } = (await keys.change(key, (entry) => [entry])) ?? {}
   return [reply, { value: change.value, flags: change.flags, handle, version, ttlMs }]
 }
 
-export const flush = (keys: Keys, isDelayed: boolean): Promise<void> =>
+export const flush = (keys: KeyspaceView, isDelayed: boolean): Promise<void> =>
   isDelayed ? refuse('flush_all takes no delay') : keys.flush(0)
 
 export const statsOf = async ({ server, keys: { keyspace } }: Caller): Promise<[name: string, value: string][]> =>
@@ -107,7 +110,7 @@ export type ItemOutcome = 'STORED' | 'NOT_STORED' | 'EXISTS' | 'NOT_FOUND'
 export const decideStore =
   (
     mode: StoreMode,
-    item: { value: Bytes; flags: number; ttlMs: number },
+    item: { value: ByteString; flags: number; ttlMs: number },
     cas: bigint | undefined,
   ): DecideKeyChange<ItemOutcome> =>
   (entry) => {

@@ -5,15 +5,15 @@
 import type { Caller } from '../dialogue.js'
 import { copyString } from '../input.js'
 import { type Key, keyOf } from '../keyspace/entry.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import { BAD_FORMAT, refuse } from './items.js'
 
 const MAX_KEY_BYTES = 250
 const TOKEN_PREFIX = /^token=([^@]*)@/
 
 /** Returns a function that strips the token prefix from a name, if any, and authenticates the caller with it. */
-export const createTokenStripper = (caller: Caller): ((name: Bytes) => Bytes) => {
-  let lastToken: Bytes | undefined
+export const createTokenStripper = (caller: Caller): ((name: ByteString) => ByteString) => {
+  let lastToken: ByteString | undefined
   return (name) => {
     const [prefix = '', token] = TOKEN_PREFIX.exec(name) ?? []
     if (token !== undefined && token !== lastToken) {
@@ -24,5 +24,5 @@ export const createTokenStripper = (caller: Caller): ((name: Bytes) => Bytes) =>
   }
 }
 
-export const parseKey = (name: Bytes): Key =>
+export const parseKey = (name: ByteString): Key =>
   name.length > MAX_KEY_BYTES ? refuse(BAD_FORMAT) : keyOf(0, copyString(name))

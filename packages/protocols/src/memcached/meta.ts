@@ -1,6 +1,6 @@
 /** Implements Memcached's meta commands (`mg`, `ms`, `md`, `ma` and `mn`), whose options are single-letter flags. */
 import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import {
   casOf,
   decideStore,
@@ -27,7 +27,7 @@ const REPLY_CODES = { STORED: 'HD', NOT_STORED: 'NS', EXISTS: 'EX', NOT_FOUND: '
 /** Flags that every command accepts. `P` and `L` are hints for proxies. */
 const COMMON_FLAGS = 'bkOqPL'
 
-/** The flags that add a property of the item to the reply. */
+/** The flags that add a property of the item to the reply: its CAS value, client flags, size and TTL. */
 const RETURN_FLAGS: { readonly [flag: string]: (entry: KeyEntry) => number | bigint } = {
   c: casOf,
   f: ({ flags = 0 }) => flags,
@@ -36,9 +36,9 @@ const RETURN_FLAGS: { readonly [flag: string]: (entry: KeyEntry) => number | big
 }
 
 /** The parsed flags of one command. Each is a letter, optionally followed by a value. */
-class Flags {
+class MetaFlags {
   readonly #call: MemcachedCall
-  readonly #tokens = new Map<string, Bytes>()
+  readonly #tokens = new Map<string, ByteString>()
 
   constructor(call: MemcachedCall, firstFlagIndex: number, allowed: string) {
     this.#call = call
@@ -69,8 +69,9 @@ class Flags {
   }
 
   /** Formats the reply with the requested flags. @param quietCode the reply code that the quiet flag `q` suppresses */
-  reply(code: string, entry?: KeyEntry, quietCode = 'HD'): Bytes | undefined {
+  reply(code: string, entry?: KeyEntry, quietCode = 'HD'): ByteString | undefined {
     const tokens = this.#tokens
+    // `O` echoes an opaque value, and `k` the key, with `b` if it is in Base64.
     const returned = [...tokens].map(([flag, token]) => {
       if (flag === 'O') return ` O${token}`
       if (flag === 'k') return ` k${this.#call.args[0]}${tokens.has('b') ? ' b' : ''}`
@@ -83,7 +84,7 @@ class Flags {
 }
 
 const metaGet = async (call: MemcachedCall) => {
-  const flags = new Flags(call, 1, 'cfstuvT')
+  const flags = new MetaFlags(call, 1, 'cfstuvT')
   const ttlMs = flags.ttlMs('T')
   if (ttlMs !== undefined) call.caller.requireScope('write')
   const entry = await retrieve(call.keys, call.key, ttlMs)
@@ -92,7 +93,7 @@ const metaGet = async (call: MemcachedCall) => {
 
 const metaSet = async (call: MemcachedCall) => {
   const { keys, key, value, args } = call
-  const flags = new Flags(call, 2, 'cCFMT')
+  const flags = new MetaFlags(call, 2, 'cCFMT')
   const mode = MODES.get(flags.mode ?? 'S') ?? refuse('invalid mode for ms M token')
   const item = { value, flags: Number(flags.number('F', 32) ?? 0), ttlMs: flags.ttlMs('T') ?? FOREVER }
   const decide = decideStore(mode, item, flags.number('C'))
@@ -102,7 +103,7 @@ const metaSet = async (call: MemcachedCall) => {
 }
 
 const metaDelete = (call: MemcachedCall) => {
-  const flags = new Flags(call, 1, 'C')
+  const flags = new MetaFlags(call, 1, 'C')
   return call.keys.change(call.key, (entry) =>
     entry && flags.conflictsWith(entry) ? [flags.reply('EX')] : [flags.reply(entry ? 'HD' : 'NF'), DELETE],
   )
@@ -110,7 +111,7 @@ const metaDelete = (call: MemcachedCall) => {
 
 const metaArithmetic = async (call: MemcachedCall) => {
   const { keys, key } = call
-  const flags = new Flags(call, 1, 'ctvCDJMNT')
+  const flags = new MetaFlags(call, 1, 'ctvCDJMNT')
   const step = (SIGNS.get(flags.mode ?? 'I') ?? refuse('invalid mode for ma M token')) * (flags.number('D') ?? 1n)
   const initial = { kind: 'swap', value: String(flags.number('J') ?? 0), ttlMs: flags.ttlMs('N') } as const
   const [code, written] = await writeItem(keys, key, (entry) => {

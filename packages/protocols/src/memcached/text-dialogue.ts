@@ -11,7 +11,7 @@ import {
   toSingleLine,
 } from '../dialogue.js'
 import type { Input } from '../input.js'
-import { type Bytes, bytesOf } from '../keyspace/values.js'
+import { type ByteString, bytesOf } from '../keyspace/values.js'
 import { BAD_FORMAT, type MemcachedCommand, parseUnsigned, refuse } from './items.js'
 import { createTokenStripper, parseKey } from './key-names.js'
 import { META_COMMANDS } from './meta.js'
@@ -23,12 +23,11 @@ export const COMMANDS: ReadonlyMap<string, MemcachedCommand> = new Map(
 
 const CLIENT_ERRORS = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'FRAME_INVALID', 'INVALID_DATA']
 
-/** The parsed first line of a command. */
 interface CommandLine {
   readonly name: string
   readonly command: MemcachedCommand
-  readonly args: readonly Bytes[]
-  readonly keyNames: readonly Bytes[]
+  readonly args: readonly ByteString[]
+  readonly keyNames: readonly ByteString[]
   readonly isQuiet: boolean
   /** The length of the value, if one follows. */
   readonly length: number | undefined
@@ -38,7 +37,7 @@ interface CommandLine {
 export class TextDialogue implements Dialogue {
   readonly #caller: Caller
   #commandLine: CommandLine | undefined
-  readonly #stripToken: (name: Bytes) => Bytes
+  readonly #stripToken: (name: ByteString) => ByteString
 
   constructor(caller: Caller) {
     this.#caller = caller
@@ -53,7 +52,7 @@ export class TextDialogue implements Dialogue {
     return this.#commandLine?.bytes ?? 0
   }
 
-  formatError(error: SojournError | undefined): Bytes {
+  formatError(error: SojournError | undefined): ByteString {
     if (error === undefined) return 'SERVER_ERROR internal error; see the log of the server\r\n'
     if (error.code === 'COMMAND_REFUSED') return `CLIENT_ERROR ${messageOf(error)}\r\n`
     // Clients match this exact text.
@@ -80,7 +79,7 @@ export class TextDialogue implements Dialogue {
   }
 
   /** @throws if the value's length is unknown. That closes the connection, or the value would be run as commands. */
-  #parse(line: Bytes): CommandLine | undefined {
+  #parse(line: ByteString): CommandLine | undefined {
     refuseHttp(line)
     const [name = '', ...args] = line.split(' ').filter((word) => word !== '')
     const command = COMMANDS.get(name)
@@ -99,7 +98,7 @@ export class TextDialogue implements Dialogue {
     return { name, command, args, keyNames, isQuiet, length, bytes }
   }
 
-  #createRequest(commandLine: CommandLine, value: Bytes): Request {
+  #createRequest(commandLine: CommandLine, value: ByteString): Request {
     const { name, command, args, keyNames, isQuiet, bytes } = commandLine
     const caller = this.#caller
     // As with `memcached --auth-file`, the value of the first `set` is a user name and a password (the token).
@@ -121,7 +120,7 @@ export class TextDialogue implements Dialogue {
   }
 
   /** Sends no error after `noreply`, because the client would take it for the reply to its next command. */
-  #errorReply({ isQuiet }: CommandLine, error: unknown): Bytes {
+  #errorReply({ isQuiet }: CommandLine, error: unknown): ByteString {
     const reply = this.#caller.reportError(error)
     return isQuiet ? '' : reply
   }

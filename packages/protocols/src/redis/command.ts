@@ -3,26 +3,26 @@ import type { MaybePromise } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
 import type { Caller } from '../dialogue.js'
 import type { Key } from '../keyspace/entry.js'
-import type { Keys } from '../keyspace/keys.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { KeyspaceView } from '../keyspace/keys.js'
+import type { ByteString } from '../keyspace/values.js'
 import { type RespReply, type RespVersion, refuse } from './replies.js'
 
-/** The state of a connection that commands can set. Only commands that run alone (barriers) change it. */
+/** The state of a connection that commands can set. Those commands never run concurrently with others. */
 export interface ConnectionSettings {
   version: RespVersion
   db: number
-  name: Bytes | null
+  name: ByteString | null
 }
 
 export interface RedisCall {
   readonly name: string
   /** The arguments, without the command name. */
-  readonly args: readonly Bytes[]
+  readonly args: readonly ByteString[]
   /** `allKeys` has the keys among the arguments, and `key` is the first of them. */
   readonly allKeys: readonly Key[]
   readonly key: Key
   /** The connection's view of the keyspace. */
-  readonly keys: Keys
+  readonly keys: KeyspaceView
   readonly caller: Caller
   readonly settings: ConnectionSettings
 }
@@ -48,12 +48,12 @@ export type RedisCommands = { readonly [name: string]: RedisCommand }
 
 export const ALL_KEYS: KeyRange = [1, -1, 1]
 
-const withKeys =
+const commandWithScope =
   (scope: TokenScope) =>
   (arity: number, run: RedisCommand['run'], range: KeyRange = [1, 1, 1]): RedisCommand => ({ arity, scope, range, run })
 
-export const readCommand = withKeys('read')
-export const writeCommand = withKeys('write')
+export const readCommand = commandWithScope('read')
+export const writeCommand = commandWithScope('write')
 export const keylessCommand = (
   scope: TokenScope | undefined,
   arity: number,
@@ -65,8 +65,7 @@ export const keylessCommand = (
   run,
 })
 
-/** Truncates an argument for use in an error message. */
-export const truncateArg = (arg: Bytes): Bytes => arg.slice(0, 128)
+export const truncateArg = (arg: ByteString): ByteString => arg.slice(0, 128)
 
 export const syntaxError = (): never => refuse('syntax error')
 export const wrongArity = (name: string): never => refuse(`wrong number of arguments for '${name}' command`)
@@ -76,14 +75,14 @@ export const unknownSubcommand = ({ name, args }: RedisCall): never =>
 
 const fitsInt64 = (value: bigint): boolean => BigInt.asIntN(64, value) === value
 
-export const parseInteger = (text: Bytes, errorText = 'value is not an integer or out of range'): bigint =>
+export const parseInteger = (text: ByteString, errorText = 'value is not an integer or out of range'): bigint =>
   /^(?:0|-?[1-9]\d{0,18})$/.test(text) && fitsInt64(BigInt(text)) ? BigInt(text) : refuse(errorText)
 
 export const addInt64 = (a: bigint, b: bigint): bigint =>
   fitsInt64(a + b) ? a + b : refuse('increment or decrement would overflow')
 
-export const pairsOf = (args: readonly Bytes[]): [Bytes, Bytes][] =>
-  Array.from({ length: args.length / 2 }, (_, at) => [args[2 * at]!, args[2 * at + 1]!])
+export const pairsOf = (args: readonly ByteString[]): [ByteString, ByteString][] =>
+  Array.from({ length: args.length / 2 }, (_, index) => [args[2 * index]!, args[2 * index + 1]!])
 
 export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat'
 
@@ -91,7 +90,7 @@ export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat'
 const SMALL_INTEGER = /^[1-9]\d{0,14}$/
 
 /** Converts a duration or timestamp to milliseconds from now. @param minMs the lowest valid number of milliseconds */
-export const parseTtlMs = ({ name, keys }: RedisCall, unit: TimeUnit, text: Bytes, minMs = 1): number => {
+export const parseTtlMs = ({ name, keys }: RedisCall, unit: TimeUnit, text: ByteString, minMs = 1): number => {
   const ms = Number(SMALL_INTEGER.test(text) ? text : parseInteger(text)) * (unit.startsWith('ex') ? 1_000 : 1)
   if (ms < minMs || Math.abs(ms) >= 2 ** 63) refuse(`invalid expire time in '${name}' command`)
   return unit.endsWith('at') ? Math.ceil(ms - keys.keyspace.now()) : ms

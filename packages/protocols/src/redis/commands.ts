@@ -16,9 +16,10 @@ import { SERVER_COMMANDS } from './server.js'
 import { STRING_COMMANDS } from './strings.js'
 
 const describeCommand = (name: string): RespReply => {
-  const found = COMMANDS.get(name)
-  if (found === undefined) return null
-  const { arity, scope, range = [0, 0, 0] } = found
+  const command = COMMANDS.get(name)
+  if (command === undefined) return null
+  const { arity, scope, range = [0, 0, 0] } = command
+  // The empty lists are ACL categories, tips, key specifications and subcommands.
   return [name, arity, [simpleString(scope === 'read' ? 'readonly' : (scope ?? 'no_auth'))], ...range, [], [], [], []]
 }
 
@@ -32,7 +33,7 @@ const runCommandQuery = (call: RedisCall): RespReply => {
     : unknownSubcommand(call)
 }
 
-/** The entries without `run` are transaction commands, which `Transaction` implements. */
+/** The entries without `run` are transaction commands, which `RedisTransaction` implements. */
 export const COMMANDS: ReadonlyMap<string, RedisCommand | CommandSignature> = new Map(
   Object.entries<RedisCommand | CommandSignature>({
     ...STRING_COMMANDS,

@@ -1,17 +1,17 @@
 /**
- * The Redis commands for whole databases, such as `SELECT`, `SCAN` and `FLUSHDB`. As in the native protocol, listing or
- * ending all sessions needs the scope `admin`.
+ * The Redis commands for whole databases, such as `SELECT`, `SCAN` and `FLUSHDB`. As in Sojourn's own protocol, listing
+ * or ending all sessions needs a token with the scope `admin`.
  */
 import { createReplyLimiter } from '../dialogue.js'
 import { MAX_KEY_BYTES } from '../keyspace/entry.js'
 import { compileGlob } from '../keyspace/glob.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import { keylessCommand, pairsOf, parseInteger, type RedisCall, type RedisCommands, syntaxError } from './command.js'
 import { OK, refuse } from './replies.js'
 
-export const DATABASES = 16
+export const DATABASE_COUNT = 16
 
-const parsePattern = (text: Bytes) =>
+const parsePattern = (text: ByteString) =>
   text.length <= MAX_KEY_BYTES ? compileGlob(text) : refuse(`a pattern has at most ${MAX_KEY_BYTES} bytes`)
 
 const scan = async ({ keys, settings, args: [cursor, ...rest] }: RedisCall) => {
@@ -34,13 +34,13 @@ const flush = async ({ keys, args }: RedisCall, db: number | undefined) => {
 export const DATABASE_COMMANDS: RedisCommands = {
   select: keylessCommand('read', 2, ({ settings, args }) => {
     const db = Number(parseInteger(args[0]!))
-    settings.db = db >= 0 && db < DATABASES ? db : refuse('DB index is out of range')
+    settings.db = db >= 0 && db < DATABASE_COUNT ? db : refuse('DB index is out of range')
     return OK
   }),
   scan: keylessCommand('admin', -2, scan),
   keys: keylessCommand('admin', 2, async ({ keys, settings, args, caller }) => {
     const [matches, limitReply] = [parsePattern(args[0]!), createReplyLimiter(caller)]
-    const names: Bytes[] = []
+    const names: ByteString[] = []
     for await (const page of keys.keyspace.listing.pages(settings.db))
       for (const { name } of page) if (matches(name)) names.push(limitReply(name))
     return names

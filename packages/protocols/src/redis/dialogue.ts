@@ -6,7 +6,7 @@ import { andThen } from '@sojourn/core/internal'
 import { type Caller, type Dialogue, type Request, requestWithReply } from '../dialogue.js'
 import type { Input } from '../input.js'
 import { type Key, keyOf } from '../keyspace/entry.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import {
   type CommandSignature,
   type ConnectionSettings,
@@ -21,14 +21,15 @@ import { Parser } from './parser.js'
 import { encodeError, encodeReply, type RespReply, refuse } from './replies.js'
 import { RedisTransaction } from './transaction.js'
 
-const rejectUnknownCommand = ([name, ...args]: readonly Bytes[]): never =>
+const rejectUnknownCommand = ([name, ...args]: readonly ByteString[]): never =>
   refuse(
     `unknown command '${truncateArg(name!)}', with args beginning with: ${truncateArg(args.map((arg) => `'${arg}' `).join(''))}`,
   )
 
-const extractKeys = (words: readonly Bytes[], [first, last, step]: KeyRange, db: number): Key[] => {
+const extractKeys = (words: readonly ByteString[], [first, last, step]: KeyRange, db: number): Key[] => {
   const keys: Key[] = []
-  for (let at = first; at < words.length && (last < 0 || at <= last); at += step) keys.push(keyOf(db, words[at]!))
+  for (let index = first; index < words.length && (last < 0 || index <= last); index += step)
+    keys.push(keyOf(db, words[index]!))
   return keys
 }
 
@@ -71,7 +72,7 @@ export class RedisDialogue implements Dialogue {
     }
   }
 
-  #createRequest(name: string, command: RedisCommand | CommandSignature, words: readonly Bytes[]): Request {
+  #createRequest(name: string, command: RedisCommand | CommandSignature, words: readonly ByteString[]): Request {
     const { arity, scope, keyCountAt } = command
     const range: KeyRange | undefined = keyCountAt
       ? [keyCountAt + 1, keyCountAt + Math.max(0, Number(words[keyCountAt]) || 0), 1]
@@ -93,7 +94,7 @@ export class RedisDialogue implements Dialogue {
     }
     if (!('run' in command)) return this.#transaction.handleControlCommand(call, bytes)
     const run = () => andThen(command.run(call), this.#encodeReply)
-    // Replies with many values can be large, so a connection builds one at a time.
+    // Replies with many values can be large, so such a command runs alone, as does any command without a key.
     return this.#transaction.queueOrPass({
       name,
       bytes,

@@ -1,7 +1,7 @@
 /** The Redis commands for hashes. Each hash field is stored as a session field, so edits of different fields merge. */
 import { createReplyLimiter } from '../dialogue.js'
 import { DELETE, type KeyEntry, type KeyWrite } from '../keyspace/entry.js'
-import type { Bytes, Hash } from '../keyspace/values.js'
+import type { ByteString, Hash } from '../keyspace/values.js'
 import {
   addInt64,
   pairsOf,
@@ -20,12 +20,15 @@ export const hashOf = (entry: KeyEntry | undefined): Hash => {
   return typeof value === 'string' ? wrongType() : value
 }
 
-/** Declares a command that only reads a hash. */
 const hashReadCommand = (arity: number, reply: (hash: Hash, call: RedisCall) => RespReply) =>
   readCommand(arity, (call) => call.keys.read(call.key, (entry) => reply(hashOf(entry), call)))
 
 /** Changes a hash, and deletes the key if no field is left. @param change edits a copy, and returns the reply */
-const editHash = ({ keys, key }: RedisCall, kind: KeyWrite['kind'], change: (hash: Map<Bytes, Bytes>) => RespReply) =>
+const editHash = (
+  { keys, key }: RedisCall,
+  kind: KeyWrite['kind'],
+  change: (hash: Map<ByteString, ByteString>) => RespReply,
+) =>
   keys.change(key, (entry) => {
     const value = new Map(hashOf(entry))
     const reply = change(value)

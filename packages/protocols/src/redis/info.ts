@@ -7,7 +7,7 @@ import type { RespReply } from './replies.js'
 /** The version that the server reports. Clients use it to decide which commands to send. */
 export const REDIS_VERSION = '7.0.0'
 /** Clients send `INFO` when they connect, so counting keys must not wait for a shard that has no owner. */
-const MAX_COUNT_MS = 500
+const COUNT_TIMEOUT_MS = 500
 const ALL_SECTIONS = ['all', 'default', 'everything']
 
 type Fields = { readonly [name: string]: string | number }
@@ -15,7 +15,7 @@ type Fields = { readonly [name: string]: string | number }
 /** Reports all sessions under `db0`, because they are not counted per database. Every session has an expiry. */
 const keyspaceSection = async ({ sessions, clock }: Keyspace): Promise<Fields> => {
   const keyCount = await new Promise<number>((resolve) => {
-    const timer = clock.after(MAX_COUNT_MS, () => resolve(0))
+    const timer = clock.after(COUNT_TIMEOUT_MS, () => resolve(0))
     sessions
       .count()
       .then(resolve, () => resolve(0))
@@ -65,5 +65,6 @@ export const info = async (call: RedisCall): Promise<RespReply> => {
       return [`# ${title}`, ...lines, ''].join('\r\n')
     })
   const text = (await Promise.all(sections)).join('\r\n')
+  // RESP3 uses a verbatim string.
   return call.settings.version === 3 ? { printed: `=${text.length + 4}\r\ntxt:${text}\r\n` } : text
 }

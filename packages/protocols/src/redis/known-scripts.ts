@@ -1,6 +1,7 @@
 /**
  * Native implementations of the Lua scripts that common lock and session libraries send. `KNOWN_SCRIPTS` finds them by
- * the SHA-1 of the script's text, or of its normalized form (see `scripts.ts`).
+ * the SHA-1 of the script's text, or of its normalized form (see `scripts.ts`). A lock is "held" if its value equals
+ * the script's first argument, the caller's token.
  */
 import { mapSerially } from '../dialogue.js'
 import { DELETE, FOREVER, type KeyChange, type KeyEntry } from '../keyspace/entry.js'
@@ -16,7 +17,7 @@ const expireChange = (call: RedisCall, text: string) =>
   ({ kind: 'expire', ttlMs: parseTtlMs(call, 'px', text, -FOREVER) }) as const
 const pttlOf = ({ ttlMs }: KeyEntry): number => (ttlMs === FOREVER ? -1 : ttlMs)
 
-/** Declares a script that acts on a lock only if the lock's value equals the first argument. */
+/** Declares a script that acts on a lock only if the caller holds it. */
 const ifHeld = (
   arity: number,
   action: (lock: KeyEntry, call: RedisCall) => readonly [RespReply, (KeyChange | undefined)?],
@@ -27,9 +28,7 @@ const ifHeld = (
     call.keys.change(call.key, (entry) => (stringOf(entry) === call.args[0] ? action(entry!, call) : [otherwise])),
 })
 
-/**
- * Given a time of zero or less, newer versions of redis-py leave the lock alone, while older ones expire it at once.
- */
+/** For a TTL of zero or less, redis-py 8 leaves the lock alone, while older versions expire it at once. */
 const skipIfExpired = (change: ReturnType<typeof expireChange>, mayExpireNow: boolean) =>
   mayExpireNow || change.ttlMs > 0 ? change : undefined
 
@@ -41,6 +40,7 @@ const refreshOrPersist = ifHeld(2, (_, call) => {
   const ttlMs = parseTtlMs(call, 'ex', call.args[1]!, -FOREVER)
   return [1, { kind: 'expire', ttlMs: ttlMs > 0 ? ttlMs : FOREVER }]
 })
+/** Arguments: token, milliseconds, and '0' to add them to the remaining time instead of replacing it. */
 const extend = (mayExpireNow: boolean) =>
   ifHeld(3, ({ ttlMs: remainingMs }, call) => {
     if (remainingMs === FOREVER) return [0]
@@ -48,7 +48,7 @@ const extend = (mayExpireNow: boolean) =>
     return [1, skipIfExpired({ kind: 'expire', ttlMs }, mayExpireNow)]
   })
 
-/** Declares a script that acts on several locks only if all their values equal the first argument. */
+/** Declares a script that acts on several locks only if the caller holds them all. */
 const ifAllHeld = (
   arity: number,
   action: (locks: readonly KeyEntry[], call: RedisCall) => Promise<RespReply> | RespReply,
@@ -81,12 +81,12 @@ const acquireLocks: Script = {
     const lock = { kind: 'swap', value: args[0]!, ttlMs: parseTtlMs(call, 'px', args[2]!) } as const
     const token = lock.value.slice(0, Number(parseInteger(args[1]!)))
     const isOwn = (entry: KeyEntry | undefined) => stringOf(entry)?.startsWith(token) ?? false
-    const found = await mapSerially(allKeys, (key) => keys.peek(key, (entry) => entry))
-    if (found.some(Boolean) && !found.every(isOwn)) return null
-    const taken = await mapSerially(allKeys, (key) =>
+    const currentLocks = await mapSerially(allKeys, (key) => keys.peek(key, (entry) => entry))
+    if (currentLocks.some(Boolean) && !currentLocks.every(isOwn)) return null
+    const acquired = await mapSerially(allKeys, (key) =>
       keys.change(key, (entry) => (entry && !isOwn(entry) ? [false] : [true, lock])),
     )
-    if (taken.every(Boolean)) return OK
+    if (acquired.every(Boolean)) return OK
     await changeHeldLocks(call, DELETE)
     return null
   },

@@ -31,7 +31,7 @@ const expireCommand = (unit: TimeUnit) =>
     if (words.has('gt') && words.has('lt')) refuse('GT and LT options at the same time are not compatible')
     const ttlMs = parseTtlMs(call, unit, call.args[1]!, -FOREVER)
     return call.keys.change(call.key, (entry) =>
-      entry && conditions.every((holds) => holds(entry.ttlMs, ttlMs)) ? [1, { kind: 'expire', ttlMs }] : [0],
+      entry && conditions.every((isMet) => isMet(entry.ttlMs, ttlMs)) ? [1, { kind: 'expire', ttlMs }] : [0],
     )
   })
 

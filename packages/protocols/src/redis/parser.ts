@@ -1,14 +1,13 @@
-/**
- * An incremental parser for Redis commands, both RESP arrays of bulk strings and inline commands as people type them.
- */
+/** An incremental parser for Redis commands: RESP arrays of bulk strings, and inline commands as people type them. */
 import { SojournError } from '@sojourn/core/internal'
 import { type Caller, checkCommandSize, PART_OVERHEAD_BYTES, refuseHttp } from '../dialogue.js'
 import { copyString, type Input } from '../input.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 
 const MAX_INLINE_BYTES = 64 * 1024
 const MAX_HEADER_BYTES = 32
 const TLS_HANDSHAKE = 0x16
+/** One word of an inline command: in double quotes, in single quotes, or bare. */
 const WORD = /[ \t]*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^ \t"']+))(?:[ \t]+|$)/gsy
 const ESCAPES: { readonly [letter: string]: string } = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
 
@@ -16,12 +15,12 @@ const throwInvalid = (message: string): never => {
   throw new SojournError('FRAME_INVALID', message)
 }
 
-const unescapeQuoted = (quoted: Bytes): Bytes =>
+const unescapeQuoted = (quoted: ByteString): ByteString =>
   quoted.replace(/\\(?:x([\da-fA-F]{2})|(.))/gs, (_, hex: string | undefined, letter: string) =>
     hex ? String.fromCharCode(Number.parseInt(hex, 16)) : (ESCAPES[letter] ?? letter),
   )
 
-const splitInlineCommand = (line: Bytes): Bytes[] => {
+const splitInlineCommand = (line: ByteString): ByteString[] => {
   refuseHttp(line)
   const words = [...line.matchAll(WORD)]
   const parsedChars = words.reduce((sum, [all]) => sum + all.length, 0)
@@ -32,10 +31,10 @@ const splitInlineCommand = (line: Bytes): Bytes[] => {
 }
 
 /** Parses the number after a header's type character. Returns NaN if it is missing or malformed. */
-const parseLength = (header: Bytes): number => {
+const parseLength = (header: ByteString): number => {
   let length = header.length > 1 ? 0 : Number.NaN
-  for (let at = 1; at < header.length; at++) {
-    const digit = header.charCodeAt(at) - 48
+  for (let index = 1; index < header.length; index++) {
+    const digit = header.charCodeAt(index) - 48
     length = digit >= 0 && digit <= 9 ? length * 10 + digit : Number.NaN
   }
   return length
@@ -43,7 +42,7 @@ const parseLength = (header: Bytes): number => {
 
 export class Parser {
   readonly #caller: Caller
-  #args: Bytes[] = []
+  #args: ByteString[] = []
   #missingArgs = 0
   /** The length of the next argument, once its header has been read. */
   #nextArgLength: number | undefined
@@ -62,11 +61,8 @@ export class Parser {
     return this.#bytes
   }
 
-  /**
-   * Returns the words of the next complete command. @throws FRAME_INVALID, or FRAME_TOO_LARGE as soon as a header
-   * announces too much
-   */
-  next(input: Input): Bytes[] | undefined {
+  /** Returns the words of the next command, once it is complete. @throws FRAME_INVALID, FRAME_TOO_LARGE */
+  next(input: Input): ByteString[] | undefined {
     while (this.#missingArgs === 0) {
       if (input.firstByte === TLS_HANDSHAKE) throwInvalid('the client uses TLS, but redis.tls.certFile is not set')
       const line = input.readLine(Math.min(MAX_INLINE_BYTES, this.#caller.maxCommandBytes))
@@ -91,7 +87,7 @@ export class Parser {
     return args
   }
 
-  #startArray(header: Bytes): void {
+  #startArray(header: ByteString): void {
     const count = header === '*-1' ? 0 : parseLength(header)
     if (Number.isNaN(count)) throwInvalid('invalid multibulk length')
     checkCommandSize(count * PART_OVERHEAD_BYTES, this.#caller)

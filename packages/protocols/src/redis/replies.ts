@@ -1,24 +1,24 @@
 /** Encodes replies and errors for Redis clients, in RESP2 or RESP3. */
 import { messageOf, SojournError } from '@sojourn/core/internal'
 import { toSingleLine } from '../dialogue.js'
-import { type Bytes, bytesOf } from '../keyspace/values.js'
+import { type ByteString, bytesOf } from '../keyspace/values.js'
 
 export type RespVersion = 2 | 3
 
 /** A reply value. `printed` holds a reply that is already encoded. */
 export type RespReply =
   | null
-  | Bytes
+  | ByteString
   | number
   | bigint
   | readonly RespReply[]
-  | ReadonlyMap<Bytes, RespReply>
-  | { readonly printed: Bytes }
+  | ReadonlyMap<ByteString, RespReply>
+  | { readonly printed: ByteString }
 
 export const simpleString = (text: string) => ({ printed: `+${text}\r\n` })
 export const OK = simpleString('OK')
 
-export const encodeReply = (reply: RespReply, version: RespVersion): Bytes => {
+export const encodeReply = (reply: RespReply, version: RespVersion): ByteString => {
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`
   if (typeof reply !== 'object') return `:${reply}\r\n`
   if (reply === null) return version === 3 ? '_\r\n' : '$-1\r\n'
@@ -29,11 +29,11 @@ export const encodeReply = (reply: RespReply, version: RespVersion): Bytes => {
 }
 
 /** Fails the command with Redis's own error text, because some clients match it. */
-export const refuse = (text: Bytes, kind = 'ERR'): never => {
+export const refuse = (text: ByteString, kind = 'ERR'): never => {
   throw new SojournError('COMMAND_REFUSED', `${kind} ${text}`)
 }
 
-const errorText = (error: SojournError | undefined): Bytes => {
+const errorText = (error: SojournError | undefined): ByteString => {
   switch (error?.code) {
     case undefined:
       return 'ERR internal error; see the log of the server'
@@ -52,4 +52,4 @@ const errorText = (error: SojournError | undefined): Bytes => {
   }
 }
 
-export const encodeError = (error: SojournError | undefined): Bytes => `-${toSingleLine(errorText(error))}\r\n`
+export const encodeError = (error: SojournError | undefined): ByteString => `-${toSingleLine(errorText(error))}\r\n`

@@ -3,7 +3,7 @@
  * common libraries by their hash, and runs the native equivalents in `known-scripts.ts`.
  */
 import { hash } from 'node:crypto'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import {
   keylessCommand,
   parseInteger,
@@ -16,15 +16,15 @@ import { KNOWN_SCRIPTS } from './known-scripts.js'
 import { refuse } from './replies.js'
 
 /** Removes the differences in whitespace, quotes and case between copies of a script. */
-const normalizeScript = (script: Bytes): Bytes => script.replace(/\s/g, '').replaceAll("'", '"').toLowerCase()
-const sha1 = (script: Bytes): string => hash('sha1', Buffer.from(script, 'latin1'))
+const normalizeScript = (script: ByteString): ByteString => script.replace(/\s/g, '').replaceAll("'", '"').toLowerCase()
+const sha1 = (script: ByteString): string => hash('sha1', Buffer.from(script, 'latin1'))
 
-/** Returns the hash under which the script is known. It is the same on every server, so nothing needs to be loaded. */
-const findScriptHash = (script: Bytes): string =>
-  [script, normalizeScript(script)].map(sha1).find((each) => KNOWN_SCRIPTS.has(each)) ??
+/** Returns the hash under which the script is known. All servers know the same scripts, so none is ever stored. */
+const findScriptHash = (script: ByteString): string =>
+  [script, normalizeScript(script)].map(sha1).find((sha) => KNOWN_SCRIPTS.has(sha)) ??
   refuse(`Sojourn runs no Lua, and ${sha1(script)} is not among the scripts that it knows`)
 
-const evalCommand = (shaOf: (text: Bytes) => string): RedisCommand => ({
+const evalCommand = (shaOf: (text: ByteString) => string): RedisCommand => ({
   arity: -3,
   scope: 'write',
   keyCountAt: 2,

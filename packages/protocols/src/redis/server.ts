@@ -1,6 +1,6 @@
 /** The Redis commands about the connection and the server, such as `AUTH`, `HELLO`, `PING`, `CONFIG` and `WAIT`. */
 import { compileGlob } from '../keyspace/glob.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import {
   keylessCommand,
   parseInteger,
@@ -11,16 +11,16 @@ import {
   unknownSubcommand,
   wrongArity,
 } from './command.js'
-import { DATABASES } from './databases.js'
+import { DATABASE_COUNT } from './databases.js'
 import { info, REDIS_VERSION } from './info.js'
 import { OK, type RespReply, refuse, simpleString } from './replies.js'
 
 const PONG = simpleString('PONG')
 
 /** Fixed answers to the `CONFIG GET` queries that tools send. */
-const CONFIG = { databases: String(DATABASES), save: '', appendonly: 'yes', 'maxmemory-policy': 'noeviction' }
+const CONFIG = { databases: String(DATABASE_COUNT), save: '', appendonly: 'yes', 'maxmemory-policy': 'noeviction' }
 
-const parseClientName = (text: Bytes): Bytes | null =>
+const parseClientName = (text: ByteString): ByteString | null =>
   /^[!-~]{0,512}$/.test(text)
     ? text || null
     : refuse('Client names cannot contain spaces, newlines or special characters.')
@@ -31,16 +31,18 @@ const hello = ({ args, caller, settings }: RedisCall): RespReply => {
   )
   if (version !== 2 && version !== 3) return refuse('unsupported protocol version', 'NOPROTO')
   let { name } = settings
-  for (let at = 1; at < args.length; at += 2) {
-    const word = args[at]!.toLowerCase()
-    if (word === 'auth' && at + 2 < args.length) caller.authenticate(args[++at + 1]!)
-    else if (word === 'setname' && at + 1 < args.length) name = parseClientName(args[at + 1]!)
-    else refuse(`Syntax error in HELLO option '${truncateArg(args[at]!)}'`)
+  for (let index = 1; index < args.length; index += 2) {
+    const word = args[index]!.toLowerCase()
+    if (word === 'auth' && index + 2 < args.length) caller.authenticate(args[++index + 1]!)
+    else if (word === 'setname' && index + 1 < args.length) name = parseClientName(args[index + 1]!)
+    else refuse(`Syntax error in HELLO option '${truncateArg(args[index]!)}'`)
   }
   caller.requireScope('read')
   Object.assign(settings, { version, name })
   const serverInfo = { server: 'redis', version: REDIS_VERSION, proto: version, id: caller.id }
-  return new Map<Bytes, RespReply>(Object.entries({ ...serverInfo, mode: 'standalone', role: 'master', modules: [] }))
+  return new Map<ByteString, RespReply>(
+    Object.entries({ ...serverInfo, mode: 'standalone', role: 'master', modules: [] }),
+  )
 }
 
 const client = (call: RedisCall): RespReply => {
@@ -64,6 +66,7 @@ const wait = ({ args, keys: { keyspace, recentWrites } }: RedisCall): Promise<Re
   const wantedPeers = Number(parseInteger(args[0]!))
   const timeoutMs = Number(parseInteger(args[1]!, 'timeout is not an integer or out of range'))
   if (timeoutMs < 0) refuse('timeout is negative')
+  // `WAIT 0` only asks how many regions have the writes, so it waits for just 1 ms.
   if (wantedPeers <= 0) return recentWrites.waitForReplication(keyspace.peerCount(), 1)
   const { maxTimeoutMs } = keyspace.sessions.limits
   return recentWrites.waitForReplication(

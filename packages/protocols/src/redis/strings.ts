@@ -1,7 +1,7 @@
 /** The Redis commands for string values, such as `GET`, `SET` and `INCR`. */
 import { createReplyLimiter, mapSerially } from '../dialogue.js'
 import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import {
   ALL_KEYS,
   addInt64,
@@ -18,7 +18,7 @@ import {
 } from './command.js'
 import { OK, type RespReply } from './replies.js'
 
-export const stringOf = (entry: KeyEntry | undefined): Bytes | null => {
+export const stringOf = (entry: KeyEntry | undefined): ByteString | null => {
   const value = entry ? entry.value : null
   return value === null || typeof value === 'string' ? value : wrongType()
 }
@@ -30,9 +30,9 @@ interface SetOptions {
   readonly ttlMs: number | undefined
 }
 
-const UNITS = ['ex', 'px', 'exat', 'pxat']
-const SET_WORDS = [...UNITS, 'nx', 'xx', 'get', 'keepttl']
-const GETEX_WORDS = [...UNITS, 'persist']
+const TIME_UNITS = ['ex', 'px', 'exat', 'pxat']
+const SET_WORDS = [...TIME_UNITS, 'nx', 'xx', 'get', 'keepttl']
+const GETEX_WORDS = [...TIME_UNITS, 'persist']
 
 /**
  * Parses the options of `SET` and `GETEX`.
@@ -46,33 +46,34 @@ const parseSetOptions = (
 ): SetOptions => {
   let only: string | undefined
   let expiryOption: string | undefined
-  let time: Bytes | undefined
+  let time: ByteString | undefined
   let isGet = false
-  for (let at = startIndex; at < call.args.length; at++) {
-    const word = call.args[at]!.toLowerCase()
+  for (let index = startIndex; index < call.args.length; index++) {
+    const word = call.args[index]!.toLowerCase()
     if (!allowed.includes(word)) syntaxError()
     if (word === 'get') isGet = true
     else if (word === 'nx' || word === 'xx') only = (only ?? word) === word ? word : syntaxError()
     else expiryOption = (expiryOption ?? word) === word ? word : syntaxError()
-    if (UNITS.includes(word)) time = call.args[++at] ?? syntaxError()
+    if (TIME_UNITS.includes(word)) time = call.args[++index] ?? syntaxError()
   }
   if (time !== undefined) return { only, isGet, ttlMs: parseTtlMs(call, expiryOption as TimeUnit, time) }
   return { only, isGet, ttlMs: (expiryOption ?? defaultExpiry) === 'persist' ? FOREVER : undefined }
 }
 
-const set = ({ keys, key }: RedisCall, value: Bytes, { only, isGet, ttlMs }: SetOptions) =>
+const set = ({ keys, key }: RedisCall, value: ByteString, { only, isGet, ttlMs }: SetOptions) =>
   keys.change<RespReply>(key, (entry) => {
-    const old = isGet ? stringOf(entry) : null
-    if (only === (entry ? 'nx' : 'xx')) return [old]
-    return [isGet ? old : OK, { kind: only === 'nx' || (isGet && entry) ? 'swap' : 'save', value, ttlMs }]
+    const oldValue = isGet ? stringOf(entry) : null
+    if (only === (entry ? 'nx' : 'xx')) return [oldValue]
+    // NX needs a compare-and-set, and so does returning the previous value.
+    return [isGet ? oldValue : OK, { kind: only === 'nx' || (isGet && entry) ? 'swap' : 'save', value, ttlMs }]
   })
 
 const setWithExpiry = (unit: TimeUnit) =>
   writeCommand(4, (call) => set(call, call.args[2]!, { ttlMs: parseTtlMs(call, unit, call.args[1]!) }))
 
 const incrementCommand = (arity: number, sign: bigint) =>
-  writeCommand(arity, ({ keys, key, args: [, by = '1'] }) => {
-    const step = sign * parseInteger(by)
+  writeCommand(arity, ({ keys, key, args: [, amount = '1'] }) => {
+    const step = sign * parseInteger(amount)
     return keys.change(key, (entry) => {
       const sum = addInt64(parseInteger(stringOf(entry) ?? '0'), step)
       return [sum, { kind: 'swap', value: String(sum) }]
@@ -103,7 +104,9 @@ export const STRING_COMMANDS: RedisCommands = {
     -3,
     async (call) => {
       if (call.args.length % 2 !== 0) wrongArity(call.name)
-      await mapSerially(call.allKeys, (key, at) => set({ ...call, key }, call.args[2 * at + 1]!, { ttlMs: FOREVER }))
+      await mapSerially(call.allKeys, (key, index) =>
+        set({ ...call, key }, call.args[2 * index + 1]!, { ttlMs: FOREVER }),
+      )
       return OK
     },
     [1, -1, 2],

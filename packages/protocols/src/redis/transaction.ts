@@ -11,7 +11,7 @@ import {
   requestWithReply,
 } from '../dialogue.js'
 import type { Key, KeyEntry } from '../keyspace/entry.js'
-import type { Bytes } from '../keyspace/values.js'
+import type { ByteString } from '../keyspace/values.js'
 import type { RedisCall } from './command.js'
 import { OK, refuse } from './replies.js'
 
@@ -24,6 +24,7 @@ const versionOf = (entry: KeyEntry | undefined) => entry?.version
 
 export class RedisTransaction {
   readonly #caller: Caller
+  /** `spoilt` is an open transaction in which a command could not be queued. */
   #state: 'idle' | 'queueing' | 'spoilt' = 'idle'
   #queue: Request[] = []
   #watched: { readonly key: Key; readonly version: string | undefined }[] = []
@@ -51,7 +52,6 @@ export class RedisTransaction {
     return requestWithReply(request.name, '+QUEUED\r\n')
   }
 
-  /** Handles MULTI, EXEC, DISCARD, WATCH and UNWATCH. */
   handleControlCommand(call: RedisCall, bytes: number): Request {
     const { name } = call
     const isOpen = this.#state !== 'idle'
@@ -102,7 +102,8 @@ export class RedisTransaction {
     const [state, queue, watched, bytes] = [this.#state, this.#queue, this.#watched, this.#bytes]
     this.#reset()
     if (state === 'spoilt') refuse('Transaction discarded because of previous errors.', 'EXECABORT')
-    const run = async (): Promise<Bytes> => {
+    const run = async (): Promise<ByteString> => {
+      // A watched key that has changed aborts the transaction, with a null reply.
       for (const { key, version } of watched)
         if ((await keys.peek(key, versionOf)) !== version) return settings.version === 3 ? '_\r\n' : '*-1\r\n'
       const limitReply = createReplyLimiter(this.#caller)
@@ -122,7 +123,7 @@ export class RedisTransaction {
     return {
       name,
       bytes,
-      keys: [...watched.map(({ key }) => key), ...queue.flatMap((each) => each.keys)],
+      keys: [...watched.map(({ key }) => key), ...queue.flatMap((request) => request.keys)],
       isBarrier: true,
       run,
     }
