@@ -4,7 +4,7 @@
  */
 import { type ErrorCode, type OptionRule, SojournError } from '@sojourn/core/internal'
 
-/** The path of an invalid value, and the allowed values. */
+/** The path of an invalid value, and a description of the allowed values. */
 interface Fault {
   readonly path: readonly string[]
   readonly allowed: string
@@ -17,7 +17,6 @@ export interface JsonShape<T> {
   readonly type?: T
 }
 
-/** The type of a shape's values. */
 export type JsonOf<S> = S extends JsonShape<infer T> ? T : never
 
 type Fields = { readonly [name: string]: JsonShape<unknown> }
@@ -32,12 +31,10 @@ const scalarShape = <T>(allowed: string, takes: (value: unknown) => boolean): Js
   fault: (value) => (takes(value) ? undefined : { path: [], allowed }),
 })
 
-/** Any JSON value. */
 export const anything = scalarShape<unknown>('anything', () => true)
 
 export const flag = scalarShape<boolean>('true or false', (value) => typeof value === 'boolean')
 
-/** Any finite number. */
 export const finiteNumber = scalarShape<number>('a number', Number.isFinite)
 
 export const wholeNumber = (max = Number.MAX_SAFE_INTEGER): JsonShape<number> =>
@@ -65,11 +62,9 @@ export const either = <A, B>(a: JsonShape<A>, b: JsonShape<B>, allowed: string):
 
 export const nullValue = scalarShape<null>('null', (value) => value === null)
 
-/**
- * An optional value. Fields that a later version adds must be optional, because a command may query an older server.
- */
-export const maybe = <T>(inner: JsonShape<T>): JsonShape<T | undefined> => ({
-  fault: (value) => (value === undefined ? undefined : inner.fault(value)),
+/** An optional value. Fields that are added later must be optional, as a command may query an older server. */
+export const maybe = <T>(shape: JsonShape<T>): JsonShape<T | undefined> => ({
+  fault: (value) => (value === undefined ? undefined : shape.fault(value)),
 })
 
 const firstFault = (entries: readonly (readonly [name: string, value: unknown, shape: JsonShape<unknown>])[]) => {
@@ -83,7 +78,7 @@ const firstFault = (entries: readonly (readonly [name: string, value: unknown, s
 export const list = <T>(item: JsonShape<T>, max = Number.MAX_SAFE_INTEGER): JsonShape<readonly T[]> => ({
   fault: (value) =>
     Array.isArray(value) && value.length <= max
-      ? firstFault(value.map((each, at) => [String(at), each, item]))
+      ? firstFault(value.map((element, index) => [String(index), element, item]))
       : { path: [], allowed: max === Number.MAX_SAFE_INTEGER ? 'a list' : `a list of at most ${max}` },
 })
 
@@ -94,7 +89,7 @@ const isObject = (value: unknown): value is { readonly [name: string]: unknown }
 export const record = <T>(item: JsonShape<T>): JsonShape<{ readonly [name: string]: T }> => ({
   fault: (value) =>
     isObject(value)
-      ? firstFault(Object.entries(value).map(([name, each]) => [name, each, item]))
+      ? firstFault(Object.entries(value).map(([name, element]) => [name, element, item]))
       : { path: [], allowed: 'an object' },
 })
 
@@ -108,13 +103,13 @@ export const struct = <const F extends Fields>(fields: F): JsonShape<Struct<F>> 
 
 /** An object without unknown fields. The error does not echo their names, which may be secrets. */
 export const strictStruct = <const F extends Fields>(fields: F): JsonShape<Struct<F>> => {
-  const inner = struct(fields)
+  const lenient = struct(fields)
   return {
     fault: (value) => {
       const hasUnknownField = isObject(value) && Object.keys(value).some((name) => !Object.hasOwn(fields, name))
       return hasUnknownField
         ? { path: [], allowed: `no fields but ${Object.keys(fields).join(', ')}` }
-        : inner.fault(value)
+        : lenient.fault(value)
     },
   }
 }
@@ -126,16 +121,15 @@ export const callUnion = <const V extends { readonly [name: string]: Fields }>(
   const shapes = new Map(
     Object.entries(variants).map(([name, fields]) => [name, strictStruct({ call: oneOf(name), ...fields })]),
   )
-  const known = struct({ call: oneOf(...shapes.keys()) })
+  const discriminator = struct({ call: oneOf(...shapes.keys()) })
   return {
-    fault: (value) => known.fault(value) ?? shapes.get((value as { readonly call: string }).call)!.fault(value),
+    fault: (value) => discriminator.fault(value) ?? shapes.get((value as { readonly call: string }).call)!.fault(value),
   }
 }
 
 /**
- * Checks a value and returns it. The error does not repeat the value, which may be an id.
- *
- * @example checkJson(exactly({ id: text(1, 4_096) }), { id: 7 }, 'INVALID_OPTION', 'the body') // INVALID_OPTION: id: give a text of …
+ * Checks a value and returns it. The error does not repeat the value, which may be a session id.
+ * @example checkJson(struct({ id: text() }), { id: 7 }, 'INVALID_OPTION', 'the body') // throws "id: give a text"
  * @param valueName the name of the whole value, for the error
  * @throws `code`, with the path as `option`
  */

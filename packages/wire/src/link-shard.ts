@@ -1,16 +1,15 @@
 /**
- * Each shard has its own link to the same shard in every other region, and all of them use one address. The dialer
- * names the shard in the URL's query. This file builds and parses those URLs.
+ * Each shard has its own link (a WebSocket) to the same shard in every other region, and all of them use one address.
+ * The dialing side names the shard in the URL's query. This file builds and parses those URLs.
  */
 
-/** One of the shards of a region. */
 export interface LinkShard {
   readonly shard: number
   /** The number of shards of the region. */
   readonly shards: number
 }
 
-/** A replica, or a region that is not divided. */
+/** The shard of a region that has only one, or of a standalone replica. */
 export const ONLY_SHARD: LinkShard = { shard: 0, shards: 1 }
 
 const NUMBER = /^\d{1,4}$/

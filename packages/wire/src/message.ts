@@ -1,7 +1,11 @@
 /**
- * The protocol of links, over which the replicas of two regions authenticate each other, stream their feeds,
- * acknowledge them, and repair differences. A feed is a store's numbered sequence of commits, and a segment is a range
- * of it. Each message is declared once as a shape (shape.ts), which gives its encoding, validation and type.
+ * The protocol of links, the connections between the replicas of two regions. Each message is declared once as `name:
+ * [tag, fields]`, with the shapes of shape.ts, which give its encoding, validation and type.
+ *
+ * 1. Handshake: `greet`, `prove` and `accept` authenticate both sides, and each sends `hello`.
+ * 2. Replication: each side streams its feed one `segment` at a time, and gets `acks`. A feed is a store's numbered
+ *    sequence of commits, and has a new id each time the store is opened.
+ * 3. Repair: `digest`, `versions`, `want` and `records` find and mend differences. `ask` and `tell` serve quorum reads.
  */
 import { ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
 import { readMessage, writeMessage } from './frame.js'
@@ -22,18 +26,18 @@ import {
   word,
 } from './shape.js'
 
-/** The link protocol. Version 1 has no capabilities. */
+/** The versions of the link protocol, and the version that introduced each capability. */
 export const LINK_DIALECT = {
   oldest: 1,
   newest: 3,
   capabilities: {
-    /** Compares checksums by the messages `digest` and `versions`. */
+    /** Compares checksums with the messages `digest` and `versions`. */
     digest: 2,
     /** Sends and accepts `options`. */
     options: 2,
     /** Sends and accepts `delivered`. */
     events: 2,
-    /** Reads format 5, and sends and accepts `format`. */
+    /** Reads the storage format 5, and sends and accepts `format`. */
     format: 3,
     /** Sends and accepts `split`. */
     split: 3,
@@ -59,18 +63,19 @@ const proof = hex(PROOF_BYTES)
 /** A version hash, or a sum of them. */
 const hash = hex(8)
 const vectorEntry = struct({ feed, through: uint })
+/** A version vector: for each feed, the number up to which the sender has all its commits. */
 const vector = list(vectorEntry, 1_024)
 const linked = list(feed, 1_024)
 
-/** Says that entries from `at` on were omitted, because a receiver that has `feed` up to `through` already has them. */
+/** Entries from `at` on were left out, because a receiver that has `feed` up to `through` already has them. */
 const omission = struct({ at: uint, feed, through: uint })
 export type Omission = ValueOf<typeof omission>
 
-/** Says that `region`, in its current incarnation `holder`, has stored `feed` up to `through`. */
+/** The store of `region`, whose own feed is `holder`, has stored `feed` up to `through`. */
 const feedProgress = struct({ region, holder: feed, feed, through: uint })
 export type FeedProgress = ValueOf<typeof feedProgress>
 
-/** A position in a feed, and the time up to which expiries had been recorded there. */
+/** A position in a feed, and the time up to which expiry events had been recorded at that point. */
 const eventPosition = struct({ sequence: uint, expiredThrough: uint })
 
 const messages = union({
@@ -88,26 +93,26 @@ const messages = union({
     4,
     {
       feed,
-      /** Earlier incarnations of the store, the latest first. */
+      /** The feeds that the store had before its current one, the latest first. */
       lineage: list(vectorEntry, 64),
       clock: uint,
       /** True if the sender trusts its clock. */
       isClockSure: flag,
       vector,
-      /** Progress of interrupted catch-ups: the scan of a feed can continue after these sequences. */
+      /** The progress of interrupted catch-ups: the scan of each feed can continue after this number. */
       scanned: vector,
       /** Feeds that the sender receives over its own links, so that nobody needs to relay them. */
       linked,
     },
   ],
 
-  /** A segment of the sender's feed. */
+  /** A range of the sender's feed. */
   segment: [
     5,
     {
       /** The epoch of the receiver's last `resume`, or 0. Segments of an earlier epoch were sent before it arrived. */
       epoch: uint,
-      /** The last sequence before the segment. */
+      /** The segment covers the commits after `from`, up to and including `through`. */
       from: uint,
       through: uint,
       /**
@@ -119,8 +124,8 @@ const messages = union({
       /** Entries that were left out because the receiver gets them over its own links. */
       needs: list(omission),
       /**
-       * The sender's vector for feeds to which the receiver has no link. A region that has stored this segment also has
-       * those feeds that far.
+       * How far the sender has the feeds to which the receiver has no link. Once the receiver has stored this segment,
+       * it has them just as far.
        */
       holds: vector,
       /** Encoded items in feed order. */
@@ -128,7 +133,7 @@ const messages = union({
     },
   ],
 
-  /** The progress of the sender, and of others as far as the sender knows. */
+  /** How far the sender has stored each feed, and how far other regions have, as far as it knows. */
   acks: [6, { holdings: list(feedProgress, 4_096) }],
 
   /** Sent periodically, even on an idle link. */
@@ -137,16 +142,14 @@ const messages = union({
     {
       /** The sender's monotonic clock, microseconds. */
       sentAt: uint,
-      /**
-       * The `sentAt` of the last received heartbeat and the time since then, in microseconds; both 0 before the first.
-       */
+      /** For the round-trip time: the last received `sentAt`, and the microseconds since. Both are 0 at first. */
       echo: uint,
       echoAge: uint,
       /** The sender's wall clock, milliseconds. */
       clock: uint,
       /** True if the sender trusts its clock. */
       isClockSure: flag,
-      /** The last sequence of the sender's feed. */
+      /** The number of the last commit in the sender's feed. */
       head: uint,
       /** The sum of the version hashes of all records. */
       sum: hash,
@@ -156,13 +159,12 @@ const messages = union({
   ],
 
   /**
-   * Asks the peer to resend everything after `from`, because segments were lost, or because the link failed that would
-   * have delivered the omitted entries.
+   * Asks the peer to resend everything after `from`. Either segments were lost, or the peer left out entries that
+   * should have come over another link, which has failed.
    */
   resume: [
     8,
     {
-      /** Increases with each `resume`. */
       epoch: uint,
       from: uint,
       linked,
@@ -172,7 +174,7 @@ const messages = union({
   /** Asks for the peer's version of a session. `version` is the sender's own, if it has one. */
   ask: [9, { request: uint, key, version: optional(version) }],
 
-  /** Answers `ask`. `what` is the outcome, and comes with the record if the versions differ. */
+  /** Answers `ask`. `what` is the outcome. The record is included if the versions differ. */
   tell: [10, { request: uint, what: word(['same', 'none', 'record', 'corrupt']), record: optional(bytes) }],
 
   /** Requests the whole records for deltas that could not be applied. */
@@ -181,21 +183,18 @@ const messages = union({
   /** Records outside of the feed's order: requested ones and repairs. `absent`: requested keys that do not exist. */
   records: [12, { records: list(struct({ key, record: bytes })), absent: list(key) }],
 
-  /** Sums of version hashes for some ranges of keys. */
+  /** Checksums for finding records that differ: the sum of the version hashes in each of some key ranges. */
   digest: [
     13,
     {
       /** The keys of a range share their first `bits` bits. */
       bits: uint,
-      /** The prefix length of the ranges in `ranges`. Each stands for all its subranges, in order. 0: all ranges. */
+      /** The prefix length of the entries in `ranges`, each of which stands for all its subranges. 0: all ranges. */
       above: uint,
       ranges: list(uint),
       /** The low 4 bytes of each sum, little endian. */
       sums: bytes,
-      /**
-       * True to compare differing ranges at once. Otherwise, a range must differ twice in a row, because commits may be
-       * in flight.
-       */
+      /** True to compare a differing range at once. Otherwise it must differ twice, as commits may be in flight. */
       isSure: flag,
     },
   ],
@@ -203,15 +202,13 @@ const messages = union({
   /** Answers a `digest` that differs, with the key and version hash of every record in those ranges. */
   versions: [14, { bits: uint, ranges: list(uint), versions: list(struct({ key, version: hash })) }],
 
-  /**
-   * Flow control: the receiver has stored these segments, so more may be sent, although it cannot acknowledge them yet.
-   */
+  /** Flow control: the receiver has stored these segments, so more may be sent. It is not yet an acknowledgement. */
   received: [15, { epoch: uint, through: uint }],
 
   /** Once, at the start of a link: hashes of the options that must be the same in all regions. */
   options: [16, { hashes: list(struct({ option: text(64), hash }), 64) }],
 
-  /** Sent every second by a region with sinks: each sink has the sender's own events between two positions. */
+  /** Sent every second by a region with event sinks: the range of its own events that each sink has received. */
   delivered: [
     17,
     {
@@ -221,7 +218,7 @@ const messages = union({
     },
   ],
 
-  /** At the start of a link, and after each change. It precedes all records and items of a new format. */
+  /** Sent at the start of a link, and after each change. It precedes all records in a new storage format. */
   format: [
     18,
     {
@@ -232,12 +229,12 @@ const messages = union({
     },
   ],
 
-  /** On the links of shard 0, at their start and after each change: the sender's region wants this number of shards. */
+  /** On shard 0's links: the sender's region wants this many shards, and is ready once it has copied its sessions. */
   split: [19, { shards: uint, isReady: flag }],
 })
 
 export type Message = MessageOf<typeof messages>
-/** Messages that are sent only to a peer with a capability. */
+/** The capability that a peer needs to be sent each of these messages. */
 export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapability } = {
   digest: 'digest',
   versions: 'digest',
@@ -263,7 +260,6 @@ export type Versions = MessageOfType<'versions'>
 
 const writer = new ByteWriter(64 * 1024)
 
-/** Encodes a message as a frame. */
 export const encodeMessage = (message: Message): Uint8Array => {
   writeMessage(writer, messages, message)
   return writer.toPooledBytes()

@@ -1,5 +1,5 @@
 /**
- * Negotiates the protocol version and capabilities when a link or client connects, so that different versions of
+ * Negotiates the protocol version and capabilities when a region or client connects, so that different versions of
  * Sojourn can work together during a rolling upgrade.
  */
 import { SojournError } from '@sojourn/core/internal'
@@ -7,9 +7,8 @@ import { list, text, uint } from './shape.js'
 
 /** The versions and capabilities that a side offers. */
 export interface ProtocolOffer {
-  /** The oldest supported version. */
+  /** The oldest and the newest supported version. */
   readonly min: number
-  /** The newest supported version. */
   readonly max: number
   /** Capabilities beyond the oldest version, by name. */
   readonly capabilities: readonly string[]

@@ -1,7 +1,4 @@
-/**
- * The challenge-response proofs by which two regions show each other that they know the link secret, without sending
- * it.
- */
+/** The challenge-response proofs by which two regions show that they know their shared secret, without sending it. */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ByteWriter } from '@sojourn/core/internal'
 import type { Agreement, ProtocolOffer } from './negotiation.js'
@@ -29,9 +26,9 @@ export const computeProof = (secret: string, role: keyof Transcript, { dialer, l
   return createHmac('sha256', secret).update(transcript.finish()).digest('hex')
 }
 
-const writeNames = (out: ByteWriter, names: readonly string[]): void => {
-  out.uint(names.length)
-  for (const name of names) out.text(name)
+const writeNames = (writer: ByteWriter, names: readonly string[]): void => {
+  writer.uint(names.length)
+  for (const name of names) writer.text(name)
 }
 
 /** Compares two proofs in constant time. */

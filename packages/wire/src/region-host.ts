@@ -5,7 +5,7 @@ const PLACEHOLDER = '{region}'
 /** Lower case only: DNS names are case-insensitive, and region names are not. */
 const HOST = /^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/
 
-/** The allowed values, as error messages put them after "give". */
+/** Describes the allowed patterns, for error messages. */
 export const REGION_HOSTS = `a host name in lower case with ${PLACEHOLDER} in it once, such as ${PLACEHOLDER}.sessions.example.net`
 
 /**

@@ -3,10 +3,9 @@
  * printed in logs and tables.
  */
 
-/** The maximum length of a name, in bytes of UTF-8. */
 export const MAX_REGION_BYTES = 64
 
-/** The allowed values, as error messages put them after "give". */
+/** Describes the allowed names, for error messages. */
 export const REGION_NAMES = `a name of 1 to ${MAX_REGION_BYTES} bytes, such as eu, without control characters, and none that every JavaScript object has, such as constructor`
 
 /**

@@ -1,81 +1,80 @@
 /**
  * A small schema library for binary messages. A shape defines how a value is packed, how it is validated when it is
- * unpacked, and its TypeScript type. A message is packed as a flat array of slots, followed by a tail of bytes.
+ * unpacked, and its TypeScript type.
+ *
+ * A message is one MessagePack array without field names. Its items, the slots, hold numbers, flags and lengths. All
+ * byte strings, texts and hex ids are joined in a last item, the tail, because msgpackr is slow with them. For example,
+ * the message with tag 9 and the fields `{ number: 7, id: 'abc' }` becomes `[9, 7, 3, <bytes of 'abc'>]`.
  */
 import { SojournError } from '@sojourn/core/internal'
 
 /**
  * Converts between a value and msgpackr's input and output. Each value has exactly one valid form. `pack` and `check`
  * are declared as methods, so that every shape is assignable to `Shape<unknown>`.
- *
- * Byte strings, texts and hex ids are joined in the *tail*, one byte string at the end of the message, because msgpackr
- * is slow at packing byte strings and at unpacking texts.
  */
 export interface Shape<T> {
-  /** The number of values outside the tail. */
+  /** The number of slots that a value takes. */
   readonly slots: number
-  pack(value: T, out: unknown[], tail: OutgoingTail): void
-  /**
-   * @param at the index of its first slot in `values`
-   * @throws FRAME_INVALID
-   */
-  check(values: readonly unknown[], at: number, tail: IncomingTail): T
+  pack(value: T, output: unknown[], tail: OutgoingTail): void
+  /** Reads and validates the value whose first slot is `values[slot]`. @throws FRAME_INVALID */
+  check(values: readonly unknown[], slot: number, tail: IncomingTail): T
 }
 
 /** Up to this length, reading as ASCII is tried first, because it is faster than the UTF-8 decoder. */
-const SHORT_TEXT = 64
+const SHORT_TEXT_BYTES = 64
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Bytes, and ids in hex, in the order of the fields. */
+/** The parts of a tail in the order of the fields: bytes, or ids as hex strings. */
 export type OutgoingTail = (Uint8Array | string)[]
 
 /** The unread part of a tail. */
 class IncomingTail {
   readonly #bytes: Buffer
-  #at = 0
+  #offset = 0
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes
   }
 
+  /** The number of unread bytes. */
   get left(): number {
-    return this.#bytes.length - this.#at
+    return this.#bytes.length - this.#offset
   }
 
-  #take(count: number): number {
+  /** Consumes `count` bytes, and returns the offset of the first. */
+  #advance(count: number): number {
     if (count > this.left) refuse(`${count} bytes are announced, ${this.left} are left`)
-    const at = this.#at
-    this.#at += count
-    return at
+    const start = this.#offset
+    this.#offset += count
+    return start
   }
 
   hex(count: number): string {
-    const at = this.#take(count)
-    return this.#bytes.toString('hex', at, this.#at)
+    const start = this.#advance(count)
+    return this.#bytes.toString('hex', start, this.#offset)
   }
 
   text(count: number): string {
-    const at = this.#take(count)
-    if (count <= SHORT_TEXT) {
-      let end = at
-      while (end < this.#at && this.#bytes[end]! < 0x80) end++
-      if (end === this.#at) return this.#bytes.toString('latin1', at, end)
+    const start = this.#advance(count)
+    if (count <= SHORT_TEXT_BYTES) {
+      let end = start
+      while (end < this.#offset && this.#bytes[end]! < 0x80) end++
+      if (end === this.#offset) return this.#bytes.toString('latin1', start, end)
     }
     try {
-      return utf8.decode(this.#bytes.subarray(at, this.#at))
+      return utf8.decode(this.#bytes.subarray(start, this.#offset))
     } catch {
       return refuse('a text is not well-formed UTF-8')
     }
   }
 
   bytes(count: number): Uint8Array {
-    const at = this.#take(count)
-    return this.#bytes.subarray(at, this.#at)
+    const start = this.#advance(count)
+    return this.#bytes.subarray(start, this.#offset)
   }
 }
 
-/** The type of a shape's values. */
 export type ValueOf<S> = S extends Shape<infer T> ? T : never
 
 type Fields = { readonly [name: string]: Shape<unknown> }
@@ -90,16 +89,16 @@ export const refuse = (problem: string): never => {
   throw new SojournError('FRAME_INVALID', problem)
 }
 
-const arrayAt = (values: readonly unknown[], at: number): readonly unknown[] => {
-  const value = values[at]
+const arrayAt = (values: readonly unknown[], slot: number): readonly unknown[] => {
+  const value = values[slot]
   return Array.isArray(value) ? value : refuse('an array is missing')
 }
 
 /** A value in one slot. */
 export const single = <T>(check: (value: unknown) => T, pack: (value: T) => unknown = (value) => value): Shape<T> => ({
   slots: 1,
-  pack: (value, out) => void out.push(pack(value)),
-  check: (values, at) => check(values[at]),
+  pack: (value, output) => void output.push(pack(value)),
+  check: (values, slot) => check(values[slot]),
 })
 
 const integerOf = (value: unknown, min: number): number =>
@@ -110,7 +109,6 @@ const uintOf = (value: unknown): number => integerOf(value, 0)
 /** A non-negative safe integer. */
 export const uint = single(uintOf)
 
-/** A safe integer. */
 export const int = single((value) => integerOf(value, Number.MIN_SAFE_INTEGER))
 
 export const flag = single((value) => (typeof value === 'boolean' ? value : refuse('a flag is neither true nor false')))
@@ -129,13 +127,13 @@ export const word = <const W extends readonly string[]>(words: W): Shape<W[numbe
 /** Valid UTF-8 of at most `maxBytes`. The slot holds the length. */
 export const text = (maxBytes: number): Shape<string> => ({
   slots: 1,
-  pack: (value, out, tail) => {
+  pack: (value, output, tail) => {
     const encoded = Buffer.from(value)
-    out.push(encoded.length)
+    output.push(encoded.length)
     tail.push(encoded)
   },
-  check: (values, at, tail) => {
-    const count = uintOf(values[at])
+  check: (values, slot, tail) => {
+    const count = uintOf(values[slot])
     return count <= maxBytes ? tail.text(count) : refuse(`a text of ${count} bytes`)
   },
 })
@@ -143,11 +141,11 @@ export const text = (maxBytes: number): Shape<string> => ({
 /** Bytes; a view of the frame after unpacking. The slot holds the length. */
 export const bytes: Shape<Uint8Array> = {
   slots: 1,
-  pack: (value, out, tail) => {
-    out.push(value.length)
+  pack: (value, output, tail) => {
+    output.push(value.length)
     tail.push(value)
   },
-  check: (values, at, tail) => tail.bytes(uintOf(values[at])),
+  check: (values, slot, tail) => tail.bytes(uintOf(values[slot])),
 }
 
 /** A fixed number of bytes in the tail, shown as hex. */
@@ -157,50 +155,47 @@ export const hex = (count: number): Shape<string> => ({
   check: (_values, _at, tail) => tail.hex(count),
 })
 
-/** Nil if undefined; otherwise the inner value, or true if that has no slot. */
-export const optional = <T>(inner: Shape<T>): Shape<T | undefined> => ({
+/** A value that may be undefined, which is sent as nil. A shape without slots sends true if it is present. */
+export const optional = <T>(shape: Shape<T>): Shape<T | undefined> => ({
   slots: 1,
-  pack: (value, out, tail) => {
-    if (value === undefined) out.push(null)
+  pack: (value, output, tail) => {
+    if (value === undefined) output.push(null)
     else {
-      if (inner.slots === 0) out.push(true)
-      inner.pack(value, out, tail)
+      if (shape.slots === 0) output.push(true)
+      shape.pack(value, output, tail)
     }
   },
-  check: (values, at, tail) => {
-    if (values[at] === null) return undefined
-    if (inner.slots === 0 && values[at] !== true) refuse('a flag is neither nil nor true')
-    return inner.check(values, at, tail)
+  check: (values, slot, tail) => {
+    if (values[slot] === null) return undefined
+    if (shape.slots === 0 && values[slot] !== true) refuse('a flag is neither nil nor true')
+    return shape.check(values, slot, tail)
   },
 })
 
-/**
- * An array of the slots of all items, or their number if items have no slots.
- * @param max the limit of items, in addition to the frame's size
- */
+/** A list in one slot: an array of the slots of all items, or only their count if the items have no slots. */
 export const list = <T>(item: Shape<T>, max = Number.MAX_SAFE_INTEGER): Shape<readonly T[]> => ({
   slots: 1,
-  pack: (all, out, tail) => {
+  pack: (items, output, tail) => {
     const values: unknown[] = []
-    for (const each of all) item.pack(each, values, tail)
-    out.push(item.slots === 0 ? all.length : values)
+    for (const value of items) item.pack(value, values, tail)
+    output.push(item.slots === 0 ? items.length : values)
   },
-  check: (values, at, tail) => {
+  check: (values, slot, tail) => {
     // Items without slots take at least one byte in the tail.
-    const count = item.slots === 0 ? uintOf(values[at]) : arrayAt(values, at).length / item.slots
+    const count = item.slots === 0 ? uintOf(values[slot]) : arrayAt(values, slot).length / item.slots
     if (count > max || !Number.isInteger(count) || (item.slots === 0 && count > tail.left))
       refuse(`a list of ${count} items`)
-    const all: T[] = []
-    const slots = item.slots === 0 ? [] : arrayAt(values, at)
-    for (let index = 0; index < count; index++) all.push(item.check(slots, index * item.slots, tail))
-    return all
+    const items: T[] = []
+    const itemSlots = item.slots === 0 ? [] : arrayAt(values, slot)
+    for (let index = 0; index < count; index++) items.push(item.check(itemSlots, index * item.slots, tail))
+    return items
   },
 })
 
 /** Fields in the order of their declaration. */
 export const struct = <const F extends Fields>(fields: F): Shape<Struct<F>> => {
   const { slots, pack, fill } = compileStruct(fields)
-  return { slots, pack, check: (values, at, tail) => fill({}, values, at, tail) as Struct<F> }
+  return { slots, pack, check: (values, slot, tail) => fill({}, values, slot, tail) as Struct<F> }
 }
 
 type FieldValues = { [name: string]: unknown }
@@ -210,15 +205,15 @@ const compileStruct = (fields: Fields) => {
   const shapes = Object.values(fields)
   return {
     slots: shapes.reduce((sum, { slots }) => sum + slots, 0),
-    pack: (value: Readonly<FieldValues>, out: unknown[], tail: OutgoingTail): void => {
-      for (let index = 0; index < names.length; index++) shapes[index]!.pack(value[names[index]!], out, tail)
+    pack: (value: Readonly<FieldValues>, output: unknown[], tail: OutgoingTail): void => {
+      for (let index = 0; index < names.length; index++) shapes[index]!.pack(value[names[index]!], output, tail)
     },
-    fill: (value: FieldValues, values: readonly unknown[], at: number, tail: IncomingTail): FieldValues => {
-      let slot = at
+    fill: (value: FieldValues, values: readonly unknown[], slot: number, tail: IncomingTail): FieldValues => {
+      let nextSlot = slot
       for (let index = 0; index < names.length; index++) {
         const shape = shapes[index]!
-        value[names[index]!] = shape.check(values, slot, tail)
-        slot += shape.slots
+        value[names[index]!] = shape.check(values, nextSlot, tail)
+        nextSlot += shape.slots
       }
       return value
     },
@@ -238,8 +233,8 @@ export const sparse = <const F extends Fields>(fields: F): Shape<Sparse<F>> => {
   const shapes = Object.values(fields).map((shape) => (shape.slots === 1 ? shape : boxed(shape)))
   return {
     slots: 1,
-    pack: (value, out, tail) => {
-      if (value === NO_FIELDS) return void out.push([])
+    pack: (value, output, tail) => {
+      if (value === NO_FIELDS) return void output.push([])
       const values: unknown[] = []
       for (let index = 0; index < names.length; index++) {
         const field = value[names[index]!]
@@ -247,10 +242,10 @@ export const sparse = <const F extends Fields>(fields: F): Shape<Sparse<F>> => {
         while (values.length < index) values.push(null)
         shapes[index]!.pack(field, values, tail)
       }
-      out.push(values)
+      output.push(values)
     },
-    check: (unpacked, at, tail) => {
-      const values = arrayAt(unpacked, at)
+    check: (unpacked, slot, tail) => {
+      const values = arrayAt(unpacked, slot)
       if (values.length === 0) return NO_FIELDS as T
       if (values.length > names.length || values.at(-1) === null)
         refuse('fields with a trailing nil or too many values')
@@ -262,23 +257,24 @@ export const sparse = <const F extends Fields>(fields: F): Shape<Sparse<F>> => {
   }
 }
 
-const boxed = <T>(inner: Shape<T>): Shape<T> => ({
+/** Wraps the slots of a shape in an array, so that it takes exactly one slot. */
+const boxed = <T>(shape: Shape<T>): Shape<T> => ({
   slots: 1,
-  pack: (value, out, tail) => {
+  pack: (value, output, tail) => {
     const values: unknown[] = []
-    inner.pack(value, values, tail)
-    out.push(values)
+    shape.pack(value, values, tail)
+    output.push(values)
   },
-  check: (values, at, tail) => {
-    const box = arrayAt(values, at)
-    if (box.length !== inner.slots) refuse(`an array of ${box.length} items`)
-    return inner.check(box, 0, tail)
+  check: (values, slot, tail) => {
+    const box = arrayAt(values, slot)
+    if (box.length !== shape.slots) refuse(`an array of ${box.length} items`)
+    return shape.check(box, 0, tail)
   },
 })
 
-/** One of several structs, selected by a leading number: `{ type, ...fields }`. */
+/** The codec of a protocol's messages. A leading tag selects one of several structs: `{ type, ...fields }`. */
 export interface Messages<T> {
-  pack(value: T, out: unknown[], tail: OutgoingTail): void
+  pack(value: T, output: unknown[], tail: OutgoingTail): void
   /** @throws FRAME_INVALID */
   check(unpacked: unknown): T
 }
@@ -288,18 +284,18 @@ export type MessageOf<M> = M extends Messages<infer T> ? T : never
 const NO_TAIL = new IncomingTail(Buffer.alloc(0))
 
 export const union = <const V extends Variants>(variants: V): Messages<Union<V>> => {
-  const all = Object.entries(variants).map(([type, [tag, fields]]) => ({
+  const compiled = Object.entries(variants).map(([type, [tag, fields]]) => ({
     type,
     tag,
     body: compileStruct(fields),
   }))
-  const byType = new Map(all.map((variant) => [variant.type, variant]))
-  const byTag = new Map(all.map((variant) => [variant.tag as unknown, variant]))
+  const byType = new Map(compiled.map((variant) => [variant.type, variant]))
+  const byTag = new Map(compiled.map((variant) => [variant.tag as unknown, variant]))
   return {
-    pack: (value, out, tail) => {
+    pack: (value, output, tail) => {
       const { tag, body } = byType.get(value.type)!
-      out.push(tag)
-      body.pack(value, out, tail)
+      output.push(tag)
+      body.pack(value, output, tail)
     },
     check: (unpacked) => {
       const values = Array.isArray(unpacked) ? unpacked : refuse('a message is an array')

@@ -4,13 +4,13 @@ import { KEY_BYTES, type SessionKey } from '@sojourn/core/internal'
 export const MAX_SHARDS = 256
 
 /**
- * The shard of a session, by the first bits of its key.
+ * Returns the shard of a session. The first bits of its key, which is a hash in hex, decide.
  * @param shards a power of two, at most {@link MAX_SHARDS}
  */
 export const shardOf = (key: SessionKey, shards: number): number =>
   shards === 1 ? 0 : ((Number.parseInt(key.slice(0, 2), 16) * shards) / MAX_SHARDS) | 0
 
-/** The lowest key of a shard. */
+/** Returns the lowest key of a shard. */
 export const firstKeyOf = (shard: number, shards: number): SessionKey =>
   ((shard * MAX_SHARDS) / shards)
     .toString(16)

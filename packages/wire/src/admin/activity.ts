@@ -8,8 +8,8 @@ import { adminStatus } from './status.js'
 
 const count = wholeNumber()
 
-/** Sessions that began, were ended or expired in a period, in any region. */
-const turnover = { created: count, ended: count, expired: count }
+/** The numbers of sessions that were created, were ended or expired in a period, in any region. */
+const lifecycleCounts = { created: count, ended: count, expired: count }
 
 const callFigures = struct({
   count,
@@ -24,9 +24,9 @@ const sample = struct({
   at: count,
   /** By the name of the call. */
   calls: record(callFigures),
-  /** The age of the oldest commit that each peer has not acknowledged, milliseconds. */
+  /** For each peer, the age in milliseconds of the oldest commit that it has not acknowledged. */
   lag: record(finiteNumber),
-  ...turnover,
+  ...lifecycleCounts,
 })
 
 const resources = struct({
@@ -34,13 +34,13 @@ const resources = struct({
   host: text(),
   /** Resident memory, and the memory limit of the container or machine. */
   memory: struct({ bytes: count, limitBytes: count }),
-  /** The store, and its file system. Undefined without a data directory. */
+  /** The size of the store, and the space on its file system. Undefined without a data directory. */
   disk: maybe(struct({ bytes: count, freeBytes: finiteNumber, totalBytes: finiteNumber })),
 })
 
 export const activity = struct({ samples: list(sample), servers: list(resources) })
 
-export const sessionFigures = struct({ live: count, ...turnover })
+export const sessionFigures = struct({ live: count, ...lifecycleCounts })
 
 export const history = struct({
   stepMs: count,
@@ -51,13 +51,13 @@ export const history = struct({
       at: count,
       /** Undefined if no server recorded the whole step. */
       figures: maybe(sessionFigures),
-      /** The range within half an hour of the same time a week earlier. */
+      /** The lowest and highest figures within half an hour of the same time a week earlier. */
       lastWeek: maybe(struct({ low: sessionFigures, high: sessionFigures })),
     }),
   ),
 })
 
-/** An event of `/live`. */
+/** An event of the admin API's `/live` stream. */
 const regionUpdate = struct({
   region: text(),
   status: maybe(adminStatus),

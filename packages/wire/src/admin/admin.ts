@@ -34,42 +34,39 @@ import {
 import { activity, history } from './activity.js'
 import { adminStatus, member } from './status.js'
 
-/** Keys are listed and compared in slices by their first byte. */
+/** To compare regions, session keys are divided into this many slices by their first byte. */
 export const DIGEST_SLICES = 256
 
-/** The default reason of ends over the admin API. */
+/** The reason that is recorded when a request ends a session without giving one. */
 export const ADMIN_END_REASON: EndReason = 'revoked'
 
 /** An answer as a stream of JSON lines. A line with `error` is the last, and is an {@link adminError}. */
-export interface Lines<L> {
+export interface LineStream<L> {
   readonly line: JsonShape<L>
 }
 
 export interface AdminRoute<Q = unknown, A = unknown> {
   readonly method: 'GET' | 'POST'
   readonly path: string
-  /**
-   * The permission that the token needs. `read` is also granted to local requests; `open` needs no token, for probes.
-   */
+  /** The permission that the token needs. Local requests have `read` without a token; `open` is for probes. */
   readonly scope: 'open' | 'read' | 'admin'
   /** For `GET`, the query, whose values are whole numbers; for `POST`, the JSON body. */
   readonly request: JsonShape<Q>
   /** Set for routes whose calls appear in the log: those that show or end sessions, or change the region. */
   readonly isLogged?: true
   /** JSON, a stream of JSON lines, text, a stream of bytes, or Server-Sent Events. */
-  readonly answer: JsonShape<A> | Lines<unknown> | 'text' | 'bytes' | 'events'
+  readonly answer: JsonShape<A> | LineStream<unknown> | 'text' | 'bytes' | 'events'
 }
 
-const NONE = struct({})
-const lines = <L>(line: JsonShape<L>): Lines<L> => ({ line })
+const EMPTY = struct({})
+const lines = <L>(line: JsonShape<L>): LineStream<L> => ({ line })
 
+/** A consistency level: how many regions must answer. */
 const level = maybe(
   either(oneOf('local', 'majority', 'all'), wholeNumber(), 'local, majority, all, or a number of regions'),
 )
 const endOptions = {
-  /**
-   * The number of regions that must hold the end; otherwise the call fails. Default: the server's `consistency.write`.
-   */
+  /** The regions that must store the end before the call succeeds. Default: the server's `consistency.write`. */
   write: level,
   /** Default: `revoked`. */
   reason: maybe(oneOf(...END_REASONS)),
@@ -98,7 +95,7 @@ export const RECENT_SESSIONS = { usual: 20, max: 200 } as const
 /** The longest time that a request may ask the server to wait: an hour. */
 export const MAX_ADMIN_WAIT_MS = 3_600_000
 
-/** The state of an end in each region. A `pending` region receives it when it is reachable again. */
+/** For each region: `held` if it has stored the end of a session, `pending` if it has yet to receive it. */
 const endStateByRegion = record(oneOf('held', 'pending'))
 
 const receipt = struct({
@@ -109,13 +106,13 @@ const receipt = struct({
 
 export const ADMIN_ROUTES = {
   /** Answers as long as the process runs. */
-  livez: { method: 'GET', path: '/livez', scope: 'open', request: NONE, answer: 'text' },
+  livez: { method: 'GET', path: '/livez', scope: 'open', request: EMPTY, answer: 'text' },
   /** Answers 503 with one reason per line if the server should not receive requests. */
-  readyz: { method: 'GET', path: '/readyz', scope: 'open', request: NONE, answer: 'text' },
+  readyz: { method: 'GET', path: '/readyz', scope: 'open', request: EMPTY, answer: 'text' },
   /** Metrics for Prometheus. */
-  metrics: { method: 'GET', path: '/metrics', scope: 'read', request: NONE, answer: 'text' },
-  status: { method: 'GET', path: '/status', scope: 'read', request: NONE, answer: adminStatus },
-  /** Calls and lags of each second after a time, for ten minutes at most, and the memory and disk of each server. */
+  metrics: { method: 'GET', path: '/metrics', scope: 'read', request: EMPTY, answer: 'text' },
+  status: { method: 'GET', path: '/status', scope: 'read', request: EMPTY, answer: adminStatus },
+  /** Calls and replication lag for each second since `after` (ten minutes at most), and each server's resources. */
   activity: {
     method: 'GET',
     path: '/activity',
@@ -124,10 +121,10 @@ export const ADMIN_ROUTES = {
     answer: activity,
   },
   /** Session figures of the last day, and their range a week earlier. */
-  history: { method: 'GET', path: '/history', scope: 'read', request: NONE, answer: history },
+  history: { method: 'GET', path: '/history', scope: 'read', request: EMPTY, answer: history },
   /** The status and new activity of each region, about every second. `Last-Event-ID` resumes the activity. */
-  live: { method: 'GET', path: '/live', scope: 'read', request: NONE, answer: 'events' },
-  /** Describes the session with a handle, and why it is no longer live. Times are milliseconds since the epoch. */
+  live: { method: 'GET', path: '/live', scope: 'read', request: EMPTY, answer: 'events' },
+  /** Describes a session by its handle (public name), and says why it has ended. Times are epoch milliseconds. */
   inspect: {
     method: 'POST',
     path: '/inspect',
@@ -179,7 +176,7 @@ export const ADMIN_ROUTES = {
       ),
     }),
   },
-  /** Lists the live sessions of a subject in this region, without ids, one per line. */
+  /** Lists the live sessions of a subject (a user) in this region, without ids, one per line. */
   sessions: {
     method: 'POST',
     path: '/sessions',
@@ -217,7 +214,7 @@ export const ADMIN_ROUTES = {
     }),
     answer: receipt,
   },
-  /** Ends all sessions in the region. The lines report how many are left, and the last is the receipt. */
+  /** Ends all sessions in the region. Progress lines say how many are left, and the last line is the receipt. */
   endAll: {
     method: 'POST',
     path: '/end-all',
@@ -226,7 +223,7 @@ export const ADMIN_ROUTES = {
     request: strictStruct(endOptions),
     answer: lines(either(receipt, struct({ left: wholeNumber() }), 'a receipt, or how many sessions are left')),
   },
-  /** Reports which regions have stored all of this one's commits so far, until all have or `waitMs` has passed. */
+  /** Streams which regions have stored all commits made here so far, until all have or `waitMs` has passed. */
   receipt: {
     method: 'GET',
     path: '/receipt',
@@ -234,9 +231,7 @@ export const ADMIN_ROUTES = {
     request: struct({ waitMs: maybe(wholeNumber(MAX_ADMIN_WAIT_MS)) }),
     answer: lines(struct({ regions: endStateByRegion })),
   },
-  /**
-   * Compares the records of all regions, which are asked with the caller's token. Answers as `sojourn verify --json`.
-   */
+  /** Compares the records of all regions, asking them with the caller's token. Answers as `sojourn verify --json`. */
   verify: {
     method: 'POST',
     path: '/verify',
@@ -254,7 +249,7 @@ export const ADMIN_ROUTES = {
       absent: record(text()),
     }),
   },
-  /** The number of records and a checksum for each slice, at a given wall-clock time in milliseconds. */
+  /** The number of records and a checksum for each slice of the keys, as of a time in epoch milliseconds. */
   digests: {
     method: 'GET',
     path: '/digests',
@@ -274,9 +269,7 @@ export const ADMIN_ROUTES = {
     request: struct({ slice: wholeNumber(DIGEST_SLICES - 1), asOf: wholeNumber() }),
     answer: struct({ versions: list(struct({ key: text(), version: text() })) }),
   },
-  /**
-   * Streams the events of all regions as this one sees them, after `Last-Event-ID` or from `from`. Default: from now.
-   */
+  /** Streams the events of all regions as this one sees them: after `Last-Event-ID`, from `from`, or from now. */
   events: {
     method: 'GET',
     path: '/events',
@@ -285,7 +278,7 @@ export const ADMIN_ROUTES = {
     request: struct({ from: maybe(either(text(), wholeNumber(), 'a position or a time')), types: maybe(text()) }),
     answer: 'events',
   },
-  /** Sends past events to a sink of the server, or without `sink` in the answer. Other lines report the progress. */
+  /** Sends past events to the named sink, or without `sink` as lines of the answer. Other lines report progress. */
   replay: {
     method: 'POST',
     path: '/events/replay',
@@ -301,12 +294,9 @@ export const ADMIN_ROUTES = {
     ),
   },
   /** Compares all keys with the peers, and repairs differences. */
-  repair: { method: 'POST', path: '/repair', scope: 'admin', isLogged: true, request: NONE, answer: struct({}) },
-  /**
-   * Reloads the key ring and re-encrypts the store under its active key, in the background. The status shows the
-   * progress.
-   */
-  rekey: { method: 'POST', path: '/rekey', scope: 'admin', isLogged: true, request: NONE, answer: struct({}) },
+  repair: { method: 'POST', path: '/repair', scope: 'admin', isLogged: true, request: EMPTY, answer: struct({}) },
+  /** Reloads the key ring, and re-encrypts the store with its active key. `/status` shows the progress. */
+  rekey: { method: 'POST', path: '/rekey', scope: 'admin', isLogged: true, request: EMPTY, answer: struct({}) },
   /** Streams a backup of all records. */
   backup: {
     method: 'GET',
@@ -314,10 +304,7 @@ export const ADMIN_ROUTES = {
     scope: 'admin',
     isLogged: true,
     request: struct({
-      /**
-       * `ring`: encrypted if the store is. `none`: in plain text, for callers that encrypt the backup themselves.
-       * Default: `ring`.
-       */
+      /** `ring` (default): encrypted if the store is. `none`: in plain text, for callers that encrypt it themselves. */
       seal: maybe(oneOf('ring', 'none')),
       /** `fail`: the stream is aborted at a corrupt record. `skip`: such records are left out. Default: `fail`. */
       corrupt: maybe(oneOf('fail', 'skip')),
@@ -346,7 +333,7 @@ export const ADMIN_ROUTES = {
       members: list(member),
       /** The result of notifying each other region. */
       notified: record(oneOf('notified', 'unreachable', 'refused', 'dials this region')),
-      /** @deprecated The former name of `notified`, whose first word was `told`. */
+      /** @deprecated Use `notified`. It has the same entries, but with `told` in place of the value `notified`. */
       told: maybe(record(text())),
     }),
   },
@@ -358,14 +345,14 @@ export type AdminRequest<N extends AdminCall> = JsonOf<Routes[N]['request']>
 /** The type of a JSON answer; never for other routes. */
 export type AdminAnswer<N extends AdminCall> = JsonOf<Routes[N]['answer']>
 /** The type of a streamed line; never for other routes. */
-export type AdminLine<N extends AdminCall> = Routes[N]['answer'] extends Lines<infer L> ? L : never
+export type AdminLine<N extends AdminCall> = Routes[N]['answer'] extends LineStream<infer L> ? L : never
 /** The routes that answer in lines. */
-export type AdminLines = { [N in AdminCall]: Routes[N]['answer'] extends Lines<unknown> ? N : never }[AdminCall]
+export type AdminLines = { [N in AdminCall]: Routes[N]['answer'] extends LineStream<unknown> ? N : never }[AdminCall]
 export type Inspection = AdminAnswer<'inspect'>
 export type RecentSession = AdminAnswer<'recent'>['sessions'][number]
-/** The result of an end. */
+/** The result of ending sessions: their number, and the regions that have stored the end. */
 export type AdminReceipt = JsonOf<typeof receipt>
-/** The result of notifying a region. */
+/** The result of notifying a region of a change in membership. */
 export type Notice = AdminAnswer<'members'>['notified'][string]
 
 /** The body of an error, sent with its HTTP status. */
@@ -378,13 +365,13 @@ export const adminError = struct({
 })
 
 /**
- * The path and query of a request.
+ * Returns the path and query for a request.
  * @example adminTarget('versions', { slice: 7, asOf: 1_700_000_000_000 }) // '/versions?slice=7&asOf=1700000000000'
  */
 export const adminTarget = <N extends AdminCall>(name: N, request: AdminRequest<N>): string => {
   const { method, path } = ADMIN_ROUTES[name]
-  const given = method === 'GET' ? Object.entries(request).filter(([, value]) => value !== undefined) : []
-  const query = new URLSearchParams(given as [string, string][]).toString()
+  const parameters = method === 'GET' ? Object.entries(request).filter(([, value]) => value !== undefined) : []
+  const query = new URLSearchParams(parameters as [string, string][]).toString()
   return query === '' ? path : `${path}?${query}`
 }
 
@@ -396,6 +383,6 @@ export const adminTarget = <N extends AdminCall>(name: N, request: AdminRequest<
  */
 export const adminRequest = ({ method, request }: AdminRoute, query: URLSearchParams, body: unknown): unknown => {
   if (method === 'POST') return checkJson(request, body, 'INVALID_OPTION', 'the body')
-  const given = [...query].map(([name, value]) => [name, /^\d+$/.test(value) ? Number(value) : value] as const)
-  return checkJson(request, Object.fromEntries(given), 'INVALID_OPTION', 'the query')
+  const parameters = [...query].map(([name, value]) => [name, /^\d+$/.test(value) ? Number(value) : value] as const)
+  return checkJson(request, Object.fromEntries(parameters), 'INVALID_OPTION', 'the query')
 }

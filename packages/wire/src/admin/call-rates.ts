@@ -9,9 +9,9 @@ export interface CallRate {
   readonly p99Ms: number | undefined
 }
 
-const quantileMs = (figures: readonly CallFigures[], share: number): number | undefined => {
+const quantileMs = (figures: readonly CallFigures[], quantile: number): number | undefined => {
   const buckets = figures.flatMap(({ seconds }) => Object.entries(seconds)).sort(([a], [b]) => Number(a) - Number(b))
-  let remaining = share * buckets.reduce((sum, [, count]) => sum + count, 0)
+  let remaining = quantile * buckets.reduce((sum, [, count]) => sum + count, 0)
   for (const [bound, count] of buckets) {
     remaining -= count
     if (remaining <= 0) return Number(bound) * 1_000
@@ -27,7 +27,7 @@ export const callRate = (samples: readonly ActivitySample[], call?: string): Cal
   const figures = samples.flatMap(({ calls }) => (call === undefined ? Object.values(calls) : (calls[call] ?? [])))
   // A stalled server skips samples, so their number is not the duration.
   const seconds = 1 + ((samples.at(-1)?.at ?? 0) - (samples[0]?.at ?? 0)) / 1_000
-  const perSecond = (name: 'count' | 'errors') => figures.reduce((sum, each) => sum + each[name], 0) / seconds
+  const perSecond = (name: 'count' | 'errors') => figures.reduce((sum, figure) => sum + figure[name], 0) / seconds
   return {
     perSecond: perSecond('count'),
     errorsPerSecond: perSecond('errors'),

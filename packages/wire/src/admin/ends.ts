@@ -1,6 +1,6 @@
 /**
- * Explains why a session has ended, and tracks which regions have stored an end. The console and the command line share
- * this, so that they say the same.
+ * Explains why a session has ended, and tracks which regions have stored the end. The console and the command line
+ * share this file, so that their messages agree.
  */
 import type { AdminLine, AdminReceipt, Inspection } from './admin.js'
 
@@ -24,8 +24,8 @@ const EXPLANATIONS: { readonly [cause: string]: string } = {
 export const explainEnd = ({ state, cause }: Inspection): string | undefined => EXPLANATIONS[cause ?? state]
 
 /**
- * Updates a receipt with a line from `/receipt`. Such lines also cover later commits, so a region that has already
- * stored the end stays `held`.
+ * Updates the receipt of an end with a line from `/receipt`. Such lines also cover later commits, so they may call a
+ * region `pending` again. A region that has stored the end stays `held`.
  * @example updateReceipt({ ended: 1, regions: { us: 'pending' } }, { regions: { us: 'held' } }).regions.us // 'held'
  */
 export const updateReceipt = ({ ended, regions }: AdminReceipt, line: AdminLine<'receipt'>): AdminReceipt => ({

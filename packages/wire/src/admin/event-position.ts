@@ -1,19 +1,16 @@
 /**
  * Formats and parses positions in a region's event stream, from which a reader or a replay can resume. The text form is
- * `region:time:shard.entry.index:…`. Operators may also give a time or a duration instead.
+ * `region:time:shard.entry.index:…`, such as `eu:1700000000000:3.120.0`. Operators may also give a time or a duration.
  */
 import { durationMs, formatValue, refuseOption } from '@sojourn/core/internal'
 
-/** An event by its journal entry, and its index in that entry. */
+/** Locates an event in a shard: the number of its journal entry, and its index in that entry. */
 export interface EventOffset {
   readonly entry: number
   readonly index: number
 }
 
-/**
- * A position in the event stream. Reading starts at each shard's offset in `places`, or at `time` for a shard that has
- * none.
- */
+/** A position in the event stream. Each shard is read from its offset in `places`, or otherwise from `time`. */
 export interface EventPosition {
   /** Milliseconds since the epoch. 0: the oldest event. Undefined: the present. */
   readonly time?: number | undefined
@@ -62,22 +59,22 @@ export const parseTime = (text: string, now: number): number | undefined => {
  * @example parsePosition('15m', 'eu', clock.now())
  * @throws INVALID_OPTION
  */
-export const parsePosition = (given: string, region: string, now: number): EventPosition => {
-  const text = given.trim()
+export const parsePosition = (input: string, region: string, now: number): EventPosition => {
+  const text = input.trim()
   if (text === 'now') return { places: {} }
   const time = parseTime(text, now)
   if (time !== undefined) return { time: Math.max(0, time), places: {} }
-  const [, name, at, places] = POSITION.exec(text) ?? []
-  if (!places)
+  const [, encodedRegion, timeText, offsetsText] = POSITION.exec(text) ?? []
+  if (!offsetsText)
     return refuseOption(
       'from',
-      `${formatValue(given)} is neither a position nor a time. Give the position of an event, a time such as 2026-12-24T18:00:00Z, a duration such as 15m, start, or now`,
+      `${formatValue(input)} is neither a position nor a time. Give the position of an event, a time such as 2026-12-24T18:00:00Z, a duration such as 15m, start, or now`,
     )
-  const numbers = (name === encodeURIComponent(region) ? places.slice(1).split(':') : []).map((offset) =>
+  const offsets = (encodedRegion === encodeURIComponent(region) ? offsetsText.slice(1).split(':') : []).map((offset) =>
     offset.split('.').map(Number),
   )
   return {
-    time: Number(at),
-    places: Object.fromEntries(numbers.map(([shard, entry, index]) => [shard, { entry, index }])),
+    time: Number(timeText),
+    places: Object.fromEntries(offsets.map(([shard, entry, index]) => [shard, { entry, index }])),
   }
 }

@@ -15,13 +15,13 @@ export const isPeerUrl = (text: unknown): text is string =>
 export const isAdminUrl = (text: unknown): text is string =>
   isAddress(text, /^https?:$/) && String(text).length <= MAX_URL_CHARS
 
-const entry = strictStruct({
+const memberEntry = strictStruct({
   region: shapeOfRule(textRule(REGION_NAMES, isRegionName)),
   /** Increases with each change. The entry with the higher version wins. */
   version: shapeOfRule(wholeNumberRule(1, Number.MAX_SAFE_INTEGER - 1)),
   /** False if the region was removed. */
   present: flag,
-  /** The address of its peer listener; `null` if it dials the others. */
+  /** The address of the region's peer listener. Null if it has none, and only dials other regions. */
   url: shapeOfRule<string | null>({
     allowed: 'an address with ws:// or wss://, or null',
     takes: (value) => value === null || isPeerUrl(value),
@@ -30,5 +30,5 @@ const entry = strictStruct({
   admin: maybe(shapeOfRule<string>({ allowed: 'an address with http:// or https://', takes: isAdminUrl })),
 })
 
-export type MemberEntry = JsonOf<typeof entry>
-export const memberEntries = list(entry, MAX_MEMBERS)
+export type MemberEntry = JsonOf<typeof memberEntry>
+export const memberEntries = list(memberEntry, MAX_MEMBERS)

@@ -7,8 +7,8 @@ const stateText = ({ state, to, copied, total, keptUntil }: MoveStatus): string 
   if (state === 'erasing') return 'has arrived, and erases the old place'
   if (state === 'done') return to === undefined ? 'is done' : 'is done, so movedFrom can be removed'
   if (state === 'switching') return 'switches'
-  const share = total > 0 ? ` has copied ${Math.floor((100 * copied) / total)}% of ${total} records` : ''
-  return state === 'waiting' ? `${share && `${share.trim()}, and `}waits` : share.trim() || 'has begun'
+  const progress = total > 0 ? ` has copied ${Math.floor((100 * copied) / total)}% of ${total} records` : ''
+  return state === 'waiting' ? `${progress && `${progress.trim()}, and `}waits` : progress.trim() || 'has begun'
 }
 
 /** @example moveText(status) // 'the move to 16 shards has copied 40% of 1000 records' */

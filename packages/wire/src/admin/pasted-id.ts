@@ -1,4 +1,7 @@
-/** Recognizes session ids in text that an operator has pasted, so that only their handles leave the page. */
+/**
+ * Recognizes session ids in text that an operator has pasted into the console. Ids are secret, so only their hashes,
+ * the handles, are sent to the server.
+ */
 import { sessionKey } from '@sojourn/core/edge'
 
 /** Limits the candidate ids in one text. A Cookie header has few cookies, and each candidate costs a request. */
@@ -22,7 +25,7 @@ const RANDOM_TEXT = /^[\w+/=,%.:-]{20,}$/
 export interface PastedId {
   /** The handle of each candidate id in the text, the most likely first. */
   readonly handles: readonly string[]
-  /** `id`: certainly an id or a cookie. `token`: an id or a subject. `text`: unlikely to be an id. */
+  /** `id`: certainly an id or a cookie. `token`: either an id or a user's name. `text`: unlikely to be an id. */
   readonly form: 'id' | 'token' | 'text'
 }
 
@@ -41,11 +44,11 @@ const decodeStarredId = (id: string): string => {
   return new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)))
 }
 
-const unquoted = (text: string): string => text.trim().replace(/^(["'`])(.*)\1$/, '$2')
+const unquote = (text: string): string => text.trim().replace(/^(["'`])(.*)\1$/, '$2')
 
 const extractId = (value: string): string | undefined => {
   const decoded = decodeOrKeep(decodeURIComponent, value)
-  const id = COOKIE_PATTERNS.map((form) => form.exec(decoded)?.[1]).find(Boolean)
+  const id = COOKIE_PATTERNS.map((pattern) => pattern.exec(decoded)?.[1]).find(Boolean)
   return id && decodeOrKeep(decodeStarredId, id)
 }
 
@@ -54,9 +57,9 @@ const extractId = (value: string): string | undefined => {
  * @example parsePastedId('connect.sid=s%3Aabc.…').handles[0] === sessionKey('abc')
  */
 export const parsePastedId = (pasted: string): PastedId => {
-  const text = unquoted(pasted.slice(0, MAX_CHARS))
+  const text = unquote(pasted.slice(0, MAX_CHARS))
   const cookies = text.split(';').flatMap((pair) => (pair.includes('=') ? pair.slice(pair.indexOf('=') + 1) : []))
-  const values = cookies.length > 0 ? [...cookies.map(unquoted), text] : [text]
+  const values = cookies.length > 0 ? [...cookies.map(unquote), text] : [text]
   const ids = values.flatMap((value) => extractId(value) ?? [])
   const tokens = values.filter((value) => RANDOM_TEXT.test(value))
   const candidates = new Set([...ids, ...tokens, text])

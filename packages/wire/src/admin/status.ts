@@ -1,6 +1,8 @@
 /**
  * The JSON shape of the admin API's `/status`, with the meaning of each field. The same declarations give the types of
  * `status()` in replicas and regions.
+ *
+ * A feed is the numbered sequence of a store's commits. A region streams it to each other region, a peer, over a link.
  */
 import type { ConnectionFault, ErrorCode } from '@sojourn/core/internal'
 import {
@@ -23,9 +25,8 @@ const count = wholeNumber()
 const address = struct({ host: text(), port: count })
 
 const unauthenticated = struct({
-  /** Open now. */
   connections: count,
-  /** Evicted in favor of newer ones, since the listener started. */
+  /** Closed to make room for newer ones, since the listener started. */
   evicted: count,
 })
 
@@ -50,7 +51,7 @@ const link = struct({
   behind: maybe(count),
   /** Age of the oldest unacknowledged commit in milliseconds, as far as it is known. */
   lag: finiteNumber,
-  /** Round trip, milliseconds; undefined before the first. */
+  /** The round-trip time in milliseconds; undefined until it has been measured. */
   rtt: maybe(finiteNumber),
   /** How far the peer's clock is ahead of ours, milliseconds. */
   skew: finiteNumber,
@@ -58,13 +59,13 @@ const link = struct({
   bufferedBytes: count,
   /** Commits of the peer that are missing here; undefined until the peer has reported its feed. */
   toReceive: maybe(count),
-  /** The last sequence of the peer's feed that is held here; undefined without a link. */
+  /** The number of the peer's last commit that is stored here; undefined without a link. */
   held: maybe(count),
   /** The agreed version of the link protocol; undefined without a link. */
   version: maybe(count),
   /** The capabilities that both sides have. */
   capabilities: list(text()),
-  /** Options that must be the same in all regions, and differ there; undefined if they were not compared. */
+  /** Options that must be the same in all regions, but differ in the peer; undefined if they were not compared. */
   differingOptions: maybe(list(text())),
   /** Bytes of frames since the replica was opened. */
   bytes: struct({ sent: count, received: count }),
@@ -97,40 +98,38 @@ const sink = struct({
 
 const events = struct({
   sinks: record(sink),
-  /**
-   * How long a purge has waited for the archive at most, the limit for that wait, and the records purged at the limit.
-   */
+  /** How long a purge has waited for the archive at most, the limit for that, and the records purged at the limit. */
   archive: maybe(struct({ purgeDelayMs: finiteNumber, maxPurgeDelayMs: finiteNumber, purgedUnarchived: count })),
 })
 
 const replica = struct({
   region: text(),
-  /** The feed of this incarnation, which is also the actor of its changes. */
+  /** The id of this replica's feed, which is new each time the store is opened. It also identifies its changes. */
   replica: text(),
+  /** True while the replica refuses all links, as after `isolate()`. */
   isolated: flag,
   /** False until it has received the sessions of every reachable peer. Undefined for earlier versions. */
   isCaughtUp: maybe(flag),
-  /** Peers that refuse this replica because another process runs as the same region. */
+  /** Peers that refuse this replica, because another process is linked to them under the same region name. */
   takenAt: list(text()),
   /** Live sessions. */
   sessions: count,
   /** Expired sessions that are not purged yet. */
   expired: count,
+  /** Records of ended sessions. */
   tombstones: count,
-  /** Subjects whose sessions were all ended, remembered for sessions that have yet to arrive. */
+  /** Users whose sessions were all ended. They are remembered in order to end sessions that have yet to arrive. */
   cutoffs: maybe(count),
-  /** The last sequence of the feed on the disk. */
+  /** The number of the last commit on the disk. */
   head: count,
-  /** The last sequence held here of each other feed. */
+  /** For each other feed, the number up to which all its commits are stored here. */
   vector: record(count),
   links: record(link),
-  /**
-   * `isTrusted`: the wall clock has not jumped and agrees with most peers. `offBy`: otherwise, how far it is ahead of
-   * them, milliseconds.
-   */
+  /** `isTrusted`: the wall clock has not jumped and agrees with most peers. If not, it is `offBy` ms ahead. */
   clock: struct({ isTrusted: flag, offBy: finiteNumber }),
   /** Calls that found their record in memory (`hits`) or did not (`misses`), since the replica was opened. */
   cache: struct({ entries: count, bytes: count, hits: count, misses: count }),
+  /** The size of the latest commits, which are kept in memory. */
   recentBytes: count,
   /** Bytes of the index in memory and of the journal, and records that wait to be written to the rows. */
   store: struct({
@@ -150,7 +149,7 @@ const replica = struct({
       reasons: list(text()),
     }),
   ),
-  /** Lost edits since the replica was opened, for the pointers with the most. */
+  /** Edits lost to concurrent writes since the replica was opened, for the JSON pointers with the most losses. */
   conflicts: maybe(record(count)),
   /** Undefined without the options `events` and `archive`. */
   events: maybe(events),
@@ -171,10 +170,7 @@ const replica = struct({
   ),
   /** Unauthenticated connections to the peer listener. */
   unauthenticated,
-  /**
-   * Expiry of the certificate of `openReplica({ tls })`, milliseconds since the epoch. A server reports the
-   * certificates of its listeners separately.
-   */
+  /** When the certificate of `openReplica({ tls })` expires, in epoch milliseconds. Servers use `certificates`. */
   certificateExpiresAt: maybe(finiteNumber),
   /** Commits that wait for the disk, and writes and reads that wait for other regions. */
   pending: struct({ commits: count, writes: count, reads: count }),
@@ -199,13 +195,14 @@ const replica = struct({
     rotten: maybe(count),
     /** Edits that concurrent writes have overwritten or dropped. */
     conflicts: maybe(count),
-    /** Uses of a superseded id after its grace. */
+    /** Uses of a rotated session id after its grace period. */
     reused: maybe(count),
     /** Sessions that expired younger than twice their idle timeout. */
     expiredYoung: maybe(count),
   }),
 })
 
+/** The resources that clients use. `answers` are waiting to be sent, while `replies` are kept for retried writes. */
 const clientResources = struct({
   frames: count,
   requests: count,
@@ -225,9 +222,9 @@ const clients = struct({
   remembered: count,
   /** Sessions in clients' near caches, counted once for each client. */
   watched: count,
-  /** Memory kept for clients, in bytes; `quorums` counts requests that may wait for other regions. */
+  /** The bytes kept in memory for clients, by purpose. `quorums` counts requests that may wait for other regions. */
   kept: clientResources,
-  /** How often each of these limits was reached, so that something was refused, evicted or not watched. */
+  /** For each purpose, how often its limit was reached, so that something was refused, evicted or not watched. */
   exceeded: clientResources,
   /** Since the listener started. */
   totals: struct({
@@ -251,7 +248,7 @@ export const member = struct({
   url: either(text(), nullValue, 'an address, or null'),
   /** The address of its admin listener, if known. */
   admin: maybe(text()),
-  /** The origin: the settings, or `sojourn region add`. */
+  /** How this region learned of it: from the settings, or from `sojourn region add`. */
   from: oneOf('settings', 'added'),
 })
 
@@ -260,6 +257,7 @@ const calls = struct({ requests: count, errors: count, seconds: finiteNumber })
 const protocols = struct({
   /** By `redis` and `memcached`. Commands are counted by name, and errors by code. */
   listeners: record(struct({ connections: count, heldBytes: count, commands: record(count), errors: record(count) })),
+  /** The memory of remembered key reads, the reads evicted for space, and the writes dropped after a deletion. */
   readBytes: count,
   evictedReads: count,
   lateWrites: count,
@@ -288,9 +286,7 @@ const server = struct({
 })
 
 const move = struct({
-  /**
-   * `waiting`: see `reasons`. `erasing`: the move is complete, and the sessions at the old location are being deleted.
-   */
+  /** `waiting`: see `reasons`. `erasing`: the move is complete, and the old location is being emptied. */
   state: oneOf('waiting', 'copying', 'switching', 'erasing', 'done'),
   /** The number of shards afterwards. */
   shards: count,
@@ -308,13 +304,12 @@ const move = struct({
 export const adminStatus = struct({
   region: text(),
   role,
-  /** The version of the build. */
   version: text(),
   ready: flag,
   /** The reasons why it is not ready. */
   reasons: list(text()),
   uptimeSeconds: count,
-  /** Calls of the session API since the start. */
+  /** Calls of the session API since the process started. */
   calls,
   members: list(member),
   /** All shards of the region, as one replica. */
@@ -323,7 +318,7 @@ export const adminStatus = struct({
   shards: maybe(count),
   /** Undefined if the process knows of no move or split. */
   move: maybe(move),
-  /** The servers and apps of the region that answer. Undefined if there is only one. */
+  /** The region's servers and apps that responded. Undefined if there is only one. */
   servers: maybe(list(server)),
   /** Undefined if there is no client listener, or not yet. */
   clients: maybe(clients),

@@ -56,7 +56,7 @@ const CALL_BY_REQUEST: { readonly [type: string]: CallDeclaration } = Object.fro
   ...Object.entries(CALL_NAME_BY_REQUEST).map(([type, name]) => [type, CALLS[name]]),
 ])
 
-/** The declaration of the call that a request makes. */
+/** Returns the declaration of the call that a request makes. */
 export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaration => CALL_BY_REQUEST[type]!
 
 /** The placeholder number of a request that has not been sent yet. */
@@ -71,7 +71,6 @@ export type WireOptions = WireReadOptions &
   WireLockOptions &
   WireEndReadOptions
 
-/** Returns the wire options of a request, if its type has any. */
 export const wireOptionsIn = (request: ClientRequest): WireOptions =>
   'choices' in request ? request.choices : NO_FIELDS
 
@@ -79,31 +78,31 @@ export const wireOptionsIn = (request: ClientRequest): WireOptions =>
 interface Encoding {
   readonly wireName: string
   /** Returns undefined to omit the option. */
-  readonly encode: (given: never) => unknown
+  readonly encode: (value: never) => unknown
 }
 
 /** @throws INVALID_OPTION */
 const checkCount = <T>(option: string, max: number, noun: string, items: readonly T[]): readonly T[] =>
   items.length > max ? refuseOption(option, `has ${items.length} ${noun}. Give at most ${max}`) : items
 
-const checkPointerCount = (option: string, max: number, given: readonly string[]): readonly string[] =>
-  checkCount(option, max, 'pointers', given)
+const checkPointerCount = (option: string, max: number, pointers: readonly string[]): readonly string[] =>
+  checkCount(option, max, 'pointers', pointers)
 
 const encodeAuth = (auth: WireCreateOptions['auth']) => {
   checkCount('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
   return withTruncatedLabels({ auth }).auth
 }
 
-const duration = (option: string): Encoding => ({
+const durationEncoding = (option: string): Encoding => ({
   wireName: `${option}Ms`,
-  encode: (given) => parseDuration(given, option),
+  encode: (value) => parseDuration(value, option),
 })
 
 const ENCODINGS: { readonly [option: string]: Encoding } = {
-  timeout: duration('timeout'),
-  idleTimeout: duration('idleTimeout'),
-  maxLifetime: duration('maxLifetime'),
-  // Without a grace, servers of all versions use zero.
+  timeout: durationEncoding('timeout'),
+  idleTimeout: durationEncoding('idleTimeout'),
+  maxLifetime: durationEncoding('maxLifetime'),
+  // A grace of zero is omitted, because zero is the default of servers of all versions.
   grace: { wireName: 'graceMs', encode: (grace: unknown) => (grace === 0 ? undefined : parseDuration(grace, 'grace')) },
   touch: { wireName: 'touch', encode: (touch: boolean) => (touch ? undefined : false) },
   sid: { wireName: 'sid', encode: (sid: string) => sid || undefined },
@@ -148,69 +147,69 @@ export const wireOptionsOf = (options: object | undefined): WireOptions => {
   if (options === undefined) return NO_FIELDS
   const choices: { [name: string]: unknown } = {}
   for (const name in options) {
-    const given = (options as { readonly [name: string]: unknown })[name]
-    if (given === undefined) continue
+    const value = (options as { readonly [name: string]: unknown })[name]
+    if (value === undefined) continue
     const encoding = ENCODINGS[name]
-    if (encoding === undefined) choices[name] = given
-    else choices[encoding.wireName] = encoding.encode(given as never)
+    if (encoding === undefined) choices[name] = value
+    else choices[encoding.wireName] = encoding.encode(value as never)
   }
   for (const [wireName, symbol] of INTERNAL_OPTIONS)
     if (symbol in options) choices[wireName] = (options as Fields)[symbol]
   return choices as WireOptions
 }
 
-/** A request, or options, by the names of their fields. */
+/** A request or a set of options, indexed by field name. */
 type Fields = { [field: string | symbol]: unknown }
 
-const isData = (parameter: string): boolean => parameter === 'data' || parameter === 'patch' || parameter === 'next'
+const holdsData = (parameter: string): boolean => parameter === 'data' || parameter === 'patch' || parameter === 'next'
 
 /**
  * Builds the request for a call. Its arguments, and a few options, become fields of the same names.
- * @param args checked, without the options
- * @param given the options, checked
+ * @param args the validated arguments, without the options
+ * @param callOptions the validated options
  * @throws INVALID_OPTION for more than a request can hold
  */
 export const requestOf = (
   { name, parameters, options }: CallDeclaration,
   args: readonly unknown[],
-  given?: object,
+  callOptions?: object,
 ): ClientRequest => {
   const request: Fields = { type: name === 'update' ? 'patch' : name, number: UNNUMBERED }
-  for (let at = 0; at < parameters.length; at++)
-    request[parameters[at]!] = isData(parameters[at]!) ? encodeData(args[at] as object) : args[at]
+  for (let index = 0; index < parameters.length; index++)
+    request[parameters[index]!] = holdsData(parameters[index]!) ? encodeData(args[index] as object) : args[index]
   if (options.rules.size === 0) return request as ClientRequest
-  const { subject, base, counters = [] } = (given ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
+  const { subject, base, counters = [] } = (callOptions ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
   if (name === 'elevate') request.subject = subject
   else if (name === 'replace') {
     request.base = base === undefined || base === null ? undefined : encodeData(base)
     request.counters = checkPointerCount('counters', MAX_COUNTERS, counters)
   }
-  request.choices = wireOptionsOf(given)
+  request.choices = wireOptionsOf(callOptions)
   return request as ClientRequest
 }
 
 /**
  * Builds the compact request for a `replace` that changes only a few scalars.
- * @param at the position of `base`, if the client has that whole state
+ * @param basePosition the write position of `base`, if the client has that whole state and can apply a delta to it
  * @throws INVALID_OPTION for more than a request can hold
  */
 export const editRequestOf = (
   id: string,
   base: object,
-  at: string | undefined,
+  basePosition: string | undefined,
   edits: readonly FieldEdit[],
   options: ReplaceOptions | undefined,
 ): EditRequest => {
   const counters = checkPointerCount('counters', MAX_COUNTERS, options?.counters ?? [])
   let choices = wireOptionsOf(options)
+  // `within` says which objects the client has read, so that each edit applies to that object and no replacement.
   if (choices.assigned || edits.some(({ path }) => path.length > 1)) {
     const within = tokensIn(base, editedPart(edits, 'was')).map(([path, object]) => ({ path, object }))
     choices = Object.assign({}, choices, { assigned: undefined, within })
   }
-  return { type: 'edit', number: UNNUMBERED, id, at, edits, counters, choices }
+  return { type: 'edit', number: UNNUMBERED, id, at: basePosition, edits, counters, choices }
 }
 
-/** The names of options, by their wire names. */
 const OPTION_BY_WIRE_NAME: { readonly [wireName: string]: string | symbol } = Object.fromEntries([
   ...Object.entries(ENCODINGS).map(([option, { wireName }]) => [wireName, option]),
   ...INTERNAL_OPTIONS,
@@ -228,7 +227,7 @@ export const callFromRequest = (request: ClientRequest, caller: object | undefin
     request.type === 'edit'
       ? [request.id, editedPart(request.edits, 'is')]
       : parameters.map((parameter) =>
-          isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter],
+          holdsData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter],
         )
   if (!('choices' in request)) return new Call(name, args)
   const choices: WireOptions = request.choices

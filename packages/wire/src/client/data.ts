@@ -1,12 +1,12 @@
 /** Encodes session data as MessagePack for the client protocol, so that every valid value arrives unchanged. */
 import { type Data, isBytes, isDate, isPlainObject, SojournError, type Value } from '@sojourn/core/internal'
 import { pack, unpack } from '../frame.js'
-import { DATA } from '../plain.js'
+import { DATA_GRAMMAR } from '../plain.js'
 
 /**
  * Most data is packed as it is. Data that msgpackr would alter (minus zero, strings that begin with a byte order mark,
- * objects of another realm) is escaped: it becomes the only item of an array, each string and key gets a leading `.`,
- * and minus zero becomes `-`.
+ * objects of another JavaScript realm) is escaped: it becomes the only item of an array, each string and key gets a
+ * leading `.`, and minus zero becomes `-`. For example, `{ a: -0, b: 'x' }` becomes `[{ '.a': '-', '.b': '.x' }]`.
  */
 const ESCAPE = '.'
 const MINUS_ZERO = '-'
@@ -28,9 +28,7 @@ export const packData = (data: object): PackedData => {
 /** Like {@link packData}, but returns the bytes only. */
 export const encodeData = (data: object): Uint8Array => packData(data).bytes
 
-/**
- * The kinds of data, in ascending order: a container has the highest kind of its values. JSON can represent `PLAIN`.
- */
+/** The kinds of data, in ascending order: a container has the highest kind of its values. `PLAIN` fits JSON. */
 const PLAIN = 0
 const WITH_DATES_OR_BYTES = 1
 const NEEDS_ESCAPING = 2
@@ -68,13 +66,13 @@ const escapeValue = (value: unknown): unknown => {
  * @throws FRAME_INVALID
  */
 export const decodeData = (bytes: Uint8Array): Data => {
-  const unpacked = unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length), DATA)
+  const unpacked = unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length), DATA_GRAMMAR)
   const data = Array.isArray(unpacked) && unpacked.length === 1 ? unescapeValue(unpacked[0]) : unpacked
-  if (!isPlainObject(data)) throw malformed('it is not an object')
+  if (!isPlainObject(data)) throw malformedError('it is not an object')
   return data as Data
 }
 
-const malformed = (problem: string) =>
+const malformedError = (problem: string) =>
   new SojournError('FRAME_INVALID', `the data of a session is malformed: ${problem}`)
 
 const unescapeValue = (value: unknown): Value => {
@@ -85,13 +83,13 @@ const unescapeValue = (value: unknown): Value => {
   return Object.fromEntries(
     Object.entries(value).map(([key, item]) => {
       const name = unescapeText(key)
-      if (name === '__proto__') throw malformed('the key __proto__')
+      if (name === '__proto__') throw malformedError('the key __proto__')
       return [name, unescapeValue(item)]
     }),
   )
 }
 
 const unescapeText = (text: string): string => {
-  if (!text.startsWith(ESCAPE)) throw malformed('a text is not escaped as it must be')
+  if (!text.startsWith(ESCAPE)) throw malformedError('a text is not escaped as it must be')
   return text.slice(ESCAPE.length)
 }

@@ -1,6 +1,6 @@
 /**
- * The compact form of the most common write, which sets or deletes a few scalars. The client sends a list of the
- * changed fields instead of the data, and the server answers with such a list too.
+ * The compact form of the most common write, which sets or deletes a few scalars. Instead of the data, the client sends
+ * a list such as `[{ path: ['cart', 'count'], was: 1, is: 2 }]`, and the server answers with the changed fields too.
  */
 import { childOf, copyIdentity, type Data, isPlainObject, type Pointer } from '@sojourn/core/internal'
 import { list, refuse, type Shape, single, struct } from '../shape.js'
@@ -10,24 +10,24 @@ const MAX_EDITS = 32
 const MAX_DEPTH = 8
 
 /** The value of a scalar field; undefined if the field does not exist. */
-export type Field = string | number | boolean | null | undefined
+export type ScalarValue = string | number | boolean | null | undefined
 
 export interface FieldValue {
   /** The keys from the top down. */
   readonly path: readonly string[]
   /** The value after the write. */
-  readonly is: Field
+  readonly is: ScalarValue
 }
 
 export interface FieldEdit extends FieldValue {
   /** The value that the client read. */
-  readonly was: Field
+  readonly was: ScalarValue
 }
 
 const BYTE_ORDER_MARK = 0xfeff
 
 /** True for the scalars that msgpackr returns unchanged. */
-const isScalar = (value: unknown): value is Exclude<Field, undefined> => {
+const isScalar = (value: unknown): value is Exclude<ScalarValue, undefined> => {
   if (typeof value === 'string') return value.charCodeAt(0) !== BYTE_ORDER_MARK && value.isWellFormed()
   if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0)
   return typeof value === 'boolean' || value === null
@@ -38,7 +38,7 @@ const isKey = (key: unknown): boolean => typeof key === 'string' && key !== '__p
 /** On the wire, an empty array stands for a missing field. */
 const ABSENT: readonly never[] = []
 
-const field = single<Field>(
+const field = single<ScalarValue>(
   (value) => {
     if (Array.isArray(value) && value.length === 0) return undefined
     return isScalar(value) ? value : refuse('a field is not a scalar')
@@ -59,10 +59,10 @@ type PlainObject = Record<string, unknown>
 
 /** Compares the objects and arrays of two states. */
 export interface Comparison {
-  /** True if `is` is the object `was` after edits in place, and not a replacement for it. */
-  continues(is: object, was: object, pointer: Pointer): boolean
+  /** Returns true if `after` is the object `before` with edits made in place, and not a replacement for it. */
+  continues(after: object, before: object, pointer: Pointer): boolean
   /** Compares two objects or arrays that were not edited in place. Returns true if they are equal. */
-  isSame(is: unknown, was: unknown): boolean
+  isSame(after: unknown, before: unknown): boolean
 }
 
 /** Lists the changed scalars. Returns undefined if anything else differs, or if there are too many. */
@@ -71,6 +71,7 @@ export const editsBetween = (base: object, next: object, comparison: Comparison)
   return collectEdits(base as PlainObject, next as PlainObject, [], '', comparison, edits) ? edits : undefined
 }
 
+/** Adds the differences of two objects to `edits`. Returns false if they cannot be expressed as edits. */
 const collectEdits = (
   base: PlainObject,
   next: PlainObject,
@@ -79,38 +80,42 @@ const collectEdits = (
   comparison: Comparison,
   edits: FieldEdit[],
 ): boolean => {
-  let keptKeys = 0
+  let commonKeys = 0
   for (const key of Object.keys(next)) {
-    const is = next[key]
-    if (is === undefined) return false
-    const was = Object.hasOwn(base, key) ? base[key] : undefined
-    if (was !== undefined) keptKeys++
-    if (Object.is(was, is)) continue
-    if (typeof is !== 'object' || is === null) {
-      if (!addEdit(edits, keys, key, was, is)) return false
+    const after = next[key]
+    if (after === undefined) return false
+    const before = Object.hasOwn(base, key) ? base[key] : undefined
+    if (before !== undefined) commonKeys++
+    if (Object.is(before, after)) continue
+    if (typeof after !== 'object' || after === null) {
+      if (!addEdit(edits, keys, key, before, after)) return false
       continue
     }
-    const at = isPlainObject(is) && isPlainObject(was) && isKey(key) ? childOf(pointer, key) : undefined
-    const isInPlace = at !== undefined && keys.length + 1 < MAX_DEPTH && comparison.continues(is, was as object, at)
-    const isListed = isInPlace
-      ? collectEdits(was as PlainObject, is as PlainObject, [...keys, key], at, comparison, edits)
-      : comparison.isSame(is, was)
-    if (!isListed) return false
+    const childPointer = isPlainObject(after) && isPlainObject(before) && isKey(key) ? childOf(pointer, key) : undefined
+    const isInPlace =
+      childPointer !== undefined &&
+      keys.length + 1 < MAX_DEPTH &&
+      comparison.continues(after, before as object, childPointer)
+    const isExpressible = isInPlace
+      ? collectEdits(before as PlainObject, after as PlainObject, [...keys, key], childPointer, comparison, edits)
+      : comparison.isSame(after, before)
+    if (!isExpressible) return false
   }
-  const before = Object.keys(base)
-  if (keptKeys < before.length)
-    for (const key of before) if (!Object.hasOwn(next, key) && !addEdit(edits, keys, key, base[key])) return false
+  // Finally, the deleted keys.
+  const baseKeys = Object.keys(base)
+  if (commonKeys < baseKeys.length)
+    for (const key of baseKeys) if (!Object.hasOwn(next, key) && !addEdit(edits, keys, key, base[key])) return false
   return Object.getOwnPropertySymbols(next).length === 0
 }
 
 /** Returns false if the list cannot hold the edit. */
-const addEdit = (edits: FieldEdit[], keys: readonly string[], key: string, was: unknown, is?: unknown): boolean =>
+const addEdit = (edits: FieldEdit[], keys: readonly string[], key: string, before: unknown, after?: unknown): boolean =>
   isKey(key) &&
-  (was === undefined ? isScalar(is) : isScalar(was) && (is === undefined || isScalar(is))) &&
-  edits.push({ path: [...keys, key], was: was as Field, is: is as Field }) <= MAX_EDITS
+  (before === undefined ? isScalar(after) : isScalar(before) && (after === undefined || isScalar(after))) &&
+  edits.push({ path: [...keys, key], was: before as ScalarValue, is: after as ScalarValue }) <= MAX_EDITS
 
 /**
- * Builds the part of the data that the edits touch, as it was before them or is after them.
+ * Builds an object with only the edited fields, with their values before (`was`) or after (`is`) the write.
  * @throws FRAME_INVALID if a path leads through a scalar
  */
 export const editedPart = (edits: readonly FieldEdit[], side: 'was' | 'is'): PlainObject => {
@@ -130,23 +135,24 @@ export const editedPart = (edits: readonly FieldEdit[], side: 'was' | 'is'): Pla
 }
 
 const objectAt = (object: PlainObject, key: string): PlainObject => {
-  const inner = Object.hasOwn(object, key) ? object[key] : undefined
-  return isPlainObject(inner) ? inner : refuse('a path does not lead to an object')
+  const child = Object.hasOwn(object, key) ? object[key] : undefined
+  return isPlainObject(child) ? child : refuse('a path does not lead to an object')
 }
 
 /**
- * Applies field values, and returns frozen data with sorted keys, like a replica's. Objects keep their identities.
+ * Returns a copy of the data with these values: frozen and with sorted keys, like the data of a replica. Copied objects
+ * keep their identity, by which later writes name them.
  * @throws FRAME_INVALID if a path does not fit the data
  */
 export const withValues = (data: Data, values: readonly FieldValue[]): Data => {
   let result = data as PlainObject
-  for (const { path, is } of values) result = withValue(result, path, 0, is)
+  for (const { path, is: newValue } of values) result = withValue(result, path, 0, newValue)
   return result as Data
 }
 
-const withValue = (object: PlainObject, path: readonly string[], depth: number, is: Field): PlainObject => {
+const withValue = (object: PlainObject, path: readonly string[], depth: number, newValue: ScalarValue): PlainObject => {
   const key = path[depth]!
-  const value = depth === path.length - 1 ? is : withValue(objectAt(object, key), path, depth + 1, is)
+  const value = depth === path.length - 1 ? newValue : withValue(objectAt(object, key), path, depth + 1, newValue)
   const names = Object.hasOwn(object, key) ? Object.keys(object) : [...Object.keys(object), key].sort()
   const result: PlainObject = {}
   for (const name of names)
@@ -156,7 +162,6 @@ const withValue = (object: PlainObject, path: readonly string[], depth: number, 
   return Object.freeze(result)
 }
 
-/** Estimates the size of edits in bytes. */
 export const editBytes = (edits: readonly FieldEdit[]): number => {
   let bytes = 0
   for (const { path, was, is } of edits) {

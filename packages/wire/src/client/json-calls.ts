@@ -38,8 +38,9 @@ export interface JsonAnswer {
 export interface JsonSession extends Omit<Session, 'id' | 'handle' | 'livesForMs'> {
   /** Set only for a new session. */
   readonly id?: string
-  /** The identities of the objects in the data. */
+  /** The identity of each object in the data. A write returns them, to say which objects it has edited. */
   readonly objects?: readonly string[]
+  /** For a rotated id: when it stops working, in epoch milliseconds. */
   readonly opensUntil?: number | undefined
   readonly idleTimeoutMs?: number | undefined
 }
@@ -59,7 +60,7 @@ export const holdsData = (parameter: Parameter): boolean =>
 /**
  * Converts a call to JSON, with its parameters and options by name.
  * @example callToJson(CALLS.get, [id], { read: 'majority' }) // { call: 'get', id, options: { read: 'majority' } }
- * @param args checked, without the options
+ * @param args the validated arguments, without the options
  * @throws INVALID_DATA
  */
 export const callToJson = (
@@ -67,19 +68,19 @@ export const callToJson = (
   args: readonly unknown[],
   options?: object,
 ): Fields => {
-  const { base, ...others } = (options ?? {}) as Fields
-  const given = parameters.map((parameter, at) => [
+  const { base, ...otherOptions } = (options ?? {}) as Fields
+  const namedArgs = parameters.map((parameter, index) => [
     parameter,
     // An empty subject stands for none.
     holdsData(parameter)
-      ? dataToJson(args[at] as object)
-      : args[at] === '' && name === 'endSubject'
+      ? dataToJson(args[index] as object)
+      : args[index] === '' && name === 'endSubject'
         ? undefined
-        : args[at],
+        : args[index],
   ])
   return {
     call: name,
-    ...Object.fromEntries(given),
-    ...(options && { options: { ...others, ...(base ? { base: dataToJson(base) } : {}) } }),
+    ...Object.fromEntries(namedArgs),
+    ...(options && { options: { ...otherOptions, ...(base ? { base: dataToJson(base) } : {}) } }),
   }
 }

@@ -37,9 +37,9 @@ export const CALLS_BODY = strictStruct({
 
 type Fields = { readonly [name: string]: unknown }
 
-/** The identities of the objects that a caller of `replace` has read, by pointer. */
+/** The option `within` of `replace`: the identity of each object that the caller has read, by JSON pointer. */
 const WITHIN = list(struct({ path: text(), object: text() }))
-/** The identities of the arrays that it has read, and the origins of their elements. */
+/** The option `lists`: the identities of the arrays that the caller has read, and each element's index back then. */
 const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text(), from: list(wholeNumber()) })) })
 
 const isObject = (value: unknown): value is Fields =>
@@ -52,26 +52,26 @@ const isObject = (value: unknown): value is Fields =>
 export const callFromJson = (json: unknown): Call => {
   if (!isObject(json) || typeof json.call !== 'string')
     throw new SojournError('FRAME_INVALID', 'a call is an object with the field call')
-  const { call: name, options = {}, ...given } = json
+  const { call: name, options = {}, ...namedArgs } = json
   if (!Object.hasOwn(CALLS, name as string))
     throw new SojournError('LINK_VERSION', `the server has no call ${formatValue(name)}. Upgrade it`)
   const call = CALLS[name as CallName]
-  const unknownParameter = Object.keys(given).find((parameter) => !call.parameters.includes(parameter as Parameter))
+  const unknownParameter = Object.keys(namedArgs).find((parameter) => !call.parameters.includes(parameter as Parameter))
   if (unknownParameter !== undefined || !isObject(options))
     throw new SojournError('FRAME_INVALID', `${name}: give ${[...call.parameters, 'options (an object)'].join(', ')}`)
   const args = call.parameters.map((parameter) =>
-    holdsData(parameter) ? dataFromJson(given[parameter]) : given[parameter],
+    holdsData(parameter) ? dataFromJson(namedArgs[parameter]) : namedArgs[parameter],
   )
-  return new Call(call.name, [...args, optionsFrom(options)])
+  return new Call(call.name, [...args, optionsFromJson(options)])
 }
 
-const optionsFrom = ({ base: json, within, lists, ...others }: Fields): object => {
+const optionsFromJson = ({ base: json, within, lists, ...otherOptions }: Fields): object => {
   const base = json === undefined ? undefined : dataFromJson(json)
-  const read = {
+  const identities = {
     ...(within !== undefined && { within: checkJson(WITHIN, within, 'FRAME_INVALID', 'within') }),
     ...(lists !== undefined && { lists: checkJson(LISTS, lists, 'FRAME_INVALID', 'lists') }),
   }
-  return { ...others, ...(base && { base }), ...restoreReadIdentities(base, read) }
+  return { ...otherOptions, ...(base && { base }), ...restoreReadIdentities(base, identities) }
 }
 
 const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession => {
@@ -86,13 +86,11 @@ const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession =>
   } as JsonSession
 }
 
-/** Converts a call's result to JSON. */
 export const resultToJson = ({ returns }: CallDeclaration, result: unknown): unknown => {
   if (returns !== 'session' && returns !== 'session?' && returns !== 'new session') return result
   return result === undefined ? null : sessionToJson(result as Session<object>, returns === 'new session')
 }
 
-/** Converts an entry of a list to JSON. */
 export const itemToJson = (item: object): object =>
   'data' in item ? { ...item, data: dataToJson(item.data as object) } : item
 

@@ -1,7 +1,8 @@
 /**
  * The binary protocol between clients and servers, which the processes of a region also use among themselves. Each
- * message is declared once as a shape (shape.ts), which gives its encoding, validation and type. In the messages,
- * `choices` holds the options of a call, `who` a session's login, and `turn` is a step of the session lock.
+ * message is declared once as `name: [tag, fields]`, with the shapes of shape.ts, which give its encoding, validation
+ * and type. Some names are fixed by the protocol: `choices` are the options of a call, `who` is a session's login, and
+ * `turn` is a step of the session lock.
  */
 import type { ByteWriter } from '@sojourn/core/internal'
 import { MAX_URL_CHARS } from '../admin/member-entry.js'
@@ -48,20 +49,18 @@ import {
 } from './shapes.js'
 
 /**
- * A frame contains one or more messages.
- *
- * Requests are numbered over the whole life of the client, across connections, and each answer carries the number of
- * its request. The server can therefore distinguish a retried write from a new one: see `resumes`.
+ * A frame contains one or more messages. Requests are numbered over the whole life of the client, across connections,
+ * and each answer carries its request's number. So the server can tell a retried write from a new one: see `resumes`.
  */
 
-/** The client protocol. Version 1 has no capabilities. */
+/** The versions of the client protocol, and the version that introduced each capability. */
 export const CLIENT_DIALECT = {
   oldest: 1,
   newest: 9,
   capabilities: {
-    /** Writes can name atomic objects and assigned objects (`atomic`, `assigned`). */
+    /** Writes can name objects that are stored as one value (`atomic`), or were replaced whole (`assigned`). */
     objects: 2,
-    /** Subjects, logins, handles, and superseded ids. */
+    /** Logins, subjects (users), handles (public names of sessions), and rotated ids. */
     identity: 3,
     /** Logins and ends can name the session of an identity provider (`sid`). */
     providerSessions: 4,
@@ -87,15 +86,16 @@ export const CLIENT_DIALECT = {
 } as const satisfies Dialect<string>
 
 /**
- * A capability that only the processes of one region offer each other. The client confirms each invalidation, the
- * server delays its answers until then, and a write can require that the session is still as it was read.
+ * A capability that only the processes of one region offer each other. A grant is a cached copy of a session that is
+ * never stale: the server delays its answers until the client has confirmed each invalidation. A write can also require
+ * that the session is still as it was read.
  */
 export const GRANTS = 'grants'
-/** Also within a region: a write has an id that survives a takeover, and an end of many sessions names its shard. */
+/** Also within a region: a write has an id that survives a change of owner, and `endAll` can name one shard. */
 export const ROUTING = 'routing'
 /**
- * Also within a region, on a directory: the client checks its copies against the server's file of version stamps,
- * instead of confirming invalidations.
+ * Also within a region, if its storage is a directory: instead of confirming invalidations, the client checks each
+ * cached copy against a counter in a file of the server. See stamp-layout.ts.
  */
 export const VERSION_STAMPS = 'marks'
 export type ClientCapability =
@@ -105,8 +105,8 @@ export type ClientCapability =
   | typeof VERSION_STAMPS
 
 /**
- * With {@link GRANTS}, a client uses a cached session for less than this time after it sent the last answered ping, and
- * a server that lost touch with the client waits as long after that ping arrived. Milliseconds.
+ * The lease of cached copies under {@link GRANTS}, in milliseconds. A client uses its copies for less than this after
+ * it sent its last answered ping. A server that has lost touch waits this long after that ping arrived.
  */
 export const GRANT_MS = 500
 
@@ -157,10 +157,7 @@ const fromClient = union({
     {
       number,
       id,
-      /**
-       * The data that the caller had read, or the part that differs from `next`. If undefined, the server's state
-       * counts.
-       */
+      /** The data as the caller read it, or the part that differs from `next`. Undefined: the server's state. */
       base: optional(data),
       next: data,
       counters: list(path, MAX_COUNTERS),
@@ -207,13 +204,13 @@ const fromClient = union({
   /** Returns the next page of such a scan. */
   stepOf: [23, { number, scan: uint }],
 
-  /** Confirms that the client has evicted the sessions of this many `changed` messages on this connection. */
+  /** Confirms that the client has processed this many `changed` messages on this connection. */
   dropped: [24, { changes: uint }],
 
-  /** See `LockCalls` of @sojourn/core. */
+  /** Takes, renews or releases the lock of a session. See `LockCalls` of @sojourn/core. */
   turn: [25, { number, handle: key, choices: lockOptions }],
 
-  /** A `replace` of a few scalars. `at`: the position of a state that the client has, for the answer `revised`. */
+  /** A `replace` of a few scalars. `at` is the write position of the client's copy, the base of a `revised`. */
   edit: [
     26,
     {
@@ -226,7 +223,7 @@ const fromClient = union({
     },
   ],
 
-  /** See `RecentEndsCall` of @sojourn/core. */
+  /** Lists the sessions that have ended since the last poll. See `RecentEndsCall` of @sojourn/core. */
   recentEnds: [27, { number, choices: recentEndsOptions }],
 })
 
@@ -248,7 +245,7 @@ const fromServer = union({
       /** The limit of unanswered requests per client; further ones fail with OVERLOADED. */
       maxInFlight: uint,
       maxFrameBytes: uint,
-      /** The default idle timeout and the longest life of sessions. */
+      /** The default idle timeout and maximum lifetime of sessions. */
       idleTimeoutMs: uint,
       maxLifetimeMs: uint,
       /** JSON pointers of objects that are written as a whole. */
@@ -256,10 +253,7 @@ const fromServer = union({
     },
   ],
 
-  /**
-   * Answers a ping. Everything that the server sent before has arrived. `clock`: the server's wall clock in
-   * milliseconds.
-   */
+  /** Answers a ping, so the server's earlier messages have all arrived. `clock` is its time in epoch ms. */
   pong: [2, { number, clock: uint }],
 
   /** These sessions have changed, so the client must evict them from its cache. */
@@ -282,20 +276,17 @@ const fromServer = union({
   /** A SojournError of the server. The message does not contain the code. */
   failed: [9, { number, code, message, details }],
 
-  /**
-   * The server is about to stop: the client must send no new requests, and disconnect when the pending ones are
-   * answered.
-   */
+  /** The server is about to stop. The client must send no new requests, and disconnect after the last answer. */
   drain: [10, {}],
 
-  /** Replace `found` and `made` for clients with the capability `identity`. */
+  /** `found` and `made` with the session's login, for clients with the capability `identity`. */
   foundWho: [11, { number, watched: flag, ...sessionWithIdentities, who }],
   madeWho: [12, { number, id, ...sessionWithIdentities, who }],
 
   /** A page of a subject's sessions. */
   pageOf: [13, { number, sessions: list(subjectSession), isLast: flag }],
 
-  /** The number of ended sessions, and the regions that hold the end. */
+  /** The number of ended sessions, and the regions that have stored the end. */
   receipt: [14, { number, ended: uint, regions: endStateByRegion }],
 
   /**
@@ -304,13 +295,13 @@ const fromServer = union({
    */
   shards: [15, { urls: list(text(MAX_URL_CHARS), MAX_SHARDS), owners: list(uint, MAX_SHARDS) }],
 
-  /** Replaces `foundWho` after an `edit`: the session, as its difference from the state at `at`. */
+  /** Answers an `edit` in place of `foundWho`: the session as a delta from the client's copy at `at`. */
   revised: [16, { number, watched: flag, opensUntil: optional(uint), revision }],
 
-  /** With {@link VERSION_STAMPS}: another process has changed a session, whose copy may be at the position `from`. */
+  /** With {@link VERSION_STAMPS}: a delta that updates the client's copy, if that is at the write position `from`. */
   pushed: [17, { key, from: written, revision }],
 
-  /** Answers `recentEnds`. */
+  /** Answers `recentEnds`. The client passes `positions` as `since` in its next poll. */
   ends: [18, { number, positions, handles: optional(endedHandles) }],
 })
 

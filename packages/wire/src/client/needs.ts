@@ -21,7 +21,7 @@ const IDENTITY_REQUESTS: ReadonlySet<string> = new Set<ClientRequest['type']>([
 const IDENTITY_REASONS: ReadonlySet<unknown> = new Set(['displaced', 'reused'])
 
 /** The capability that a server needs to understand each wire option. */
-const CAPABILITY_BY_OPTION: { readonly [choice in keyof WireOptions]: ClientCapability } = {
+const CAPABILITY_BY_OPTION: { readonly [option in keyof WireOptions]: ClientCapability } = {
   atomic: 'objects',
   assigned: 'objects',
   within: 'objects',
@@ -61,13 +61,13 @@ export const needsCapability = (message: FromClient, capability: ClientCapabilit
 
 /** Removes the options that need a capability, for a server without it. */
 export const withoutCapability = (message: FromClient, capability: ClientCapability): FromClient => {
-  const { auth, ...others } = (message as { readonly choices: WireOptions }).choices
-  const choices = Object.entries(others).filter(
+  const { auth, ...otherChoices } = (message as { readonly choices: WireOptions }).choices
+  const choices = Object.entries(otherChoices).filter(
     ([name]) => CAPABILITY_BY_OPTION[name as keyof WireOptions] !== capability,
   )
-  const { sid, ...proof } = auth ?? {}
-  const adapted = capability === 'providerSessions' ? proof : { ...proof, sid }
-  return { ...message, choices: { ...Object.fromEntries(choices), ...(auth && { auth: adapted }) } } as FromClient
+  const { sid, ...authWithoutSid } = auth ?? {}
+  const adaptedAuth = capability === 'providerSessions' ? authWithoutSid : { ...authWithoutSid, sid }
+  return { ...message, choices: { ...Object.fromEntries(choices), ...(auth && { auth: adaptedAuth }) } } as FromClient
 }
 
 /** Rewrites an `edit` as the equivalent `replace`, for a server without the capability `edits`. */
@@ -76,16 +76,17 @@ const asReplace = ({ number, id, edits, counters, choices }: EditRequest): FromC
   return { type: 'replace', number, id, base, next, counters, choices }
 }
 
-/** Capabilities whose options are simply dropped for a server that lacks them. */
+/**
+ * Capabilities whose options are dropped for a server that lacks them. Without:
+ * - `objects`, the server decides itself which objects were replaced whole
+ * - `lists`, it writes arrays whole
+ * - `providerSessions`, all sessions of the user end
+ * - `formerLogins`, the login counts as new
+ * - `routing`, a write is not retried
+ */
 const DROPPABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
 
-/**
- * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
- * the whole frame.
- * @param hasCapability returns true for the server's capabilities. Without `objects`, the server decides itself which
- * objects were assigned. Without `lists`, it writes arrays whole. Without `providerSessions`, all sessions of the
- * subject end. Without `formerLogins`, the login counts as new. Without `routing`, a write is not retried
- */
+/** Adapts a message to the server, and shortens an overlong id, for which the server would refuse the whole frame. */
 export const adaptToServer = (
   message: FromClient,
   hasCapability: (capability: ClientCapability) => boolean,
@@ -123,7 +124,7 @@ export const dataBytes = (request: ClientRequest): number => {
   }
 }
 
-/** The packed sizes of a token with its header, and of the largest index. */
+/** The packed sizes of an array's identity with its header, and of the largest index. */
 const LISTED_TOKEN_BYTES = TOKEN_BYTES + 2
 const INDEX_BYTES = 3
 

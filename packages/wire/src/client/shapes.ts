@@ -1,7 +1,7 @@
 /**
  * The field shapes and option groups from which message.ts builds the messages of the client protocol. The shapes are
- * named after their fields in the messages: `who` is a session's login, `written` a write position, `mark` a version
- * stamp, and `place` a position in the queue of a lock.
+ * named after their fields, and some names need a translation: `who` is a session's login, `written` a write position
+ * (it identifies the session's last write), and `mark` a version stamp (see stamp-layout.ts).
  */
 import {
   CALLER_BYTES,
@@ -43,10 +43,10 @@ import {
 import { MAX_SHARDS } from '../shard-of.js'
 import { fieldValues } from './field-edits.js'
 
-/** One UTF-16 code unit takes at most 3 bytes of UTF-8. */
+/** Ample, because one UTF-16 code unit takes at most 3 bytes of UTF-8. */
 const MAX_ID_BYTES = 4 * MAX_ID_CHARS
 const MAX_SUBJECT_BYTES = 4 * MAX_SUBJECT_CHARS
-/** A position: a feed in hex, a dot, and a sequence. */
+/** A write position is the id of a store's commit log in hex, a dot, and the number of a commit. */
 const MAX_WRITTEN_BYTES = 64
 /** Senders truncate longer error messages. */
 export const MAX_MESSAGE_BYTES = 64 * 1_024
@@ -67,11 +67,11 @@ const level = numbered<Level>(
   (number) => LEVELS[number] ?? number - LEVELS.length,
 )
 
-const name = text(64)
+const shortText = text(64)
 export const code: Shape<ErrorCode> = {
-  ...name,
-  check: (values, at, tail) => {
-    const value = name.check(values, at, tail)
+  ...shortText,
+  check: (values, slot, tail) => {
+    const value = shortText.check(values, slot, tail)
     return Object.hasOwn(ERROR_CODES, value) ? (value as ErrorCode) : refuse('an unknown error code')
   },
 }
@@ -81,6 +81,7 @@ export const id = text(MAX_ID_BYTES)
 export const data = bytes
 export const message = text(MAX_MESSAGE_BYTES)
 export const path = text(MAX_PATH_BYTES)
+/** The random id of a client or server. */
 export const instance = hex(16)
 export const key = hex(KEY_BYTES)
 export const number = uint
@@ -100,7 +101,7 @@ const amr = list(text(MAX_AMR_BYTES), MAX_AMR)
 const sid = text(4 * MAX_SID_CHARS)
 const login = { device, auth: sparse({ time: uint, acr, amr, sid }) }
 
-/** Between the processes of a region: see `WriteId` of @sojourn/core. */
+/** Lets a new owner of the shard recognize a retried write. Within a region only: see `WriteId` of @sojourn/core. */
 const writeId = struct({
   caller: hex(CALLER_BYTES),
   number,
@@ -113,17 +114,15 @@ export const readOptions = sparse({ read: level, timeoutMs: uint, after: written
 const writeOptions = sparse(write)
 export const updateOptions = sparse({ ...update, writeId })
 export const patchOptions = sparse({ ...update, atomic, writeId, merge })
-/** An object's identity: see `tokensOf` of @sojourn/core. */
+/** The identity of an object or array in the data: see `tokensOf` of @sojourn/core. */
 export const object = hex(TOKEN_BYTES)
-/**
- * `assigned`: objects that are new, not changed in place. `within`: the objects of the base, as the client read them.
- */
+/** `assigned`: objects that were replaced, not edited in place. `within`: the objects that the client has read. */
 export const replaceOptions = sparse({
   ...update,
   atomic,
   assigned: list(path, MAX_ASSIGNED),
   within: list(struct({ path, object }), MAX_ASSIGNED),
-  /** The position of the session as it was read. If it has changed since, the write fails with SESSION_CHANGED. */
+  /** The write position of the session as it was read. If it has changed, the write fails with SESSION_CHANGED. */
   unlessAfter: written,
   writeId,
   merge,
@@ -150,8 +149,8 @@ export const createOptions = sparse({
 export const elevateOptions = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId })
 export const rotateOptions = sparse({ ...write, graceMs: uint, writeId })
 /**
- * `except`: handles of sessions to keep. `sid`: ends only sessions of this provider session. `ifKnown`: fails if it is
- * not known.
+ * `except`: the handles of sessions to keep. `sid`: ends only the sessions with this id of an identity provider.
+ * `ifKnown`: fails if no session has that `sid`, instead of ending all sessions of the subject.
  */
 export const endSubjectOptions = sparse({
   ...write,
@@ -161,6 +160,7 @@ export const endSubjectOptions = sparse({
   ifKnown: flag,
   shard: uint,
 })
+/** `ticket` identifies the requester, and `place` is its position in the lock's queue. */
 export const lockOptions = sparse({ step: word(LOCK_STEPS), ticket: instance, pollMs: uint, place: uint })
 export const positions = list(written, MAX_SHARDS)
 export const endedHandles = list(key, MAX_RECENT_ENDS)
@@ -192,19 +192,17 @@ export const who = sparse({
   subject,
   device,
   auth,
-  /**
-   * The time from which the id no longer opens the session, milliseconds since the epoch; undefined for a current id.
-   */
+  /** For a rotated id: when it stops working, in milliseconds since the epoch. */
   opensUntil: uint,
   idleTimeoutMs: uint,
   /** The server's time, milliseconds since the epoch. */
   now: uint,
-  /** With the capability `marks`: the copy is valid as long as the session has this version stamp. */
+  /** With the capability `marks`: a cached copy is valid as long as the session has this version stamp. */
   mark: uint,
 })
 export type WireLogin = ValueOf<typeof who>
 
-/** A session's new state, as the difference from one that the client has. The login and the ids are unchanged. */
+/** A session's new state, as a delta from a copy that the client has. The login and the ids are unchanged. */
 export const revision = struct({
   written,
   expiresAt: uint,
@@ -225,9 +223,10 @@ export const subjectSession = struct({
   more: sparse({ device, auth, region: text(MAX_REGION_BYTES), loggedInAt: uint }),
 })
 
-/** The state of an end in each region. */
+/** For each region, whether it has stored the end of a session. */
 export const endStateByRegion = list(struct({ region: text(MAX_REGION_BYTES), isHeld: flag }), MAX_REGIONS)
 
+/** The details of a SojournError. `need` and `got` count the regions of a quorum. */
 export const details = sparse({
   option: message,
   path,
