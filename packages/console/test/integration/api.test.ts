@@ -119,8 +119,8 @@ const updateOf = async (server: Server, region: string, headers: Flags) => {
   return expect.unreachable()
 }
 
-describe('[CON-1] a console sign-in', () => {
-  it("is needed for every call, with that call's scope, even if the admin API allows anyone", async () => {
+describe('[CON-1] console sign-in', () => {
+  it('every console call needs a sign-in with the right scope, even if the admin API allows anyone', async () => {
     const server = await start({ 'admin.dangerouslyAllowAnyone': 'true' })
     expect(await statusOf(server, 'POST', '/console/api/sign-in', { ...OWN_PAGE, ...bearer('wrong') })).toBe(401)
     const reader = await signIn(server, TOKENS.read)
@@ -133,7 +133,7 @@ describe('[CON-1] a console sign-in', () => {
   })
 
   it.each(['time', 'sign-out', 'revocation', 'newer sign-ins'])(
-    'ends together with its event streams because of %s',
+    'a console sign-in ends, and its event streams close, because of %s',
     async (cause) => {
       const { clock, advance } = manualClock()
       const tokensFile = join(await temporary(), 'tokens')
@@ -155,7 +155,7 @@ describe('[CON-1] a console sign-in', () => {
     },
   )
 
-  it('[CON-2] is valid only for the console’s own pages and calls', async () => {
+  it("[CON-2] a sign-in cookie works only from the console's own pages, and only for the console's calls", async () => {
     const server = await start()
     const page = await signIn(server, TOKENS.admin)
     for (const from of [{}, ...['same-site', 'cross-site', 'none'].map((site) => ({ 'sec-fetch-site': site }))])
@@ -171,15 +171,15 @@ describe('[CON-1] a console sign-in', () => {
     expect(await statusOf(server, 'POST', '/console/api/session', page)).toBe(404)
   })
 
-  it('is impossible if the console is turned off: its pages answer 404', async () => {
+  it("the console's pages and API answer 404 if the console is turned off", async () => {
     const server = await start({ 'console.enabled': 'false' })
     for (const path of ['/console', '/demo', '/console/api/user'])
       expect(await statusOf(server, 'GET', path, OWN_PAGE)).toBe(404)
   })
 })
 
-describe("[CON-3] the console's live data", () => {
-  it('counts each call once, and resumes a stream after its last event', async () => {
+describe('[CON-3] live data in the console', () => {
+  it('the live stream counts each call once, and resumes after its last event', async () => {
     const { clock, advance } = manualClock()
     const server = await start({}, { clock })
     const client = await clientOf(server)
@@ -197,7 +197,7 @@ describe("[CON-3] the console's live data", () => {
     expect((await ask<Activity>(server, '/activity')).samples).toHaveLength(600)
   })
 
-  it('covers all servers of a region, and all files of the store', async () => {
+  it('the live stream covers all servers of a region, and all files of the store', async () => {
     const data = await temporary()
     const servers = [await start({ shards: '2' }, {}, data), await start({ shards: '2' }, {}, data)]
     for (const server of servers) {
@@ -213,7 +213,7 @@ describe("[CON-3] the console's live data", () => {
     await until(async () => (await activity()).servers[0]!.disk!.bytes > 40_000, 'the size of both sessions')
   })
 
-  it('asks other regions with the caller’s token, and says why one is missing', async () => {
+  it("the live stream asks other regions with the caller's token, and says why a region is missing", async () => {
     await using certificates = await CertificateDirectory.open()
     const { certFile, keyFile, caFile } = await certificates.issue('us')
     const flags = { 'admin.tls.certFile': certFile, 'admin.tls.keyFile': keyFile }
@@ -234,7 +234,7 @@ describe("[CON-3] the console's live data", () => {
     expect(error).toMatchObject({ code: 'UNAVAILABLE', message: expect.stringMatching(/us .*scope read/) })
   })
 
-  it('refuses a new stream at the stream limit, until another one closes', async () => {
+  it('the server refuses a live stream beyond its limit, until another stream closes', async () => {
     const server = await start({ 'admin.limits.maxStreams': '1' })
     const first = await send(server, 'GET', '/live', {})
     expect(await statusOf(server, 'GET', '/live', {})).toBe(503)
@@ -243,7 +243,7 @@ describe("[CON-3] the console's live data", () => {
   })
 })
 
-it('[CON-4] the console replaces a damaged history file, and shows last week’s range after a restart a week later', async () => {
+it("[CON-4] the console replaces a damaged history file, and still has last week's figures after a restart", async () => {
   const data = await temporary()
   const file = join(data, 'history.json')
   await writeFile(file, '[[1,')
@@ -272,14 +272,17 @@ describe('[CON-5] inspecting a session', () => {
     [{}, undefined],
     [{ 'console.showData': '/user/name,/a~1b/0,/missing/x,/constructor' }, { '/user/name': 'Ada', '/a~1b/0': 7 }],
     [{ 'console.showData': '/*/name,/a~1b/*' }, { '/user/name': 'Ada', '/a~1b/0': 7, '/a~1b/1': 8 }],
-  ])('shows only the data that console.showData allows, with the settings %j', async (flags, shown) => {
-    const server = await start(flags)
-    const { handle } = await (await clientOf(server)).create({ user: { name: 'Ada', pin: 1 }, 'a/b': [7, 8] })
-    const { state, data } = await ask<AdminAnswer<'inspect'>>(server, '/inspect', { handle })
-    expect([state, data]).toEqual(['live', shown])
-  })
+  ])(
+    'inspecting a session shows only the data that console.showData allows, with the settings %j',
+    async (flags, shown) => {
+      const server = await start(flags)
+      const { handle } = await (await clientOf(server)).create({ user: { name: 'Ada', pin: 1 }, 'a/b': [7, 8] })
+      const { state, data } = await ask<AdminAnswer<'inspect'>>(server, '/inspect', { handle })
+      expect([state, data]).toEqual(['live', shown])
+    },
+  )
 
-  it('is the only way to see session data: the console’s events have none', async () => {
+  it("the console's event stream contains no session data, even if other event streams do", async () => {
     const server = await start({ 'events.data': 'all' })
     const direct = await send(server, 'GET', '/events', bearer(TOKENS.admin))
     const inConsole = await send(server, 'GET', '/console/api/events', await signIn(server, TOKENS.admin))
@@ -292,7 +295,7 @@ describe('[CON-5] inspecting a session', () => {
     expect(await created(inConsole)).not.toContain('private')
   })
 
-  it('says why and when a session ended, without its data', async () => {
+  it('inspecting an ended session shows why and when it ended, but not its data', async () => {
     const { clock, advance } = manualClock()
     const server = await start({ 'console.showData': '/n' }, { clock })
     const client = await clientOf(server)
@@ -327,7 +330,7 @@ describe('[CON-8] browsing sessions', () => {
   }
 
   it.each(['1', '4'])(
-    'lists each live session once, newest first, while new ones are created (shards: %s)',
+    'the session list has each live session once, newest first, while new ones are created (shards: %s)',
     async (shards) => {
       const { clock, advance } = manualClock()
       const server = await start({ shards }, { clock }, await temporary())
@@ -348,7 +351,7 @@ describe('[CON-8] browsing sessions', () => {
     },
   )
 
-  it('names the region in which an event happened', async () => {
+  it('the console names the region in which an event happened', async () => {
     await using servers = await openServers(['eu', 'us'])
     const [eu, us] = [servers.get('eu'), servers.get('us')]
     const stream = await send(eu, 'GET', '/console/api/events', await signIn(eu, TOKENS.admin))
@@ -364,7 +367,7 @@ describe('[CON-8] browsing sessions', () => {
   })
 })
 
-it('[CON-6] a receipt confirms a region only once that region has stored the end', async () => {
+it('[CON-6] the receipt of a logout confirms a region only once that region has stored the logout', async () => {
   await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.timeout': '50ms' } } })
   const eu = servers.get('eu')
   const { handle } = await (await clientOf(eu)).create({})

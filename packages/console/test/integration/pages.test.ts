@@ -4,8 +4,8 @@ import { pageAnswer } from '@sojourn/console'
 import { describe, expect, it } from 'vitest'
 import { servePages } from '../../../../test/support/pages/page-server.js'
 
-describe.each(['demo', 'console'])('the files of the %s', (page) => {
-  it('[DEMO-9] total less than 135 kB with Brotli, and contain no inline code', async () => {
+describe.each(['demo', 'console'])('static files of the %s', (page) => {
+  it("[DEMO-9] a page's files total less than 135 kB with Brotli, and contain no inline code", async () => {
     const { text, headers } = pageAnswer(`/${page}/`) as { text: string; headers: Record<string, string> }
     expect(headers['content-security-policy']).toMatch(/^default-src 'none'(; [a-z-]+ '(self|none)')+$/)
     expect(text).not.toMatch(/<style|<script[^>]*>[^<]|\/\//)
@@ -21,14 +21,17 @@ describe.each(['demo', 'console'])('the files of the %s', (page) => {
     ['gzip, deflate, br, zstd', 'br'],
     ['GZIP; q=0.5, br;q=0', 'gzip'],
     ['identity', null],
-  ])('[DEMO-9] are compressed with an encoding that the client accepts: "%s" gives %s', async (accepted, encoding) => {
-    const origin = await servePages()
-    const answer = await fetch(`${origin}/${page}?seed=7`, { headers: { 'accept-encoding': accepted } })
-    expect([answer.url, answer.headers.get('content-encoding')]).toEqual([`${origin}/${page}/?seed=7`, encoding])
-    expect(await answer.text()).toMatch(/^<!doctype html>/)
-  })
+  ])(
+    '[DEMO-9] a page is compressed with an encoding that the client accepts: "%s" gives %s',
+    async (accepted, encoding) => {
+      const origin = await servePages()
+      const answer = await fetch(`${origin}/${page}?seed=7`, { headers: { 'accept-encoding': accepted } })
+      expect([answer.url, answer.headers.get('content-encoding')]).toEqual([`${origin}/${page}/?seed=7`, encoding])
+      expect(await answer.text()).toMatch(/^<!doctype html>/)
+    },
+  )
 
-  it('[DEMO-9] are the only files that a request path can reach', () => {
+  it("[DEMO-9] a request path cannot reach any file other than the page's own", () => {
     for (const rest of ['/..', '/../../index.js', '/%2e%2e/index.js', '/index.html.br', '/constructor', '/no.js', 's/'])
       expect(pageAnswer(`/${page}${rest}`, 'br'), rest).toBeUndefined()
   })

@@ -20,16 +20,18 @@ const expectSame = (use: (platform: typeof NODE, bytes: Uint8Array, text: string
     { numRuns: runs(200) },
   )
 
-describe('[DEMO-6] the browser implementations return the same results as Node.js', () => {
-  it.each(['utf8', 'hex', 'latin1', 'base64', 'base64url'] as const)('for text in the encoding %s', (encoding) =>
-    expectSame(({ Buffer }, bytes) => {
-      const text = Buffer.from(bytes).toString(encoding, 1, 50)
-      const out = Buffer.alloc(200)
-      return [text, [...Buffer.from(text, encoding)], out.write(text, 3, encoding), [...out]]
-    }),
+describe('[DEMO-6] browser replacements for Node.js modules', () => {
+  it.each(['utf8', 'hex', 'latin1', 'base64', 'base64url'] as const)(
+    "the browser's Buffer converts text like that of Node.js in the encoding %s",
+    (encoding) =>
+      expectSame(({ Buffer }, bytes) => {
+        const text = Buffer.from(bytes).toString(encoding, 1, 50)
+        const out = Buffer.alloc(200)
+        return [text, [...Buffer.from(text, encoding)], out.write(text, 3, encoding), [...out]]
+      }),
   )
 
-  it('for numbers, views, copies and comparisons', () =>
+  it("the browser's Buffer handles numbers, views, copies and comparisons like that of Node.js", () =>
     expectSame(({ Buffer, isUtf8 }, bytes, text) => {
       const out = Buffer.from(new ArrayBuffer(40), 4, 30)
       return [
@@ -48,7 +50,7 @@ describe('[DEMO-6] the browser implementations return the same results as Node.j
       ]
     }))
 
-  it('for checksums, hashes and keys', () =>
+  it('the browser code computes the same checksums, hashes and keys as Node.js', () =>
     expectSame(({ crc32, hash, createHmac, hkdfSync }, bytes, text) => [
       crc32(bytes, crc32(bytes)),
       hash('sha256', text, 'hex'),
@@ -56,7 +58,7 @@ describe('[DEMO-6] the browser implementations return the same results as Node.j
       new Uint8Array(hkdfSync('sha256', bytes, 'salt', text, 32)),
     ]))
 
-  it('for encryption and decryption, including a wrong authentication tag', () =>
+  it('the browser code encrypts and decrypts like Node.js, and also rejects a wrong authentication tag', () =>
     expectSame(({ createCipheriv, createDecipheriv }, bytes, text) => {
       const [key, nonce] = [Buffer.alloc(32, 1), Buffer.alloc(12, 2)]
       const cipher = createCipheriv('aes-256-gcm', key, nonce)

@@ -21,7 +21,7 @@ const played = async (script: ClickScript, seed = 1): Promise<ShopWorld> => {
 
 describe('the simulation behind the demo page', () => {
   it.each([1, 2, 4711])(
-    '[DEMO-7] reaches the expected totals after each step of the tour, with seed %i',
+    '[DEMO-7] the demo reaches the expected totals after each step of its guided tour, with seed %i',
     async (seed) => {
       const world = await played([], seed)
       const totals = []
@@ -33,7 +33,7 @@ describe('the simulation behind the demo page', () => {
     },
   )
 
-  it('[DEMO-6] sends the same frames for the same seed and script, and different frames for another seed', async () => {
+  it('[DEMO-6] the demo sends the same frames for the same seed and clicks, and different ones for another seed', async () => {
     const world = await played([])
     for (let click = 0; click < 40; click++) {
       await world.clickAtRandom()
@@ -45,7 +45,7 @@ describe('the simulation behind the demo page', () => {
     expect((await played(script, 2)).fingerprint).not.toBe(world.fingerprint)
   })
 
-  it('[DEMO-8] loses no write even in the last-write-wins store if no writes are concurrent, despite partitions and restarts', async () => {
+  it("[DEMO-8] the demo's last-write-wins store loses nothing in a partition if no writes are concurrent", async () => {
     const { blob } = await played([
       'eu-ap.cut',
       'eu.login',
@@ -68,7 +68,7 @@ describe('the simulation behind the demo page', () => {
     ])
   })
 
-  it('[DEMO-8] merges a full cart over the slowest links before the simulation pauses', async () => {
+  it('[DEMO-8] the demo merges a full cart over the slowest links before its simulation pauses', async () => {
     const apart = LINKS.flatMap((link): Click[] => [`${link}.400`, `${link}.cut`])
     const orders = Array<Click>(MAX_CART_LINES + 5).fill('eu.tea')
     const { sojourn } = await played([
@@ -96,7 +96,7 @@ describe("the demo's ledger of acknowledged writes", () => {
     ['a cart that a logout ends', ['tea', 'logout'], [undefined], 0],
     ['a logout that is undone for a while', ['logout'], [undefined, [], undefined], 1],
   ] as const)(
-    '[DEMO-8] counts the writes whose effect is missing from later reads: %s',
+    '[DEMO-8] the demo counts a write as lost if later reads lack its effect: %s',
     (_name, actions: readonly ShopAction[], reads, lost) => {
       const ledger = new Ledger()
       for (const [at, action] of actions.entries())

@@ -24,7 +24,7 @@ const sample = (at: number, count: number, errors = 0, lag = 0, bound = '0.001')
 const sink = (kafka: object, archive?: object) => ({ replica: { events: { sinks: { kafka }, archive } } })
 const titles = (...regions: Region[]) => findingsOf(regions, 1_000).map(({ tone, title }) => `${tone}: ${title}`)
 
-describe("[CON-7] the console's health verdict", () => {
+describe('[CON-7] health summary of the console', () => {
   it.each<[string, object]>([
     ['good: Both regions are healthy', { link: { ...LIVE, lag: 1_500 }, samples: [sample(0, 100, 5)] }],
     ['bad: The link between eu and us is down', { link: DOWN }],
@@ -42,16 +42,16 @@ describe("[CON-7] the console's health verdict", () => {
     ['warn: The sink kafka of eu is behind', sink({ lagMs: 60_000 })],
     ['warn: The sink kafka of eu has missed events', sink({ gaps: 1, deadLetters: 0 })],
     ['warn: The archive of eu is incomplete', sink({}, { purgedUnarchived: 1 })],
-  ])('gives the severity and the cause of a fault, or reports health: %s', (title, fault) => {
+  ])('the health summary gives the severity and the cause of a fault, or says that all is well: %s', (title, fault) => {
     expect(titles(region('eu', fault), region('us'))).toEqual([title])
   })
 
-  it('[FORMAT-1] reports a postponed storage format upgrade as a note, not a fault', () => {
+  it('[FORMAT-1] the health summary shows a postponed upgrade of the storage format as a note, not a fault', () => {
     const eu = region('eu', { replica: { format: { current: 4, reasons: ['maxFormat is 4'] } } })
     expect(titles(eu, region('us'))).toEqual(['good: Both regions are healthy', 'muted: eu keeps format 4'])
   })
 
-  it('distinguishes an unreachable region from one whose admin address is missing', () => {
+  it('the health summary distinguishes an unreachable region from one whose admin address is missing', () => {
     const us = { name: 'us', samples: [], servers: [], why: 'no answer' }
     const missing = 'us is linked, but its figures are missing'
     expect(titles(region('eu'), us)).toEqual(['good: Both regions are linked', `muted: ${missing}`])
@@ -63,7 +63,7 @@ describe("[CON-7] the console's health verdict", () => {
   })
 })
 
-it('[CON-3] the console reports a one-second sample once every server has it, with the sum of calls and the worst lag', () => {
+it("[CON-3] the console combines the servers' samples of a second only once every server has reported it", () => {
   const servers = [[sample(1_000, 2, 0, 30), sample(2_000, 9)], [sample(1_000, 3, 1, 20)]]
   const { samples } = joinActivities(servers.map((samples) => ({ samples, servers: [] })))
   expect(samples).toEqual([{ ...sample(1_000, 5, 1, 30), created: 2 }])
@@ -74,7 +74,7 @@ it("[CON-3] the console's call rates include seconds without a sample, and its q
   expect(callRate(samples)).toEqual({ perSecond: 25, errorsPerSecond: 0.5, p50Ms: 1, p99Ms: 5_000 })
 })
 
-it('[CON-6] a receipt keeps a region confirmed while later commits are still in flight', () => {
+it('[CON-6] the receipt of a logout keeps a region confirmed while later commits are still in flight', () => {
   const filled = updateReceipt(
     { ended: 1, regions: { us: 'held', ap: 'pending' } },
     { regions: { us: 'pending', ap: 'held' } },

@@ -6,7 +6,7 @@ import { parseLocation as ignite } from '../../src/ignite/location.js'
 import { parseLocation as mongodb } from '../../src/mongodb/location.js'
 import { parseLocation as redis } from '../../src/redis/location.js'
 
-describe('[STORE-1] the URL parser for Redis, MongoDB and Ignite', () => {
+describe('[STORE-1] URLs of Redis, MongoDB and Ignite', () => {
   it.each([
     [
       'redis://cache?family=6',
@@ -29,18 +29,18 @@ describe('[STORE-1] the URL parser for Redis, MongoDB and Ignite', () => {
     ['mongodb://a,b', mongodb, { database: 'sojourn', prefix: 'sojourn_' }],
     ['mongodb+srv://app:p@ss@db/shop?prefix=eu_', mongodb, { password: 'p@ss', name: 'MongoDB at db', prefix: 'eu_' }],
     ['ignite://a,b:1/shop', ignite, { hosts: [{ port: 10_800 }, { port: 1 }], cache: 'shop' }],
-  ])('extracts the connection settings from a valid URL: %j', (url, parse, parts) => {
+  ])('an engine extracts its connection settings from a valid URL: %j', (url, parse, parts) => {
     expect(parse(url)).toMatchObject(parts)
   })
 
-  it("accepts a cluster node's certificate if it names a listed host or the node's own address", () => {
+  it("an engine accepts a cluster node's certificate if it names a host in the URL, or the node's own address", () => {
     const { tls } = redis('rediss://cache.test')
     const isAccepted = (subjectaltname: string) =>
       tls('10.0.2.7')!.checkServerIdentity!('10.0.2.7', { subjectaltname } as PeerCertificate) === undefined
     expect(['DNS:cache.test', 'IP Address:10.0.2.7', 'DNS:other.test'].map(isAccepted)).toEqual([true, true, false])
   })
 
-  it('passes URL parameters on to the MongoDB driver, except those that the engine controls', () => {
+  it('the MongoDB engine passes URL parameters on to the driver, except those that it sets itself', () => {
     const own = 'prefix=eu_&minPoolSize=10&readpreference=secondary&readPreferenceTags=dc:eu&maxStalenessSeconds=90&w=0'
     const location = mongodb(`mongodb+srv://app:p@ss@db/shop?${own}&appName=shop`)
     expect(location.urlFor(location)).toBe('mongodb+srv://app:p%40ss@db/shop?appName=shop')
@@ -56,7 +56,7 @@ describe('[STORE-1] the URL parser for Redis, MongoDB and Ignite', () => {
     ['mongodb://app:secret', mongodb, /host:port/],
     ['mongodb://app:secret@db?prefix=$a', mongodb, /prefix must be/],
     ['ignite://app:secret@grid?cache=a', ignite, /"cache".*prefix/],
-  ])('rejects a malformed URL without showing its password: %s', (url, parse, says) => {
+  ])('an engine rejects a malformed URL without showing its password: %s', (url, parse, says) => {
     expect(() => parse(url)).toThrow(says)
     expect(() => parse(url)).not.toThrow('secret')
   })

@@ -5,11 +5,13 @@ import { isTransient, toStoreError } from '../../src/postgres/failure.js'
 
 const failure = (code: string) => toStoreError(Object.assign(new Error(code), { code }), 'PostgreSQL at db:5432')
 
-describe('[STORE-1] a PostgreSQL error', () => {
-  it.each(['ECONNREFUSED', 'ENOTFOUND', '57P03'])('is transient if a server restart can cause it: %s', (code) =>
-    expect(isTransient(failure(code))).toBe(true),
+describe('[STORE-1] PostgreSQL errors', () => {
+  it.each(['ECONNREFUSED', 'ENOTFOUND', '57P03'])(
+    'a PostgreSQL error counts as transient if a server restart can cause it: %s',
+    (code) => expect(isTransient(failure(code))).toBe(true),
   )
-  it.each(['28P01', '3D000', '53100'])('is permanent if an operator must correct its cause: %s', (code) =>
-    expect(isTransient(failure(code))).toBe(false),
+  it.each(['28P01', '3D000', '53100'])(
+    'a PostgreSQL error counts as permanent if an operator must correct its cause: %s',
+    (code) => expect(isTransient(failure(code))).toBe(false),
   )
 })

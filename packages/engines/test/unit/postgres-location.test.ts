@@ -3,8 +3,8 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 // Internal module: the engine's URL parser.
 import { describeServers, parseLocation } from '../../src/postgres/location.js'
 
-describe('[STORE-1] the PostgreSQL URL parser', () => {
-  it('extracts hosts, credentials, database, schema and TLS settings', () => {
+describe('[STORE-1] PostgreSQL URLs', () => {
+  it('the PostgreSQL engine reads hosts, credentials, database, schema and TLS settings from its URL', () => {
     expect(parseLocation('postgresql://app:p%40ss%2Fw%3Aord@db.example.net:5433/shop%20eu')).toMatchObject({
       hosts: [{ host: 'db.example.net', port: 5433 }],
       user: 'app',
@@ -24,7 +24,7 @@ describe('[STORE-1] the PostgreSQL URL parser', () => {
     })
   })
 
-  it('[STORE-21] accepts the parameters that psql and apps commonly put into a URL', () => {
+  it('[STORE-21] the PostgreSQL engine accepts the URL parameters that psql and apps commonly use', () => {
     const others = 'target_session_attrs=read-write&keepalives_idle=30&connection_limit=1&gssencmode=disable'
     const used = 'user=app&password=pw&dbname=shop&options=endpoint%3Da&connect_timeout=7&pgbouncer=true&connections=1'
     expect(parseLocation(`postgres://db?${others}&${used}&sslrootcert=system`)).toMatchObject({
@@ -52,9 +52,12 @@ describe('[STORE-1] the PostgreSQL URL parser', () => {
     ['PGAPPNAME=shop', '', { applicationName: 'shop' }],
     ['PGCONNECT_TIMEOUT=3', '', { connectTimeoutMs: 3_000 }],
     ['PGCONNECT_TIMEOUT=-1', '', { connectTimeoutMs: undefined }],
-  ])('[STORE-21] combines environment variables with URL parameters: %s with ?%s', (setting, query, expected) => {
-    expect(withVariable(setting, `postgres://db?${query}`)).toMatchObject(expected)
-  })
+  ])(
+    '[STORE-21] the PostgreSQL engine combines environment variables with URL parameters: %s with ?%s',
+    (setting, query, expected) => {
+      expect(withVariable(setting, `postgres://db?${query}`)).toMatchObject(expected)
+    },
+  )
 
   it.each([
     'PGGSSENCMODE=require',
@@ -64,11 +67,11 @@ describe('[STORE-1] the PostgreSQL URL parser', () => {
     'PGREQUIREAUTH=md5,!none',
     'PGREQUIREAUTH=!md5,none',
     'PGCONNECT_TIMEOUT=3s',
-  ])('[STORE-21] rejects %s with an error that names the variable', (setting) => {
+  ])('[STORE-21] the PostgreSQL engine rejects %s with an error that names the variable', (setting) => {
     expect(() => withVariable(setting, 'postgres:///shop?host=/run/postgresql')).toThrow(setting.split('=')[0])
   })
 
-  it('accepts several hosts, in the authority or as parameters', () => {
+  it('a PostgreSQL URL can list several hosts, before its path or as parameters', () => {
     const hosts = (url: string) => parseLocation(url).hosts.map(({ host, port }) => `${host} ${port}`)
     expect(hosts('postgres://app:x@a:1,b,[::1]:3/shop')).toEqual(['a 1', 'b 5432', '::1 3'])
     expect(hosts('postgres://app@%2Frun%2Fpostgresql:5433/shop')).toEqual(['/run/postgresql 5433'])
@@ -92,7 +95,7 @@ describe('[STORE-1] the PostgreSQL URL parser', () => {
     ['postgres://app:secret@db/shop?schema=', /1 to 63 bytes/],
     ['postgres://app:secret@db/shop?max=3', /"max".*prefix/],
     ['mysql://app:secret@db/shop', /postgres:\/\//],
-  ])('rejects a malformed URL without showing its password: %s', (url, says) => {
+  ])('the PostgreSQL engine rejects a malformed URL without showing its password: %s', (url, says) => {
     let error: unknown
     try {
       parseLocation(url)

@@ -45,13 +45,13 @@ const stdoutFixture = async () => {
 }
 describeSink('[SINK-1] standard output', stdoutFixture, { describe, test })
 
-describe('[SINK-1] the sink contract tests', () => {
+describe('[SINK-1] contract tests for sinks', () => {
   type Fault = (sink: EventSink, events: readonly CloudEvent[]) => ReturnType<EventSink['send']>
   it.each<[string, Fault]>([
     ['loses an event', (sink, events) => sink.send(events.slice(0, 400))],
     ['changes the order', (sink, events) => sink.send(events.toReversed())],
     ['hides failures', (sink, events) => sink.send(events).catch(() => [])],
-  ])('detect a faulty sink that %s', async (_, fault) => {
+  ])('the contract tests fail for a sink that %s', async (_, fault) => {
     const runs: Promise<void>[] = []
     const faulty = async () => {
       const place = await fileFixture()
@@ -65,8 +65,8 @@ describe('[SINK-1] the sink contract tests', () => {
   })
 })
 
-describe('[SINK-1] a file sink', () => {
-  it('keeps maxFiles rotated files, and deletes no others', async () => {
+describe('[SINK-1] file sink', () => {
+  it('a file sink keeps maxFiles rotated files, and leaves unrelated files alone', async () => {
     const directory = await scratchDirectory()
     await writeFile(join(directory, 'events.1.ndjson'), '"mine"\n')
     const sink = await opened(sinkFromUrl(`file://${directory}/events.ndjson?maxFileBytes=1&maxFiles=2`))
@@ -75,7 +75,7 @@ describe('[SINK-1] a file sink', () => {
     if (process.platform !== 'win32') expect((await stat(join(directory, 'events.ndjson'))).mode & 0o777).toBe(0o600)
   })
 
-  it('escapes the characters that control a terminal', async () => {
+  it('a file sink escapes characters that could control a terminal', async () => {
     const path = join(await scratchDirectory(), 'events.ndjson')
     const event = { ...sampleEvent(1), subject: 'a\u009b2J\u202eb' }
     await (await opened(fileSink({ path }))).send([event])
@@ -84,7 +84,7 @@ describe('[SINK-1] a file sink', () => {
     expect(JSON.parse(line)).toEqual(event)
   })
 
-  it('starts a new line if the file ends with a partial one', async () => {
+  it('a file sink starts a new line if the file ends with a partial one', async () => {
     const path = join(await scratchDirectory(), 'events.ndjson')
     await writeFile(path, '{"spec')
     await (await opened(fileSink({ path }))).send([sampleEvent(1)])
@@ -93,8 +93,8 @@ describe('[SINK-1] a file sink', () => {
 })
 
 // None of these sinks is opened.
-describe('[SINK-4] the URL of a sink', () => {
-  it('is parsed into hosts, credentials, a path and options', () => {
+describe('[SINK-4] URLs of sinks', () => {
+  it('a sink URL is parsed into hosts, credentials, a path and options', () => {
     expect(parseBrokerUrl('kafka://a%40b:p@ss:%2F@one.test, [::1]:7/topic/', 9)).toMatchObject({
       hosts: [
         { host: 'one.test', port: 9 },
@@ -132,12 +132,12 @@ describe('[SINK-4] the URL of a sink', () => {
     ['https://a.test/#secret=hunter2', 'openssl rand'],
     ['redis://u:hunter2@a.test', 'must begin with kafka://'],
     ['file:', 'the path of a file'],
-  ])('is rejected if invalid, with a message that names the cause and omits the password: %s', (url, cause) => {
+  ])('an invalid sink URL is rejected with a message that names the cause and omits the password: %s', (url, cause) => {
     expect(() => sinkFromUrl(url)).toThrow(cause)
     expect(() => sinkFromUrl(url)).not.toThrow('hunter2')
   })
 
-  it('names the install command if its driver is missing', async () => {
+  it('a sink whose driver is missing fails with the command that installs it', async () => {
     await expect(loadPackage('no-such-driver')).rejects.toThrow('npm install no-such-driver')
   })
 })

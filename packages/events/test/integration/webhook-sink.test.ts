@@ -32,8 +32,8 @@ describeSink('[SINK-1] the webhook', newFixture, { describe, test })
 // The first and the third belong to one session.
 const [first, other, third] = [sampleEvent(0), sampleEvent(1), sampleEvent(50)]
 
-describe('[SINK-2] a webhook', () => {
-  it('signs requests so that the Standard Webhooks library verifies them with each secret of a rotation', async () => {
+describe('[SINK-2] webhook sink', () => {
+  it('the Standard Webhooks library verifies a webhook request with either secret during a rotation', async () => {
     const { url, requests } = await openReceiver()
     const next = `whsec_${'B'.repeat(32)}`
     const secretFile = join(await scratchDirectory(), 'secret')
@@ -48,7 +48,7 @@ describe('[SINK-2] a webhook', () => {
   })
 
   it.each([302, 400, 401, 404, 429, 500])(
-    'holds back only the affected session after status %i, and resends only its events',
+    'after status %i, a webhook sink holds back and resends only the events of the affected session',
     async (status) => {
       const receiver = await openReceiver()
       receiver.answer = ({ id }, response) => {
@@ -66,7 +66,7 @@ describe('[SINK-2] a webhook', () => {
     },
   )
 
-  it('rejects an event after status 422 or maxAttempts, even if another shard sends in between', async () => {
+  it('a webhook sink gives up on an event after status 422 or maxAttempts, even if other batches come in between', async () => {
     const receiver = await openReceiver()
     receiver.answer = ({ id }) => ({ [first.id]: 500, [other.id]: 422 })[id] ?? 204
     const sink = await opened(hook(receiver.url, { maxAttempts: 2 }))
@@ -80,7 +80,7 @@ describe('[SINK-2] a webhook', () => {
     expect(receiver.requests).toHaveLength(5)
   })
 
-  it.each([429, 502, 503, 504])('does not count status %i toward maxAttempts', async (status) => {
+  it.each([429, 502, 503, 504])('a webhook sink does not count status %i toward maxAttempts', async (status) => {
     const receiver = await openReceiver()
     receiver.answer = () => status
     const sink = await opened(hook(receiver.url, { maxAttempts: 1 }))
@@ -90,7 +90,7 @@ describe('[SINK-2] a webhook', () => {
     expect(receiver.accepted).toEqual([first])
   })
 
-  it('makes no request until Retry-After has passed', async () => {
+  it('a webhook sink makes no request until Retry-After has passed', async () => {
     const receiver = await openReceiver()
     receiver.answer = (_, response) => response.setHeader('retry-after', '20') && 429
     let now = 0
@@ -104,7 +104,7 @@ describe('[SINK-2] a webhook', () => {
     expect(receiver.requests).toHaveLength(2)
   })
 
-  it('times out if the endpoint does not respond', async () => {
+  it('a webhook sink times out if the endpoint does not respond', async () => {
     const receiver = await openReceiver()
     receiver.answer = () => undefined
     await expect((await opened(hook(receiver.url, { timeout: 20 }))).send([first])).rejects.toThrow(
@@ -112,7 +112,7 @@ describe('[SINK-2] a webhook', () => {
     )
   })
 
-  it('verifies the TLS certificate of the endpoint', async () => {
+  it('a webhook sink verifies the TLS certificate of the endpoint', async () => {
     await using certificates = await CertificateDirectory.open()
     const { certFile, keyFile, caFile } = await certificates.issue('hook')
     const { url, accepted } = await openReceiver({
@@ -129,7 +129,7 @@ describe('[SINK-3] private addresses', () => {
   const PUBLIC = { address: '172.32.0.1', family: 4 }
   const LOOPBACK = { address: '127.0.0.1', family: 4 }
 
-  it('are distinguished from public addresses', () => {
+  it('the address check tells private IP addresses from public ones', () => {
     const closed = `0.0.0.0 10.1.2.3 100.64.0.1 127.9.9.9 169.254.0.7 172.16.0.0 172.31.255.255 192.168.1.1 224.0.0.1 255.255.255.255
       :: ::1 ::ffff:10.0.0.1 ::ffff:7f00:1 64:ff9b::a00:1 2002:a00:1:: 2001::1 fd00::1 fe80::1%eth0 ff02::1 name`
     expect(closed.split(/\s+/).filter(isPublicAddress)).toEqual([])
@@ -137,7 +137,7 @@ describe('[SINK-3] private addresses', () => {
     expect(open.filter(isPublicAddress)).toEqual(open)
   })
 
-  it('are refused if a host name resolves to both public and private addresses', async () => {
+  it('a host name is refused if it resolves to both public and private addresses', async () => {
     expect(await publicAddresses('hook.test', async () => [PUBLIC])).toEqual([PUBLIC])
     await expect(publicAddresses('hook.test', async () => [PUBLIC, LOOPBACK])).rejects.toThrow(
       '127.0.0.1 is not a public',
@@ -145,7 +145,7 @@ describe('[SINK-3] private addresses', () => {
   })
 
   it.each(['127.0.0.1', 'localhost', '2130706433', '[::ffff:127.0.0.1]'])(
-    'are refused by default when written as %s',
+    'a webhook sink by default refuses a private address that is written as %s',
     async (host) => {
       const { url } = await openReceiver()
       await expect(opened(webhookSink({ url: url.replace('127.0.0.1', host), secret }))).rejects.toThrow(
@@ -154,7 +154,7 @@ describe('[SINK-3] private addresses', () => {
     },
   )
 
-  it('are refused if a host name resolves to one only after the sink has opened', async () => {
+  it('a webhook sink refuses a host name that resolves to a private address only after the sink has opened', async () => {
     const receiver = await openReceiver()
     const url = new URL(receiver.url.replace('127.0.0.1', 'hook.test'))
     const options = { clock: systemClock, timeoutMs: 300_000, resolve: async () => [address] }

@@ -110,8 +110,8 @@ it('[KEYS-2] sequential Memcached writes with different flags are not counted as
   expect(eu.status().replica.conflicts).toEqual({})
 })
 
-describe('[KEYS-2] merging hashes, and JSON objects in keyspace.merge,', () => {
-  it('keeps the edits of concurrent requests, and the exact text of unchanged fields', async () => {
+describe('[KEYS-2] merging of hashes and JSON objects', () => {
+  it('a key in keyspace.merge keeps the edits of concurrent requests, and the exact text of unchanged fields', async () => {
     const { a, b } = await oneServer(MERGE)
     const common = '{"price": 10.0, "id": 12345678901234567891, "url": "\\/", "9": 1, "1": [ 1e3 ]'
     await Promise.all([save(a, `${common}, "n": 1}`), load(a)])
@@ -121,13 +121,13 @@ describe('[KEYS-2] merging hashes, and JSON objects in keyspace.merge,', () => {
     expect(await load(a)).toBe(`${common}, "n": 1.0, "b": 1,"a":2.50}`)
   })
 
-  it("compares a write with its connection's latest read, so that a removed field stays removed", async () => {
+  it("a write is merged against its connection's latest read, so that a removed field stays removed", async () => {
     const { a } = await oneServer(MERGE)
     await Promise.all([save(a, ADA), load(a), load(a), save(a, ADA_WITH_TEA), load(a), save(a, ADA_WITH_JAM)])
     expect(await load(a)).toBe(ADA_WITH_JAM)
   })
 
-  it('does not apply to a write without a prior read, or to a key in keyspace.whole', async () => {
+  it('a write replaces the whole value if no read precedes it, or if the key is in keyspace.whole', async () => {
     const { a, b } = await oneServer({ ...MERGE, 'keyspace.whole': 'w*' })
     await Promise.all([save(a, ADA), load(a), load(a), save(a, ADA_WITH_TEA), save(a, ADA)])
     expect(await load(a)).toBe(ADA)
@@ -137,25 +137,28 @@ describe('[KEYS-2] merging hashes, and JSON objects in keyspace.merge,', () => {
     expect(await a.call('GET', 'w')).toBe(ADA_WITH_JAM)
   })
 
-  it.each([{}, MERGE])('still reads values that earlier versions stored (settings: %j)', async (flags) => {
-    const { a, server } = await oneServer({ ...flags, 'clients.port': '0' })
-    const sessions = await connect({ url: server.url('clients', 'ws'), token: TOKENS.write })
-    onTestFinished(() => sessions.close())
-    const value = '{"user":"ada", "price":10.0, "cart":{"tea":1}, "flash":[]}'
-    const json = { user: 'ada', price: 10, cart: { tea: 1, jam: [2] } }
-    await sessions.create({ $db: 0, value, json }, { id: 'key:0:k' })
-    expect(await load(a)).toBe('{"user":"ada", "price":10.0, "cart":{"tea":1,"jam":[2]}}')
-    await save(a, BOB)
-    expect(await load(a)).toBe(BOB)
-  })
+  it.each([{}, MERGE])(
+    'the server still reads values in the format of earlier versions (settings: %j)',
+    async (flags) => {
+      const { a, server } = await oneServer({ ...flags, 'clients.port': '0' })
+      const sessions = await connect({ url: server.url('clients', 'ws'), token: TOKENS.write })
+      onTestFinished(() => sessions.close())
+      const value = '{"user":"ada", "price":10.0, "cart":{"tea":1}, "flash":[]}'
+      const json = { user: 'ada', price: 10, cart: { tea: 1, jam: [2] } }
+      await sessions.create({ $db: 0, value, json }, { id: 'key:0:k' })
+      expect(await load(a)).toBe('{"user":"ada", "price":10.0, "cart":{"tea":1,"jam":[2]}}')
+      await save(a, BOB)
+      expect(await load(a)).toBe(BOB)
+    },
+  )
 
-  it('is off without keyspace.merge, so the server warns if only keyspace.whole is set', async () => {
+  it('JSON values do not merge without keyspace.merge, and the server warns if only keyspace.whole is set', async () => {
     const warns = async (flags: object) =>
       (await oneServer({ ...flags, 'keyspace.whole': 'w*' })).server.log.join().includes('has no effect')
     expect([await warns({}), await warns(MERGE)]).toEqual([true, false])
   })
 
-  it('works across regions and protocols, while only one of two concurrent opaque values is kept', async () => {
+  it('hashes and JSON objects merge across regions and protocols, but of two other values only one is kept', async () => {
     const { a, b, us, apart } = await twoRegions(MERGE)
     await Promise.all([save(a, ADA), a.call('HSET', 'h', 'old', 1, 'kept', 1), a.call('SET', 'o', 'old')])
     await apart(async () => {
@@ -169,7 +172,7 @@ describe('[KEYS-2] merging hashes, and JSON objects in keyspace.merge,', () => {
     expect(await b.call('MGET', 'k', 'o')).toEqual(await a.call('MGET', 'k', 'o'))
   })
 
-  it('skips JSON that is too large or too deep, and stores it whole up to maxSessionBytes', async () => {
+  it('JSON that is too large or too deep to merge is stored whole, up to maxSessionBytes', async () => {
     const { a } = await oneServer(MERGE)
     for (const value of [`{"a":"${'x'.repeat(60_000)}"}`, `${'{"a":'.repeat(9_000)}1${'}'.repeat(9_000)}`]) {
       await save(a, value)
@@ -179,8 +182,8 @@ describe('[KEYS-2] merging hashes, and JSON objects in keyspace.merge,', () => {
   })
 })
 
-describe('[KEYS-3] a deleted key', () => {
-  it('in keyspace.unpooled drops a write from a connection that read it before the deletion, even if it was set again', async () => {
+describe('[KEYS-3] deleted keys', () => {
+  it('a write to a keyspace.unpooled key is dropped if the key was deleted since the read, even if it was set again', async () => {
     const { a, b, server } = await oneServer({ 'keyspace.unpooled': 'k' })
     await Promise.all([save(a, 'old'), load(a)])
     await b.call('DEL', 'k')
@@ -194,7 +197,7 @@ describe('[KEYS-3] a deleted key', () => {
   })
 
   it.each(['PHPREDIS_SESSION:k', 'memc.sess.key.k'])(
-    'drops a late write by default if it is a PHP session key such as %s',
+    'by default, a write based on a read from before a deletion is dropped for the PHP session key %s',
     async (key) => {
       const { a, b } = await oneServer()
       await Promise.all([a.call('SET', key, 'user|s:3:"ada";'), a.call('GET', key)])
@@ -204,7 +207,7 @@ describe('[KEYS-3] a deleted key', () => {
     },
   )
 
-  it('outside keyspace.unpooled accepts any write on any connection, even of its previous value', async () => {
+  it('a deleted key outside keyspace.unpooled accepts any write, even of its previous value', async () => {
     const { a, b } = await oneServer()
     for (const client of [a, b]) {
       await Promise.all([save(a, ADA), load(a)])
@@ -214,7 +217,7 @@ describe('[KEYS-3] a deleted key', () => {
     }
   })
 
-  it("in keyspace.unpooled accepts a write after a new read, after the connection's own deletion, or after the read window", async () => {
+  it('a deleted keyspace.unpooled key can be set after a new read, by its deleter, or after the read window', async () => {
     const { a, b, clock, server } = await oneServer({ 'keyspace.unpooled': 'k' })
     const admin = await redisOf(server, TOKENS.admin)
     const cases = [
@@ -232,7 +235,7 @@ describe('[KEYS-3] a deleted key', () => {
   })
 
   it.each([{}, MERGE, FINAL])(
-    'keeps its session if the same transaction writes it again, with the settings %j',
+    'a key that one transaction deletes and writes again keeps its session, with the settings %j',
     async (flags) => {
       const { a, b, server } = await oneServer(flags)
       await Promise.all([
@@ -252,7 +255,7 @@ describe('[KEYS-3] a deleted key', () => {
   )
 
   it.each(['expired', 'unknown'])(
-    'in keyspace.final stays deleted, while an expired key can be set again, even if its first session is %s',
+    'a keyspace.final key can be set again after it expired, but not after a deletion (first session: %s)',
     async (state) => {
       const { a, b, server } = await oneServer({ ...FINAL, purgeGrace: state === 'expired' ? '1d' : '1s' })
       const inspect = () => server.ask('/inspect', { token: TOKENS.admin, body: { handle: sessionKey('key:0:k') } })
@@ -265,13 +268,13 @@ describe('[KEYS-3] a deleted key', () => {
     },
   )
 
-  it('in keyspace.final also stays deleted if EXPIRE 0 deleted it', async () => {
+  it('a keyspace.final key also stays deleted if EXPIRE 0 deleted it', async () => {
     const { a, b } = await oneServer({ 'keyspace.final': 'k*' })
     await Promise.all([save(a, ADA), a.call('EXPIRE', 'k', 0)])
     expect([await save(b, BOB), await load(b)]).toEqual(['+OK', null])
   })
 
-  it('in keyspace.final accepts no write, even a day later', async () => {
+  it('a deleted keyspace.final key accepts no write, even a day later', async () => {
     const { a, b, clock } = await oneServer({ 'keyspace.final': 'k*' })
     await Promise.all([save(a, ADA), a.call('DEL', 'k')])
     clock.advance(86_400_000)
@@ -279,7 +282,7 @@ describe('[KEYS-3] a deleted key', () => {
     expect(await b.call('SETNX', 'k', BOB)).toMatch(/keyspace\.final/)
   })
 
-  it('in keyspace.unpooled is not revived under its old name by a write after RENAME', async () => {
+  it('a late write does not revive a keyspace.unpooled key under its old name after RENAME', async () => {
     const { a, b } = await oneServer({ shards: '4', 'keyspace.unpooled': '*' })
     await Promise.all([a.call('HSET', 'old', 'cart', 'tea'), a.call('HGETALL', 'old')])
     await b.call('RENAME', 'old', 'new')
@@ -287,7 +290,7 @@ describe('[KEYS-3] a deleted key', () => {
     expect([await b.call('EXISTS', 'old'), await b.call('HGETALL', 'new')]).toEqual([':0', ['cart', 'tea']])
   })
 
-  it('that is set again is not overwritten by old writes from a region that missed the deletion', async () => {
+  it('a key that was deleted and set again is not overwritten by a region that missed the deletion', async () => {
     const { a, b, apart } = await twoRegions({ 'consistency.timeout': '100ms' })
     await save(a, ADA)
     await apart(async () => {
@@ -303,7 +306,7 @@ describe('[KEYS-3] a deleted key', () => {
     expect(await a.call('DBSIZE')).toBe(':1')
   })
 
-  it('stays deleted when an earlier write from another region arrives afterwards', async () => {
+  it('a key stays deleted when an earlier write from another region arrives afterwards', async () => {
     const { a, b, apart } = await twoRegions({ 'consistency.timeout': '100ms' })
     for (const value of [ADA, BOB]) {
       await apart(async () => {
@@ -316,7 +319,7 @@ describe('[KEYS-3] a deleted key', () => {
     }
   })
 
-  it('leaves no record if it never existed', async () => {
+  it('deleting a key that never existed leaves no record', async () => {
     const { a, server } = await oneServer()
     await a.call('DEL', 'k')
     expect(server.status().replica).toMatchObject({ tombstones: 0, cutoffs: 0 })
@@ -356,7 +359,7 @@ describe('[KEYS-4] ordering, locks and quorums over the Redis protocol', () => {
     expect(await Promise.all([a, b, a, b].map(twice))).toEqual(Array(4).fill([':1', ':0']))
   })
 
-  it('locks expire, can be released only by their owner, are limited in number, and are never stored', async () => {
+  it('a lock key lives only in memory, until it expires or its owner releases it', async () => {
     const { a, clock, server } = await oneServer({ 'keyspace.maxLocks': '1' })
     const lock = (key: string) => a.call('SET', key, 'mine', 'NX', 'EX', 200)
     expect([await lock('a_LOCK'), await lock('a_LOCK')]).toEqual(['+OK', null])
@@ -368,7 +371,7 @@ describe('[KEYS-4] ordering, locks and quorums over the Redis protocol', () => {
     expect(server.status().replica.totals.commits).toBe(0)
   })
 
-  it('a lock lasts 5 minutes without a renewal', async () => {
+  it('a lock key lasts 5 minutes without a renewal', async () => {
     const { a, clock } = await oneServer()
     await a.call('SET', 'a_LOCK', 'mine', 'NX', 'EX', 600)
     clock.advance(200_000)
@@ -377,7 +380,7 @@ describe('[KEYS-4] ordering, locks and quorums over the Redis protocol', () => {
     expect(await a.call('GET', 'a_LOCK')).toBeNull()
   })
 
-  it('the servers of a region share keys, counters, locks and cursors', async () => {
+  it('the servers of a region share keys, counters, locks and SCAN cursors', async () => {
     const data = await temporary()
     const start = () => serveProtocols({ shards: '2', 'processes.timeout': '2m' }, {}, data)
     const servers = [await start(), await start()] as const
@@ -406,9 +409,9 @@ describe('[KEYS-4] ordering, locks and quorums over the Redis protocol', () => {
   })
 })
 
-describe('[KEYS-6] the emulated Lua scripts', () => {
+describe('[KEYS-6] emulated Lua scripts', () => {
   it.each(REDISLOCK)(
-    "of redislock %s let only a lock's owner refresh or release it",
+    "the scripts of redislock %s let only a lock's owner refresh or release it",
     async (_, obtain, refresh, left, release, yes, no) => {
       const { a } = await oneServer()
       const run = (sha: string, ...args: (string | number)[]) => a.call('EVALSHA', sha, 1, 'ticket.lock', ...args)
@@ -420,7 +423,7 @@ describe('[KEYS-6] the emulated Lua scripts', () => {
     },
   )
 
-  it('of Laravel renew a lock only for its owner, and remove its expiry if the time is 0', async () => {
+  it("Laravel's script renews a lock only for its owner, and removes the expiry if the time is 0", async () => {
     const { a } = await oneServer()
     const refresh = async (owner: string, seconds: number) => [
       await a.call('EVALSHA', SCRIPTS.laravelRefresh, 1, 'job', owner, seconds),
@@ -433,7 +436,7 @@ describe('[KEYS-6] the emulated Lua scripts', () => {
     expect(await refresh('me', 0)).toEqual([':1', ':-1'])
   })
 
-  it("of ASP.NET's RedisCache set a session with its expiry, while unknown scripts are rejected", async () => {
+  it("the script of ASP.NET's RedisCache sets a session with its expiry, and unknown scripts are rejected", async () => {
     const { a } = await oneServer()
     expect(await a.call('EVALSHA', SCRIPTS.aspNetSet, 1, 'k', -1, 12_000, 1_200, '\x02\xff')).toBe(':1')
     expect(await a.call('HMGET', 'k', 'absexp', 'sldexp', 'data')).toEqual(['-1', '12000', '\x02\xff'])

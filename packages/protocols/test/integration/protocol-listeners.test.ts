@@ -34,8 +34,8 @@ import { Parser } from '../../src/redis/parser.js'
 const statusOf = (server: Server, name = 'redis') => server.status().protocols!.listeners[name]!
 const CLIENTS = { redis: redisOf, memcached: memcachedOf }
 
-describe('[KEYS-7] access control:', () => {
-  it('the listeners are off by default, and need tokens unless anyone is allowed', async () => {
+describe('[KEYS-7] access control', () => {
+  it('the Redis and Memcached listeners are off by default, and need tokens unless anyone is allowed', async () => {
     const plain = await startServer('eu', ':memory:')
     await plain.stop()
     expect(plain.status().protocols).toBeUndefined()
@@ -105,7 +105,7 @@ describe('[KEYS-7] access control:', () => {
     ])
   })
 
-  it('a large write is accepted together with the token, or directly after it', async () => {
+  it('a large write is accepted if the token comes with it or directly before it', async () => {
     const server = await serveProtocols()
     const open = async (name: 'redis' | 'memcached') => new RawClient(await portOf(server, name))
     const value = 'x'.repeat(5_000)
@@ -153,7 +153,7 @@ describe('[KEYS-7] access control:', () => {
   )
 })
 
-describe('[KEYS-8] limits:', () => {
+describe('[KEYS-8] limits', () => {
   it('an invalid or oversized command closes the connection with an explanation, before its data arrives', async () => {
     const server = await serveProtocols()
     for (const [name, bytes, cause] of [
@@ -186,7 +186,7 @@ describe('[KEYS-8] limits:', () => {
   })
 
   it.each(['maxHandshakes', 'maxHandshakesPerAddress'])(
-    'exceeding %s is reported to the client and in the log',
+    'when %s is exceeded, the listener tells the evicted client why, and logs it',
     async (limit) => {
       const server = await serveProtocols({ [`redis.limits.${limit}`]: '1' })
       const first = new RawClient(await portOf(server, 'redis'))
@@ -227,7 +227,7 @@ describe('[KEYS-8] limits:', () => {
     },
   )
 
-  it('connections, their memory, replies, transactions and remembered reads are limited', async () => {
+  it('a listener enforces its limits on connections, memory, replies, transactions and remembered reads', async () => {
     const limits = { maxConnections: 2, maxBytesInAll: 30_000, maxCommandBytes: 50_000, maxReplyBytes: 2_000 }
     const flags = Object.entries(limits).map(([name, value]) => [`redis.limits.${name}`, String(value)])
     const server = await serveProtocols({
@@ -251,7 +251,7 @@ describe('[KEYS-8] limits:', () => {
     await until(() => server.status().protocols!.readBytes + statusOf(server).heldBytes === 0, 'free memory')
   })
 
-  it('commands parse the same however their bytes are split into chunks', () => {
+  it('a command is parsed the same way however its bytes are split into chunks', () => {
     const { below, bytes } = seeded(1)
     const commands = Array.from({ length: 300 }, () => ['SET', Buffer.from(bytes(below(40))).toString('latin1')])
     let rest = Buffer.from(commands.map((words) => encoded(...words)).join(''), 'latin1')
@@ -264,7 +264,7 @@ describe('[KEYS-8] limits:', () => {
     expect(parsed).toEqual(commands)
   })
 
-  it('random arguments never cause an internal error', async () => {
+  it('commands with random arguments never cause an internal error', async () => {
     const server = await serveProtocols()
     const [redis, memcached] = [await redisOf(server, TOKENS.admin), await memcachedOf(server, TOKENS.admin)]
     const binary = new RawClient(await portOf(server, 'memcached'))
@@ -292,7 +292,7 @@ describe('[KEYS-8] limits:', () => {
   })
 })
 
-it('[KEYS-4] a write that waits for a quorum does not block other keys, and gets its reply before the server stops', async () => {
+it('[KEYS-4] a write that waits for a quorum does not block other keys, and is answered before the server stops', async () => {
   const patient = { 'consistency.timeout': '1m', 'links.timeout': '5m', shutdownTimeout: '5m' }
   const { eu, links } = await serveRegions({ 'consistency.write': 'all', ...patient })
   const [client, idle] = [await redisOf(eu), await redisOf(eu)]

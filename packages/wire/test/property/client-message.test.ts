@@ -206,14 +206,14 @@ const ways = [
   ['a server', fromServer, writeFromServer, readFromServer],
 ] as const
 
-describe.each(ways)('messages of %s', (_who, arbitrary, write, read) => {
+describe.each(ways)('client protocol: messages from %s', (_who, arbitrary, write, read) => {
   const encode = (messages: readonly never[]): Uint8Array => {
     const out = new ByteWriter()
     for (const each of messages) write(out, each)
     return out.finish()
   }
 
-  it('[NET-1] decode to what was encoded, with any number of them in a frame', () => {
+  it('[NET-1] a frame with any number of messages decodes to the messages that were encoded', () => {
     fc.assert(
       fc.property(fc.array(arbitrary, { maxLength: 5 }), (messages) => {
         expect([...read(encode(messages), 1_000_000)]).toEqual(messages)
@@ -222,7 +222,7 @@ describe.each(ways)('messages of %s', (_who, arbitrary, write, read) => {
     )
   })
 
-  it('[NET-7] with changed, missing or extra bytes decode to valid messages or fail with FRAME_INVALID', () => {
+  it('[NET-7] a frame with changed, missing or extra bytes decodes to valid messages or fails with FRAME_INVALID', () => {
     fc.assert(
       fc.property(spoiled(arbitrary.map((said) => encode([said]))), (bad) => {
         try {
@@ -236,7 +236,7 @@ describe.each(ways)('messages of %s', (_who, arbitrary, write, read) => {
   })
 })
 
-describe('encoded session data', () => {
+describe('encoding of session data', () => {
   // Sessions have no key `__proto__`: it is refused in writes and in reads.
   const key = fc.oneof(
     text.filter((name) => name !== '__proto__'),
@@ -259,7 +259,7 @@ describe('encoded session data', () => {
   }))
   const data = fc.dictionary(key, value, { maxKeys: 6, noNullPrototype: true })
 
-  it('[NET-1] decodes to the same values', () => {
+  it('[NET-1] encoded session data decodes to the same values', () => {
     fc.assert(
       fc.property(data, (value) => {
         expect(decodeData(encodeData(value))).toStrictEqual(value)
@@ -268,7 +268,7 @@ describe('encoded session data', () => {
     )
   })
 
-  it('[NET-1] keeps the order of its keys', () => {
+  it('[NET-1] encoded session data keeps the order of its keys', () => {
     fc.assert(
       fc.property(data, (value) => {
         expect(JSON.stringify(decodeData(encodeData(value)))).toBe(JSON.stringify(value))
@@ -277,7 +277,7 @@ describe('encoded session data', () => {
     )
   })
 
-  it('[NET-1] decodes to plain values that share no memory with the input', () => {
+  it('[NET-1] decoded session data consists of plain values that share no memory with the input', () => {
     const encoded = encodeData({ bytes: Uint8Array.of(1, 2), date: new Date(5) })
     const decoded = decodeData(encoded)
     encoded.fill(0)
@@ -285,11 +285,14 @@ describe('encoded session data', () => {
     expect(Object.getPrototypeOf(decoded.bytes)).toBe(Uint8Array.prototype)
   })
 
-  it.each(HOSTILE_DATA)('[NET-7] fails with FRAME_INVALID if it is $what', ({ bytes: hostile }) => {
-    expect(() => decodeData(hostile)).toThrow(expect.objectContaining({ code: 'FRAME_INVALID' }))
-  })
+  it.each(HOSTILE_DATA)(
+    '[NET-7] decoding session data fails with FRAME_INVALID if the input is $what',
+    ({ bytes: hostile }) => {
+      expect(() => decodeData(hostile)).toThrow(expect.objectContaining({ code: 'FRAME_INVALID' }))
+    },
+  )
 
-  it('[NET-7] with arbitrary bytes decodes to valid data or fails with FRAME_INVALID', () => {
+  it('[NET-7] arbitrary bytes decode to valid session data or fail with FRAME_INVALID', () => {
     const changed = fc.tuple(data, fc.nat(), fc.nat(255)).map(([some, at, byte]) => {
       const good = encodeData(some)
       return good.with(at % good.length, byte)

@@ -38,7 +38,7 @@ const changed = (data: object, all: Changes): Plain => {
   return next
 }
 
-it('[REC-2] a list of field edits describes the same write as the pair of base and new data that it replaces', () => {
+it('[REC-2] a list of field edits describes the same write as the old and new data from which it was derived', () => {
   let listed = 0
   fc.assert(
     fc.property(changes, changes, key, (earlier, later, assigned) => {
@@ -56,7 +56,7 @@ it('[REC-2] a list of field edits describes the same write as the pair of base a
   expect(listed).toBeGreaterThan(50)
 })
 
-it("[REC-2] the session that a client derives from a write's reply equals the server's, even if it has missed other writes", async () => {
+it("[REC-2] the session that a client derives from a write's reply equals the server's, even after missed writes", async () => {
   const { replica, url, listener } = await opened.serve({ region: { subjectKey: SECRET } })
   const [client, earlier] = [
     await opened.connect({ url }),

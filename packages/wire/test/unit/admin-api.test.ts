@@ -14,7 +14,7 @@ const messageOf = (refused: () => unknown): string => {
   }
 }
 
-describe('[ADM-6] the admin API', () => {
+describe('[ADM-6] requests to the admin API', () => {
   const id = 'a-secret-id'
   const handle = '0123456789abcdef'.repeat(2)
 
@@ -32,7 +32,7 @@ describe('[ADM-6] the admin API', () => {
     ['members', { call: 'add', region: 'us', url: 'ws://us', admin: 'http://us' }],
     ['members', { call: 'remove', region: 'us' }],
     ['repair', {}],
-  ] as const)('accepts a valid request: %s with %j', (name, body) => {
+  ] as const)('the admin API accepts a valid request: %s with %j', (name, body) => {
     expect(asked(name, body)()).toEqual(body)
   })
 
@@ -75,13 +75,13 @@ describe('[ADM-6] the admin API', () => {
     ['endAll', { subject: id }, 'the body: give no fields but write, reason'],
     ['members', { call: 'add', region: 'us', url: 7 }, 'url: give an address, or null'],
     ['members', { call: 'remove', region: {} }, 'region: give a text'],
-  ] as const)('refuses an invalid request: %s with %j', (name, body, why) => {
+  ] as const)('the admin API refuses an invalid request: %s with %j', (name, body, why) => {
     const message = messageOf(asked(name, body))
     expect(message).toBe(`INVALID_OPTION: ${why}`)
     expect(message).not.toContain(id)
   })
 
-  it('parses the queries that it builds, and accepts only whole numbers in them', () => {
+  it('the admin API parses the queries that adminTarget builds, and accepts only whole numbers in them', () => {
     const read = (target: string) =>
       adminRequest(ADMIN_ROUTES.versions, new URL(target, 'http://x').searchParams, undefined)
     const target = adminTarget('versions', { slice: 7, asOf: 1_700_000_000_000 })
@@ -99,7 +99,7 @@ describe('[ADM-6] the admin API', () => {
   })
 })
 
-it('[ADM-7] the admin API takes subjects in the body, never in the URL', () => {
+it('[ADM-7] the admin API takes user names (subjects) in the body, never in the URL', () => {
   for (const name of ['sessions', 'end', 'endAll'] as const) {
     expect(ADMIN_ROUTES[name]).toMatchObject({ method: 'POST', scope: 'admin' })
     const { path } = ADMIN_ROUTES[name]
@@ -107,11 +107,11 @@ it('[ADM-7] the admin API takes subjects in the body, never in the URL', () => {
   }
 })
 
-describe('[ADM-6] an answer of the admin API', () => {
+describe('[ADM-6] answers of the admin API', () => {
   const faultOf = (name: AdminCall, answer: unknown) => (ADMIN_ROUTES[name].answer as JsonShape<unknown>).fault(answer)
   const slice = { records: 1, digest: 'aa' }
 
-  it('may have extra fields from a later version, but must have all declared ones', () => {
+  it('an admin answer may have extra fields from a later version, but must have all declared ones', () => {
     const good = { region: 'eu', asOf: 1, slices: [slice] }
     expect(faultOf('digests', good)).toBeUndefined()
     expect(faultOf('digests', { ...good, later: { field: 1 } })).toBeUndefined()

@@ -14,7 +14,7 @@ const setCookie = (id: string, options = {}) =>
   sessionCookie({ keys: ['k'.repeat(32)] }).serialize({ id, expiresAt: Date.now() + 60_000 }, options)
 const pair = (id: string, options = {}) => setCookie(id, options).split(';')[0]!
 
-describe('[CON-9] a text pasted into the session search', () => {
+describe('[CON-9] text pasted into the session search', () => {
   it.each([
     ['an id', MADE, MADE],
     ['an id in quotes and spaces', ` "${MADE}"\n`, MADE],
@@ -26,13 +26,13 @@ describe('[CON-9] a text pasted into the session search', () => {
     ['the same, decoded', `s:${signed(CHOSEN)}`, CHOSEN],
     ['a cookie of @fastify/session', `sessionId=${encodeURIComponent(signed(CHOSEN))}`, CHOSEN],
     ['a Cookie header', `Cookie: theme=dark; bad=%; connect.sid=${encodeURIComponent(`s:${signed(MADE)}`)}`, MADE],
-  ])('is recognized as a session id if it is %s', (_, text, id) => {
+  ])('the session search recognizes a session id in pasted text that is %s', (_, text, id) => {
     const { form, handles } = parsePastedId(text)
     expect([form, handles[0]]).toEqual(['id', sessionKey(id)])
   })
 
   it.each([CHOSEN, `koa.sess=${CHOSEN}; lang=en`])(
-    'is looked up as a possible id if it looks like an app-chosen one: %s',
+    'the session search tries pasted text as an id if it looks like one that an app chose: %s',
     (text) => {
       const { form, handles } = parsePastedId(text)
       expect([form, handles[0]]).toEqual(['token', sessionKey(CHOSEN)])
@@ -40,11 +40,11 @@ describe('[CON-9] a text pasted into the session search', () => {
   )
 
   it.each(['ada', '42', 'ada.lovelace.of.london@example.net', 'Ada King, Countess of Lovelace', '100%'])(
-    'is treated as plain text, not as an id, if it is %s',
+    'the session search treats this as plain text, not as an id: %s',
     (text) => expect(parsePastedId(text)).toEqual({ form: 'text', handles: [sessionKey(text)] }),
   )
 
-  it('yields at most 16 candidate handles, however long it is', () => {
+  it('a pasted text yields at most 16 candidate sessions, however long it is', () => {
     const cookies = Array.from({ length: 50_000 }, (_, index) => `c=${CHOSEN}${index}`)
     expect(parsePastedId(cookies.join('; ')).handles).toHaveLength(16)
   })

@@ -24,7 +24,7 @@ it.each(LONGEST)('[OPT-4] a session id of the maximum length can be chosen, look
   expect(takes(`${id}x`, 'id', 'create')).toBe(false)
 })
 
-it('a string that cannot be an id resolves to a key that no session has', () => {
+it('a string that cannot be a session id maps to a key that no session has', () => {
   const none = resolveId('')
   for (const odd of ['x'.repeat(MAX_ID_CHARS + 1), 'x'.repeat(100_000), 'a\ud800', '\udc00', '\0']) {
     expect(CALL_OPTIONS.CreateOptions.id.takes(odd, 'id', 'create'), JSON.stringify(odd).slice(0, 20)).toBe(false)
