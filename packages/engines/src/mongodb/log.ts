@@ -34,7 +34,7 @@ export interface Log {
   readonly epoch: number
 }
 
-export interface PendingRecord {
+export interface LogAppend {
   readonly log: Log
   readonly write: LogWrite
   readonly content: Pick<LogRecord, 'bytes' | 'size' | 'seals'>
@@ -93,7 +93,7 @@ export const readRecords = async (session: MongoSession, ids: readonly string[])
  */
 export const appendToLogs = async (
   session: MongoSession,
-  writes: readonly PendingRecord[],
+  writes: readonly LogAppend[],
   isRetry: boolean,
   insertStaged?: () => Promise<unknown>,
 ): Promise<(SojournError | undefined)[]> => {

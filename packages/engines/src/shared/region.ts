@@ -16,7 +16,8 @@ import { createSharedRequests, ShardStorage, type SharedRequests } from './stora
 
 /** The version of the stored layout. Increase it when the layout changes. */
 const FORMAT = 1
-const DEFAULT_SHARDS = 16
+/** The number of shards of a new region, if the options give none. */
+const NEW_REGION_SHARDS = 16
 const MAX_SHARDS = 256
 
 /** How many attempts to renew a lease fit into one lease period. */
@@ -76,7 +77,7 @@ export const createSharedEngine = <
   splitLocation: (location, shards) => `${location}#${shards}`,
 
   async connect(location, options) {
-    const { region, shards = DEFAULT_SHARDS } = options
+    const { region, shards = NEW_REGION_SHARDS } = options
     if (!Number.isInteger(Math.log2(shards)) || shards > MAX_SHARDS)
       throw shardsOptionError(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
     const { addresses, infix } = splitIntoUrls(location)
