@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { connect } from '@sojourn/client'
-import type { AnyData, AtOnce, SessionApi } from '@sojourn/core/internal'
+import type { AnyData, SessionApi, SyncSessionCalls } from '@sojourn/core/internal'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
@@ -25,7 +25,7 @@ const clientOver = async (protocol: string) => {
   return opened.add(await connect({ url: `${protocol}://127.0.0.1:${listener.address.port}` }))
 }
 
-const OPENERS: Record<string, () => Promise<SessionApi & Partial<AtOnce>>> = {
+const OPENERS: Record<string, () => Promise<SessionApi & Partial<SyncSessionCalls>>> = {
   'a replica': async () => opened.add(await openReplica(options)),
   'a region': async () => opened.add(await openRegion(options)),
   async 'a region whose shard runs in another process'() {

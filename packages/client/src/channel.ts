@@ -14,7 +14,7 @@ import {
   type FromClient,
   type FromServer,
   GRANTS,
-  type Pushed,
+  type PushedRevision,
   readFromServer,
   type ShardOwners,
   stampIndexOf,
@@ -34,7 +34,7 @@ export interface ChannelHandler {
   /** The server reports that these sessions have changed, so cached copies are stale. */
   onInvalidation(channel: Channel, keys: readonly SessionKey[]): void
   /** The server sends the change of a session, so that a cached copy can be updated. */
-  onPush(channel: Channel, pushed: Pushed): void
+  onPush(channel: Channel, pushed: PushedRevision): void
   /** The server has announced which server runs each shard. */
   onOwners(channel: Channel, owners: ShardOwners): void
   /** The server is shutting down, and accepts no more requests. */

@@ -4,7 +4,7 @@
  * *version stamp*, a number in a shared file that changes with the session (ADR 26).
  */
 import { type SessionKey, sessionKey } from '@sojourn/core/internal'
-import type { Pushed } from '@sojourn/wire'
+import type { PushedRevision } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import type { SessionSnapshot } from './session-snapshot.js'
 
@@ -101,7 +101,7 @@ export class NearCache {
   }
 
   /** Applies a change that the server has pushed, to those entries that have the state just before that change. */
-  revise(pushed: Pushed, channel: Channel): void {
+  revise(pushed: PushedRevision, channel: Channel): void {
     for (let entry = this.#byKey.get(pushed.key); entry; entry = entry.next) {
       const { snapshot } = entry
       if (entry.channel !== channel || snapshot.written !== pushed.from) continue

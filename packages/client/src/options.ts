@@ -3,8 +3,8 @@ import {
   DURATION_RULE,
   FLAG_RULE,
   FUNCTION_RULE,
-  type GivenOf,
   group,
+  type InputOf,
   isAddress,
   limit,
   listRule,
@@ -93,8 +93,8 @@ const NEAR_CACHE = {
     'How old a cached read can be at most. Longer than `connection.heartbeat`, because cached sessions are used only while the server answers pings',
   ),
 }
-const nearCacheTable = tableRule<GivenOf<typeof NEAR_CACHE>>(optionTable<Options>(NEAR_CACHE))
-const NEAR_CACHE_RULE: OptionRule<boolean | GivenOf<typeof NEAR_CACHE>, SettingsOf<typeof NEAR_CACHE> | undefined> = {
+const nearCacheTable = tableRule<InputOf<typeof NEAR_CACHE>>(optionTable<Options>(NEAR_CACHE))
+const NEAR_CACHE_RULE: OptionRule<boolean | InputOf<typeof NEAR_CACHE>, SettingsOf<typeof NEAR_CACHE> | undefined> = {
   ...nearCacheTable,
   allowed: `true, false, or ${nearCacheTable.allowed}`,
   type: 'boolean | NearCacheOptions',
@@ -173,7 +173,7 @@ export type ClientSettings = Readonly<ReturnType<typeof resolveOptions>> & {
 const readSettings = settingsReader(CLIENT_OPTIONS.ClientOptions, 'connect')
 
 /** @throws INVALID_OPTION, which names the option */
-export const resolveOptions = (given: GivenOf<typeof CLIENT_OPTIONS.ClientOptions>) => {
+export const resolveOptions = (given: InputOf<typeof CLIENT_OPTIONS.ClientOptions>) => {
   const { url, urls, timeout, connectTimeout, direct, connection, nearCache, ports, ...rest } = readSettings(given)
   if ((url === undefined) === (urls === undefined)) refuseOption('url', 'give either `url` or `urls`')
   if (connection.timeout <= connection.heartbeat)

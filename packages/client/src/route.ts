@@ -5,7 +5,7 @@
 import type { ErrorCode, SessionKey } from '@sojourn/core/internal'
 import { parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jitteredDelay } from '@sojourn/net'
-import type { Answer, Pushed, ShardOwners } from '@sojourn/wire'
+import type { Answer, PushedRevision, ShardOwners } from '@sojourn/wire'
 import { Channel, type ChannelHandler } from './channel.js'
 import type { ClientSettings, LinkChange } from './options.js'
 
@@ -14,7 +14,7 @@ export interface RouteHandler {
   onOpen(channel: Channel): void
   onAnswer(channel: Channel, answer: Answer): void
   onInvalidation(channel: Channel, keys: readonly SessionKey[]): void
-  onPush(channel: Channel, pushed: Pushed): void
+  onPush(channel: Channel, pushed: PushedRevision): void
   onOwners(owners: ShardOwners): void
   /** Returns the number of the oldest pending call, so that the server can forget older answers. */
   oldestPendingNumber(): number

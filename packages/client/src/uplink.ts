@@ -9,7 +9,7 @@ import {
   type Answer,
   type ClientRequest,
   GRANT_MS,
-  type Pushed,
+  type PushedRevision,
   ROUTING,
   UNNUMBERED,
   type WireReadOptions,
@@ -89,7 +89,7 @@ export class Uplink {
       onInvalidation: (_channel: Channel, keys: readonly SessionKey[]) => {
         for (const key of keys) this.#cache?.invalidate(key)
       },
-      onPush: (channel: Channel, pushed: Pushed) => this.#cache?.revise(pushed, channel),
+      onPush: (channel: Channel, pushed: PushedRevision) => this.#cache?.revise(pushed, channel),
       oldestPendingNumber: () => this.#calls.oldestPendingNumber,
       onChannelLost: (channel: Channel, why: string) => {
         this.#calls.onChannelLost(channel, why)

@@ -1,6 +1,6 @@
 /** The internal API of `@sojourn/core` for the other packages of this repository. It may change in any version. */
 
-export { type AtOnce, andThen, callAsPromise, type MaybePromise, rejectOnThrow } from './api/at-once.js'
+export { andThen, callAsPromise, type MaybePromise, rejectOnThrow, type SyncSessionCalls } from './api/at-once.js'
 export { Call, type CallOptions } from './api/call.js'
 export { CALL_OPTIONS, DEFAULT_END_REASON, LOCK_STEPS } from './api/call-options.js'
 export {
@@ -16,11 +16,11 @@ export {
 } from './api/calls.js'
 export type { LoginInfo, SessionSource } from './api/lazy-session.js'
 export {
+  type QuorumTally,
+  type QuorumVerdict,
   quorumUnmet,
   regionsNeeded,
   startTally,
-  type Tally,
-  type Verdict,
   verdictOf,
   withAnswer,
   withFailure,
@@ -77,17 +77,17 @@ export type { Edit } from './document/edit.js'
 export { createDocument } from './document/encoded/creation.js'
 export { spliceChange, spliceEdits } from './document/encoded/splice.js'
 export {
+  type ActorProgress,
   applyChange,
   type ChangeContext,
   type ChangeReadiness,
   changeFault,
   EMPTY_FOLD,
-  type Fold,
+  type FoldedDocument,
   type Head,
   joinFolds,
   MAX_MAP_DEPTH,
   readinessOf,
-  type Seen,
 } from './document/fold.js'
 export {
   copyIdentity,
@@ -116,7 +116,7 @@ export {
 export { type ChangeDelta, type Mutation, mutate } from './document/mutate.js'
 export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
 export { asScalar, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
-export { deriveView, type FieldSet, materialize, setInView, type View, viewForCaller } from './document/view.js'
+export { deriveView, type FieldAssignment, materialize, setInView, type View, viewForCaller } from './document/view.js'
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'
 export { asUncertain, httpStatusOf, parseError } from './errors/errors.js'
@@ -204,7 +204,7 @@ export {
 } from './options/option-rules.js'
 export {
   defaultsOf,
-  type GivenOf,
+  type InputOf,
   type Option,
   type Options,
   optionalGroup,
@@ -283,7 +283,7 @@ export {
   restoreIdleTimeout,
   TOUCH_GRANULARITY,
 } from './record/lifetime.js'
-export { isChangeAccepted, type Merge, type MergeContext, mergeItem, mergeRecord } from './record/merge.js'
+export { isChangeAccepted, type MergeContext, type MergeResult, mergeItem, mergeRecord } from './record/merge.js'
 export {
   type DocumentFormat,
   documentFormatOf,
@@ -293,11 +293,11 @@ export {
   invisibleEverywhereAt,
   isVisible,
   type LiveRecord,
-  type OtherParts,
   recordVersion,
   type SessionRecord,
   sameHeads,
   sameRecord,
+  type UnknownParts,
 } from './record/record.js'
 export { compareStamps, nextStamp, type Stamp, stampText } from './record/stamp.js'
 export {

@@ -4,7 +4,7 @@ import {
   type Clock,
   DURATION_RULE,
   FUNCTION_RULE,
-  type GivenOf,
+  type InputOf,
   isThenable,
   option,
   optional,
@@ -99,7 +99,7 @@ const rejectSessionsOption = (message: string): never => {
 }
 
 /** Validates the options of `SojournStore`. @throws INVALID_OPTION; INVALID_DATA for an invalid counter pointer */
-export const checkOptions = (options: GivenOf<typeof STORE_OPTIONS>) => {
+export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
   if (typeof options !== 'object' || options === null || Array.isArray(options))
     return rejectSessionsOption(`SojournStore needs the option sessions: ${USAGE}`)
   if (SESSIONS_RULE.takes(options, 'options', 'SojournStore'))

@@ -12,7 +12,7 @@ import {
   callFromRequest,
   type GetRequest,
   GRANTS,
-  type Pushed,
+  type PushedRevision,
   STAMP_FILE_LENGTH,
   VERSION_STAMPS,
 } from '@sojourn/wire'
@@ -28,7 +28,7 @@ export interface Subscriber extends Watcher {
   /** Returns true if both sides have agreed on this protocol capability. */
   readonly can: (capability: ClientCapability) => boolean
   /** Sends an update to a cached copy. It is only an optimization, and may be dropped. */
-  push(message: Pushed): void
+  push(message: PushedRevision): void
   /** Closes the connection, and sends the reason. */
   refuse(error: SojournError): void
 }

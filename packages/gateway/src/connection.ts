@@ -20,7 +20,7 @@ import {
   MAX_GREETING_BYTES,
   needsCapability,
   negotiate,
-  type Pushed,
+  type PushedRevision,
   protocolOfferOf,
   readFromClient,
   type Welcome,
@@ -288,7 +288,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     return this.#cacheTracker?.readLease?.waitForInvalidation()
   }
 
-  push(message: Pushed): void {
+  push(message: PushedRevision): void {
     // Skip a process that is not reading, because the update would be outdated when it arrives.
     if (this.#socket.bufferedBytes > 0) return
     // Send it after this tick's answers, because callers are waiting for those.

@@ -11,13 +11,17 @@ export {
   WEIGHTS,
 } from './limits.js'
 export {
+  type CacheGrantOptions,
+  /** @deprecated Use `CacheGrantOptions`. */
+  type CacheGrantOptions as Granting,
   CLIENTS_NOTICE,
   type ClientListener,
-  type Granting,
   type ListenForClientsOptions,
   type ListenForSockets,
   listenForClients,
-  type Served,
+  type ServedSessions,
+  /** @deprecated Use `ServedSessions`. */
+  type ServedSessions as Served,
 } from './listener.js'
 export {
   allows,

@@ -36,7 +36,7 @@ export const CLIENTS_NOTICE = 'This port takes Sojourn clients (WebSocket).\n'
 export type ListenForSockets = typeof listenForWebSockets
 
 /** The sessions that a listener serves: one replica, or all replicas of a process. */
-export type Served = SessionApi &
+export type ServedSessions = SessionApi &
   Pick<Replica, 'region' | 'limits' | 'levels' | 'now' | 'abandon'> & {
     /** `committed` reports changed sessions, and `refused` those whose write the disk rejected. */
     on(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
@@ -48,7 +48,7 @@ export type Served = SessionApi &
   }
 
 /** Tracks the copies of sessions that other processes of the region have cached ("grants"). */
-export interface Granting {
+export interface CacheGrantOptions {
   readonly watches: Watches
   readonly versionStamps: VersionStamps
   /** Returns false while another process may change this one's sessions, so no copy may be cached. */
@@ -56,7 +56,7 @@ export interface Granting {
 }
 
 export interface ListenForClientsOptions {
-  readonly replica: Served
+  readonly replica: ServedSessions
   /** Runs the calls. Default: the replica. */
   readonly sessions?: SessionApi
   /** Returns the session API that runs the calls of one token. Default: `sessions`. */
@@ -71,7 +71,7 @@ export interface ListenForClientsOptions {
   readonly allowedOrigins?: readonly string[]
   readonly limits?: Partial<ListenerLimits>
   /** Set if the clients are other processes of the region, whose cached copies must never be stale. */
-  readonly grants?: Granting | undefined
+  readonly grants?: CacheGrantOptions | undefined
   /** The latest version of the client protocol to use. Default: the latest of this build. */
   readonly maxVersion?: number
   readonly clock?: Clock
@@ -180,7 +180,7 @@ export const listenForClients = async ({
 /** Invalidates cached copies on each commit, and periodically closes silent connections, until it is closed. */
 const runListener = (
   { clock, limits, budgets, replyCache, requestReplies, watches, versionStamps, totals }: ConnectionHost,
-  replica: Served,
+  replica: ServedSessions,
   sockets: Awaited<ReturnType<ListenForSockets>>,
   connections: Connections,
 ): ClientListener => {

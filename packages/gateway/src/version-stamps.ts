@@ -10,7 +10,7 @@
  */
 import type { MarkFile, MarkFiles, SessionKey } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
-import { FIRST_STAMP, GRANTED_FLAG, type Pushed, STAMP_FILE_LENGTH, stampIndexOf } from '@sojourn/wire'
+import { FIRST_STAMP, GRANTED_FLAG, type PushedRevision, STAMP_FILE_LENGTH, stampIndexOf } from '@sojourn/wire'
 import { revisionOf } from './revision.js'
 
 /** How many changes of a session are pushed to a reader after its last call, as its cache hits are not seen here. */
@@ -21,7 +21,7 @@ export interface StampReader {
   /** For each stamp index, how many more changes will be pushed to this process. */
   readonly pushesLeft: Uint8Array
   /** Sends an update to a cached copy. It is only an optimization, and may be dropped. */
-  push(message: Pushed): void
+  push(message: PushedRevision): void
   /** Called when stamps can no longer be written. The connection must then end. */
   onStampsLost(): void
 }
@@ -134,7 +134,7 @@ export class VersionStamps {
     const index = stampIndexOf(key)
     const revision = revisionOf(before, after, this.#useStamp(index))
     if (revision?.mark === undefined) return
-    const message: Pushed = { type: 'pushed', key, from: before.written, revision }
+    const message: PushedRevision = { type: 'pushed', key, from: before.written, revision }
     for (const reader of this.#readers)
       if (reader.pushesLeft[index]! > 0) {
         reader.pushesLeft[index]!--

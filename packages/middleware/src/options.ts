@@ -7,7 +7,7 @@ import {
   DURATION_RULE,
   FLAG_RULE,
   FUNCTION_RULE,
-  type GivenOf,
+  type InputOf,
   isPlainObject,
   limit,
   listRule,
@@ -182,7 +182,7 @@ const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
 })
 
 /** Validates the options, and returns them with their defaults. @throws INVALID_OPTION */
-export const checkOptions = (options: GivenOf<typeof MIDDLEWARE_OPTIONS>) => {
+export const checkOptions = (options: InputOf<typeof MIDDLEWARE_OPTIONS>) => {
   const { cookie, clock = systemClock, random = systemRandom, ...settings } = readMiddlewareOptions(options)
   checkLogins(settings)
   const isSessionCookie = !isPlainObject(cookie) || COOKIE_METHODS.every((name) => typeof cookie[name] === 'function')

@@ -4,7 +4,6 @@
  */
 import { types } from 'node:util'
 import {
-  type AtOnce,
   childOf,
   type Data,
   diff,
@@ -19,13 +18,14 @@ import {
   type ReplaceOptions,
   type Session,
   type SessionApi,
+  type SyncSessionCalls,
   sameValue,
   type TouchOptions,
   traceLineage,
 } from '@sojourn/core/internal'
 
 /** A region or a client. Not every version has the synchronous calls, locks and `recentEnds`, so they are optional. */
-export type ResilientSessions = SessionApi & Partial<AtOnce & LockCalls & RecentEndsCall>
+export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCalls & RecentEndsCall>
 
 export const getSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
   sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)

@@ -1,7 +1,6 @@
 /** The object that `openRegion` returns: the whole session API, whichever process of the region runs a session. */
 import {
   type AnyData,
-  type AtOnce,
   Call,
   hasTracer,
   type IsAssigned,
@@ -18,6 +17,7 @@ import {
   type SessionKey,
   type SharedStorage,
   SojournError,
+  type SyncSessionCalls,
   type TouchOptions,
   traceCall,
 } from '@sojourn/core/internal'
@@ -32,7 +32,7 @@ import { type RegionEventMap, RegionEvents } from './region-events.js'
 import type { Shards } from './shards/shards.js'
 import { collectShardStatuses, type RegionStatus } from './status.js'
 
-export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
+export class Region extends SessionCalls implements SyncSessionCalls, AsyncDisposable {
   /** @internal */
   readonly probes: Probes = { meter: undefined, onWrite: undefined, onClose: [] }
   readonly #settings: RegionSettings

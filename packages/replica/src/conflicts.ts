@@ -11,7 +11,7 @@ import {
   type SessionKey,
   warnOnce,
 } from '@sojourn/core/internal'
-import type { Committed, RecordStore } from '@sojourn/store'
+import type { CommitResult, RecordStore } from '@sojourn/store'
 import type { Events } from './events.js'
 
 /** Matches keys that look like field names in source code. Other keys may be personal data. */
@@ -85,7 +85,7 @@ export class Conflicts {
    */
   reportLostEdits(
     key: SessionKey,
-    { decision: { conflicts }, done }: Committed,
+    { decision: { conflicts }, done }: CommitResult,
     origin: string,
     merge?: readonly string[],
   ): void {

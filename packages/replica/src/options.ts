@@ -6,7 +6,7 @@ import {
   checkOption,
   type Duration,
   type EventSink,
-  type GivenOf,
+  type InputOf,
   newSessionId,
   optionalDuration,
   parseDuration,
@@ -38,7 +38,7 @@ import { linkTlsFaults } from './tls-options.js'
 
 export type { EventOptions, Ports, ReplicaOptions } from './options.generated.js'
 
-type OptionsInput = GivenOf<typeof REPLICA_OPTIONS>
+type OptionsInput = InputOf<typeof REPLICA_OPTIONS>
 
 /** The validated options with all defaults, and with durations in milliseconds. */
 export type ReplicaSettings = Readonly<ReturnType<typeof resolveOptions>>

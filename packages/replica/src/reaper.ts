@@ -5,7 +5,7 @@
  */
 import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { expiresAt, invisibleEverywhereAt, Task, yieldToLoop } from '@sojourn/core/internal'
-import type { Entry, Reading, RecordStore } from '@sojourn/store'
+import type { Entry, RecordRead, RecordStore } from '@sojourn/store'
 import type { TrustedClock } from './agreement/trusted-clock.js'
 import type { Events } from './events.js'
 import { causeOfExpiry } from './outbox/facts.js'
@@ -115,7 +115,7 @@ export class Reaper {
     if (store.index.nextDue > now && !this.#options.cliCommand) store.setExpiredThrough(now)
   }
 
-  #processRecord(key: SessionKey, reading: Reading, now: number): void {
+  #processRecord(key: SessionKey, reading: RecordRead, now: number): void {
     const { store, clock, purgeGraceMs, outbox } = this.#options
     if (reading.state === 'absent') store.postponeCheck(key, now + RETRY_MS)
     else if (reading.state === 'corrupt') this.#purge(key, now)

@@ -1,7 +1,7 @@
 /** Scans the records of a store without blocking the event loop. Listings, `endAll` and digests are built on it. */
 import type { Clock, SessionKey, StoredSession } from '@sojourn/core/internal'
 import { expiresAt, yieldToLoop } from '@sojourn/core/internal'
-import type { Reading, RecordStore } from '@sojourn/store'
+import type { RecordRead, RecordStore } from '@sojourn/store'
 import type { ReplicaSettings } from './options.js'
 import type { Logins } from './subjects/logins.js'
 import type { Subjects } from './subjects/subjects.js'
@@ -21,7 +21,7 @@ export interface ScanContext {
 export const scanRecords = async function* (
   { store, clock, isOver = () => false }: ScanContext,
   slice?: number,
-): AsyncGenerator<readonly [SessionKey, Reading]> {
+): AsyncGenerator<readonly [SessionKey, RecordRead]> {
   let count = 0
   for (const keys of store.index.keys(slice))
     for (const [index, key] of keys.entries()) {

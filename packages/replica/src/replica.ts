@@ -4,7 +4,6 @@
  */
 import type {
   AnyData,
-  AtOnce,
   CallName,
   CreateOptions,
   Data,
@@ -29,6 +28,7 @@ import type {
   SessionKey,
   StoredSession,
   SubjectSession,
+  SyncSessionCalls,
   TouchOptions,
   TurnOptions,
   Update,
@@ -70,7 +70,7 @@ import { SubjectCalls } from './subjects/subject-calls.js'
  * const replica = await openReplica({ region: 'eu', location: './data/eu' })
  * replica.on('ended', ({ key, reason }) => console.log(key, reason))
  */
-export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, AsyncDisposable {
+export class Replica extends DeprecatedMembers implements SessionApi, SyncSessionCalls, AsyncDisposable {
   /** @internal The session locks, which the client protocol calls turns. */
   readonly turns: SessionLocks
   /** @internal The committed states of sessions, for copies that other processes cache. */
@@ -149,7 +149,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return this.getNow<T>(id, options)
   }
 
-  /** @internal Like `get`, but synchronous if it need not wait; see {@link AtOnce}. */
+  /** @internal Like `get`, but synchronous if it need not wait; see {@link SyncSessionCalls}. */
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
     this.#checkedRuntime('get', options)
     return this.#reads.get<T>(id, options)
@@ -166,7 +166,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return callAsPromise(() => this.replaceNow<T>(id, next, options))
   }
 
-  /** @internal Like `replace`, but synchronous if it need not wait; see {@link AtOnce}. */
+  /** @internal Like `replace`, but synchronous if it need not wait; see {@link SyncSessionCalls}. */
   replaceNow<T extends object = AnyData>(
     id: string,
     next: T,
@@ -191,7 +191,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return callAsPromise(() => this.touchNow<T>(id, options))
   }
 
-  /** @internal Like `touch`, but synchronous if it need not wait; see {@link AtOnce}. */
+  /** @internal Like `touch`, but synchronous if it need not wait; see {@link SyncSessionCalls}. */
   touchNow<T extends object = AnyData>(id: string, options: TouchOptions = {}): MaybePromise<Session<T> | undefined> {
     this.#checkedRuntime('touch', options)
     return this.#changes.touch<T>(id, options)
@@ -221,7 +221,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return this.isLiveNow(handle)
   }
 
-  /** @internal Like `isLive`, but synchronous if it need not wait; see {@link AtOnce}. */
+  /** @internal Like `isLive`, but synchronous if it need not wait; see {@link SyncSessionCalls}. */
   isLiveNow(handle: SessionKey): MaybePromise<boolean> {
     this.#checkedRuntime()
     return isHandle(handle) && this.#reads.isLive(handle)

@@ -1,5 +1,5 @@
 /** The TLS options of links, and their consistency checks. Servers use the same options for each of their listeners. */
-import { FLAG_RULE, type GivenOf, type OptionFault, option, optional, quoted, textRule } from '@sojourn/core/internal'
+import { FLAG_RULE, type InputOf, type OptionFault, option, optional, quoted, textRule } from '@sojourn/core/internal'
 import { hostOfRegion, isRegionHost, REGION_HOSTS } from '@sojourn/wire'
 
 export const FILE_RULE = textRule('the path of a file that this process can read')
@@ -29,7 +29,7 @@ export const LINK_TLS_OPTIONS = {
   ),
 }
 
-type TlsInput = GivenOf<typeof TLS_OPTIONS>
+type TlsInput = InputOf<typeof TLS_OPTIONS>
 
 /**
  * Returns the inconsistencies between TLS options.
@@ -52,7 +52,7 @@ export const tlsFaults = (tls: TlsInput, path: string): OptionFault[] => {
 
 /** Like {@link tlsFaults}, for links, whose certificates may contain the region's name. */
 export const linkTlsFaults = (
-  tls: GivenOf<typeof LINK_TLS_OPTIONS>,
+  tls: InputOf<typeof LINK_TLS_OPTIONS>,
   path: string,
   regions: readonly string[],
 ): OptionFault[] => {

@@ -1,5 +1,5 @@
 /** Keeps renamed metrics and response fields available under their former names, for dashboards and scripts. */
-import type { Notice } from '@sojourn/wire'
+import type { NotifyResult } from '@sojourn/wire'
 
 const FORMER_METRICS = {
   sojourn_corrupt_records_total: 'sojourn_rotten_total',
@@ -18,7 +18,7 @@ export const withFormerMetrics = (text: string): string => {
 }
 
 /** Builds the deprecated field `told` of the `/members` response from its replacement, `notified`. */
-export const toToldField = (notified: { readonly [region: string]: Notice }) =>
+export const toToldField = (notified: { readonly [region: string]: NotifyResult }) =>
   Object.fromEntries(
     Object.entries(notified).map(([region, notice]) => [region, notice === 'notified' ? 'told' : notice]),
   )

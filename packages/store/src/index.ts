@@ -22,7 +22,13 @@ export type { FeedCursor } from './index/feed-order.js'
 export type { IndexView } from './index/index-view.js'
 export { type Origin, RANGE_BITS } from './index/session-index.js'
 export type { VersionSum } from './index/version-sums.js'
-export type { Commit, Committed, TransactOptions } from './journal/commit.js'
+export type {
+  Commit,
+  CommitResult,
+  /** @deprecated Use `CommitResult`. */
+  CommitResult as Committed,
+  TransactOptions,
+} from './journal/commit.js'
 export type { NotedEntry } from './journal/notes.js'
 export type { JournalPart, JournalReader, ReaderPositions } from './journal/readers.js'
 export type { JournalTail } from './journal/tail.js'
@@ -35,4 +41,12 @@ export { Successor } from './moving/successor.js'
 export { wipe } from './moving/wipe.js'
 export { RecordStore, type RecordStoreOptions } from './record-store.js'
 export type { Entry } from './records/entry.js'
-export type { Journaled, Reading, RecordBookmark } from './records/reader.js'
+export type {
+  JournaledRead,
+  /** @deprecated Use `JournaledRead`. */
+  JournaledRead as Journaled,
+  RecordBookmark,
+  RecordRead,
+  /** @deprecated Use `RecordRead`. */
+  RecordRead as Reading,
+} from './records/reader.js'

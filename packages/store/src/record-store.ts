@@ -31,7 +31,7 @@ import type { IndexView } from './index/index-view.js'
 import type { Origin, SessionIndex } from './index/session-index.js'
 import {
   type Commit,
-  type Committed,
+  type CommitResult,
   ItemEncoder,
   nextState,
   purgeCommit,
@@ -43,7 +43,13 @@ import { closeParts, openParts, type RecordStoreOptions, type StoreParts } from 
 import type { RecoveryResult } from './opening/recovery.js'
 import type { StoreState } from './opening/state.js'
 import type { Entry } from './records/entry.js'
-import { type Journaled, type Reading, type ReadPurpose, type RecordBookmark, RecordReader } from './records/reader.js'
+import {
+  type JournaledRead,
+  type ReadPurpose,
+  type RecordBookmark,
+  type RecordRead,
+  RecordReader,
+} from './records/reader.js'
 import { indexChangeOf, rowOf } from './records/row.js'
 
 export type { RecordStoreOptions } from './opening/parts.js'
@@ -166,12 +172,16 @@ export class RecordStore {
   }
 
   /** Returns a record's latest state, including pending commits, for decisions. @throws STORE_FAILED, STORE_FENCED */
-  read(key: SessionKey, purpose: ReadPurpose = 'decision'): MaybePromise<Reading> {
+  read(key: SessionKey, purpose: ReadPurpose = 'decision'): MaybePromise<RecordRead> {
     return this.#reader.read(key, purpose)
   }
 
   /** Returns a record's latest journaled state, for answers (ADR 6). @throws STORE_FAILED, STORE_FENCED */
-  readCommitted(key: SessionKey, purpose: ReadPurpose = 'decision', bookmark?: RecordBookmark): MaybePromise<Reading> {
+  readCommitted(
+    key: SessionKey,
+    purpose: ReadPurpose = 'decision',
+    bookmark?: RecordBookmark,
+  ): MaybePromise<RecordRead> {
     return this.#reader.readCommitted(key, purpose, bookmark)
   }
 
@@ -181,7 +191,7 @@ export class RecordStore {
   }
 
   /** Returns a record's journaled state for peers, without waiting for pending commits (ADR 6). @throws STORE_FAILED */
-  journaled(key: SessionKey): MaybePromise<Journaled> {
+  journaled(key: SessionKey): MaybePromise<JournaledRead> {
     return this.#reader.journaled(key)
   }
 
@@ -193,7 +203,7 @@ export class RecordStore {
    */
   load<T>(
     keys: readonly SessionKey[],
-    run: (readings: readonly Reading[]) => T,
+    run: (readings: readonly RecordRead[]) => T,
     purpose: ReadPurpose = 'decision',
   ): MaybePromise<T> {
     return this.#reader.load(keys, run, purpose)
@@ -213,14 +223,14 @@ export class RecordStore {
    */
   transact(
     key: SessionKey,
-    decide: (reading: Reading) => DecisionOrRefusal,
+    decide: (reading: RecordRead) => DecisionOrRefusal,
     options: TransactOptions = {},
-  ): MaybePromise<Committed> {
+  ): MaybePromise<CommitResult> {
     this.#admit(options)
     const purpose = options.isCatchUp ? 'scan' : options.source === undefined ? 'call' : 'decision'
     const reading = this.#reader.read(key, purpose, options.bookmark)
     if (!(reading instanceof Promise)) return this.#decide(key, reading, decide, options)
-    const decideAfterLoad = ([latest]: readonly Reading[]) => {
+    const decideAfterLoad = ([latest]: readonly RecordRead[]) => {
       this.#admit(options)
       return this.#decide(key, latest!, decide, options)
     }
@@ -229,10 +239,10 @@ export class RecordStore {
 
   #decide(
     key: SessionKey,
-    reading: Reading,
-    decide: (reading: Reading) => DecisionOrRefusal,
+    reading: RecordRead,
+    decide: (reading: RecordRead) => DecisionOrRefusal,
     options: TransactOptions,
-  ): MaybePromise<Committed> {
+  ): MaybePromise<CommitResult> {
     const decided = decide(reading)
     if (!('refusal' in decided)) return this.#commit(key, reading, decided, options)
     // The refusal may be based on a pending commit that the journal will reject, so wait and decide again.
@@ -245,7 +255,7 @@ export class RecordStore {
    * Commits a decision that was made in this tick, based on `reading`. Commits of one tick share a promise.
    * @throws OVERLOADED, STORE_FENCED, REPLICA_CLOSED; the record is unchanged then
    */
-  commitDecision(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Committed {
+  commitDecision(key: SessionKey, reading: RecordRead, decision: Decision, options: TransactOptions): CommitResult {
     this.#admit(options)
     return this.#commit(key, reading, decision, options)
   }
@@ -264,7 +274,7 @@ export class RecordStore {
     return this.#parts.checkpoint.whenWritable()
   }
 
-  #commit(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Committed {
+  #commit(key: SessionKey, reading: RecordRead, decision: Decision, options: TransactOptions): CommitResult {
     const { next } = decision
     if (next === undefined) {
       // Nothing changes, but the result may rest on a pending commit, so `done` waits for that.
@@ -305,7 +315,7 @@ export class RecordStore {
   }
 
   /** Returns the origin (a peer's feed) to store. A record keeps one only while all its content came from that feed. */
-  #originAfter(key: SessionKey, reading: Reading, origin: Origin | undefined): Origin | undefined {
+  #originAfter(key: SessionKey, reading: RecordRead, origin: Origin | undefined): Origin | undefined {
     if (origin === undefined || reading.state === 'absent') return origin
     const pending = this.#reader.pending(key)
     const previous = pending ? pending.origin : this.#index.originOf(key)

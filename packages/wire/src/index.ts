@@ -24,7 +24,9 @@ export {
   DIGEST_SLICES,
   type Inspection,
   MAX_ADMIN_WAIT_MS,
-  type Notice,
+  type NotifyResult,
+  /** @deprecated Use `NotifyResult`. */
+  type NotifyResult as Notice,
   RECENT_SESSIONS,
   type RecentSession,
 } from './admin/admin.js'
@@ -96,8 +98,13 @@ export {
   CLIENT_PROTOCOL,
   type ClientCapability,
   type ClientRequest,
+  type CreatedAnswer,
+  /** @deprecated Use `CreatedAnswer`. */
+  type CreatedAnswer as MadeAnswer,
   type FailedAnswer,
-  type Found,
+  type FoundAnswer,
+  /** @deprecated Use `FoundAnswer`. */
+  type FoundAnswer as Found,
   type FromClient,
   type FromServer,
   type GetRequest,
@@ -105,9 +112,10 @@ export {
   GRANTS,
   type Join,
   MAX_GREETING_BYTES,
-  type MadeAnswer,
   type PageAnswer,
-  type Pushed,
+  type PushedRevision,
+  /** @deprecated Use `PushedRevision`. */
+  type PushedRevision as Pushed,
   type ReceiptAnswer,
   ROUTING,
   readFromClient,
@@ -151,8 +159,9 @@ export {
 } from './link-shard.js'
 export {
   type Acks,
-  type Ask,
-  type Delivered,
+  type DeliveryReport,
+  /** @deprecated Use `DeliveryReport`. */
+  type DeliveryReport as Delivered,
   type Digest,
   decodeMessage,
   encodeMessage,
@@ -167,12 +176,19 @@ export {
   NEEDED_CAPABILITIES,
   NONCE_BYTES,
   type Omission,
+  type RecordRequest,
+  /** @deprecated Use `RecordRequest`. */
+  type RecordRequest as Want,
   type Records,
   type Resume,
   type Segment,
-  type Tell,
+  type VersionQuery,
+  /** @deprecated Use `VersionQuery`. */
+  type VersionQuery as Ask,
+  type VersionReply,
+  /** @deprecated Use `VersionReply`. */
+  type VersionReply as Tell,
   type Versions,
-  type Want,
 } from './message.js'
 export { type Agreement, checkAgreement, negotiate, type ProtocolOffer, protocolOfferOf } from './negotiation.js'
 export { computeProof, sameProof, type Transcript } from './proof.js'

@@ -250,11 +250,11 @@ export type Segment = MessageOfType<'segment'>
 export type Acks = MessageOfType<'acks'>
 export type Heartbeat = MessageOfType<'heartbeat'>
 export type Resume = MessageOfType<'resume'>
-export type Ask = MessageOfType<'ask'>
-export type Tell = MessageOfType<'tell'>
-export type Want = MessageOfType<'want'>
+export type VersionQuery = MessageOfType<'ask'>
+export type VersionReply = MessageOfType<'tell'>
+export type RecordRequest = MessageOfType<'want'>
 export type Records = MessageOfType<'records'>
-export type Delivered = MessageOfType<'delivered'>
+export type DeliveryReport = MessageOfType<'delivered'>
 export type Digest = MessageOfType<'digest'>
 export type Versions = MessageOfType<'versions'>
 

@@ -5,7 +5,7 @@ import type {
   Change,
   ChangeDelta,
   ChangeHash,
-  Fold,
+  FoldedDocument,
   Head,
   LiveOp,
   Op,
@@ -27,7 +27,7 @@ const isSame = (a: OpId | undefined, b: OpId | undefined): boolean =>
 const changesOf = (history: History): readonly (Change & { readonly hash: ChangeHash })[] =>
   [...history].map(([hash, { bytes }]) => ({ hash, ...decodeChange(bytes, CHANGE_LIMITS).change }))
 
-export const foldByDefinition = (history: History): Fold => {
+export const foldByDefinition = (history: History): FoldedDocument => {
   const changes = changesOf(history)
   const deps = new Set(changes.flatMap((change) => change.deps))
   const heads: Head[] = changes

@@ -3,7 +3,7 @@ import type {
   ActorId,
   Cutoff,
   End,
-  Fold,
+  FoldedDocument,
   Identity,
   IdleDeadline,
   LifetimeLimit,
@@ -27,7 +27,7 @@ export interface Life {
 
 /** The record of a new session with this document. */
 export const newRecordOf = (
-  document: Fold,
+  document: FoldedDocument,
   actor: ActorId,
   { now = 1_000, idleMs = 60_000, lifeMs = 89_000 }: Life = {},
 ): LiveRecord => ({
@@ -177,4 +177,4 @@ const decoded = (registers: Registers): unknown =>
   )
 
 /** Returns a document in a form that `toEqual` compares in full. */
-export const comparable = (fold: Fold) => ({ ...fold, registers: decoded(fold.registers) })
+export const comparable = (fold: FoldedDocument) => ({ ...fold, registers: decoded(fold.registers) })

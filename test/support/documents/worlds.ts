@@ -8,7 +8,7 @@ import type {
   ChangeHash,
   ChangeLimits,
   Data,
-  Fold,
+  FoldedDocument,
   Mutation,
   Value,
 } from '@sojourn/core/internal'
@@ -180,7 +180,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
 /** A replica's document, with the history that a replica would have dropped, in order of arrival. */
 export interface Author {
   readonly actor: ActorId
-  fold: Fold
+  fold: FoldedDocument
   read: Data
   readonly history: Map<ChangeHash, ChangeDelta>
 }
@@ -188,7 +188,7 @@ export interface Author {
 export interface World {
   readonly authors: readonly Author[]
   /** Every state that any author ever had, with its history. */
-  readonly states: readonly { readonly fold: Fold; readonly history: ReadonlyMap<ChangeHash, ChangeDelta> }[]
+  readonly states: readonly { readonly fold: FoldedDocument; readonly history: ReadonlyMap<ChangeHash, ChangeDelta> }[]
   /** All changes, each after those on which it builds. */
   readonly log: ReadonlyMap<ChangeHash, ChangeDelta>
   /** Describes a counterexample by its steps, not by their results. */
@@ -200,14 +200,14 @@ export const worlds = (maxSteps: number, steps: fc.Arbitrary<Step> = step): fc.A
     .tuple(actorIds, fc.array(steps, { minLength: 1, maxLength: maxSteps, size: 'max' }))
     .map(([actors, list]) => play(actors, list))
 
-export const dataOf = (fold: Fold): Data => materialize(fold).data
+export const dataOf = (fold: FoldedDocument): Data => materialize(fold).data
 
 /** The document of a new session. */
-export const createdFold = (data: Data, actor: ActorId): Fold =>
+export const createdFold = (data: Data, actor: ActorId): FoldedDocument =>
   mutate(EMPTY_FOLD, actor, diff({}, data, { maxDepth: MAX_DEPTH }))?.fold ?? EMPTY_FOLD
 
 /** Decodes a change, and applies it if it is next. An author's changes must be valid. */
-export const receive = (fold: Fold, delta: ChangeDelta): Fold => {
+export const receive = (fold: FoldedDocument, delta: ChangeDelta): FoldedDocument => {
   const { change, hash } = decodeChange(delta.bytes, CHANGE_LIMITS)
   if (readinessOf(fold, change, delta.context) !== 'ready') return fold
   const fault = changeFault(fold, change)
@@ -245,7 +245,7 @@ const edit = (author: Author, step: Step): Mutation | undefined => {
 
 export const play = (actors: readonly ActorId[], steps: readonly Step[]): World => {
   const authors = actors.map((actor): Author => ({ actor, fold: EMPTY_FOLD, read: {}, history: new Map() }))
-  const states: { fold: Fold; history: ReadonlyMap<ChangeHash, ChangeDelta> }[] = []
+  const states: { fold: FoldedDocument; history: ReadonlyMap<ChangeHash, ChangeDelta> }[] = []
   const log = new Map<ChangeHash, ChangeDelta>()
   for (const step of steps) {
     const author = authors[step.by]!

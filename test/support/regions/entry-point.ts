@@ -3,7 +3,7 @@
  * variable SOJOURN_DOOR selects it.
  */
 import { connect } from '@sojourn/client'
-import { type AtOnce, CALL_NAMES } from '@sojourn/core/internal'
+import { CALL_NAMES, type SyncSessionCalls } from '@sojourn/core/internal'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import { listenForClients, type TokenBook } from '@sojourn/server'
 import { openMember } from './member.js'
@@ -12,7 +12,7 @@ import { openMember } from './member.js'
 export const ANYBODY: TokenBook = { check: () => ({ name: 'anybody', scope: 'admin' }) }
 
 /** The synchronous calls, which a client does not have. */
-const AT_ONCE: readonly (keyof AtOnce)[] = ['getNow', 'touchNow', 'replaceNow']
+const AT_ONCE: readonly (keyof SyncSessionCalls)[] = ['getNow', 'touchNow', 'replaceNow']
 
 /** How tests reach the session API, by the project of vitest.config.ts. */
 const { SOJOURN_DOOR } = process.env

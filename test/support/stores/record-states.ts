@@ -1,6 +1,6 @@
 /** Records every state that a record of a store has had, and finds the one that a read returned. */
 import { recordVersion, type SessionKey, versionHash } from '@sojourn/core/internal'
-import type { Reading, RecordStore } from '@sojourn/store'
+import type { RecordRead, RecordStore } from '@sojourn/store'
 import { expect } from 'vitest'
 
 /** The version of a missing record. */
@@ -35,14 +35,14 @@ export const firstState = (): State => ({
 })
 
 /** The latest state that a reading can be. */
-export const placeOf = (history: readonly State[], reading: Reading): number =>
+export const placeOf = (history: readonly State[], reading: RecordRead): number =>
   history.findLastIndex(({ version, sequence, isRefused }) =>
     reading.state === 'held'
       ? !isRefused && version === recordVersion(reading.record) && sequence === reading.sequence
       : !isRefused && reading.state === 'absent' && version === ABSENT,
   )
 
-export const describeReading = (reading: Reading): string =>
+export const describeReading = (reading: RecordRead): string =>
   reading.state === 'held' ? `${recordVersion(reading.record)} at ${reading.sequence}` : reading.state
 
 export const describeStates = (history: readonly State[], from: number): string =>
@@ -54,7 +54,7 @@ export const describeStates = (history: readonly State[], from: number): string 
     .join('; ')
 
 /** Expects that the index agrees with reading all records. */
-export const expectIndex = ({ index, counts }: RecordStore, readings: ReadonlyMap<SessionKey, Reading>): void => {
+export const expectIndex = ({ index, counts }: RecordStore, readings: ReadonlyMap<SessionKey, RecordRead>): void => {
   const held = [...readings].flatMap(([key, reading]) => (reading.state === 'held' ? [{ key, ...reading }] : []))
   const known = [...readings].filter(([, { state }]) => state !== 'absent').map(([key]) => key)
   expect([...index.keys()].flat()).toEqual(known.sort())

@@ -25,7 +25,7 @@ import {
   sessionKey,
   touchSession,
 } from '@sojourn/core/internal'
-import { type Commit, type Committed, type Fsync, type Reading, RecordStore } from '@sojourn/store'
+import { type Commit, type CommitResult, type Fsync, type RecordRead, RecordStore } from '@sojourn/store'
 import { expect } from 'vitest'
 // Internal to its package: the choice of actors.
 import { Actors } from '../../../packages/replica/src/actors.js'
@@ -227,10 +227,10 @@ export class StoreWorld extends StoreMachine {
     decide: (record: SessionRecord | undefined) => DecisionOrRefusal,
     options: Parameters<RecordStore['transact']>[2] = {},
     alsoCorrupt = false,
-  ): Promise<Committed | undefined> {
-    let made: Committed | undefined
+  ): Promise<CommitResult | undefined> {
+    let made: CommitResult | undefined
     let before: SessionRecord | undefined
-    const look = (reading: Reading): DecisionOrRefusal => {
+    const look = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'corrupt' && !alsoCorrupt)
         return { refusal: new SojournError('STORE_CORRUPT', 'it cannot be read') }
       before = reading.state === 'held' ? reading.record : undefined
@@ -282,7 +282,7 @@ export class StoreWorld extends StoreMachine {
    * own state is correct.
    */
   async verify(how: End): Promise<void> {
-    const held = new Map<SessionKey, Reading>()
+    const held = new Map<SessionKey, RecordRead>()
     const lost: State[] = []
     for (const [key, history] of this.histories) {
       const reading = (await this.settled(this.store.read(key)))!
@@ -317,7 +317,7 @@ export class StoreWorld extends StoreMachine {
   async verifyDamaged(rows: ReadonlySet<SessionKey>, isTorn: boolean): Promise<void> {
     const { recovered } = this.store
     const lost: State[] = []
-    const readings = new Map<SessionKey, Reading>()
+    const readings = new Map<SessionKey, RecordRead>()
     // Missing entries at the end of the journal count only if a checkpoint has recorded them.
     if (!isTorn) expect(recovered.lostEntries).toBe(this.unreadable.size)
     for (const [key, history] of this.histories) {
@@ -359,7 +359,7 @@ export class StoreWorld extends StoreMachine {
   }
 
   /** Ends corrupt records, so that the test continues without any. */
-  async #giveUp(readings: ReadonlyMap<SessionKey, Reading>): Promise<void> {
+  async #giveUp(readings: ReadonlyMap<SessionKey, RecordRead>): Promise<void> {
     for (const [key, { state }] of readings) {
       if (state !== 'corrupt') continue
       this.histories.delete(key)

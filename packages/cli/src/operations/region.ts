@@ -3,13 +3,13 @@
  * regions know of the change.
  */
 import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
-import type { AdminRequest, Notice } from '@sojourn/wire'
+import type { AdminRequest, NotifyResult } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
 import { formatTable } from '../terminal/table.js'
 
-const NOTICE_TEXTS: { readonly [notice in Notice]: string } = {
+const NOTICE_TEXTS: { readonly [notice in NotifyResult]: string } = {
   notified: 'knows',
   unreachable: 'cannot be reached, and learns of the change as soon as it is linked',
   refused: 'refused the change, and its log says why',

@@ -13,7 +13,7 @@ import {
   textRule,
   typedOption,
 } from '@sojourn/core/edge'
-import type { GivenOf } from '@sojourn/core/internal'
+import type { InputOf } from '@sojourn/core/internal'
 import { type Fetch, systemFetch } from '@sojourn/net/edge'
 import { CLOCK, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from '../shared-options.js'
 
@@ -56,7 +56,7 @@ export type FetchSettings = Readonly<ReturnType<typeof resolveFetchOptions>>
 const readSettings = settingsReader(FETCH_OPTIONS, 'connect')
 
 /** @throws INVALID_OPTION, which names the option */
-export const resolveFetchOptions = (given: GivenOf<typeof FETCH_OPTIONS>) => {
+export const resolveFetchOptions = (given: InputOf<typeof FETCH_OPTIONS>) => {
   const { url, urls, timeout, ports, ...others } = readSettings(given)
   if ((url === undefined) === (urls === undefined)) refuseOption('url', 'give either `url` or `urls`')
   return {

@@ -15,7 +15,7 @@ export type MaybePromise<T> = T | Promise<T>
  * a value instead of a promise if the answer is in memory, and then throw instead of rejecting.
  * @internal
  */
-export interface AtOnce {
+export interface SyncSessionCalls {
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined>
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined>
   /** @param isAssigned tells assigned objects from edited ones. Default: derived from the option `assigned` */

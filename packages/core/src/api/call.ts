@@ -5,7 +5,7 @@
 
 import type { IsAssigned } from '../document/lineage.js'
 import type { CreateOptions, EndSubjectOptions, ReadOptions, ReplaceOptions } from '../options/options.generated.js'
-import type { AtOnce } from './at-once.js'
+import type { SyncSessionCalls } from './at-once.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
@@ -79,7 +79,7 @@ export class Call {
   }
 
   /** Executes the call synchronously if `sessions` can answer at once. In that case it throws instead of rejecting. */
-  atOnce(sessions: SessionApi & Partial<AtOnce>): unknown {
+  atOnce(sessions: SessionApi & Partial<SyncSessionCalls>): unknown {
     const { name, args, options } = this
     const id = args[0] as string
     if (name === 'get' && sessions.getNow) return sessions.getNow(id, options)

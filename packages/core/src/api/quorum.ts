@@ -22,7 +22,7 @@ export const regionsNeeded = (level: Level, members: number, option: string): nu
 }
 
 /** The answers that a quorum read or write has received so far. Immutable. */
-export interface Tally {
+export interface QuorumTally {
   /** The number of regions that must answer. */
   readonly need: number
   /** The regions that answered, without duplicates, starting with this one. */
@@ -34,10 +34,10 @@ export interface Tally {
 }
 
 /** `open`: keep waiting. `met`: enough regions have answered. `unmet`: too few regions are left to answer. */
-export type Verdict = 'open' | 'met' | 'unmet'
+export type QuorumVerdict = 'open' | 'met' | 'unmet'
 
 /** @param isCorrupt true if this region's record cannot be read, so that only others count */
-export const startTally = (need: number, members: number, self: string, isCorrupt = false): Tally => ({
+export const startTally = (need: number, members: number, self: string, isCorrupt = false): QuorumTally => ({
   need,
   members,
   answered: isCorrupt ? [] : [self],
@@ -45,17 +45,17 @@ export const startTally = (need: number, members: number, self: string, isCorrup
 })
 
 /** Counts the answer of a region. Repeated answers are ignored. */
-export const withAnswer = (tally: Tally, region: string): Tally =>
+export const withAnswer = (tally: QuorumTally, region: string): QuorumTally =>
   tally.answered.includes(region)
     ? tally
     : { ...tally, answered: [...tally.answered, region], failed: tally.failed.filter((r) => r !== region) }
 
-export const withFailure = (tally: Tally, region: string): Tally =>
+export const withFailure = (tally: QuorumTally, region: string): QuorumTally =>
   tally.answered.includes(region) || tally.failed.includes(region)
     ? tally
     : { ...tally, failed: [...tally.failed, region] }
 
-export const verdictOf = (tally: Tally): Verdict =>
+export const verdictOf = (tally: QuorumTally): QuorumVerdict =>
   tally.answered.length >= tally.need ? 'met' : tally.members - tally.failed.length < tally.need ? 'unmet' : 'open'
 
 /**
@@ -63,7 +63,7 @@ export const verdictOf = (tally: Tally): Verdict =>
  * @param isWrite true for a write, which is durable in this region despite the error
  * @param result the result of the write; if it is a session, it is attached to the error
  */
-export const quorumUnmet = (tally: Tally, isWrite: boolean, result?: unknown): SojournError =>
+export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unknown): SojournError =>
   new SojournError(
     'QUORUM_UNMET',
     `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${

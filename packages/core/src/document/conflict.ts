@@ -8,7 +8,7 @@ import { keysIn, POSITION, registersOf, VALUE } from './arrays/list.js'
 import { type Change, compareOpIds, NO_TIME, type OpId } from './automerge/op.js'
 import { type Edit, isMiddlewareField } from './edit.js'
 import { type EditScope, fieldSlotOf, patternOf, ROOT_SCOPE } from './field-slot.js'
-import { type Fold, hasSeen, maxOpOf } from './fold.js'
+import { type FoldedDocument, hasSeen, maxOpOf } from './fold.js'
 import { FoldDraft } from './fold-draft.js'
 import { isList, isMap, type LiveOp, latestTimeIn, type Register, type Registers } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
@@ -72,7 +72,11 @@ export class ConflictSet {
    * Records the edits that are lost when a peer's change is applied: local edits that the peer overwrote without having
    * seen them, and edits of the change itself.
    */
-  detectInChange(before: Fold, after: Fold, { actor: author, deps, startOp, ops, time = NO_TIME }: Change): void {
+  detectInChange(
+    before: FoldedDocument,
+    after: FoldedDocument,
+    { actor: author, deps, startOp, ops, time = NO_TIME }: Change,
+  ): void {
     const unseenHeads = before.heads.filter(({ hash }) => !deps.includes(hash))
     // Counter creations and array conversions have no dependencies, and overwrite nothing.
     if (unseenHeads.length === 0 || (deps.length === 0 && time === NO_TIME)) return
@@ -95,7 +99,7 @@ export class ConflictSet {
   }
 
   /** Records the edits of either side that are lost when two documents are joined. */
-  detectInJoin(ours: Fold, theirs: Fold, joined: Fold): void {
+  detectInJoin(ours: FoldedDocument, theirs: FoldedDocument, joined: FoldedDocument): void {
     for (const side of [ours, theirs]) {
       const isUnseen = (op: LiveOp) => !hasSeen(side === ours ? theirs : ours, op)
       this.#compare([side.registers], [joined.registers], '', 'object', { isUnseen })

@@ -8,7 +8,7 @@ import { encodeChange } from './automerge/change.js'
 import type { ActorId, Change, ChangeHash, OpId } from './automerge/op.js'
 import type { Increment } from './edit.js'
 import { fieldSlotOf, ROOT_SCOPE } from './field-slot.js'
-import type { Fold } from './fold.js'
+import type { FoldedDocument } from './fold.js'
 import { checkIncrementable } from './increment.js'
 import { formatOpId, idOf } from './live.js'
 
@@ -17,7 +17,7 @@ import { formatOpId, idOf } from './live.js'
  * change depends only on the object, the key, and the number of earlier creations. Its actor (writer id) is a hash of
  * the field, and each creation after a deletion is that actor's next change.
  */
-export const counterCreationFor = (fold: Fold, edit: Increment): Change | undefined => {
+export const counterCreationFor = (fold: FoldedDocument, edit: Increment): Change | undefined => {
   const slot = fieldSlotOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT_SCOPE)
   if (slot === undefined || slot.visible !== undefined) return undefined
   const { objects, key } = slot

@@ -12,7 +12,7 @@ import { formatOpId, indexIn, isMap, liveOp, MapNode, TAG_KEY } from './live.js'
 import { isListTag } from './value.js'
 
 /** The changes of an actor that a document includes: all up to `seq`, with operations up to `maxOp`. */
-export interface Seen {
+export interface ActorProgress {
   readonly seq: number
   readonly maxOp: number
 }
@@ -28,15 +28,15 @@ export interface Head {
  * A document without its history, which is enough to write the next change, apply a remote one, and merge with another
  * document. Invariant: the included changes are causally closed, and a prefix of each actor's changes.
  */
-export interface Fold {
-  readonly seen: ReadonlyMap<ActorId, Seen>
+export interface FoldedDocument {
+  readonly seen: ReadonlyMap<ActorId, ActorProgress>
   /** Sorted by hash. */
   readonly heads: readonly Head[]
   /** The fields of the root map. */
   readonly registers: Registers
 }
 
-export const EMPTY_FOLD: Fold = { seen: new Map(), heads: [], registers: new Map() }
+export const EMPTY_FOLD: FoldedDocument = { seen: new Map(), heads: [], registers: new Map() }
 
 /** Valid data is never nested so deeply. */
 export const MAX_MAP_DEPTH = 256
@@ -48,7 +48,7 @@ export type ChangeReadiness = 'ready' | 'known' | 'missing'
 
 /** `ready`: the change can be applied. `known`: it is already included. `missing`: changes that it needs are absent. */
 export const readinessOf = (
-  fold: Fold,
+  fold: FoldedDocument,
   change: Pick<Change, 'actor' | 'seq' | 'ops'>,
   context: ChangeContext,
 ): ChangeReadiness => {
@@ -64,7 +64,7 @@ export const readinessOf = (
  * Returns the reason why a `ready` change is invalid, or undefined. Automerge would fail on such a change, or use
  * unlimited memory for operation numbers that are far ahead.
  */
-export const changeFault = (fold: Fold, change: Change): string | undefined => {
+export const changeFault = (fold: FoldedDocument, change: Change): string | undefined => {
   if (change.ops.length === 0) return 'a change is empty'
   if (change.startOp <= (fold.seen.get(change.actor)?.maxOp ?? 0)) return 'a change uses operation numbers again'
   // This also holds for the creation of a counter, because `readinessOf` has checked that its map was seen.
@@ -104,14 +104,19 @@ const makesList = ({ actor, seq, startOp, ops: [make, tag] }: Change): boolean =
   isListTag(tag.value)
 
 /** Applies a change that is `ready`. */
-export const applyChange = (fold: Fold, change: Change, hash: ChangeHash): Fold => {
+export const applyChange = (fold: FoldedDocument, change: Change, hash: ChangeHash): FoldedDocument => {
   const draft = new FoldDraft(fold.registers, change)
   for (const op of change.ops) draft.apply(op)
   return foldAfterChange(fold, change, hash, draft.finish())
 }
 
 /** Returns the fold after a change, given its new registers. */
-export const foldAfterChange = (fold: Fold, change: Change, hash: ChangeHash, registers: Registers): Fold => {
+export const foldAfterChange = (
+  fold: FoldedDocument,
+  change: Change,
+  hash: ChangeHash,
+  registers: Registers,
+): FoldedDocument => {
   const seen = new Map(fold.seen)
   seen.set(change.actor, { seq: change.seq, maxOp: change.startOp + change.ops.length - 1 })
   const head: Head = { hash, actor: change.actor, seq: change.seq }
@@ -125,7 +130,7 @@ const sortHeads = (heads: Head[]): Head[] =>
  * Merges two documents. An operation that is live on one side, and seen but not live on the other, was overwritten
  * there (the observed-remove rule of Bieniusa et al., "An optimized conflict-free replicated set", 2012).
  */
-export const joinFolds = (a: Fold, b: Fold): Fold => {
+export const joinFolds = (a: FoldedDocument, b: FoldedDocument): FoldedDocument => {
   // The usual case when a region catches up: one side already includes the other.
   if (covers(b, a)) return b
   if (covers(a, b)) return a
@@ -135,7 +140,7 @@ export const joinFolds = (a: Fold, b: Fold): Fold => {
     if (ours === undefined || ours.seq < theirs.seq) seen.set(actor, theirs)
   }
   // A head remains one unless the other side has it and has already built on it.
-  const staysHeadWith = (other: Fold) => (head: Head) =>
+  const staysHeadWith = (other: FoldedDocument) => (head: Head) =>
     (other.seen.get(head.actor)?.seq ?? 0) < head.seq || other.heads.some((h) => h.hash === head.hash)
   const heads = new Map(
     [...a.heads.filter(staysHeadWith(b)), ...b.heads.filter(staysHeadWith(a))].map((h) => [h.hash, h]),
@@ -144,18 +149,23 @@ export const joinFolds = (a: Fold, b: Fold): Fold => {
 }
 
 /** True if a document includes every change of another. */
-export const covers = (fold: Pick<Fold, 'seen'>, other: Pick<Fold, 'seen'>): boolean => {
+export const covers = (fold: Pick<FoldedDocument, 'seen'>, other: Pick<FoldedDocument, 'seen'>): boolean => {
   for (const [actor, { seq }] of other.seen) if ((fold.seen.get(actor)?.seq ?? 0) < seq) return false
   return true
 }
 
-export const maxOpOf = ({ seen }: Fold): number =>
+export const maxOpOf = ({ seen }: FoldedDocument): number =>
   [...seen.values()].reduce((max, { maxOp }) => Math.max(max, maxOp), 0)
 
 /** True if the document includes the operation, even if it has since been overwritten. */
-export const hasSeen = (fold: Fold, op: OpId): boolean => (fold.seen.get(op.actor)?.maxOp ?? 0) >= op.counter
+export const hasSeen = (fold: FoldedDocument, op: OpId): boolean => (fold.seen.get(op.actor)?.maxOp ?? 0) >= op.counter
 
-const joinMaps = (ours: Registers, ourFold: Fold, theirs: Registers, theirFold: Fold): Registers => {
+const joinMaps = (
+  ours: Registers,
+  ourFold: FoldedDocument,
+  theirs: Registers,
+  theirFold: FoldedDocument,
+): Registers => {
   const registers = new Map<string, Register>()
   for (const key of new Set([...ours.keys(), ...theirs.keys()])) {
     const joined = joinRegisters(ours.get(key) ?? [], ourFold, theirs.get(key) ?? [], theirFold)
@@ -164,7 +174,12 @@ const joinMaps = (ours: Registers, ourFold: Fold, theirs: Registers, theirFold: 
   return registers
 }
 
-const joinRegisters = (ours: Register, ourFold: Fold, theirs: Register, theirFold: Fold): Register => {
+const joinRegisters = (
+  ours: Register,
+  ourFold: FoldedDocument,
+  theirs: Register,
+  theirFold: FoldedDocument,
+): Register => {
   const joined: LiveOp[] = []
   for (const op of ours) {
     const counterpart = theirs.find((other) => compareOpIds(op, other) === 0)
@@ -177,7 +192,7 @@ const joinRegisters = (ours: Register, ourFold: Fold, theirs: Register, theirFol
   return reconcileConversions(joined.sort(compareOpIds))
 }
 
-const joinSameOp = (ours: LiveOp, ourFold: Fold, theirs: LiveOp, theirFold: Fold): LiveOp => {
+const joinSameOp = (ours: LiveOp, ourFold: FoldedDocument, theirs: LiveOp, theirFold: FoldedDocument): LiveOp => {
   if (!isMap(ours) || !isMap(theirs)) return joinIncrements(ours, ourFold, theirs, theirFold)
   const { isFresh, end, registers, overwritten } = ours.value
   const joined = joinMaps(registers, ourFold, theirs.value.registers, theirFold)
@@ -194,7 +209,7 @@ const joinInitialValues = (ours: SummaryMap, theirs: SummaryMap): SummaryMap => 
 }
 
 /** Takes each actor's sum from the side that has seen more of that actor's changes. */
-const joinIncrements = (ours: LiveOp, ourFold: Fold, theirs: LiveOp, theirFold: Fold): LiveOp => {
+const joinIncrements = (ours: LiveOp, ourFold: FoldedDocument, theirs: LiveOp, theirFold: FoldedDocument): LiveOp => {
   if (ours.increments === undefined && theirs.increments === undefined) return ours
   const increments = new Map<ActorId, number>()
   for (const actor of new Set([...(ours.increments?.keys() ?? []), ...(theirs.increments?.keys() ?? [])])) {

@@ -22,7 +22,7 @@ import {
   scopeOf,
 } from './field-slot.js'
 import { counterCreationFor } from './first-increment.js'
-import { applyChange, type ChangeContext, type Fold, foldAfterChange, maxOpOf } from './fold.js'
+import { applyChange, type ChangeContext, type FoldedDocument, foldAfterChange, maxOpOf } from './fold.js'
 import { idOf, latestTimeIn, type Registers, singleValueIn } from './live.js'
 import { keysOf } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
@@ -37,7 +37,7 @@ export interface ChangeDelta {
 }
 
 export interface Mutation {
-  readonly fold: Fold
+  readonly fold: FoldedDocument
   readonly changes: readonly ChangeDelta[]
 }
 
@@ -60,7 +60,7 @@ export interface MutateOptions {
  * @throws INVALID_DATA if an increment applies to a value that is not an integer
  */
 export const mutate = (
-  fold: Fold,
+  fold: FoldedDocument,
   actor: ActorId,
   edits: readonly Edit[],
   options: MutateOptions = {},
@@ -81,7 +81,7 @@ export const mutate = (
  * that create missing counters (first-increment.ts), and those that convert arrays to lists (arrays/conversion.ts).
  */
 const writeChange = (
-  fold: Fold,
+  fold: FoldedDocument,
   actor: ActorId,
   edits: readonly Edit[],
   options: MutateOptions,
@@ -126,7 +126,7 @@ const writeChange = (
 }
 
 /** Returns the data after the edits if it must be written whole: an edit asks for that, or it is already one value. */
-const wholeDataAfter = ({ registers }: Fold, edits: readonly Edit[]): Data | undefined => {
+const wholeDataAfter = ({ registers }: FoldedDocument, edits: readonly Edit[]): Data | undefined => {
   const [first] = edits
   if (first?.kind === 'whole') return fromScalar(first.value) as Data
   const whole = first && singleValueIn(registers)
@@ -143,7 +143,7 @@ interface PendingConversion {
 
 /** Returns the conversion of the first array that the edits change by element and that is not yet a list. */
 const nextConversion = (
-  fold: Fold,
+  fold: FoldedDocument,
   edits: readonly Edit[],
   scope: EditScope,
   maxKeyBytes: number | undefined,

@@ -5,7 +5,7 @@
 
 import { createIndexFinder, elementsOf, keysIn, registersOf, VALUE } from './arrays/list.js'
 import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
-import type { Fold } from './fold.js'
+import type { FoldedDocument } from './fold.js'
 import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './identity.js'
 import { isList, isMap, type LiveMap, type Registers, singleValueIn } from './live.js'
 import { type Data, fromScalar, isShareable, mutableCopy, type Value } from './value.js'
@@ -19,7 +19,7 @@ export interface View {
 }
 
 /** Builds the view of a document from scratch. */
-export const materialize = (fold: Fold): View => {
+export const materialize = (fold: FoldedDocument): View => {
   const whole = singleValueIn(fold.registers)
   if (whole) {
     const data = fromScalar(whole) as Data
@@ -115,7 +115,7 @@ const objectOf = (maps: readonly LiveMap[], state: BuildState): Data => {
 }
 
 /** Builds the view of `after` from that of `before`, sharing unchanged parts. Undefined if all data is one value. */
-export const deriveView = (view: View, before: Fold, after: Fold): View | undefined => {
+export const deriveView = (view: View, before: FoldedDocument, after: FoldedDocument): View | undefined => {
   if (singleValueIn(before.registers) || singleValueIn(after.registers)) return undefined
   const state = { shareable: true }
   const data = deriveObject(view.data, before.registers, after.registers, state)
@@ -167,7 +167,7 @@ const elementCacheOf = (array: Value | undefined, before: readonly LiveMap[] | u
 }
 
 /** A field that a fast path (encoded/splice.ts) has set to a scalar. No object on its path consists of merged maps. */
-export interface FieldSet {
+export interface FieldAssignment {
   /** Keys from the top down. */
   readonly path: readonly string[]
   readonly value: Scalar
@@ -176,7 +176,7 @@ export interface FieldSet {
 }
 
 /** Returns the view with these fields set, without consulting the document. */
-export const setInView = (view: View, sets: readonly FieldSet[]): View => {
+export const setInView = (view: View, sets: readonly FieldAssignment[]): View => {
   let { data, shareable } = view
   for (const { path, value, id } of sets) {
     const visible = fromScalar(value)

@@ -8,7 +8,7 @@
 
 import { KEY_BYTES } from '../api/session-id.js'
 import { withParts } from '../record/compact-record.js'
-import type { EndedRecord, LiveRecord, OtherParts, SessionRecord } from '../record/record.js'
+import type { EndedRecord, LiveRecord, SessionRecord, UnknownParts } from '../record/record.js'
 import type { Stamp } from '../record/stamp.js'
 import type { Identity, SubjectHash } from './identity.js'
 
@@ -43,7 +43,7 @@ const loginPart = ({ time, count, actor }: Stamp, session: ProviderSession): Uin
   return new Uint8Array(bytes.buffer)
 }
 
-const withPart = (others: OtherParts | undefined, tag: number, bytes: Uint8Array): OtherParts =>
+const withPart = (others: UnknownParts | undefined, tag: number, bytes: Uint8Array): UnknownParts =>
   new Map([...(others ?? []), [tag, bytes] as const].sort(([a], [b]) => a - b))
 
 export const withProviderSession = (record: LiveRecord, session: ProviderSession | undefined): LiveRecord => {
@@ -64,7 +64,7 @@ export const providerSessionOf = ({
   others,
 }: {
   readonly identity?: Identity
-  readonly others?: OtherParts
+  readonly others?: UnknownParts
 }): ProviderSession | undefined => {
   const part = others?.get(LOGIN_TAG)
   const { authentication } = identity ?? {}

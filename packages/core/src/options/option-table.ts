@@ -33,7 +33,7 @@ type RequiredKeys<T extends Options> = {
 type Given<O> = O extends OptionRule<infer G, unknown> ? G : never
 
 /** The type of the options that a caller gives. */
-export type GivenOf<T extends Options> = { readonly [K in RequiredKeys<T>]: Given<T[K]> } & {
+export type InputOf<T extends Options> = { readonly [K in RequiredKeys<T>]: Given<T[K]> } & {
   readonly [K in Exclude<keyof T, RequiredKeys<T>>]?: Given<T[K]> | undefined
 }
 
@@ -86,8 +86,8 @@ export const shared = <Given, Setting, R extends boolean>(
 export const limit = (fallback: number, about: string, max?: number): Option<number, number, false> =>
   option(wholeNumberRule(1, max), fallback, about)
 
-const groupRule = <T extends Options>(options: T): OptionRule<GivenOf<T>, SettingsOf<T>> => ({
-  ...tableRule<GivenOf<T>>(optionTable<Options>(options)),
+const groupRule = <T extends Options>(options: T): OptionRule<InputOf<T>, SettingsOf<T>> => ({
+  ...tableRule<InputOf<T>>(optionTable<Options>(options)),
   read: (given) => readOptions(options, given),
 })
 
@@ -96,7 +96,7 @@ export const group = <T extends Options>(
   options: T,
   about = '',
   named?: string,
-): Option<GivenOf<T>, SettingsOf<T>, false> => ({
+): Option<InputOf<T>, SettingsOf<T>, false> => ({
   ...groupRule(options),
   about,
   fallback: {},
@@ -110,14 +110,14 @@ export const optionalGroup = <T extends Options>(
   options: T,
   about: string,
   otherwise: string,
-): Option<GivenOf<T>, SettingsOf<T> | undefined, false> => optional(groupRule(options), about, otherwise)
+): Option<InputOf<T>, SettingsOf<T> | undefined, false> => optional(groupRule(options), about, otherwise)
 
 /** The options of a group, if this is one. */
 export const optionsOfGroup = ({ inside }: Option): Options | undefined =>
   inside && (Object.fromEntries(inside.rules) as unknown as Options)
 
 /** Converts checked options to settings. */
-export const readOptions = <T extends Options>(options: T, given: NoInfer<GivenOf<T>>): SettingsOf<T> =>
+export const readOptions = <T extends Options>(options: T, given: NoInfer<InputOf<T>>): SettingsOf<T> =>
   Object.fromEntries(
     Object.entries(options).map(([name, declared]) => [name, readOption(declared, given[name as keyof typeof given])]),
   ) as SettingsOf<T>
@@ -127,7 +127,7 @@ const readOption = (option: Option, given: unknown): unknown => {
   return value === undefined || option.read === undefined ? value : option.read(value as never)
 }
 
-export const defaultsOf = <T extends Options>(options: T): SettingsOf<T> => readOptions(options, {} as GivenOf<T>)
+export const defaultsOf = <T extends Options>(options: T): SettingsOf<T> => readOptions(options, {} as InputOf<T>)
 
 /**
  * Returns a function that checks options and converts them to settings.
@@ -138,7 +138,7 @@ export const settingsReader = <T extends Options>(
   options: T,
   owner: string,
   elsewhere?: { readonly [name: string]: string },
-): ((given: GivenOf<T>) => SettingsOf<T>) => {
+): ((given: InputOf<T>) => SettingsOf<T>) => {
   const table: OptionTable = optionTable<Options>(options, elsewhere)
   return (given) => {
     checkOptions(given, table, owner)

@@ -13,7 +13,7 @@ import { type Authentication, type Identity, readAuthentication, writeAuthentica
 import type { Limits } from '../options/limits.js'
 import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
 import { END_REASONS } from './lifetime.js'
-import type { OtherParts, SessionRecord } from './record.js'
+import type { SessionRecord, UnknownParts } from './record.js'
 import { MAX_STAMP_COUNT, type Stamp } from './stamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
@@ -94,14 +94,14 @@ export const sliceEncodedParts = (
 
 const partWriter = new ByteWriter(1024)
 
-const otherPartsToWrite = (record: SessionRecord): OtherParts | undefined => {
+const otherPartsToWrite = (record: SessionRecord): UnknownParts | undefined => {
   const credentials = record.kind === 'live' ? record.identity?.credentials : undefined
   const earlier = credentials && splitCredentials(credentials).earlier
   if (earlier === undefined) return record.others
   return new Map([...(record.others ?? []), [EARLIER_CREDENTIALS_TAG, earlier] as const].sort(([a], [b]) => a - b))
 }
 
-const writeOtherParts = (out: ByteWriter, others: OtherParts | undefined): void => {
+const writeOtherParts = (out: ByteWriter, others: UnknownParts | undefined): void => {
   for (const [tag, bytes] of others ?? []) out.uint(tag).bytes(bytes)
 }
 
@@ -152,7 +152,7 @@ interface OptionalParts {
   credentials?: Credentials
   cutoff?: Cutoff
   /** Parts of a newer version. */
-  others?: OtherParts
+  others?: UnknownParts
 }
 
 type PartReaders = { readonly [tag: number]: (reader: ByteReader) => OptionalParts }

@@ -4,21 +4,21 @@
  */
 
 import { decodeDocument, decodeFrontier, forEachHeadWord } from '../document/encoded/codec.js'
-import type { Fold } from '../document/fold.js'
+import type { FoldedDocument } from '../document/fold.js'
 import type { Identity } from '../logins/identity.js'
 import { sliceEncodedParts } from './codec.js'
 import type { IdleDeadline, LifetimeLimit } from './lifetime.js'
-import type { Frontier, LiveRecord, OtherParts, SessionRecord } from './record.js'
+import type { Frontier, LiveRecord, SessionRecord, UnknownParts } from './record.js'
 
 /** Caches the last decoded document, because a transaction reads it several times. */
-let lastDecoded: { readonly bytes: Uint8Array; readonly document: Fold } | undefined
+let lastDecoded: { readonly bytes: Uint8Array; readonly document: FoldedDocument } | undefined
 
 /** The parts of a record besides its document. */
 export interface RecordParts {
   readonly idle: IdleDeadline
   readonly limit: LifetimeLimit
   readonly identity?: Identity | undefined
-  readonly others?: OtherParts | undefined
+  readonly others?: UnknownParts | undefined
 }
 
 export class CompactRecord implements LiveRecord {
@@ -26,7 +26,7 @@ export class CompactRecord implements LiveRecord {
   readonly idle: IdleDeadline
   readonly limit: LifetimeLimit
   declare readonly identity?: Identity
-  declare readonly others?: OtherParts
+  declare readonly others?: UnknownParts
   /** The encoded document, which was validated before. */
   readonly bytes: Uint8Array
 
@@ -44,7 +44,7 @@ export class CompactRecord implements LiveRecord {
   }
 
   /** Decoded at each access, unless it is the most recently decoded document. */
-  get document(): Fold {
+  get document(): FoldedDocument {
     if (lastDecoded?.bytes !== this.bytes) lastDecoded = { bytes: this.bytes, document: decodeDocument(this.bytes) }
     return lastDecoded.document
   }
@@ -66,7 +66,7 @@ export const compactRecordOf = (record: SessionRecord, encoded: Uint8Array): Ses
   return new CompactRecord(bytes, { idle, limit, identity, others })
 }
 
-export const liveRecord = (document: Fold, { idle, limit, identity, others }: RecordParts): LiveRecord => ({
+export const liveRecord = (document: FoldedDocument, { idle, limit, identity, others }: RecordParts): LiveRecord => ({
   kind: 'live',
   document,
   idle,

@@ -13,7 +13,7 @@ import { spliceText } from '../document/encoded/text.js'
 import { ROOT_SCOPE } from '../document/field-slot.js'
 import { type ChangeDelta, type MutateOptions, mutate } from '../document/mutate.js'
 import type { Data } from '../document/value.js'
-import type { FieldSet } from '../document/view.js'
+import type { FieldAssignment } from '../document/view.js'
 import { SojournError } from '../errors/errors.js'
 import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from '../logins/identity.js'
 import { providerSubjectOf, withProviderSession } from '../logins/provider-session.js'
@@ -28,7 +28,7 @@ import {
   type Renewal,
   renewIdleDeadline,
 } from './lifetime.js'
-import { type Merge, type MergeContext, mergeItem, mergeRecord } from './merge.js'
+import { type MergeContext, type MergeResult, mergeItem, mergeRecord } from './merge.js'
 import { type DocumentFormat, frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads } from './record.js'
 import { nextStamp } from './stamp.js'
 
@@ -49,7 +49,7 @@ export interface Decision {
   /** The bytes of `next`, if they are known. */
   readonly encoded?: Uint8Array | undefined
   /** The fields that were set, if they suffice to update the cached data (the view) without decoding the document. */
-  readonly sets?: readonly FieldSet[] | undefined
+  readonly sets?: readonly FieldAssignment[] | undefined
   /** For `end`: true if the session was live. */
   readonly wasVisible?: boolean
   /** For a delta from a peer: it builds on missing changes, so the whole record must be requested. */
@@ -171,7 +171,7 @@ const toFormat1 = (edit: Edit): Edit => {
 interface EditedRecord {
   readonly record: LiveRecord
   readonly changes: readonly ChangeDelta[]
-  readonly sets?: readonly FieldSet[]
+  readonly sets?: readonly FieldAssignment[]
 }
 
 /** A smaller change cannot create a list that is large enough to matter. */
@@ -261,7 +261,7 @@ export const applyRecord = (
 
 const decisionAfterMerge = (
   current: SessionRecord | undefined,
-  { record: next, encoded, sets, conflicts }: Merge & { readonly kind: 'merged' },
+  { record: next, encoded, sets, conflicts }: MergeResult & { readonly kind: 'merged' },
   now: number,
   item: Item | undefined,
 ): Decision => {

@@ -11,10 +11,10 @@ import { type End, type IdleDeadline, joinEnds, joinIdleDeadlines, joinLimits, t
 import {
   frontierOf,
   type LiveRecord,
-  type OtherParts,
   type SessionRecord,
   sameLimit,
   sameOtherParts,
+  type UnknownParts,
 } from './record.js'
 import { compareStamps } from './stamp.js'
 
@@ -64,7 +64,7 @@ const joinLifetimes = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {
 }
 
 /** Joins the parts that this version does not interpret. For each tag, the larger bytes win. */
-const joinOtherParts = (a: OtherParts | undefined, b: OtherParts | undefined): OtherParts | undefined => {
+const joinOtherParts = (a: UnknownParts | undefined, b: UnknownParts | undefined): UnknownParts | undefined => {
   if (a === undefined || b === undefined) return a ?? b
   const joined = new Map(a)
   for (const [tag, bytes] of b) {

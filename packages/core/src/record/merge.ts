@@ -10,7 +10,7 @@ import { applyChange, changeFault, covers, readinessOf } from '../document/fold.
 import type { ChangeDelta } from '../document/mutate.js'
 import { segmentFault } from '../document/pointer.js'
 import { scalarFault } from '../document/value.js'
-import type { FieldSet } from '../document/view.js'
+import type { FieldAssignment } from '../document/view.js'
 import { isSojournError, SojournError } from '../errors/errors.js'
 import { decodeRecord, type RecordLimits } from './codec.js'
 import { CompactRecord, withIdleDeadline } from './compact-record.js'
@@ -24,7 +24,7 @@ import type { Stamp } from './stamp.js'
  * The result of a merge. `known`: nothing changes. `merged`: there is a new record. `missing`: the item depends on
  * changes that have not arrived. `refused`: the item comes from a wrong clock, or exceeds this region's limits.
  */
-export type Merge =
+export type MergeResult =
   | { readonly kind: 'known' }
   | {
       readonly kind: 'merged'
@@ -32,7 +32,7 @@ export type Merge =
       /** The bytes of the record, if they were received. */
       readonly encoded?: Uint8Array
       /** The fields that the only change has set, if it was applied to the encoded document. */
-      readonly sets?: readonly FieldSet[] | undefined
+      readonly sets?: readonly FieldAssignment[] | undefined
       readonly conflicts?: readonly Conflict[] | undefined
     }
   | { readonly kind: 'missing' }
@@ -44,16 +44,16 @@ export interface MergeContext {
   readonly now: number
 }
 
-const KNOWN: Merge = { kind: 'known' }
-const MISSING: Merge = { kind: 'missing' }
-const REFUSED: Merge = { kind: 'refused' }
+const KNOWN: MergeResult = { kind: 'known' }
+const MISSING: MergeResult = { kind: 'missing' }
+const REFUSED: MergeResult = { kind: 'refused' }
 
 /** Limits for one change. Changes that fit into a record are below them. */
 const MAX_OPS = 16_384
 const MAX_DEPS = 1_024
 
 /** Merges a commit into a record. @throws CHANGE_INVALID, RECORD_INVALID for an invalid item */
-export const mergeItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Merge => {
+export const mergeItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): MergeResult => {
   if (item.type === 'record') {
     if (item.record.length > context.limits.maxRecordBytes) return REFUSED
     const theirs = decodeRecord(item.record, context.limits)
@@ -76,7 +76,7 @@ export const mergeRecord = (
   current: SessionRecord | undefined,
   theirs: SessionRecord,
   { now }: MergeContext,
-): Merge => {
+): MergeResult => {
   if (stampedPartsOf(theirs).some((stamped) => isFarAhead(stamped, now))) return REFUSED
   // Expired records are accepted too, and purged soon. If this region acknowledged a peer's writes without storing
   // them, the peer would never send them again.
@@ -112,7 +112,7 @@ const stampedPartsOf = (record: SessionRecord): readonly { readonly stamp: Stamp
 
 interface ChangedRecord {
   readonly record: LiveRecord
-  readonly sets?: readonly FieldSet[]
+  readonly sets?: readonly FieldAssignment[]
   readonly conflicts?: readonly Conflict[] | undefined
 }
 

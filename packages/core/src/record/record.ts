@@ -3,7 +3,7 @@
  * has ended. This file has the types, and says when a record is live and when two records are equal.
  */
 import { hash } from 'node:crypto'
-import type { Fold } from '../document/fold.js'
+import type { FoldedDocument } from '../document/fold.js'
 import { isMap, type Registers } from '../document/live.js'
 import { isFormat2Scalar } from '../document/value.js'
 import { type Cutoff, cutoffText, sameCutoff } from '../logins/cutoff.js'
@@ -12,17 +12,17 @@ import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
 import { compareStamps, stampText } from './stamp.js'
 
 /** Parts that a newer version wrote, ordered by tag. They are kept unread; in a merge, the larger bytes win. */
-export type OtherParts = ReadonlyMap<number, Uint8Array>
+export type UnknownParts = ReadonlyMap<number, Uint8Array>
 
 /** The version of a document: how many changes of each writer it includes (`seen`), and the latest ones (`heads`). */
-export type Frontier = Pick<Fold, 'seen' | 'heads'>
+export type Frontier = Pick<FoldedDocument, 'seen' | 'heads'>
 
 /** A session that was not ended. It may be expired. */
 export interface LiveRecord {
   readonly kind: 'live'
-  readonly others?: OtherParts
+  readonly others?: UnknownParts
   /** In a {@link CompactRecord}, this is a getter that a spread does not copy: use `withParts`. */
-  readonly document: Fold
+  readonly document: FoldedDocument
   /** Set if the frontier can be read without decoding the whole document. */
   readonly frontier?: Frontier
   /** The idle timeout and its deadline, which each use renews. */
@@ -36,7 +36,7 @@ export interface LiveRecord {
 /** A tombstone, without data. Later changes to the session are dropped. */
 export interface EndedRecord {
   readonly kind: 'ended'
-  readonly others?: OtherParts
+  readonly others?: UnknownParts
   readonly end: End
   /** Set if this record is not a session, but stores a user's "log out everywhere": see {@link Cutoff}. */
   readonly cutoff?: Cutoff
@@ -44,13 +44,13 @@ export interface EndedRecord {
 
 export type SessionRecord = LiveRecord | EndedRecord
 
-export const sameOtherParts = (a: OtherParts | undefined, b: OtherParts | undefined): boolean =>
+export const sameOtherParts = (a: UnknownParts | undefined, b: UnknownParts | undefined): boolean =>
   a === b || (a?.size === b?.size && [...(a ?? [])].every(([tag, bytes]) => sameBytes(bytes, b?.get(tag))))
 
 const sameBytes = (a: Uint8Array, b: Uint8Array | undefined): boolean => b !== undefined && Buffer.compare(a, b) === 0
 
 /** Serializes unknown parts for the record's version hash. Empty if there are none. */
-export const otherPartsText = (others: OtherParts | undefined): string =>
+export const otherPartsText = (others: UnknownParts | undefined): string =>
   [...(others ?? [])].map(([tag, bytes]) => ` ${tag}:${Buffer.from(bytes).toString('hex')}`).join('')
 
 export const sameLimit = (a: LifetimeLimit, b: LifetimeLimit): boolean =>

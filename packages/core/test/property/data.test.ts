@@ -1,5 +1,5 @@
 /** The values that session data may contain, and how they survive storage and replication. */
-import type { Data, Fold } from '@sojourn/core/internal'
+import type { Data, FoldedDocument } from '@sojourn/core/internal'
 import {
   decodeChange,
   diff,
@@ -209,7 +209,7 @@ describe('invalid session data', () => {
 })
 
 describe('valid session data', () => {
-  const travelled = (data: Data): Fold => {
+  const travelled = (data: Data): FoldedDocument => {
     const { changes } = mutate(EMPTY_FOLD, ACTOR, editsFor(data, OPTIONS)) ?? { changes: [] }
     return changes.reduce(receive, EMPTY_FOLD)
   }

@@ -1,5 +1,14 @@
 /** Convergence of records when deltas are lost, repeated and reordered. */
-import type { ActorId, ChangeDelta, Data, End, Fold, IdleDeadline, Op, SessionRecord } from '@sojourn/core/internal'
+import type {
+  ActorId,
+  ChangeDelta,
+  Data,
+  End,
+  FoldedDocument,
+  IdleDeadline,
+  Op,
+  SessionRecord,
+} from '@sojourn/core/internal'
 import {
   applyChange,
   changeFault,
@@ -125,7 +134,7 @@ class Replica {
   }
 }
 
-const edited = (fold: Fold, actor: ActorId, step: Step) => {
+const edited = (fold: FoldedDocument, actor: ActorId, step: Step) => {
   const base = dataOf(fold)
   const whole = step.kind === 'set' && step.whole ? pointerTo(step.path) : undefined
   const isAssigned = (_next: object, _base: object, path: string) => path === whole
@@ -199,7 +208,7 @@ const witnessed = ({ origin, log }: ReturnType<typeof run>): SessionRecord => {
 
 describe('readiness of received changes', () => {
   const [a, b, c] = ['0a', '0b', '0c'].map((byte) => byte.repeat(16)) as [ActorId, ActorId, ActorId]
-  const fold: Fold = {
+  const fold: FoldedDocument = {
     heads: [],
     registers: new Map(),
     seen: new Map([

@@ -1,5 +1,13 @@
 /** Views that are updated incrementally, compared with views that are built from scratch. */
-import { type Data, deriveView, type Fold, isPlainObject, materialize, mutate, type View } from '@sojourn/core/internal'
+import {
+  type Data,
+  deriveView,
+  type FoldedDocument,
+  isPlainObject,
+  materialize,
+  mutate,
+  type View,
+} from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { mapWorlds } from '../../../../test/support/documents/map-worlds.js'
@@ -52,7 +60,7 @@ describe('incremental views', () => {
   test('[CONV-1] deriveView stays correct when each of many views is derived from the previous one', () => {
     fc.assert(
       fc.property(mapWorlds(10), ({ states }) => {
-        let last: { readonly fold: Fold; readonly view: View } | undefined
+        let last: { readonly fold: FoldedDocument; readonly view: View } | undefined
         for (const { fold } of states) {
           const view = (last && deriveView(last.view, last.fold, fold)) ?? materialize(fold)
           expectSame(view, materialize(fold))

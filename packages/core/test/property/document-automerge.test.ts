@@ -1,6 +1,6 @@
 /** Automerge builds the same document as Sojourn from the same changes. */
 import * as A from '@automerge/automerge'
-import type { ChangeDelta, ChangeHash, Fold, LiveOp, Registers, Scalar } from '@sojourn/core/internal'
+import type { ChangeDelta, ChangeHash, FoldedDocument, LiveOp, Registers, Scalar } from '@sojourn/core/internal'
 import { decodeChange, EMPTY_FOLD, isMap, liveValue } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -44,7 +44,7 @@ const expectMap = (registers: Registers, backend: Backend, object: string, path:
 
 const nameOf = ({ counter, actor }: LiveOp): string => `${counter}@${actor}`
 
-const expectAgreement = (fold: Fold, doc: Doc): void => {
+const expectAgreement = (fold: FoldedDocument, doc: Doc): void => {
   expect(A.getHeads(doc).sort()).toEqual(fold.heads.map((head) => head.hash))
   // Not the values of the handle: it follows Automerge's patches, and in 3.5 those omit the increments of a counter
   // that a deletion uncovers. Automerge's own state, shown after loading it again, is right.

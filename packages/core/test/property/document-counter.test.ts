@@ -1,5 +1,5 @@
 /** Counters: concurrent increments, conflicts with assignments, and the limits of safe integers. */
-import type { Data, Edit, Fold, SessionRecord } from '@sojourn/core/internal'
+import type { Data, Edit, FoldedDocument, SessionRecord } from '@sojourn/core/internal'
 import {
   decodeChange,
   decodeRecord,
@@ -31,12 +31,13 @@ import { runs } from '../../../../test/support/runs.js'
 const ACTOR = '0a'.repeat(16)
 const OPTIONS = { maxDepth: MAX_DEPTH }
 
-const written = (fold: Fold, actor: string, edits: readonly Edit[]): Fold => mutate(fold, actor, edits)?.fold ?? fold
+const written = (fold: FoldedDocument, actor: string, edits: readonly Edit[]): FoldedDocument =>
+  mutate(fold, actor, edits)?.fold ?? fold
 
-const counted = (fold: Fold, actor: string, path: readonly string[], by: number): Fold =>
+const counted = (fold: FoldedDocument, actor: string, path: readonly string[], by: number): FoldedDocument =>
   written(fold, actor, incrementEdits(dataOf(fold), pointerTo(path), by))
 
-const recordOf = (document: Fold): SessionRecord =>
+const recordOf = (document: FoldedDocument): SessionRecord =>
   newRecordOf(document, ACTOR, { now: 0, idleMs: 1_000, lifeMs: 1_000 })
 
 describe('increments', () => {
@@ -229,7 +230,7 @@ describe('increments', () => {
   test('[DOC-3] an increment stays fast when a peer reports that the counter was created 2^50 times', () => {
     const { changes } = mutate(EMPTY_FOLD, ACTOR, incrementEdits({}, '/n', 1))!
     const counter = decodeChange(changes[0]!.bytes, CHANGE_LIMITS).change.actor
-    const claimed: Fold = { ...EMPTY_FOLD, seen: new Map([[counter, { seq: 2 ** 50, maxOp: 1 }]]) }
+    const claimed: FoldedDocument = { ...EMPTY_FOLD, seen: new Map([[counter, { seq: 2 ** 50, maxOp: 1 }]]) }
     expect(dataOf(counted(claimed, ACTOR, ['n'], 5))).toEqual({ n: 5 })
   })
 })

@@ -1,5 +1,5 @@
 /** Saving an object as the edits between two versions of it, and how concurrent edits merge. */
-import type { Data, Edit, Fold } from '@sojourn/core/internal'
+import type { Data, Edit, FoldedDocument } from '@sojourn/core/internal'
 import { diff, isPlainObject, joinFolds, mutate, sameValue } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -21,9 +21,10 @@ import { runs } from '../../../../test/support/runs.js'
 const OPTIONS = { maxDepth: MAX_DEPTH }
 const tree = dataTrees(awkwardKey)
 
-const written = (fold: Fold, actor: string, edits: readonly Edit[]): Fold => mutate(fold, actor, edits)?.fold ?? fold
+const written = (fold: FoldedDocument, actor: string, edits: readonly Edit[]): FoldedDocument =>
+  mutate(fold, actor, edits)?.fold ?? fold
 /** Saves `next` as an author who has read `base`. */
-const saved = (fold: Fold, actor: string, base: Data, next: Data): Fold =>
+const saved = (fold: FoldedDocument, actor: string, base: Data, next: Data): FoldedDocument =>
   written(fold, actor, diff(base, next, OPTIONS))
 
 /**

@@ -1,5 +1,5 @@
 /** A fold (the merged state of a document) depends only on the set of its changes, not on how they arrived. */
-import type { ChangeDelta, Fold } from '@sojourn/core/internal'
+import type { ChangeDelta, FoldedDocument } from '@sojourn/core/internal'
 import { decodeChange, EMPTY_FOLD, joinFolds, MapNode, readinessOf } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -12,7 +12,7 @@ import { runs } from '../../../../test/support/runs.js'
 const worlds = (maxSteps: number): fc.Arbitrary<World> => fc.oneof(anyWorlds(maxSteps), mapWorlds(maxSteps / 5))
 
 /** All maps of a document, at any depth. */
-const nodesOf = (registers: Fold['registers']): MapNode[] =>
+const nodesOf = (registers: FoldedDocument['registers']): MapNode[] =>
   [...registers.values()]
     .flat()
     .flatMap(({ value }) => (value instanceof MapNode ? [value, ...nodesOf(value.registers)] : []))
@@ -74,7 +74,11 @@ describe('documents without history (folds)', () => {
     const three = fc.tuple(fc.nat(999), fc.nat(999), fc.nat(999))
     fc.assert(
       fc.property(worlds(40), three, ({ states }, picks) => {
-        const [a, b, c] = picks.map((pick) => states[pick % states.length]!.fold) as [Fold, Fold, Fold]
+        const [a, b, c] = picks.map((pick) => states[pick % states.length]!.fold) as [
+          FoldedDocument,
+          FoldedDocument,
+          FoldedDocument,
+        ]
         const ab = joinFolds(a, b)
         expect(joinFolds(b, a)).toEqual(ab)
         expect(joinFolds(a, { ...a })).toEqual(a)
@@ -110,5 +114,5 @@ describe('documents without history (folds)', () => {
   })
 })
 
-const isReady = (fold: Fold, { bytes, context }: ChangeDelta): boolean =>
+const isReady = (fold: FoldedDocument, { bytes, context }: ChangeDelta): boolean =>
   readinessOf(fold, decodeChange(bytes, CHANGE_LIMITS).change, context) === 'ready'

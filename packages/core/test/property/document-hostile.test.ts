@@ -1,5 +1,5 @@
 /** The CPU time for reading and editing documents that a peer has crafted to be expensive. */
-import type { Change, Fold, LiveOp, LiveRecord, Op } from '@sojourn/core/internal'
+import type { Change, FoldedDocument, LiveOp, LiveRecord, Op } from '@sojourn/core/internal'
 import {
   applyChange,
   changeFault,
@@ -36,9 +36,9 @@ const map = (counter: number, fields: Readonly<Record<string, readonly LiveOp[]>
   value: new MapNode(new Map(Object.entries(fields)), true, end),
 })
 /** A document as a peer sends it. */
-const received = (fields: Readonly<Record<string, readonly LiveOp[]>>): Fold => {
+const received = (fields: Readonly<Record<string, readonly LiveOp[]>>): FoldedDocument => {
   const seen = new Map([[A, { seq: 1, maxOp: MANY }]])
-  const document: Fold = { seen, heads: [], registers: new Map(Object.entries(fields)) }
+  const document: FoldedDocument = { seen, heads: [], registers: new Map(Object.entries(fields)) }
   return (decodeRecord(encodeRecord({ kind: 'live', ...LIFE, document }), RECORD_LIMITS) as LiveRecord).document
 }
 

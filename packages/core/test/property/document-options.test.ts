@@ -1,5 +1,14 @@
 /** Authors with different options for counters and atomic objects accept each other's writes and converge. */
-import type { ActorId, ChangeDelta, ChangeHash, Data, Edit, Fold, Mutation, Value } from '@sojourn/core/internal'
+import type {
+  ActorId,
+  ChangeDelta,
+  ChangeHash,
+  Data,
+  Edit,
+  FoldedDocument,
+  Mutation,
+  Value,
+} from '@sojourn/core/internal'
 import {
   decodeChange,
   diff,
@@ -97,7 +106,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 class Author {
   readonly actor: ActorId
   readonly history = new Map<ChangeHash, ChangeDelta>()
-  fold: Fold = EMPTY_FOLD
+  fold: FoldedDocument = EMPTY_FOLD
   read: Data = {}
 
   constructor(actor: ActorId) {
@@ -171,7 +180,7 @@ describe('writers with different options', () => {
         for (const { fold, history } of authors) expect(fold).toEqual(foldByDefinition(history))
         const [inOrder, mixed] = [authors, authors.toReversed()].map((list) =>
           list.map(({ fold }) => fold).reduce((a, b) => joinFolds(a, b)),
-        ) as [Fold, Fold]
+        ) as [FoldedDocument, FoldedDocument]
         expect(mixed).toEqual(inOrder)
         expect(JSON.stringify(materialize(mixed).data)).toBe(JSON.stringify(materialize(inOrder).data))
       }),

@@ -1,5 +1,5 @@
 /** The fast path that edits an encoded document in place gives the same change, bytes and data as the general path. */
-import type { ActorId, ChangeDelta, Data, Edit, Fold } from '@sojourn/core/internal'
+import type { ActorId, ChangeDelta, Data, Edit, FoldedDocument } from '@sojourn/core/internal'
 import {
   decodeChange,
   diff,
@@ -37,10 +37,11 @@ import { sliceEncodedParts } from '../../src/record/codec.js'
 
 const ACTOR = '0a'.repeat(16)
 
-const bytesOf = (document: Fold): Uint8Array => sliceEncodedParts(encodeRecord(newRecordOf(document, ACTOR))).document
+const bytesOf = (document: FoldedDocument): Uint8Array =>
+  sliceEncodedParts(encodeRecord(newRecordOf(document, ACTOR))).document
 
 /** The document after loading it from disk: its fields are in the order of its bytes. */
-const rested = (fold: Fold): Fold => decodeDocument(bytesOf(fold))
+const rested = (fold: FoldedDocument): FoldedDocument => decodeDocument(bytesOf(fold))
 
 const both = (maxSteps: number): fc.Arbitrary<World> => fc.oneof(worlds(maxSteps), mapWorlds(maxSteps / 5))
 
@@ -75,7 +76,7 @@ const at = (data: Data, path: readonly string[]): unknown =>
     data,
   )
 
-const expectSplicedEdits = (fold: Fold, actor: ActorId, edits: readonly Edit[]): boolean => {
+const expectSplicedEdits = (fold: FoldedDocument, actor: ActorId, edits: readonly Edit[]): boolean => {
   const spliced = spliceEdits(bytesOf(fold), () => actor, edits)
   if (spliced === undefined) return false
   const plain = mutate(fold, actor, edits)!
@@ -89,7 +90,7 @@ const expectSplicedEdits = (fold: Fold, actor: ActorId, edits: readonly Edit[]):
   return true
 }
 
-const expectSplicedChange = (fold: Fold, delta: ChangeDelta): boolean => {
+const expectSplicedChange = (fold: FoldedDocument, delta: ChangeDelta): boolean => {
   const { change, hash } = decodeChange(delta.bytes, CHANGE_LIMITS)
   const spliced = spliceChange(bytesOf(fold), change, hash, delta.context)
   if (spliced === undefined) return false

@@ -1,5 +1,5 @@
 /** How concurrent edits of objects merge, checked against a model that keeps every operation. */
-import type { ChangeDelta, Data, Fold, Op, OpId, Value } from '@sojourn/core/internal'
+import type { ChangeDelta, Data, FoldedDocument, Op, OpId, Value } from '@sojourn/core/internal'
 import {
   decodeChange,
   diff,
@@ -173,14 +173,14 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 
 interface Writer {
   readonly actor: string
-  fold: Fold
+  fold: FoldedDocument
   /** The data that a slow request has read. */
   read: Data
   readonly history: Map<string, ChangeDelta>
 }
 
 const newWriter = (actor: string): Writer => ({ actor, fold: EMPTY_FOLD, read: {}, history: new Map() })
-const viewOf = (fold: Fold): Data => materialize(fold).data
+const viewOf = (fold: FoldedDocument): Data => materialize(fold).data
 
 const write = (
   writer: Writer,
@@ -252,7 +252,7 @@ const schedules = fc.record({
   steps: fc.array(step, { minLength: 3, maxLength: 18, size: 'max' }),
 })
 
-const agreed = (writers: readonly Writer[]): { readonly fold: Fold; readonly model: Model } => {
+const agreed = (writers: readonly Writer[]): { readonly fold: FoldedDocument; readonly model: Model } => {
   const history = new Map(writers.flatMap((writer) => [...writer.history]))
   return { fold: writers.map((writer) => writer.fold).reduce(joinFolds), model: new Model(history.values()) }
 }

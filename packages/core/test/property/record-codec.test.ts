@@ -1,5 +1,5 @@
 /** The binary encoding of records, for valid and for damaged input. */
-import type { Fold, LiveRecord, Registers, SessionRecord } from '@sojourn/core/internal'
+import type { FoldedDocument, LiveRecord, Registers, SessionRecord } from '@sojourn/core/internal'
 import {
   decodeRecord,
   encodeRecord,
@@ -25,7 +25,7 @@ import {
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
 
-const liveOf = (document: Fold): fc.Arbitrary<SessionRecord> =>
+const liveOf = (document: FoldedDocument): fc.Arbitrary<SessionRecord> =>
   fc.record({ kind: fc.constant('live' as const), document: fc.constant(document), idle: leases, limit: limits })
 
 const fresh: fc.Arbitrary<SessionRecord> = fc

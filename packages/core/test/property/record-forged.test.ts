@@ -1,5 +1,5 @@
 /** The decoder refuses records that no replica writes. Each case has exactly one fault. */
-import type { Fold, LiveOp, Register } from '@sojourn/core/internal'
+import type { FoldedDocument, LiveOp, Register } from '@sojourn/core/internal'
 import { ByteWriter, decodeRecord, encodeRecord, MapNode, newIdleDeadline } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 import { RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
@@ -29,7 +29,7 @@ const node = ({ registers = {}, isFresh = true, end = 20, lost = {} }: Parts = {
 const map = (actor: string, counter: number, parts?: Parts): LiveOp => op(actor, counter, { value: node(parts) })
 
 const HASH = '0e'.repeat(8)
-const sound: Fold = {
+const sound: FoldedDocument = {
   seen: new Map([
     [A, { seq: 1, maxOp: 20 }],
     [B, { seq: 1, maxOp: 20 }],
@@ -62,7 +62,7 @@ const sound: Fold = {
   }),
 }
 
-const encoded = (document: Fold): Buffer => Buffer.from(encodeRecord({ kind: 'live', ...LIFE, document }))
+const encoded = (document: FoldedDocument): Buffer => Buffer.from(encodeRecord({ kind: 'live', ...LIFE, document }))
 const decode = (bytes: Uint8Array) => decodeRecord(bytes, RECORD_LIMITS)
 const withRegister = (key: string, register: readonly LiveOp[]): Buffer =>
   encoded({ ...sound, registers: new Map([...sound.registers, [key, register]]) })
@@ -90,7 +90,7 @@ const deep = (depth: number, innermost: Parts = {}): Buffer => {
 }
 /** A record with one actor and one field that contains the bytes. */
 const around = (inner: Uint8Array): Buffer => {
-  const document: Fold = {
+  const document: FoldedDocument = {
     seen: new Map([[A, { seq: 1, maxOp: 2 ** 31 }]]),
     heads: [],
     registers: mapOf({ k: [op(A, 1, { value: null })] }),
@@ -118,7 +118,7 @@ const manyLost = (count: number): Buffer => {
   for (let at = 1; at <= count; at++) out.uint(1).text('k').u8(1)
   return around(out.uint(0).uint(0).finish())
 }
-const headed = (head: Partial<Fold['heads'][number]>): Buffer =>
+const headed = (head: Partial<FoldedDocument['heads'][number]>): Buffer =>
   encoded({ ...sound, heads: [{ ...sound.heads[0]!, ...head }] })
 const seenAs = (seq: number, maxOp: number): Buffer =>
   encoded({ seen: new Map([[A, { seq, maxOp }]]), heads: [], registers: new Map() })
@@ -137,7 +137,7 @@ describe('decoding forged records', () => {
 
   test('[WIRE-2] decodeRecord accepts the hand-built records that the forged cases start from', () => {
     expect(decode(encoded(sound))).toEqual({ kind: 'live', ...LIFE, document: sound })
-    expect(encoded((decode(encoded(sound)) as { document: Fold }).document).equals(encoded(sound))).toBe(true)
+    expect(encoded((decode(encoded(sound)) as { document: FoldedDocument }).document).equals(encoded(sound))).toBe(true)
     for (const [, at] of BOTH) decode(at('fd', [op(A, 12), op(B, 12, { value: LAST_DATE })]))
     decode(withLost({ fa: HASH, fb: mapOf({ fc: HASH }) as ValueSummary, fd: new Map() }))
     decode(headed({}))

@@ -1,5 +1,5 @@
 /** This version keeps the parts that a newer version adds to a record, and merges them the same way everywhere. */
-import type { OtherParts, SessionRecord } from '@sojourn/core/internal'
+import type { SessionRecord, UnknownParts } from '@sojourn/core/internal'
 import {
   createDocument,
   createSuccessorSession,
@@ -22,7 +22,7 @@ import { runs } from '../../../../test/support/runs.js'
 const ACTOR = '0a'.repeat(16)
 const KEY = '0b'.repeat(16)
 const SECRET = '0c'.repeat(16)
-const parts: fc.Arbitrary<OtherParts> = fc
+const parts: fc.Arbitrary<UnknownParts> = fc
   .uniqueArray(fc.tuple(fc.integer({ min: 8, max: 255 }), fc.uint8Array({ maxLength: 8 })), {
     selector: ([tag]) => tag,
     minLength: 1,
@@ -30,11 +30,11 @@ const parts: fc.Arbitrary<OtherParts> = fc
   })
   .map((list) => new Map(list.sort(([a], [b]) => a - b)))
 
-const live = (others?: OtherParts): SessionRecord => ({
+const live = (others?: UnknownParts): SessionRecord => ({
   ...newRecordOf(createdFold({ user: { id: 1 } }, ACTOR), ACTOR),
   ...(others && { others }),
 })
-const ended = (others?: OtherParts): SessionRecord => ({
+const ended = (others?: UnknownParts): SessionRecord => ({
   kind: 'ended',
   end: { reason: 'logout', stamp: nextStamp(undefined, 1_000, ACTOR), horizon: 90_000 },
   ...(others && { others }),

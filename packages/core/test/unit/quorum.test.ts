@@ -1,5 +1,5 @@
 /** How many regions a consistency level needs, and when a quorum is met. */
-import type { Level, Verdict } from '@sojourn/core/internal'
+import type { Level, QuorumVerdict } from '@sojourn/core/internal'
 import { quorumUnmet, regionsNeeded, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
@@ -37,7 +37,7 @@ describe('consistency levels', () => {
 
 describe('counting answers', () => {
   /** `+b`: region b has answered. `-b`: it will not answer. */
-  test.each<[need: number, members: number, events: string, after: Verdict]>([
+  test.each<[need: number, members: number, events: string, after: QuorumVerdict]>([
     [1, 3, '', 'met'],
     [2, 3, '', 'open'],
     [2, 3, '+b', 'met'],

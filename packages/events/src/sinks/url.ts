@@ -1,6 +1,6 @@
 /** Parses the URLs of sinks, and the options in them. Errors never include a URL, because it may contain a password. */
 import {
-  type GivenOf,
+  type InputOf,
   type Option,
   type Options,
   refuseOption,
@@ -48,7 +48,7 @@ const MISPLACED_OPTION_HINTS = Object.fromEntries(
 export const settingsWithUrl = <T extends Options>(
   table: T,
   functionName: string,
-  options: GivenOf<T> & { readonly url: string },
+  options: InputOf<T> & { readonly url: string },
   separator: '?' | '#',
 ): SettingsOf<T> => {
   const validate = settingsReader(table, functionName, MISPLACED_OPTION_HINTS)

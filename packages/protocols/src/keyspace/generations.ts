@@ -8,7 +8,6 @@
  *    is the random part.
  */
 import {
-  type AtOnce,
   andThen,
   type Clock,
   type Duration,
@@ -18,6 +17,7 @@ import {
   type Random,
   type Session,
   type SessionApi,
+  type SyncSessionCalls,
   sessionKey,
 } from '@sojourn/core/internal'
 import { DELETE, type EntryStore, type Key } from './entry.js'
@@ -25,7 +25,7 @@ import type { Matcher } from './glob.js'
 import type { AskKeyOwner } from './owners.js'
 import type { StoredKey } from './values.js'
 
-export type KeySessions = SessionApi & AtOnce
+export type KeySessions = SessionApi & SyncSessionCalls
 export type KeySession = Session<StoredKey> & { readonly idleTimeoutMs?: number | undefined }
 
 const RANDOM_PART_BYTES = 12

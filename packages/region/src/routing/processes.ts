@@ -3,8 +3,8 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
 import type { ConnectionHandler, Member } from '@sojourn/core/internal'
 import {
+  type CacheGrantOptions,
   type ClientListener,
-  type Granting,
   listenForClients,
   type TokenBook,
   type VersionStamps,
@@ -79,7 +79,7 @@ export class Processes {
   }
 
   /** Serves this process's shards to the others, and returns its address. @throws INVALID_OPTION */
-  async listen(servedShards: ServedShards, grants: Granting): Promise<string> {
+  async listen(servedShards: ServedShards, grants: CacheGrantOptions): Promise<string> {
     const { sockets, host, processes, clock, random, answer, failed } = this.#options
     if (sockets === undefined) return ''
     this.#versionStamps = grants.versionStamps

@@ -7,7 +7,7 @@ import {
   type SessionKey,
   shardOptionOf,
 } from '@sojourn/core/internal'
-import type { Served } from '@sojourn/gateway'
+import type { ServedSessions } from '@sojourn/gateway'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import { shardMovedError } from '../shards/own-shard.js'
@@ -16,7 +16,7 @@ import type { Shards } from '../shards/shards.js'
 type KeysListener = (keys: readonly SessionKey[]) => void
 
 /** A call for a shard that runs elsewhere fails with SHARD_MOVED, so that calls are never forwarded in circles. */
-export class ServedShards extends SessionCalls implements Served {
+export class ServedShards extends SessionCalls implements ServedSessions {
   readonly region: string
   readonly limits: RegionSettings['limits']
   readonly levels: RegionSettings['levels']

@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto'
 import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
 import { invisibleEverywhereAt, recordVersion, SojournError, sleep } from '@sojourn/core/internal'
 import { RANGE_BITS, type RecordStore } from '@sojourn/store'
-import { DIGEST_SLICES, type Digest, type Records, type Versions, type Want } from '@sojourn/wire'
+import { DIGEST_SLICES, type Digest, type RecordRequest, type Records, type Versions } from '@sojourn/wire'
 import type { Peer } from '../peering/handshake.js'
 import { scanRecords } from '../record-scan.js'
 
@@ -45,7 +45,7 @@ export interface DigestsOptions {
   /** Returns the sequence through which a peer has acknowledged our feed, or undefined if it is not linked. */
   readonly ackedBy: (peer: Peer) => number | undefined
   /** Sends our records of these keys, and requests those of the peer. */
-  readonly repair: (keys: readonly SessionKey[]) => AsyncIterable<Want | Records>
+  readonly repair: (keys: readonly SessionKey[]) => AsyncIterable<RecordRequest | Records>
   readonly onError: (error: unknown) => void
 }
 
@@ -206,7 +206,7 @@ export class Digests {
   async compareVersions(
     peer: Peer,
     { bits, ranges, versions }: Versions,
-  ): Promise<AsyncIterable<Want | Records> | undefined> {
+  ): Promise<AsyncIterable<RecordRequest | Records> | undefined> {
     const { store, clock, ackedBy, repair } = this.#options
     checkRanges(bits, ranges)
     const theirs = new Map(versions.map(({ key, version }) => [key, version]))

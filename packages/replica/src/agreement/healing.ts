@@ -6,7 +6,7 @@
  */
 import { type Clock, type SessionKey, Task } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
-import type { Want } from '@sojourn/wire'
+import type { RecordRequest } from '@sojourn/wire'
 
 /** The maximum number of keys in one request. Digest comparisons repair any further corrupt records. */
 const MAX_KEYS_PER_REQUEST = 1_024
@@ -16,7 +16,7 @@ const CONFIRM_INTERVAL_MS = 1_000
 
 interface HealingLink {
   readonly hasCapacity: boolean
-  send(message: Want): void
+  send(message: RecordRequest): void
 }
 
 export interface HealingOptions {

@@ -6,15 +6,15 @@
  * A record is *unverified* if it was corrupt and has been replaced by a copy that may be stale. Its region counts
  * toward the quorum only after all regions have responded, because only then can none have a newer copy.
  */
-import type { Clock, SessionKey, Tally, Timer } from '@sojourn/core/internal'
+import type { Clock, QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
 import { SojournError, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
-import type { Journaled, RecordStore } from '@sojourn/store'
-import type { Ask, Records, Tell } from '@sojourn/wire'
+import type { JournaledRead, RecordStore } from '@sojourn/store'
+import type { Records, VersionQuery, VersionReply } from '@sojourn/wire'
 import type { Peer } from '../peering/handshake.js'
 import { type RecordRepair, versionOf } from './record-repair.js'
 
 /** How a response changes the tally, by the state of the peer's record. An `unsure` (unverified) one counts later. */
-const TALLY_UPDATES = { sure: withAnswer, unsure: (tally: Tally) => tally, unreadable: withFailure }
+const TALLY_UPDATES = { sure: withAnswer, unsure: (tally: QuorumTally) => tally, unreadable: withFailure }
 
 /** One request for a record, sent to several peers. On the wire, it is an `ask`, and each response is a `tell`. */
 interface Question {
@@ -23,7 +23,7 @@ interface Question {
   readonly version: string | undefined
   /** Set if the local record is unverified. The question clears only this corruption, not one that is found later. */
   readonly corruptionId: number | undefined
-  tally: Tally
+  tally: QuorumTally
   /** The peers whose response was applied, with the state of their record. */
   readonly responses: Map<string, keyof typeof TALLY_UPDATES>
   readonly unanswered: Set<Peer>
@@ -33,7 +33,7 @@ interface Question {
   /** The caller for whom the question is asked, if known. */
   readonly caller: object | undefined
   /** Resolves the caller's promise. The question stays open for late responses. */
-  readonly settle: (tally: Tally) => void
+  readonly settle: (tally: QuorumTally) => void
 }
 
 export interface QuorumReadsOptions {
@@ -42,7 +42,7 @@ export interface QuorumReadsOptions {
   readonly peers: ReadonlyMap<string, string | null>
   readonly maxPending: number
   readonly linkedPeerOf: (region: string) => Peer | undefined
-  readonly sendQuestion: (peer: Peer, ask: Ask) => void
+  readonly sendQuestion: (peer: Peer, ask: VersionQuery) => void
   /** Applies answers; resolves when their records are in the journal. */
   readonly repair: Pick<RecordRepair, 'readJournaled' | 'isTooLarge' | 'mergeAnswer'>
   readonly unverified: RecordStore['unverified']
@@ -72,7 +72,7 @@ export class QuorumReads {
     level: number | 'linked' | Peer,
     timeoutMs: number,
     caller?: object,
-  ): Promise<Tally> {
+  ): Promise<QuorumTally> {
     const localRecord = this.#options.repair.readJournaled(key)
     return this.#startQuestion(
       key,
@@ -85,11 +85,11 @@ export class QuorumReads {
 
   #startQuestion(
     key: SessionKey,
-    localRecord: Journaled,
+    localRecord: JournaledRead,
     level: number | 'linked' | Peer,
     timeoutMs: number,
     caller: object | undefined,
-  ): Promise<Tally> {
+  ): Promise<QuorumTally> {
     const { clock, region, peers, linkedPeerOf, maxPending, unverified } = this.#options
     if (this.#questions.size >= maxPending)
       throw new SojournError('OVERLOADED', `${maxPending} reads wait for other regions (limits.maxPendingQuorums)`, {
@@ -120,7 +120,7 @@ export class QuorumReads {
         resolve(question.tally)
       })
       timer.hold()
-      const settle = (result: Tally) => {
+      const settle = (result: QuorumTally) => {
         timer.release()
         resolve(result)
       }
@@ -150,7 +150,7 @@ export class QuorumReads {
    * Handles a response. Late responses are applied too, because they may reveal that a region lags. Once the peer's
    * record is in the journal, resolves with our record if the peer needs it.
    */
-  async handleResponse(peer: Peer, reply: Tell): Promise<Records | undefined> {
+  async handleResponse(peer: Peer, reply: VersionReply): Promise<Records | undefined> {
     const question = this.#questions.get(reply.request)
     if (!question?.unanswered.delete(peer)) return undefined
     const { region } = peer
@@ -179,7 +179,7 @@ export class QuorumReads {
   }
 
   /** Once every peer has responded, verifies the local record and adds the unverified regions to the tally. */
-  #withUnverifiedRegions({ key, corruptionId, responses }: Question, tally: Tally): Tally {
+  #withUnverifiedRegions({ key, corruptionId, responses }: Question, tally: QuorumTally): QuorumTally {
     const { region, peers, unverified } = this.#options
     if (![...peers.keys()].every((peer) => responses.has(peer))) return tally
     if (corruptionId !== undefined) unverified.remove(key, corruptionId)
@@ -207,7 +207,7 @@ export class QuorumReads {
     }
   }
 
-  #updateTally(request: number, question: Question, tally: Tally): void {
+  #updateTally(request: number, question: Question, tally: QuorumTally): void {
     question.tally = tally
     if (verdictOf(tally) !== 'open') question.settle(tally)
     if (question.unanswered.size + question.mergesInFlight > 0) return

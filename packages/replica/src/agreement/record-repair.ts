@@ -5,8 +5,8 @@
  */
 import type { Limits, MaybePromise, SessionKey } from '@sojourn/core/internal'
 import { decodeRecord, recordVersion } from '@sojourn/core/internal'
-import type { Journaled, RecordStore } from '@sojourn/store'
-import type { Ask, Records, Tell, Want } from '@sojourn/wire'
+import type { JournaledRead, RecordStore } from '@sojourn/store'
+import type { RecordRequest, Records, VersionQuery, VersionReply } from '@sojourn/wire'
 import type { Intake } from '../peering/intake.js'
 
 export interface RecordRepairOptions {
@@ -23,7 +23,7 @@ export type RepairCause = 'read' | 'digest' | 'corrupt'
 const REQUESTED_KEY_BYTES = 20
 
 /** The version of a record; undefined if there is none or it cannot be read. */
-export const versionOf = (stored: Journaled): string | undefined =>
+export const versionOf = (stored: JournaledRead): string | undefined =>
   stored.state === 'held' ? recordVersion(stored.record) : undefined
 
 export class RecordRepair {
@@ -34,18 +34,23 @@ export class RecordRepair {
   }
 
   /** Reads a record as the journal has it. @throws STORE_FAILED */
-  readJournaled(key: SessionKey): MaybePromise<Journaled> {
+  readJournaled(key: SessionKey): MaybePromise<JournaledRead> {
     return this.#options.store.journaled(key)
   }
 
-  isTooLarge({ record }: Tell): boolean {
+  isTooLarge({ record }: VersionReply): boolean {
     return record !== undefined && record.length > this.#options.limits.maxRecordBytes
   }
 
   /** Answers a peer's question, with our record if it differs from the peer's version. */
-  async answer({ request, key, version }: Ask): Promise<Tell> {
+  async answer({ request, key, version }: VersionQuery): Promise<VersionReply> {
     const stored = await this.readJournaled(key)
-    const reply = (what: Tell['what'], record?: Uint8Array): Tell => ({ type: 'tell', request, what, record })
+    const reply = (what: VersionReply['what'], record?: Uint8Array): VersionReply => ({
+      type: 'tell',
+      request,
+      what,
+      record,
+    })
     // An unverified record must not count toward a quorum, but it may have writes that the peer lacks.
     if (this.#options.store.unverified.findingOf(key) !== undefined)
       return reply('corrupt', stored.state === 'held' ? stored.encoded : undefined)
@@ -54,7 +59,7 @@ export class RecordRepair {
   }
 
   /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's copy lacks anything. */
-  async mergeAnswer(region: string, key: SessionKey, reply: Tell): Promise<Records | undefined> {
+  async mergeAnswer(region: string, key: SessionKey, reply: VersionReply): Promise<Records | undefined> {
     const { limits, intake, onRepaired } = this.#options
     if (reply.what === 'same') return undefined
     let theirVersion: string | undefined
@@ -93,7 +98,7 @@ export class RecordRepair {
   }
 
   /** Exchanges the records of keys that differ from those of a peer. */
-  async *exchangeRecords(keys: readonly SessionKey[]): AsyncIterable<Want | Records> {
+  async *exchangeRecords(keys: readonly SessionKey[]): AsyncIterable<RecordRequest | Records> {
     this.#options.onRepaired('digest', keys.length)
     const keysPerFrame = Math.max(1, Math.floor(this.#options.limits.targetFrameBytes / REQUESTED_KEY_BYTES))
     for (let start = 0; start < keys.length; start += keysPerFrame)

@@ -2,14 +2,14 @@
  * Makes a write above the level `local` wait until enough regions have acknowledged it. Each commit has a sequence
  * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes.
  */
-import type { Clock, Tally, Timer } from '@sojourn/core/internal'
+import type { Clock, QuorumTally, Timer } from '@sojourn/core/internal'
 import { withAnswer as addAnswer, quorumUnmet, SojournError, startTally, verdictOf } from '@sojourn/core/internal'
-import type { Committed } from '@sojourn/store'
+import type { CommitResult } from '@sojourn/store'
 
 interface PendingWrite {
   readonly sequence: number
   /** The regions that have the write so far, and how many are needed. */
-  tally: Tally
+  tally: QuorumTally
   readonly timer: Timer
   /** The result of the write, which a QUORUM_UNMET error carries. */
   readonly result: unknown
@@ -62,8 +62,8 @@ export class WriteQuorum {
    * @throws OVERLOADED before the commit; QUORUM_UNMET after `timeoutMs`; the errors of the commit
    */
   async run<T>(
-    commit: () => Committed | Promise<Committed>,
-    toResult: (committed: Committed) => T,
+    commit: () => CommitResult | Promise<CommitResult>,
+    toResult: (committed: CommitResult) => T,
     need: number,
     timeoutMs: number,
     caller?: object,

@@ -5,12 +5,12 @@
 
 import type { MaybePromise, SessionKey, SubjectHash } from '@sojourn/core/internal'
 import { deferred } from '@sojourn/core/internal'
-import type { Committed, Reading, RecordStore } from '@sojourn/store'
+import type { CommitResult, RecordRead, RecordStore } from '@sojourn/store'
 
 /** The key under which a call's options carry its commit hook. */
 const COMMIT_HOOK: unique symbol = Symbol('sojourn.committed')
 
-type CommitHook = (committed: Committed) => void
+type CommitHook = (committed: CommitResult) => void
 
 /** Returns the hook to call when a call has committed, or undefined if no later call waits for it. */
 export const commitHookOf = (options: object): CommitHook | undefined =>
@@ -25,7 +25,7 @@ const ignoreRejection = async (promise: Promise<unknown> | undefined): Promise<v
 }
 
 /** Reads a record to decide which later calls must wait. Returns undefined if the read is asynchronous or fails. */
-export const readIfSync = (store: Pick<RecordStore, 'read'>, key: SessionKey): Reading | undefined => {
+export const readIfSync = (store: Pick<RecordStore, 'read'>, key: SessionKey): RecordRead | undefined => {
   try {
     const reading = store.read(key)
     if (!(reading instanceof Promise)) return reading

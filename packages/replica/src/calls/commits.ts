@@ -39,7 +39,7 @@ import {
   type WriteId,
   writeIdOf,
 } from '@sojourn/core/internal'
-import type { Committed, Entry, Reading, RecordStore, TransactOptions } from '@sojourn/store'
+import type { CommitResult, Entry, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Logins } from '../subjects/logins.js'
@@ -85,7 +85,7 @@ export class Commits {
     id: HashedId,
     options: WriteOptions,
     decide: Decide,
-    toResult: (committed: Committed) => T,
+    toResult: (committed: CommitResult) => T,
     onDenied?: () => DecisionOrRefusal,
   ): MaybePromise<T> {
     const { store, settings } = this.#runtime
@@ -118,7 +118,7 @@ export class Commits {
   }
 
   /** Decides the outcome of a retried write: the caller gets the current session, if its id still opens it. */
-  decideRetry({ key, secret }: ResolvedId, { newId }: WriteId, reading: Reading): DecisionOrRefusal {
+  decideRetry({ key, secret }: ResolvedId, { newId }: WriteId, reading: RecordRead): DecisionOrRefusal {
     const { subjects, settings } = this.#runtime
     const now = settings.ports.clock.now()
     if (reading.state !== 'held' || !subjects.isLive(key, reading.record, now)) return notFound()
@@ -129,7 +129,7 @@ export class Commits {
   /** Returns true if a session is live in this region. It is synchronous if the record can be read at once. */
   isLive(key: SessionKey): MaybePromise<boolean> {
     const { store, subjects, settings } = this.#runtime
-    const isLiveReading = (reading: Reading) =>
+    const isLiveReading = (reading: RecordRead) =>
       reading.state === 'held' && subjects.isLive(key, reading.record, settings.ports.clock.now())
     const readStored = () => andThen(store.readCommitted(key), isLiveReading)
     return store.whenJournaled(key) ? this.#afterJournal(key, isLiveReading, readStored) : readStored()
@@ -140,10 +140,14 @@ export class Commits {
    * the journal has that state. A crash or a full disk must not undo a write that a caller has seen (ADR 6).
    * @param onRefused computes the result if the journal refuses the pending state
    */
-  #afterJournal<T>(key: SessionKey, toResult: (reading: Reading) => T, onRefused: () => MaybePromise<T>): Promise<T> {
+  #afterJournal<T>(
+    key: SessionKey,
+    toResult: (reading: RecordRead) => T,
+    onRefused: () => MaybePromise<T>,
+  ): Promise<T> {
     const { store } = this.#runtime
     const journalWrite = store.whenJournaled(key)!
-    const result = toResult(store.read(key, 'call') as Reading)
+    const result = toResult(store.read(key, 'call') as RecordRead)
     return journalWrite.then(() => result, onRefused)
   }
 
@@ -168,8 +172,8 @@ export class Commits {
   /** Calls `commit` once, and returns its result when the journal and the write quorum have it. */
   commitAndWait<T>(
     options: WriteOptions,
-    commit: () => Committed | Promise<Committed>,
-    toResult: (committed: Committed) => T,
+    commit: () => CommitResult | Promise<CommitResult>,
+    toResult: (committed: CommitResult) => T,
   ): MaybePromise<T> {
     const { settings, writes } = this.#runtime
     const hook = commitHookOf(options)
@@ -229,7 +233,7 @@ export class Commits {
   }
 
   #readPending<T extends object>(id: string, resolved: HashedId): Promise<Session<T> | undefined> {
-    const toSession = (reading: Reading) => this.#sessionIfLive<T>(id, resolved, reading)
+    const toSession = (reading: RecordRead) => this.#sessionIfLive<T>(id, resolved, reading)
     return this.#afterJournal(resolved.key, toSession, () => this.#readStored<T>(id, resolved))
   }
 
@@ -243,7 +247,7 @@ export class Commits {
   #sessionIfLive<T extends object>(
     id: string,
     resolved: ResolvedId,
-    entry: Reading | undefined,
+    entry: RecordRead | undefined,
   ): Session<T> | undefined {
     const now = this.#runtime.settings.ports.clock.now()
     const isUnexpired = entry?.state === 'held' && now < entry.expiresAt
@@ -267,13 +271,13 @@ export class Commits {
 // These two are kept outside `commitAndWait`, so that the common write without a hook or a wait allocates no closure.
 
 const withHook =
-  <T>(hook: (committed: Committed) => void, toResult: (committed: Committed) => T) =>
-  (committed: Committed): T => {
+  <T>(hook: (committed: CommitResult) => void, toResult: (committed: CommitResult) => T) =>
+  (committed: CommitResult): T => {
     hook(committed)
     return toResult(committed)
   }
 
-const resultOnceJournaled = <T>(committed: Committed, toResult: (committed: Committed) => T): MaybePromise<T> => {
+const resultOnceJournaled = <T>(committed: CommitResult, toResult: (committed: CommitResult) => T): MaybePromise<T> => {
   const value = toResult(committed)
   return committed.done ? committed.done.then(() => value) : value
 }

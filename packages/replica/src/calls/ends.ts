@@ -1,7 +1,7 @@
 /** Ends sessions (logout): a single one, even if only other regions have it, or all sessions of this replica. */
 import type { DecisionOrRefusal, EndReason, ResolvedId, SessionKey, WriteOptions } from '@sojourn/core/internal'
 import { callerOf, NO_SESSION } from '@sojourn/core/internal'
-import type { Committed, Reading } from '@sojourn/store'
+import type { CommitResult, RecordRead } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
 import type { Runtime } from '../runtime.js'
 import { readIfSync } from './call-order.js'
@@ -39,7 +39,7 @@ export class Ends {
     key: SessionKey,
     reason: EndReason,
     options: WriteOptions,
-    onCommit?: (commit: Committed) => void,
+    onCommit?: (commit: CommitResult) => void,
   ): Promise<boolean> {
     const { store, settings, reads, subjects } = this.#runtime
     let mayExistElsewhere = false
@@ -48,7 +48,7 @@ export class Ends {
       const tally = await reads.askRegions(key, 'linked', settings.timeoutMs, callerOf(options))
       mayExistElsewhere = tally.answered.length < settings.members
     }
-    const decide = (reading: Reading): DecisionOrRefusal => {
+    const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'absent' && !mayExistElsewhere) return NO_SESSION
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
@@ -83,7 +83,7 @@ export class Ends {
     const { order } = this.#commits
     const endedEarly = new Map<SessionKey, Promise<boolean>>()
     const spared = new Set<SessionKey>()
-    const mustEnd = (key: SessionKey, reading: Reading) =>
+    const mustEnd = (key: SessionKey, reading: RecordRead) =>
       reading.state === 'held' && !spared.has(key) && subjects.isLive(key, reading.record, clock.now())
     const endEarly = (key: SessionKey) => {
       if (endedEarly.has(key)) return

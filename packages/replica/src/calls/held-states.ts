@@ -4,7 +4,7 @@
  */
 import type { Data, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { expiresAt, formatWritePosition, sameIdentity } from '@sojourn/core/internal'
-import type { Entry, Reading } from '@sojourn/store'
+import type { Entry, RecordRead } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import type { CatchUp } from './catch-up.js'
 
@@ -27,7 +27,7 @@ export class HeldStates {
   latest(key: SessionKey): HeldState | undefined {
     const { store, subjects, settings, fenced } = this.#runtime
     if (fenced || !this.catchUp.isComplete || store.whenJournaled(key)) return undefined
-    const reading = store.read(key, 'memory') as Reading
+    const reading = store.read(key, 'memory') as RecordRead
     const now = settings.ports.clock.now()
     const isLive = reading.state === 'held' && subjects.isLive(key, reading.record, now)
     return isLive ? new HeldState(store, reading, now) : undefined

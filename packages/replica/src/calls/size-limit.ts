@@ -13,7 +13,7 @@ import {
   SojournError,
   sharesDocument,
 } from '@sojourn/core/internal'
-import type { Reading } from '@sojourn/store'
+import type { RecordRead } from '@sojourn/store'
 
 /** The assumed size of a value that is neither text nor bytes, and the overhead of each field. */
 const SCALAR_BYTES = 8
@@ -31,7 +31,7 @@ export const checkSize = (
   { maxSessionBytes, maxRecordBytes }: Limits,
   bytes: number,
   next: SessionRecord,
-  before: Reading,
+  before: RecordRead,
   view: View | undefined,
 ): void => {
   if (bytes <= maxSessionBytes || next.kind === 'ended') return

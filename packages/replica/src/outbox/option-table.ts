@@ -4,7 +4,7 @@ import {
   checkOption,
   DURATION_RULE,
   type EventSink,
-  type GivenOf,
+  type InputOf,
   limit,
   listRule,
   type Option,
@@ -63,7 +63,7 @@ const EVENTS_GROUP = optionalGroup(
   'none are recorded',
 )
 
-type EventsInput = readonly EventSink[] | GivenOf<typeof EVENTS_TABLE>
+type EventsInput = readonly EventSink[] | InputOf<typeof EVENTS_TABLE>
 
 export const EVENTS_OPTION: Option<EventsInput, SettingsOf<typeof EVENTS_TABLE> | undefined, false> = {
   ...EVENTS_GROUP,
@@ -74,7 +74,7 @@ export const EVENTS_OPTION: Option<EventsInput, SettingsOf<typeof EVENTS_TABLE> 
   takes: (value, ...context) =>
     (Array.isArray(value) || 'send' in Object(value) ? SINKS_RULE : EVENTS_GROUP).takes(value, ...context),
   read: (given) =>
-    EVENTS_GROUP.read!(Array.isArray(given) ? { sinks: given } : (given as GivenOf<typeof EVENTS_TABLE>)),
+    EVENTS_GROUP.read!(Array.isArray(given) ? { sinks: given } : (given as InputOf<typeof EVENTS_TABLE>)),
 }
 
 export const ARCHIVE_TABLE = {

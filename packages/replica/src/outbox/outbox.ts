@@ -8,7 +8,7 @@
 import type { EventKind, EventSink, SessionKey, Timer } from '@sojourn/core/internal'
 import { quoted, quotedList, refuseOption } from '@sojourn/core/internal'
 import type { Entry, RecordStore } from '@sojourn/store'
-import type { Delivered, EventsStatus } from '@sojourn/wire'
+import type { DeliveryReport, EventsStatus } from '@sojourn/wire'
 import type { ReplicaSettings } from '../options.js'
 import { Courier } from './courier.js'
 import type { Delivery } from './delivery.js'
@@ -41,7 +41,7 @@ export interface ReportLink {
   readonly peer: { readonly region: string; readonly feed: string }
   readonly hasCapacity: boolean
   can(capability: 'events'): boolean
-  send(report: Delivered): void
+  send(report: DeliveryReport): void
 }
 
 export interface OutboxHost {
@@ -197,7 +197,7 @@ export class Outbox {
   }
 
   /** Handles a peer's report. A region without sinks answers it, so that the peer does not wait for its deliveries. */
-  received(link: ReportLink, report: Delivered): void {
+  received(link: ReportLink, report: DeliveryReport): void {
     if (this.#deliveries.length > 0) this.#reports.received(link.peer.region, report)
     else if (report.sinks.length > 0 && link.hasCapacity) link.send(this.#currentReport)
   }
@@ -207,7 +207,7 @@ export class Outbox {
     for (const link of this.#host.links) if (link.can('events')) link.send(this.#currentReport)
   }
 
-  get #currentReport(): Delivered {
+  get #currentReport(): DeliveryReport {
     const { actor: feed, lineage } = this.#host.store
     const sinks = this.#deliveries
       .filter((delivery) => delivery instanceof TransitionDelivery)

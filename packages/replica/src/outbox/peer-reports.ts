@@ -3,7 +3,7 @@
  * delivery (ADR 30). A *fact* is a stored event, and a *feed* the numbered writes of one run of a region's store.
  */
 import type { Clock, FeedId } from '@sojourn/core/internal'
-import type { Delivered } from '@sojourn/wire'
+import type { DeliveryReport } from '@sojourn/wire'
 
 /**
  * The delivery state of a fact that another region is responsible for. `delivered`: that region has confirmed it.
@@ -30,7 +30,7 @@ export interface PeerReportsOptions {
 
 export class PeerReports {
   readonly #options: PeerReportsOptions
-  readonly #reports = new Map<string, Delivered>()
+  readonly #reports = new Map<string, DeliveryReport>()
   /** The monotonic time of each region's last report. */
   readonly #reportedAt = new Map<string, number>()
   readonly #silentRegions = new Set<string>()
@@ -39,7 +39,7 @@ export class PeerReports {
     this.#options = options
   }
 
-  received(region: string, report: Delivered): void {
+  received(region: string, report: DeliveryReport): void {
     this.#reports.set(region, report)
     this.#reportedAt.set(region, this.#options.clock.monotonic())
     this.#silentRegions.delete(region)
@@ -70,7 +70,7 @@ export class PeerReports {
 
 /** Returns the state of a fact according to one report, or undefined if its feed is not the reporting region's. */
 const deliveryStateIn = (
-  report: Delivered,
+  report: DeliveryReport,
   { sink, feed, measure }: DeliveryDuty,
   at: number,
 ): DeliveryState | undefined => {

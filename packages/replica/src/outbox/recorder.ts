@@ -5,7 +5,7 @@
  */
 import type { Clock, EventKind, FeedId, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
-import type { Commit, Entry, Reading, RecordStore, TransactOptions } from '@sojourn/store'
+import type { Commit, Entry, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import { writeFact } from './fact-codec.js'
 import { expiryFact, type Fact, factOf, type Sender, stateOf, transitionFacts } from './facts.js'
 import { acceptsKind, type Filter, type Selection, select, selectionOf } from './selection.js'
@@ -40,7 +40,7 @@ export class Recorder {
   }
 
   /** Records the facts of a commit. The store calls it with the previous state, before it writes the journal entry. */
-  readonly recordCommit = ({ key, entry, event }: Commit, reading: Reading, options: TransactOptions): void => {
+  readonly recordCommit = ({ key, entry, event }: Commit, reading: RecordRead, options: TransactOptions): void => {
     const isLocal = options.source === undefined
     // Fast path: most commits are renewals, which cause no event.
     if (entry === undefined || (isLocal && event === undefined && !this.#isExpiryProcessed(reading))) return
@@ -59,7 +59,7 @@ export class Recorder {
   }
 
   /** Returns true if the reaper has already processed all expiries up to this session's deadline. */
-  #isExpiryProcessed(reading: Reading): boolean {
+  #isExpiryProcessed(reading: RecordRead): boolean {
     if (reading.state !== 'held' || reading.record.kind !== 'live') return false
     return expiresAt(reading.record) <= this.#options.store.expiredThrough
   }
@@ -100,7 +100,7 @@ export class Recorder {
   }
 
   /** Records the use of a superseded secret. Returns false if nothing was recorded. */
-  recordReuse(key: SessionKey, reading: Reading): boolean {
+  recordReuse(key: SessionKey, reading: RecordRead): boolean {
     const period = Math.floor(this.#options.clock.now() / REUSE_PERIOD_MS)
     if (period !== this.#recentReuses.period) this.#recentReuses = { period, keys: new Set() }
     if (this.#recentReuses.keys.has(key) || reading.state !== 'held' || reading.record.kind !== 'live') return false

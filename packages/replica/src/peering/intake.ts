@@ -20,7 +20,7 @@ import {
   restoreIdleTimeout,
   SojournError,
 } from '@sojourn/core/internal'
-import type { Origin, Reading, RecordStore, TransactOptions } from '@sojourn/store'
+import type { Origin, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import type { Records } from '@sojourn/wire'
 import type { Actors } from '../actors.js'
 import type { Conflicts } from '../conflicts.js'
@@ -57,11 +57,11 @@ interface DecidedItem {
   readonly key: SessionKey
   readonly decision: Decision
   /** The current state in the store, unless an earlier item has the same key. */
-  readonly reading: Reading | undefined
+  readonly reading: RecordRead | undefined
   readonly bytes: Uint8Array
 }
 
-export const recordOf = (reading: Reading): SessionRecord | undefined =>
+export const recordOf = (reading: RecordRead): SessionRecord | undefined =>
   reading.state === 'held' ? reading.record : undefined
 
 export class Intake {
@@ -87,14 +87,14 @@ export class Intake {
   applyItems(received: ReceivedItems): MaybePromise<AppliedItems> {
     const items = received.items.map(decodeItem)
     const keys = items.map(({ key }) => key)
-    const commitItems = (readings: readonly Reading[]) => this.#commitItems(received, items, readings)
+    const commitItems = (readings: readonly RecordRead[]) => this.#commitItems(received, items, readings)
     return this.#options.store.load(keys, commitItems, received.isCatchUp ? 'scan' : 'decision')
   }
 
   #commitItems(
     { region, items: encoded, origin, isCatchUp }: ReceivedItems,
     items: readonly Item[],
-    readings: readonly Reading[],
+    readings: readonly RecordRead[],
   ) {
     const { store } = this.#options
     const context = this.#context
@@ -121,7 +121,7 @@ export class Intake {
     if (refusedCount > 0) this.#reportRefusedItems(region, refusedCount)
     for (const { key, decision, reading, bytes } of accepted) {
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
-      const current = reading ?? (store.read(key) as Reading)
+      const current = reading ?? (store.read(key) as RecordRead)
       const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp })
       if (written) writes.add(written)
     }
@@ -140,7 +140,7 @@ export class Intake {
 
   #commitDecision(
     key: SessionKey,
-    reading: Reading,
+    reading: RecordRead,
     decision: Decision,
     options: TransactOptions,
   ): Promise<void> | undefined {
@@ -162,7 +162,7 @@ export class Intake {
     const overwritten = [...this.#overwrittenDeadlines]
     this.#overwrittenDeadlines.clear()
     return overwritten.flatMap(([key, before]) => {
-      const reading = store.read(key) as Reading
+      const reading = store.read(key) as RecordRead
       const record = recordOf(reading)
       const deadline = record?.kind === 'live' && restoreIdleTimeout(before, record.idle, store.actor)
       if (!deadline) return []
@@ -186,7 +186,7 @@ export class Intake {
       const context = this.#context
       const mergedKeys = new Set<SessionKey>()
       for (const [index, { key, theirs }] of decoded.entries()) {
-        const reading = mergedKeys.has(key) ? (store.read(key) as Reading) : readings[index]!
+        const reading = mergedKeys.has(key) ? (store.read(key) as RecordRead) : readings[index]!
         const decision = applyRecord(recordOf(reading), theirs, context)
         if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue

@@ -35,7 +35,7 @@ import {
   withNewSecret,
   writeIdOf,
 } from '@sojourn/core/internal'
-import type { Committed, Entry } from '@sojourn/store'
+import type { CommitResult, Entry } from '@sojourn/store'
 import type { Changes } from '../calls/changes.js'
 import { type Commits, UNREADABLE } from '../calls/commits.js'
 import { type HashedId, hashId } from '../calls/id-cache.js'
@@ -289,7 +289,7 @@ export class LoginCalls {
     document: (entry: Entry) => Uint8Array,
     login: NewLogin | undefined,
     writeId: WriteId | undefined,
-  ): MaybePromise<Committed> {
+  ): MaybePromise<CommitResult> {
     const { store, settings } = this.#runtime
     return store.load([id.key, newId.key], ([before, successor]) => {
       const now = settings.ports.clock.now()

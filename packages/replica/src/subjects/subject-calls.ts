@@ -36,7 +36,7 @@ import {
   resolveId,
   subjectText,
 } from '@sojourn/core/internal'
-import type { Reading } from '@sojourn/store'
+import type { RecordRead } from '@sojourn/store'
 import { readIfSync } from '../calls/call-order.js'
 import { type Commits, UNREADABLE } from '../calls/commits.js'
 import type { Ends } from '../calls/ends.js'
@@ -166,7 +166,7 @@ export class SubjectCalls {
       ({ key, authentication }) => isFarAhead(authentication, entry.stamp.time) && !except.includes(key),
     )
     for (const { key } of futureLogins) await this.#ends.endByKey(key, reason, { write: 'local' })
-    const decide = (reading: Reading): DecisionOrRefusal =>
+    const decide = (reading: RecordRead): DecisionOrRefusal =>
       reading.state === 'corrupt'
         ? UNREADABLE
         : addCutoff(reading.state === 'held' ? reading.record : undefined, subject, entry)
@@ -238,7 +238,7 @@ export class SubjectCalls {
   }
 }
 
-const subjectOf = (reading: Reading | undefined): SubjectHash | undefined =>
+const subjectOf = (reading: RecordRead | undefined): SubjectHash | undefined =>
   reading?.state === 'held' && reading.record.kind === 'live'
     ? reading.record.identity?.authentication?.subject
     : undefined

@@ -35,7 +35,7 @@ import {
   Task,
   yieldToLoop,
 } from '@sojourn/core/internal'
-import type { Commit, Reading, RecordStore } from '@sojourn/store'
+import type { Commit, RecordRead, RecordStore } from '@sojourn/store'
 import { readIfSync } from '../calls/call-order.js'
 
 /** How many sessions are checked before yielding to the event loop. */
@@ -101,7 +101,7 @@ export class Subjects {
     for (const scope of this.#cutoffs.keys()) this.#scheduleCheck(scope)
   }
 
-  #loadCutoff(key: SessionKey, reading: Reading): void {
+  #loadCutoff(key: SessionKey, reading: RecordRead): void {
     if (reading.state !== 'held' || reading.record.kind !== 'ended' || !reading.record.cutoff) return
     const { cutoff } = reading.record
     this.#cutoffs.set(cutoff.subject, cutoff)
@@ -310,7 +310,7 @@ export class Subjects {
   }
 }
 
-const providerSubjectIn = (reading: Reading | undefined): SubjectHash | undefined =>
+const providerSubjectIn = (reading: RecordRead | undefined): SubjectHash | undefined =>
   reading?.state === 'held' ? providerSubjectOf(reading.record) : undefined
 
 const byLogin = (a: SubjectEntry, b: SubjectEntry): number =>

@@ -5,7 +5,7 @@
  */
 import {
   type Duration,
-  type GivenOf,
+  type InputOf,
   isSojournError,
   messageOf,
   nearestName,
@@ -232,7 +232,7 @@ const merge = (...sources: readonly SettingsSource[]): Map<string, SourcedValue>
   new Map(sources.flatMap((source) => [...source]))
 
 /** Turns dotted paths into nested objects. */
-const unflatten = (values: SettingsSource): GivenOf<typeof SERVER_OPTIONS> => {
+const unflatten = (values: SettingsSource): InputOf<typeof SERVER_OPTIONS> => {
   const root: Record<string, unknown> = {}
   for (const [path, { value }] of values) {
     const parts = path.split('.')
@@ -244,7 +244,7 @@ const unflatten = (values: SettingsSource): GivenOf<typeof SERVER_OPTIONS> => {
     }
     node[last] = value
   }
-  return root as GivenOf<typeof SERVER_OPTIONS>
+  return root as InputOf<typeof SERVER_OPTIONS>
 }
 
 /** Explains why a path is not allowed in the file: it is a secret, a group or unknown. */

@@ -18,7 +18,7 @@ import {
   type TlsOptions,
   verifiedCertificate,
 } from '@sojourn/net'
-import type { Notice } from '@sojourn/wire'
+import type { NotifyResult } from '@sojourn/wire'
 import { parseEntries } from './entry.js'
 import type { Members } from './members.js'
 
@@ -46,7 +46,7 @@ interface PendingExchange {
   /** True while the request is queued behind the previous one. */
   isQueued: boolean
   /** The outcome, such as `notified` or `unreachable`. */
-  readonly notice: Promise<Notice>
+  readonly notice: Promise<NotifyResult>
 }
 
 export class Gossip {
@@ -71,7 +71,7 @@ export class Gossip {
   }
 
   /** Exchanges lists with every region that can be dialed. */
-  async sendAll(): Promise<{ [region: string]: Notice }> {
+  async sendAll(): Promise<{ [region: string]: NotifyResult }> {
     const members = this.#options.members.list()
     const outcomes = await Promise.all(
       members.map(async ({ region, url }) => [region, await this.send(region, url)] as const),
@@ -83,7 +83,7 @@ export class Gossip {
    * Exchanges lists with one region. Calls made while a request is in flight share a single next request.
    * @param url null for a region without a listener, which starts the exchange itself
    */
-  async send(region: string, url: string | null): Promise<Notice> {
+  async send(region: string, url: string | null): Promise<NotifyResult> {
     if (url === null) return 'dials this region'
     const previous = this.#pendingExchanges.get(region)
     if (previous?.isQueued) {
@@ -96,7 +96,7 @@ export class Gossip {
     return outcome
   }
 
-  async #runExchange(region: string, exchange: PendingExchange): Promise<Notice> {
+  async #runExchange(region: string, exchange: PendingExchange): Promise<NotifyResult> {
     exchange.isQueued = false
     try {
       return this.#task.isClosed ? 'unreachable' : await this.#exchange(region, exchange.url)
@@ -109,7 +109,7 @@ export class Gossip {
     }
   }
 
-  async #exchange(region: string, url: string): Promise<Notice> {
+  async #exchange(region: string, url: string): Promise<NotifyResult> {
     const { members, credentials } = this.#options
     const target = new URL(url)
     const body = JSON.stringify(members.entries)

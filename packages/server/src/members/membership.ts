@@ -7,7 +7,7 @@ import { type Clock, SojournError, sleep } from '@sojourn/core/internal'
 import { type HostOf, readBody, sendHttpRequest, type TlsOptions, tlsFault } from '@sojourn/net'
 import type { Region } from '@sojourn/region'
 import { CLIENTS_NOTICE } from '@sojourn/region/clients'
-import type { MemberEntry, Notice } from '@sojourn/wire'
+import type { MemberEntry, NotifyResult } from '@sojourn/wire'
 import type { Config } from '../config/load.js'
 import { dataPathsIn } from '../data-paths.js'
 import type { Logger } from '../log.js'
@@ -142,7 +142,7 @@ export class MembershipPart implements Part {
   }
 
   /** Sends the list to this region's other servers and to all other regions. Returns the outcome per region. */
-  async sendAll(): Promise<{ readonly [region: string]: Notice }> {
+  async sendAll(): Promise<{ readonly [region: string]: NotifyResult }> {
     await this.#syncWithOwnServers()
     return (await this.#gossip?.sendAll()) ?? {}
   }

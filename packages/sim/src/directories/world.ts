@@ -18,7 +18,7 @@ import {
 } from '@sojourn/region'
 import { openReplica, type Replica } from '@sojourn/replica'
 import { dataPathsIn } from '@sojourn/server/parts'
-import type { StoryResult } from '../logins/world.js'
+import type { UnplannedRunResult } from '../logins/world.js'
 import { Prng } from '../machine/prng.js'
 import type { Violation } from '../world/history.js'
 
@@ -38,7 +38,7 @@ const OPENERS = {
 type OpenerKind = keyof typeof OPENERS
 
 /** Runs the test for a seed, and returns its violations and transcript. */
-export const runDirectories = async (seed: number): Promise<StoryResult> => {
+export const runDirectories = async (seed: number): Promise<UnplannedRunResult> => {
   const root = mkdtempSync(join(tmpdir(), 'sojourn-world-'))
   const world = new DirectoryWorld(new Prng(`directories ${seed}`), root)
   try {

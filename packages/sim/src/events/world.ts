@@ -6,7 +6,7 @@
 import { type Clock, type CloudEvent, type EventSink, eventKind, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
 import { planOfLogins, REGIONS } from '../logins/plan.js'
-import type { StoryResult } from '../logins/world.js'
+import type { UnplannedRunResult } from '../logins/world.js'
 import { waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { RegionWorld } from '../regions/world.js'
@@ -29,7 +29,7 @@ const DATA_LOSS_FAULTS = ['power', 'wipe', 'restore', 'gone', 'removed'] as cons
 const hasRepaired = (replica: Replica): boolean => Object.values(replica.status().totals.repaired).some(Boolean)
 
 /** Runs the world of a seed, and returns its violations and transcript. */
-export const runEvents = (seed: number): Promise<StoryResult> => new EventWorld(seed).play()
+export const runEvents = (seed: number): Promise<UnplannedRunResult> => new EventWorld(seed).play()
 
 class EventWorld {
   readonly #random: Prng
@@ -102,7 +102,7 @@ class EventWorld {
     return { name, data: ['/step'], open, send, close: async () => {} }
   }
 
-  async play(): Promise<StoryResult> {
+  async play(): Promise<UnplannedRunResult> {
     const world = this.#world
     world.start()
     await world.time.advance(3_000)

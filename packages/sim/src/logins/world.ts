@@ -52,14 +52,14 @@ interface Cutoff {
 }
 
 /** The result of a world that draws its steps while it runs, and so has no plan to store. */
-export interface StoryResult {
+export interface UnplannedRunResult {
   readonly seed: number
   readonly violations: readonly Violation[]
   readonly transcript: readonly string[]
 }
 
 /** Runs the world of a seed, and returns its violations and transcript. */
-export const runLogins = async (seed: number): Promise<StoryResult> => {
+export const runLogins = async (seed: number): Promise<UnplannedRunResult> => {
   const random = new Prng(`logins ${seed}`)
   const world = new LoginWorld(planOfLogins(seed, random), random)
   await world.play()

@@ -8,7 +8,7 @@ import type { IndexView } from '../index/index-view.js'
 import { isFlatCopy, migrateRows } from '../migration/flat-rows.js'
 import { decodeFormatRow, formatRows, type StoreFormat } from '../opening/format.js'
 import { encodeState, type StoreState } from '../opening/state.js'
-import type { Journaled } from '../records/reader.js'
+import type { JournaledRead } from '../records/reader.js'
 import { encodeRecordRow, FORMAT_KEY, isBackupRowKey, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
 
 /** The part of `RecordStore` that {@link snapshotRows} reads. */
@@ -18,7 +18,7 @@ export interface SnapshotSource {
   readonly format: Pick<StoreFormat, 'current'>
   stateAt(checkpoint: number): StoreState
   readAhead(keys: readonly SessionKey[], readCount: number): void
-  journaled(key: SessionKey): MaybePromise<Journaled>
+  journaled(key: SessionKey): MaybePromise<JournaledRead>
 }
 
 /** Records per chunk. The copy yields to the event loop between chunks. */

@@ -19,7 +19,7 @@ import {
 } from '@sojourn/core/internal'
 import type { Origin } from '../index/session-index.js'
 import { type Entry, newEntry } from '../records/entry.js'
-import type { PendingRecord, Reading, RecordBookmark } from '../records/reader.js'
+import type { PendingRecord, RecordBookmark, RecordRead } from '../records/reader.js'
 import { documentOf } from '../records/reader.js'
 import type { RecordRow } from '../records/row.js'
 import type { JournalCommit } from './entry.js'
@@ -53,7 +53,7 @@ export const purgeCommit = (key: SessionKey, sequence: number): Commit => ({
 })
 
 /** The result of committing a decision. */
-export interface Committed {
+export interface CommitResult {
   readonly decision: Decision
   /** The current record; undefined if there is none. */
   readonly entry: Entry | undefined
@@ -81,11 +81,11 @@ export interface TransactOptions {
   /** Stored with the commit, so that a retry is recognized. See `write-ids.ts`. */
   readonly writeId?: WriteId | undefined
   /** Called before the commit with the record's encoded size. It throws to refuse a record that is too large. */
-  readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading, view: View | undefined) => void
+  readonly checkSize?: (bytes: number, next: SessionRecord, before: RecordRead, view: View | undefined) => void
 }
 
 /** Called with each commit before it is appended, to add *notes* (events) to its journal entry. See `notes.ts`. */
-export type Annotator = (commit: Commit, before: Reading, options: TransactOptions) => void
+export type Annotator = (commit: Commit, before: RecordRead, options: TransactOptions) => void
 
 export interface NextState {
   readonly entry: Entry
@@ -97,7 +97,7 @@ export interface NextState {
 /** Builds the in-memory entry and the encoded record for the state after a decision. */
 export const nextState = (
   key: SessionKey,
-  reading: Reading,
+  reading: RecordRead,
   decision: Decision,
   next: SessionRecord,
   sequence: number,
@@ -118,7 +118,7 @@ const hasSameIdentity = (next: SessionRecord, before: SessionRecord): boolean =>
   next.kind === 'live' && before.kind === 'live' && next.identity === before.identity
 
 /** Derives the next *view* (the data that callers see) if that is cheap. Otherwise, it is built on first use. */
-const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): View | undefined => {
+const nextView = (reading: RecordRead, { sets }: Decision, next: SessionRecord): View | undefined => {
   if (reading.state !== 'held' || !reading.view || reading.record.kind !== 'live' || next.kind !== 'live')
     return undefined
   const { record, view } = reading

@@ -9,7 +9,17 @@
  * deterministic, so documents that regions convert independently can still be merged.
  */
 import { hash } from 'node:crypto'
-import type { ActorId, Fold, LiveOp, OpId, Pointer, Register, Registers, Scalar, Seen } from '@sojourn/core/internal'
+import type {
+  ActorId,
+  ActorProgress,
+  FoldedDocument,
+  LiveOp,
+  OpId,
+  Pointer,
+  Register,
+  Registers,
+  Scalar,
+} from '@sojourn/core/internal'
 import { childOf, compareOpIds, isMap, MapNode, pointerFault, SojournError, scalarFault } from '@sojourn/core/internal'
 
 /**
@@ -45,10 +55,10 @@ interface ParentMap extends OpId {
  * @param flat the document as decoded by the current codec, with pointers as keys
  * @throws STORE_CORRUPT
  */
-export const nestedDocument = (flat: Fold): Fold => {
+export const nestedDocument = (flat: FoldedDocument): FoldedDocument => {
   const root: Field = { path: '', depth: 0, live: [], fields: new Map() }
   for (const [path, register] of flat.registers) fieldAt(root, path).live.push(...register.map(withSpacedCounter))
-  const seen = new Map<ActorId, Seen>()
+  const seen = new Map<ActorId, ActorProgress>()
   for (const [actor, { seq, maxOp }] of flat.seen) seen.set(actor, { seq, maxOp: maxOp * SPACING + FREE_AFTER })
   return { heads: flat.heads, registers: new DocumentNester(seen).registers(root, undefined), seen }
 }
@@ -88,9 +98,9 @@ const fieldAt = (root: Field, path: Pointer): Field => {
 }
 
 class DocumentNester {
-  readonly #seen: Map<ActorId, Seen>
+  readonly #seen: Map<ActorId, ActorProgress>
 
-  constructor(seen: Map<ActorId, Seen>) {
+  constructor(seen: Map<ActorId, ActorProgress>) {
     this.#seen = seen
   }
 

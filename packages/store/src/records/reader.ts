@@ -30,10 +30,10 @@ export type RecordBookmark = Bookmark<Entry>
 type MissingRecord = { readonly state: 'absent' } | { readonly state: 'corrupt' }
 
 /** The result of a read: the latest state of a record, or the reason why there is none. */
-export type Reading = Entry | MissingRecord
+export type RecordRead = Entry | MissingRecord
 
-/** Like {@link Reading}, for a read that ignores pending commits. */
-export type Journaled = JournaledRecord | MissingRecord
+/** Like {@link RecordRead}, for a read that ignores pending commits. */
+export type JournaledRead = JournaledRecord | MissingRecord
 
 /**
  * The purpose of a read decides how it uses the cache:
@@ -94,13 +94,13 @@ export class RecordReader<P extends QueuedRecord> {
    * Returns the latest state, including pending commits. It is a promise only if the engine is asynchronous.
    * @throws STORE_FAILED, STORE_FENCED
    */
-  read(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<Reading> {
+  read(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<RecordRead> {
     const reading = this.#find(key, purpose, bookmark)
     // A commit may have arrived during the read.
     return reading instanceof Promise ? reading.then((loaded) => this.#findInMemory(key) ?? loaded) : reading
   }
 
-  #find(key: SessionKey, purpose: ReadPurpose, bookmark: RecordBookmark | undefined): MaybePromise<Reading> {
+  #find(key: SessionKey, purpose: ReadPurpose, bookmark: RecordBookmark | undefined): MaybePromise<RecordRead> {
     this.#checkOwner()
     const inMemory = this.#findInMemory(key, bookmark)
     if (purpose === 'call') {
@@ -129,7 +129,7 @@ export class RecordReader<P extends QueuedRecord> {
    * Like {@link read}, but never returns a state that is not in the journal yet (ADR 6).
    * @throws STORE_FAILED, STORE_FENCED
    */
-  readCommitted(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<Reading> {
+  readCommitted(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<RecordRead> {
     const settled = this.whenSettled(key)
     if (settled === undefined) return this.#find(key, purpose, bookmark)
     if (purpose === 'call') this.#hits++
@@ -157,7 +157,7 @@ export class RecordReader<P extends QueuedRecord> {
    * Returns the state in the journal, ignoring pending commits, which the disk may still refuse (ADR 6).
    * @throws STORE_FAILED
    */
-  journaled(key: SessionKey): MaybePromise<Journaled> {
+  journaled(key: SessionKey): MaybePromise<JournaledRead> {
     const entry = this.#cache.get(key)
     const row = this.#options.checkpoint.row(key)
     if (entry || (row && !this.#options.index.isCorrupt(key)))
@@ -172,24 +172,24 @@ export class RecordReader<P extends QueuedRecord> {
    */
   load<T>(
     keys: readonly SessionKey[],
-    run: (readings: readonly Reading[]) => MaybePromise<T>,
+    run: (readings: readonly RecordRead[]) => MaybePromise<T>,
     purpose: ReadPurpose,
   ): MaybePromise<T> {
-    const readings: MaybePromise<Reading>[] = []
+    const readings: MaybePromise<RecordRead>[] = []
     let isAsync = false
     for (const key of keys) {
       const reading = this.#startRead(key, purpose)
       isAsync ||= reading instanceof Promise
       readings.push(reading)
     }
-    return isAsync ? this.finishLoad(keys, readings, run, purpose) : run(readings as Reading[])
+    return isAsync ? this.finishLoad(keys, readings, run, purpose) : run(readings as RecordRead[])
   }
 
   /** Continues {@link load} after asynchronous reads. Records that changed meanwhile are read again. */
   async finishLoad<T>(
     keys: readonly SessionKey[],
-    readings: readonly MaybePromise<Reading>[],
-    run: (readings: readonly Reading[]) => MaybePromise<T>,
+    readings: readonly MaybePromise<RecordRead>[],
+    run: (readings: readonly RecordRead[]) => MaybePromise<T>,
     purpose: ReadPurpose,
   ): Promise<T> {
     const loaded = await Promise.all(readings)
@@ -198,23 +198,23 @@ export class RecordReader<P extends QueuedRecord> {
     )
     return current.some((reading) => reading instanceof Promise)
       ? this.finishLoad(keys, current, run, purpose)
-      : run(current as Reading[])
+      : run(current as RecordRead[])
   }
 
   /** Starts one of several reads. If another fails first, nobody awaits this one, so its rejection is suppressed. */
-  #startRead(key: SessionKey, purpose: ReadPurpose): MaybePromise<Reading> {
+  #startRead(key: SessionKey, purpose: ReadPurpose): MaybePromise<RecordRead> {
     const reading = this.read(key, purpose)
     if (reading instanceof Promise) reading.catch(() => {})
     return reading
   }
 
-  #isLatest(key: SessionKey, reading: Reading): boolean {
+  #isLatest(key: SessionKey, reading: RecordRead): boolean {
     const { index } = this.#options
     const isSame = reading.state === 'held' && index.sequenceOf(key) === reading.sequence
     return isSame && !this.#pending.has(key) && !index.isCorrupt(key)
   }
 
-  #findInMemory(key: SessionKey, bookmark?: RecordBookmark): Reading | undefined {
+  #findInMemory(key: SessionKey, bookmark?: RecordBookmark): RecordRead | undefined {
     const pending = this.pending(key)
     return pending ? (pending.entry ?? ABSENT) : this.#cache.get(key, bookmark)
   }

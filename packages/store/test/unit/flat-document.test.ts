@@ -3,7 +3,7 @@ import { hash } from 'node:crypto'
 import {
   decodeRecord,
   encodeRecord,
-  type Fold,
+  type FoldedDocument,
   joinRecords,
   type LiveOp,
   type LiveRecord,
@@ -25,14 +25,14 @@ const op = (counter: number, actor: string, value: Scalar, increments?: LiveOp['
 })
 const counterOf = (path: string) => hash('sha256', `sojourn counter\0${path}`, 'hex').slice(0, 32)
 
-const flat = (registers: Record<string, readonly LiveOp[]>): Fold => {
+const flat = (registers: Record<string, readonly LiveOp[]>): FoldedDocument => {
   const seen = new Map([ADA, BOB].map((actor) => [actor, { seq: 9, maxOp: 20 }]))
   for (const path of Object.keys(registers)) seen.set(counterOf(path), { seq: 1, maxOp: 1 })
   return { seen, heads: [], registers: new Map(Object.entries(registers)) }
 }
 
 /** Converts a document, and passes its record through the codec. */
-const recordOf = (fold: Fold): LiveRecord => {
+const recordOf = (fold: FoldedDocument): LiveRecord => {
   const idle = { stamp: { time: 1, count: 0, actor: ADA }, idleTimeoutMs: 1, deadline: 2, horizon: 2 }
   const limit = { createdAt: 1, deadline: 2, horizon: 2 }
   const record = { kind: 'live', idle, limit, document: nestedDocument(fold) } as const
@@ -76,7 +76,7 @@ describe('conversion of the flat documents of version 0.1.0', () => {
 
   test('concurrent first increments of a field still add up when regions convert their documents independently', () => {
     const cart = { '/cart': [op(1, ADA, OBJECT)] }
-    const counted = (actor: string, by: number): Fold => {
+    const counted = (actor: string, by: number): FoldedDocument => {
       const fold = flat({ ...cart, '/cart/tea': [op(1, counterOf('/cart/tea'), 0, new Map([[actor, by]]))] })
       const other = actor === ADA ? BOB : ADA
       return { ...fold, seen: new Map(fold.seen).set(other, { seq: 1, maxOp: 1 }) }

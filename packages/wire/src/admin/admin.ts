@@ -353,7 +353,7 @@ export type RecentSession = AdminAnswer<'recent'>['sessions'][number]
 /** The result of ending sessions: their number, and the regions that have stored the end. */
 export type AdminReceipt = JsonOf<typeof receipt>
 /** The result of notifying a region of a change in membership. */
-export type Notice = AdminAnswer<'members'>['notified'][string]
+export type NotifyResult = AdminAnswer<'members'>['notified'][string]
 
 /** The body of an error, sent with its HTTP status. */
 export const adminError = struct({

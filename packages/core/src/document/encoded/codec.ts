@@ -8,7 +8,7 @@ import { POSITION, VALUE } from '../arrays/list.js'
 import type { ActorId, Scalar } from '../automerge/op.js'
 import { compareOpIds, isInteger } from '../automerge/op.js'
 import { MAX_COUNTER } from '../automerge/operation-columns.js'
-import { type Fold, type Head, MAX_MAP_DEPTH, type Seen } from '../fold.js'
+import { type ActorProgress, type FoldedDocument, type Head, MAX_MAP_DEPTH } from '../fold.js'
 import type { LiveMap, LiveOp, Register, Registers, SummaryMap, ValueSummary } from '../live.js'
 import { formatOpId, hasListTag, isInitialOp, isMap, liveOp, MapNode, NOTHING_OVERWRITTEN, TAG_KEY } from '../live.js'
 import { internSegment, segmentFault } from '../pointer.js'
@@ -24,7 +24,7 @@ export interface DocumentLimits {
 }
 
 /** Decodes a document that was validated before. The elements of its lists are decoded on first access. */
-export const decodeDocument = (bytes: Uint8Array): Fold =>
+export const decodeDocument = (bytes: Uint8Array): FoldedDocument =>
   readDocument(
     new ByteReader(bytes, 'RECORD_INVALID'),
     { maxKeyBytes: Number.MAX_SAFE_INTEGER },
@@ -52,7 +52,7 @@ export const forEachHeadWord = (document: Uint8Array, visit: (word: number) => v
 const wordAt = (bytes: Uint8Array, at: number): number =>
   (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
 
-export const writeDocument = (out: ByteWriter, fold: Fold): void => {
+export const writeDocument = (out: ByteWriter, fold: FoldedDocument): void => {
   const actorIndexes = new Map<ActorId, number>()
   out.uint(fold.seen.size)
   for (const [actor, seen] of fold.seen) {
@@ -87,7 +87,11 @@ const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: Act
 type ActorIndexes = ReadonlyMap<ActorId, number>
 
 /** Reads a document, and validates it unless `trusted` is given: a cursor on the same, already validated bytes. */
-export const readDocument = (reader: ByteReader, { maxKeyBytes }: DocumentLimits, trusted?: DocumentCursor): Fold => {
+export const readDocument = (
+  reader: ByteReader,
+  { maxKeyBytes }: DocumentLimits,
+  trusted?: DocumentCursor,
+): FoldedDocument => {
   const { actors, seen, heads } = readFrontier(reader)
   const context: DecodeContext = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
   return { seen, heads, registers: readRegisters(reader, context, ROOT_MAP) }
@@ -182,12 +186,14 @@ class EncodedNode extends MapNode {
 }
 
 /** Reads only the actors and heads, which say which changes a document includes. The bytes must be trusted. */
-export const decodeFrontier = (bytes: Uint8Array): Pick<Fold, 'seen' | 'heads'> =>
+export const decodeFrontier = (bytes: Uint8Array): Pick<FoldedDocument, 'seen' | 'heads'> =>
   readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
 
-const readFrontier = (reader: ByteReader): Pick<Fold, 'seen' | 'heads'> & { readonly actors: readonly ActorId[] } => {
+const readFrontier = (
+  reader: ByteReader,
+): Pick<FoldedDocument, 'seen' | 'heads'> & { readonly actors: readonly ActorId[] } => {
   const actors: ActorId[] = []
-  const seen = new Map<ActorId, Seen>()
+  const seen = new Map<ActorId, ActorProgress>()
   for (let count = reader.uint(reader.left); count > 0; count--) {
     const actor = reader.hex(ACTOR_BYTES)
     actors.push(actor)
@@ -210,7 +216,7 @@ const readFrontier = (reader: ByteReader): Pick<Fold, 'seen' | 'heads'> & { read
 
 interface DecodeContext {
   readonly actors: readonly ActorId[]
-  readonly seen: ReadonlyMap<ActorId, Seen>
+  readonly seen: ReadonlyMap<ActorId, ActorProgress>
   /** The ids of the maps found so far, if validating. Edits refer to a map by its id, so each must occur once. */
   readonly maps: Set<string> | undefined
   readonly maxKeyBytes: number

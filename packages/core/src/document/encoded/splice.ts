@@ -15,7 +15,7 @@ import type { ChangeContext, Head } from '../fold.js'
 import type { ChangeDelta, MutateOptions } from '../mutate.js'
 import { keysOf } from '../pointer.js'
 import { isArrayScalar, isContentMap, isFormat2Scalar } from '../value.js'
-import type { FieldSet } from '../view.js'
+import type { FieldAssignment } from '../view.js'
 import { writeScalar } from './codec.js'
 import { DocumentCursor } from './cursor.js'
 import { ACTOR_BYTES, HASH_BYTES, TIME_PREFIX } from './layout.js'
@@ -39,7 +39,7 @@ import {
 export interface SplicedDocument {
   readonly document: Uint8Array
   /** The fields that the change has set, from which the cached data is updated (view.ts). */
-  readonly sets: readonly FieldSet[]
+  readonly sets: readonly FieldAssignment[]
 }
 
 export interface SplicedEdits extends SplicedDocument {
@@ -95,8 +95,8 @@ const newFieldValues = (
   { cursor }: Preamble,
   targets: readonly FieldTarget[],
   ops: readonly InPlaceOp[],
-): FieldSet[] | undefined => {
-  const sets = new Array<FieldSet>(targets.length)
+): FieldAssignment[] | undefined => {
+  const sets = new Array<FieldAssignment>(targets.length)
   for (let index = 0; index < targets.length; index++) {
     const { found, fields, key } = targets[index]!
     const { action, value } = ops[index]!
@@ -109,7 +109,7 @@ const newFieldValues = (
 }
 
 /** Adds the operation's id to each field that holds an array, because identity.ts identifies an array by that id. */
-const withArrayIds = (sets: FieldSet[], { actor, startOp }: Change): FieldSet[] => {
+const withArrayIds = (sets: FieldAssignment[], { actor, startOp }: Change): FieldAssignment[] => {
   for (let index = 0; index < sets.length; index++)
     if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
   return sets
