@@ -27,7 +27,7 @@ const loggedIn = async (legacy: MemoryStore) => {
 }
 
 describe('[EXPR-15] SojournStore with adoptFrom', () => {
-  it('moves a login from the previous store at its first request, with its id, data, user and idle timeout', async () => {
+  it('adoptFrom moves a login from the previous store at its first request, with its id, data, user and idle timeout', async () => {
     const legacy = new MemoryStore()
     const { browser, id } = await loggedIn(legacy)
     const clock = steppedClock()
@@ -52,7 +52,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(await browser.json('GET', url)).not.toHaveProperty('user')
   })
 
-  it('keeps a user logged out, although the previous store still has the session', async () => {
+  it('a user stays logged out although the previous store still has the session', async () => {
     const legacy = new MemoryStore()
     const { browser, id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -65,7 +65,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(store.adoption).toMatchObject({ adopted: 1, failed: 0 })
   })
 
-  it('`destroy` ends a session that has not moved yet, so that an import cannot bring it back', async () => {
+  it('`destroy` ends a session that is still in the previous store, so that an import cannot bring it back', async () => {
     const legacy = new MemoryStore()
     const { id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -83,7 +83,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(warned).toHaveBeenCalledWith(expect.stringContaining('Clear that store'), expect.anything())
   })
 
-  it('logging a user out everywhere also ends sessions that have not moved yet', async () => {
+  it('logging a user out everywhere also ends sessions that are still in the previous store', async () => {
     const legacy = new MemoryStore()
     const { browser } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -96,7 +96,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(store.adoption).toMatchObject({ adopted: 0, failed: 0 })
   })
 
-  it('adopts a session once when two processes request it concurrently, and both receive it', async () => {
+  it('two processes that request a session concurrently adopt it only once, and both receive it', async () => {
     const legacy = new MemoryStore()
     const { id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -108,7 +108,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(stores.reduce((sum, { adoption }) => sum + adoption.adopted, 0)).toBe(1)
   })
 
-  it('does not adopt a session that another region has just adopted', async () => {
+  it('a region does not adopt a session that another region has just adopted', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'])
     const adoptFrom = { get: async () => ({ cookie: new session.Cookie(), views: 1 }) }
     await new SojournStore({ sessions: eu, adoptFrom }).get('a')
@@ -127,52 +127,58 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(store.adoption.adopted).toBe(0)
   })
 
-  it('adopts a session whose stored cookie looks expired, because stores renew sessions without updating the cookie', async () => {
+  it('adoptFrom adopts a session whose stored cookie looks expired, as stores do not update it at a renewal', async () => {
     const { eu } = await regionsOf(['eu'])
     const cookie = { originalMaxAge: MINUTE_MS, expires: '2020-01-01T00:00:00.000Z', path: '/' }
     const store = new SojournStore({ sessions: eu, adoptFrom: { get: async () => ({ cookie, user: 'ada' }) } })
     expect(await store.get('a')).toMatchObject({ user: 'ada', cookie: { originalMaxAge: MINUTE_MS } })
   })
 
-  it.each(FRAMEWORKS)('adopts a login made with %s, which can then log out', async (_, framework) => {
-    const [{ eu: before }, { eu }] = [await regionsOf(['eu']), await regionsOf(['eu'])]
-    const routes: Record<string, Route> = {
-      '/login': ({ fields }) => {
-        fields.user = 'ada'
-      },
-      '/': ({ fields }) => ({ user: fields.user ?? null }),
-      '/logout': (held) => held.destroy(),
-    }
-    const legacy = await framework(before, routes)
-    const moved = await framework(eu, routes, { adoptFrom: new SojournStore({ sessions: before }) })
-    const browser = new Browser()
-    await browser.json('GET', `${legacy}/login`)
-    const copy = browser.copy()
-    expect(await browser.json('GET', `${moved}/`)).toEqual({ user: 'ada' })
-    expect(await eu.count()).toBe(1)
-    await browser.json('GET', `${moved}/logout`)
-    expect(await copy.json('GET', `${moved}/`)).toEqual({ user: null })
-    expect(await before.count()).toBe(1)
-  })
+  it.each(FRAMEWORKS)(
+    'a login made with %s is adopted from the previous store, and the user can then log out',
+    async (_, framework) => {
+      const [{ eu: before }, { eu }] = [await regionsOf(['eu']), await regionsOf(['eu'])]
+      const routes: Record<string, Route> = {
+        '/login': ({ fields }) => {
+          fields.user = 'ada'
+        },
+        '/': ({ fields }) => ({ user: fields.user ?? null }),
+        '/logout': (held) => held.destroy(),
+      }
+      const legacy = await framework(before, routes)
+      const moved = await framework(eu, routes, { adoptFrom: new SojournStore({ sessions: before }) })
+      const browser = new Browser()
+      await browser.json('GET', `${legacy}/login`)
+      const copy = browser.copy()
+      expect(await browser.json('GET', `${moved}/`)).toEqual({ user: 'ada' })
+      expect(await eu.count()).toBe(1)
+      await browser.json('GET', `${moved}/logout`)
+      expect(await copy.json('GET', `${moved}/`)).toEqual({ user: null })
+      expect(await before.count()).toBe(1)
+    },
+  )
 
   it.each<[string, LegacyStore['get']]>([
     ['never answers', () => undefined],
     ['throws', () => expect.fail('away')],
     ['rejects', async () => expect.fail('away')],
     ['calls back with an error', (_, done) => done(new Error('away'))],
-  ])('fails a request if the previous store %s, and finds the login once that store is back', async (_, get) => {
-    const legacy = new MemoryStore()
-    const { browser } = await loggedIn(legacy)
-    const { eu } = await regionsOf(['eu'])
-    const data = JSON.parse(Object.values<string>(Reflect.get(legacy, 'sessions'))[0]!)
-    const adoptFrom = { get: vi.fn<LegacyStore['get']>(async () => data).mockImplementationOnce(get) }
-    const store = new SojournStore({ sessions: eu, adoptFrom, adoptTimeout: '20ms' })
-    const { url } = await serve(eu, { '/': show, '/view': view }, { session: { store } })
-    const failed = await browser.request('GET', `${url}/view`)
-    expect([failed.ok, failed.headers.getSetCookie()]).toEqual([false, []])
-    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada' })
-    expect(store.adoption).toMatchObject({ adopted: 1, failed: 1 })
-  })
+  ])(
+    'a request fails if the previous store %s, and the login is found again once that store is back',
+    async (_, get) => {
+      const legacy = new MemoryStore()
+      const { browser } = await loggedIn(legacy)
+      const { eu } = await regionsOf(['eu'])
+      const data = JSON.parse(Object.values<string>(Reflect.get(legacy, 'sessions'))[0]!)
+      const adoptFrom = { get: vi.fn<LegacyStore['get']>(async () => data).mockImplementationOnce(get) }
+      const store = new SojournStore({ sessions: eu, adoptFrom, adoptTimeout: '20ms' })
+      const { url } = await serve(eu, { '/': show, '/view': view }, { session: { store } })
+      const failed = await browser.request('GET', `${url}/view`)
+      expect([failed.ok, failed.headers.getSetCookie()]).toEqual([false, []])
+      expect(await browser.json('GET', url)).toMatchObject({ user: 'ada' })
+      expect(store.adoption).toMatchObject({ adopted: 1, failed: 1 })
+    },
+  )
 
   it.each<[string, LegacyStore['get'], number]>([
     ['has no file for the session', (_, done) => done(Object.assign(new Error('no file'), { code: 'ENOENT' })), 0],
@@ -180,7 +186,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     ['promises nothing, and ignores its callback', async (_id, _done) => undefined, 0],
     ['has a damaged session', async () => JSON.parse('{'), 1],
     ['has a session that does not fit', async () => ({ cookie: new session.Cookie(), user: 'x'.repeat(100_000) }), 1],
-  ])('treats the visitor as anonymous if the previous store %s', async (_, get, failed) => {
+  ])('the visitor is treated as anonymous if the previous store %s', async (_, get, failed) => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, adoptFrom: { get }, adoptTimeout: '20ms' })
     expect(await store.get('a')).toBeNull()

@@ -47,7 +47,7 @@ const warnings = (): Error[] => {
   return heard
 }
 
-describe('when the app changes the session cookie', () => {
+describe('changes to the session cookie', () => {
   it('[EXPR-6] a new maxAge is saved even if no data changed, and applies to later requests', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
@@ -67,30 +67,33 @@ describe('when the app changes the session cookie', () => {
   it.each([
     ['expires = false', (cookie: session.Cookie) => void Object.assign(cookie, { expires: false })],
     ['maxAge = null', (cookie: session.Cookie) => void Object.assign(cookie, { maxAge: null })],
-  ])('[EXPR-6] leaving “remember me” by %s shortens the session to the default', async (_name, leave) => {
-    const clock = steppedClock()
-    const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '10m' } })
-    const routes = { '/login': login, '/remember': remember, '/leave': changing(leave), '/': show }
-    const { url } = await serve(eu, routes, { session: { cookie: { maxAge: 30 * MINUTE_MS }, rolling: true } })
-    const browser = new Browser()
-    await browser.json('GET', `${url}/login`)
-    await browser.json('GET', `${url}/remember`)
-    const left = await browser.request('GET', `${url}/leave`)
-    expect(left.headers.getSetCookie()[0]).not.toMatch(/Expires/)
-    await left.text()
-    clock.advance(8 * MINUTE_MS)
-    const next = await browser.request('GET', url)
-    expect(next.headers.getSetCookie()[0]).not.toMatch(/Expires/)
-    expect(await next.json()).toMatchObject({ user: 'ada' })
-    clock.advance(11 * MINUTE_MS)
-    expect((await browser.json('GET', url)).user).toBeUndefined()
-  })
+  ])(
+    '[EXPR-6] turning “remember me” off with %s shortens the session to the default lifetime',
+    async (_name, leave) => {
+      const clock = steppedClock()
+      const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '10m' } })
+      const routes = { '/login': login, '/remember': remember, '/leave': changing(leave), '/': show }
+      const { url } = await serve(eu, routes, { session: { cookie: { maxAge: 30 * MINUTE_MS }, rolling: true } })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/login`)
+      await browser.json('GET', `${url}/remember`)
+      const left = await browser.request('GET', `${url}/leave`)
+      expect(left.headers.getSetCookie()[0]).not.toMatch(/Expires/)
+      await left.text()
+      clock.advance(8 * MINUTE_MS)
+      const next = await browser.request('GET', url)
+      expect(next.headers.getSetCookie()[0]).not.toMatch(/Expires/)
+      expect(await next.json()).toMatchObject({ user: 'ada' })
+      clock.advance(11 * MINUTE_MS)
+      expect((await browser.json('GET', url)).user).toBeUndefined()
+    },
+  )
 
   it.each([
     ['reads', () => {}],
     ['writes', (fields: SessionData) => void Object.assign(fields, { views: 1 })],
   ])(
-    '[EXPR-6] a slow request that began before “remember me” and %s does not undo the new lifetime',
+    '[EXPR-6] a slow request that only %s does not undo a “remember me” that was set while it ran',
     async (_name, act) => {
       const clock = steppedClock()
       const { eu } = await regionsOf(['eu'], { ports: { clock } })
@@ -108,7 +111,7 @@ describe('when the app changes the session cookie', () => {
     },
   )
 
-  it('[EXPR-6] an expiry in the past ends the session at once', async () => {
+  it("[EXPR-6] setting the cookie's expiry to the past ends the session at once", async () => {
     const { eu } = await regionsOf(['eu'])
     const forget = changing((cookie) => {
       cookie.expires = new Date(0)
@@ -150,7 +153,7 @@ describe('when the app changes the session cookie', () => {
   )
 })
 
-describe('SojournStore reads cookies as express-session’s MemoryStore does', () => {
+describe('compatibility with express-session’s MemoryStore', () => {
   const get = async (cookie: unknown) => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
@@ -199,8 +202,8 @@ describe('SojournStore reads cookies as express-session’s MemoryStore does', (
   })
 })
 
-describe('a cookie that outlives session.maxLifetime', () => {
-  it('[EXPR-6] is shortened in the store and in the browser, with one warning that names both durations', async () => {
+describe('cookies that outlive session.maxLifetime', () => {
+  it('[EXPR-6] a cookie that outlives maxLifetime is shortened in the store and in the browser, with one warning', async () => {
     const heard = warnings()
     const { eu } = await regionsOf(['eu'], { session: { maxLifetime: '1h' } })
     const { url, errors } = await serve(
@@ -222,7 +225,7 @@ describe('a cookie that outlives session.maxLifetime', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-6] is not extended past that limit by a later request', async () => {
+  it('[EXPR-6] a later request does not extend a cookie past maxLifetime', async () => {
     warnings()
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { maxLifetime: '1h' } })
@@ -242,7 +245,7 @@ describe('a cookie that outlives session.maxLifetime', () => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-6] is shortened even if it expires in the year 9999', async () => {
+  it('[EXPR-6] a cookie is shortened to maxLifetime even if it expires in the year 9999', async () => {
     const heard = warnings()
     const { eu } = await regionsOf(['eu'])
     const forEver: RequestHandler = (req, res, next) => {

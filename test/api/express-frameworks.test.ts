@@ -33,7 +33,7 @@ const count: Route = ({ fields }) => {
 }
 
 describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_name, framework) => {
-  it('[EXPR-1] keeps all four fields when four concurrent requests each write one', async () => {
+  it('[EXPR-1] SojournStore keeps all four fields when four concurrent requests each write one', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(4)
     const writes = Object.fromEntries(
@@ -56,7 +56,7 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_n
     expect(await browser.json('GET', url)).toEqual({ a: 'a', b: 'b', c: 'c', d: 'd', cart })
   })
 
-  it('[EXPR-1] counts all 12 concurrent increments of a counter', async () => {
+  it('[EXPR-1] SojournStore counts all 12 concurrent increments of a counter', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(12)
     const counting: Route = async (held) => {
@@ -70,7 +70,7 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_n
     expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 12 })
   })
 
-  it('[EXPR-1] keeps a session ended after a logout during a slow request, which gets no error', async () => {
+  it('[EXPR-1] a logout during a slow request is final, and the slow request gets no error', async () => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const late: Route = async ({ fields }) => {
@@ -105,7 +105,7 @@ describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework)
     expect(await eu.count()).toBe(1)
   })
 
-  it("[EXPR-1] uses the cookie's lifetime as the session's idle timeout", async () => {
+  it("[EXPR-1] SojournStore uses the cookie's lifetime as the session's idle timeout", async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '5m' } })
     const url = await framework(eu, { '/login': login, '/': show })
@@ -119,7 +119,7 @@ describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework)
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-1] shortens a cookie that outlives session.maxLifetime', async () => {
+  it('[EXPR-1] SojournStore shortens a cookie that outlives session.maxLifetime', async () => {
     const { eu } = await regionsOf(['eu'], { session: { maxLifetime: '1h' } })
     const url = await framework(eu, { '/login': login }, { maxAge: 90 * MINUTE_MS })
     const [cookie] = (await fetch(`${url}/login`)).headers.getSetCookie()

@@ -17,7 +17,7 @@ import {
 afterEach(closeOpened)
 
 describe('concurrent Express requests', () => {
-  it('[EXPR-1] three requests that each write one field keep all three fields', async () => {
+  it('[EXPR-1] three concurrent requests that each write one field keep all three fields', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(3)
     const write: RequestHandler = async (req, res) => {
@@ -64,7 +64,7 @@ describe('concurrent Express requests', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-3] increments of a counter add up', async () => {
+  it('[EXPR-3] increments of a counter by concurrent requests add up', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(5)
     const add: RequestHandler = async (req, res, next) => {
@@ -78,7 +78,7 @@ describe('concurrent Express requests', () => {
     expect(await browser.json('GET', url)).toMatchObject({ views: 5 })
   })
 
-  it('[EXPR-1] in two regions, fields merge, counters add up, and a logout is final in both', async () => {
+  it('[EXPR-1] concurrent requests in two regions merge their fields and counters, and a logout is final in both', async () => {
     const regions = await regionsOf(['eu', 'us'])
     const write: RequestHandler = (req, res) => {
       req.session.fields ??= {}
@@ -138,7 +138,7 @@ describe('a single Express request', () => {
   it.each([
     ['waits for the save', true],
     ['does not wait for the save', false],
-  ])('[EXPR-3] that saves, makes more changes and %s stores every change once', async (_name, waits) => {
+  ])('[EXPR-3] a request that saves, makes more changes and %s stores every change once', async (_name, waits) => {
     const { eu } = await regionsOf(['eu'])
     const twice: RequestHandler = async (req, res) => {
       req.session.views = (req.session.views ?? 0) + 1
@@ -157,7 +157,7 @@ describe('a single Express request', () => {
     }
   })
 
-  it("[EXPR-1] sees other requests' writes after a reload, and its later changes are saved", async () => {
+  it("[EXPR-1] a request sees other requests' writes after a reload, and its later changes are saved", async () => {
     const { eu } = await regionsOf(['eu'])
     const reload: RequestHandler = async (req, res) => {
       await eu.update(req.sessionID, { fields: { other: 1 } })
@@ -179,7 +179,7 @@ describe('a single Express request', () => {
     ),
   )
   it.each(flags)(
-    "[EXPR-4] reads and writes its session under each combination of express-session's options: %o",
+    "[EXPR-4] a request reads and writes its session under each combination of express-session's options: %o",
     async (options) => {
       const { eu } = await regionsOf(['eu'])
       const { url, errors } = await serve(

@@ -28,7 +28,7 @@ describe('the data that SojournStore saves', () => {
     }
   }
 
-  it('[EXPR-5] drops undefined, turns instances into plain objects, calls toJSON, and keeps dates and bytes', async () => {
+  it('[EXPR-5] SojournStore saves data as JSON would convert it, but keeps dates and bytes', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const since = new Date(1_700_000_000_000)
@@ -52,7 +52,7 @@ describe('the data that SojournStore saves', () => {
     })
   })
 
-  it('[EXPR-5] is refused if it has a cycle: the error names the path, and nothing is written', async () => {
+  it('[EXPR-5] SojournStore refuses data with a cycle, and the error names the path', async () => {
     const { eu } = await regionsOf(['eu'])
     const save: RequestHandler = (req, res, next) => {
       const fields: Record<string, unknown> = { good: 1 }
@@ -137,7 +137,7 @@ describe('failures behind SojournStore', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-3] an unmet quorum fails the save, but the write is applied locally and counted once', async () => {
+  it('[EXPR-3] a save that misses its quorum fails, but the write is applied locally and counted once', async () => {
     const regions = await regionsOf(['eu', 'us'], { each: { eu: { consistency: { write: 'all', timeout: 50 } } } })
     const errors: unknown[] = []
     const twice: RequestHandler = async (req, res) => {

@@ -22,7 +22,7 @@ const ways = {
 const data = (fields: Record<string, unknown>) => ({ cookie: new session.Cookie(), fields }) as SessionData
 
 describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => {
-  it('[EXPR-7] implements set, get, length, destroy, clear, and an `all` that returns no ids', async () => {
+  it('[EXPR-7] SojournStore implements set, get, length, destroy, clear, and an `all` that returns no ids', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     expect(await by((done) => store.get('a', done))).toBeNull()
@@ -58,7 +58,7 @@ describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => 
     expect(await by((done) => store.all(done))).toEqual([])
   })
 
-  it('[EXPR-7] delivers a failure to the caller with its error code', async () => {
+  it('[EXPR-7] SojournStore delivers a failure to the caller with its error code', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     await eu.close()
@@ -67,11 +67,11 @@ describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => 
   })
 })
 
-describe('[EXPR-7] an exception in a store callback', () => {
+describe('[EXPR-7] exceptions in store callbacks', () => {
   const failure = new Error('of the application')
 
   it.each(['get', 'touch', 'destroy', 'length'] as const)(
-    'is passed to the same callback as its error argument: %s',
+    'an exception in a store callback is passed to the same callback as its error argument: %s',
     async (name) => {
       const { eu } = await regionsOf(['eu'])
       const store = new SojournStore({ sessions: eu })
@@ -91,7 +91,7 @@ describe('[EXPR-7] an exception in a store callback', () => {
     },
   )
 
-  it('becomes an uncaught exception if the callback throws again, and the callback is not called a third time', async () => {
+  it('a store callback that throws twice causes an uncaught exception, and is not called a third time', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const thrown: unknown[] = []

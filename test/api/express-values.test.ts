@@ -58,7 +58,7 @@ const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields })
 
 describe('values that JSON cannot represent', () => {
   it.each(ODD)(
-    '[EXPR-5] do not fail the save, and are stored as JSON would convert them: %s',
+    '[EXPR-5] a value that JSON cannot represent is saved as JSON would convert it: %s',
     async (_what, odd, found) => {
       const { eu } = await regionsOf(['eu'])
       const store = new SojournStore({ sessions: eu })
@@ -69,7 +69,7 @@ describe('values that JSON cannot represent', () => {
     },
   )
 
-  it('[EXPR-5] a login succeeds with all of these values in its session', async () => {
+  it('[EXPR-5] a login succeeds although its session holds values that JSON cannot represent', async () => {
     const { eu } = await regionsOf(['eu'])
     const oddLogin: RequestHandler = (req, res, next) => {
       // express-session's own JSON conversion refuses a bigint.
@@ -87,7 +87,7 @@ describe('values that JSON cannot represent', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-5] the top-level keys constructor and prototype survive later requests', async () => {
+  it('[EXPR-5] session fields named `constructor` and `prototype` survive later requests', async () => {
     const { eu } = await regionsOf(['eu'])
     const write: RequestHandler = (req, res) => {
       Object.assign(req.session, { constructor: 'mine', prototype: { a: 1 }, toString: 'kept' })
@@ -108,7 +108,7 @@ describe('values that JSON cannot represent', () => {
     expect((await eu.get(seen.id))?.data).toMatchObject({ constructor: 'mine', toString: 'kept', views: 2 })
   })
 
-  it('[EXPR-5] any value is stored as JSON would write it, except for the key __proto__', async () => {
+  it('[EXPR-5] SojournStore stores any value as JSON would write it, except for the key __proto__', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const odd = fc.constantFrom(

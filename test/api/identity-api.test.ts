@@ -25,7 +25,7 @@ const handlesOf = async (sessions: Replica, subject: string): Promise<string[]> 
   (await listed(sessions, subject)).map(({ handle }) => handle)
 
 describe('handles and ids', () => {
-  it("[API-1] a generated id has a locator and a secret, and every call returns the locator's hash as the handle", async () => {
+  it("[API-1] a generated id consists of a locator and a secret, and the session's handle is the hash of the locator", async () => {
     const eu = await open()
     const made = await eu.create({ n: 1 })
     expect(made.id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
@@ -55,7 +55,7 @@ describe('handles and ids', () => {
     expect(await eu.get(id)).toMatchObject({ data: { n: 1 }, subject: 'ada' })
   })
 
-  it('[SUBJ-1] an integer subject equals its text form, and other numbers are refused', async () => {
+  it('[SUBJ-1] an integer subject is the same as its text form, and other numbers are refused as subjects', async () => {
     const eu = await open({ subjectKey })
     const { handle } = await eu.create({}, { subject: '7' })
     expect(await listed(eu, 7)).toMatchObject([{ handle }])
@@ -63,7 +63,7 @@ describe('handles and ids', () => {
     expect(await eu.endSubject(7)).toMatchObject({ ended: 1 })
   })
 
-  it('[API-1] a session reports its last use, and has no login fields without a subject', async () => {
+  it('[API-1] a session reports its last use, and has no device or authentication details without a subject', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const made = await eu.create({})
     expect([made.subject, made.device, made.auth]).toEqual([undefined, undefined, undefined])
@@ -89,7 +89,7 @@ describe('handles and ids', () => {
 })
 
 describe('create with a subject', () => {
-  it('[API-1] stores the subject, the device and the authentication details', async () => {
+  it('[API-1] create stores the subject, the device and the authentication details', async () => {
     const eu = await open({ subjectKey })
     const time = Date.now() - 5_000
     const auth = { time, acr: 'aal2', amr: ['pwd', 'otp'] }
@@ -97,7 +97,7 @@ describe('create with a subject', () => {
     expect(await eu.get(id)).toMatchObject({ subject: 'ada@example.net', device: 'Firefox on Linux', auth })
   })
 
-  it('[API-1] sets auth.time to now by default, and never to a future time', async () => {
+  it('[API-1] create sets auth.time to now by default, and never to a future time', async () => {
     const [eu, clock] = await openStepped({ subjectKey })
     const before = clock.now()
     const { auth } = await eu.create({}, { subject: 'ada' })
@@ -111,7 +111,7 @@ describe('create with a subject', () => {
     expect(ahead.auth!.time).toBeLessThanOrEqual(clock.now())
   })
 
-  it('[API-1] refuses an invalid subject, device or method, without repeating the subject in the message', async () => {
+  it('[API-1] create refuses an invalid subject, device or method, without repeating the subject in the message', async () => {
     const eu = await open({ subjectKey })
     const subject = 'x'.repeat(257)
     await refuses(eu.create({}, { subject: 'x\ud800' }), 'INVALID_OPTION', { option: 'subject' })
@@ -162,7 +162,7 @@ describe('create with a subject', () => {
 })
 
 describe('elevate', () => {
-  it('[API-1] binds a subject, issues a new id and a new lifetime, keeps the handle, and invalidates the old id at once', async () => {
+  it('[API-1] elevate binds the session to a subject under a new id, keeps its handle, and invalidates the old id at once', async () => {
     const [eu, clock] = await openStepped({ subjectKey, session: IDLE })
     const made = await eu.create({ cart: { tea: 1 } })
     clock.advance(15 * MINUTE)
@@ -185,7 +185,7 @@ describe('elevate', () => {
     expect(await eu.get(login.id)).toBeUndefined()
   })
 
-  it('[API-1] moves a session with a middleware-chosen id to a new handle', async () => {
+  it('[API-1] elevate moves a session with a middleware-chosen id to a new handle', async () => {
     const eu = await open({ subjectKey })
     const made = await eu.create({ n: 1 }, { id: 'chosen by middleware' })
     const login = await eu.elevate(made.id, { subject: 'ada' })
@@ -195,7 +195,7 @@ describe('elevate', () => {
     expect(await handlesOf(eu, 'ada')).toEqual([login.handle])
   })
 
-  it('[API-1] to another user keeps nothing of the previous login', async () => {
+  it('[API-1] elevate keeps nothing of the previous login when it logs another user in', async () => {
     const eu = await open({ subjectKey })
     const first = await eu.create({}, { subject: 'ada', device: 'phone' })
     const second = await eu.elevate(first.id, { subject: 'eve' })
@@ -208,7 +208,7 @@ describe('elevate', () => {
 })
 
 describe('rotate', () => {
-  it('[CRED-2] gives each tab a working id, and refuses more ids than a session can hold', async () => {
+  it('[CRED-2] concurrent calls of rotate each return a working id, up to the number of ids that a session can hold', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     const tabs = await Promise.all(Array.from({ length: 128 }, () => eu.rotate(id, { grace: '10m' })))
@@ -216,7 +216,7 @@ describe('rotate', () => {
     expect(await Promise.all([id, ...tabs.map((tab) => tab.id)].map((each) => eu.get(each)))).not.toContain(undefined)
   })
 
-  it('[API-1] issues a new id for the same session, and by default invalidates the old one at once', async () => {
+  it('[API-1] rotate issues a new id for the same session, and by default invalidates the old one at once', async () => {
     const eu = await open()
     const old = await eu.create({ n: 1 })
     const emitted = listen(eu, 'reused')
@@ -230,7 +230,7 @@ describe('rotate', () => {
     expect(await eu.count()).toBe(1)
   })
 
-  it('[API-1] with a grace period lets both ids open the session until it ends, and keeps writes under the old id', async () => {
+  it('[API-1] after a rotation with a grace period, both ids open the session until that period ends', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const old = await eu.create({ n: 0 })
     const emitted = listen(eu, 'reused')
@@ -246,7 +246,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toMatchObject({ data: { n: 2 } })
   })
 
-  it("[API-1] with the old id cannot extend that id's grace period", async () => {
+  it('[API-1] rotating the old id again cannot extend its grace period', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const { id } = await eu.create({})
     await eu.rotate(id, { grace: '10s' })
@@ -257,7 +257,7 @@ describe('rotate', () => {
     expect(await eu.get(second.id)).toBeDefined()
   })
 
-  it("[API-1] with reuse: 'end', using a superseded id after its grace period ends the session", async () => {
+  it("[API-1] with reuse: 'end', using a replaced id after its grace period ends the session", async () => {
     const eu = await open({ reuse: 'end' })
     const { id, handle } = await eu.create({})
     const ended = listen(eu, 'ended')
@@ -271,7 +271,7 @@ describe('rotate', () => {
 })
 
 describe('the sessions of a subject', () => {
-  it('[API-1] are listed with device, region and times, but without ids or data', async () => {
+  it("[API-1] a subject's sessions are listed with device, region and times, but without ids or data", async () => {
     const eu = await open({ subjectKey })
     const auth = { time: systemClock.now() - HOUR, acr: 'aal2', amr: ['pwd'] }
     const one = await eu.create({ secret: 1 }, { subject: 'ada', device: 'phone', auth })
@@ -290,23 +290,26 @@ describe('the sessions of a subject', () => {
   })
 
   // Shards have no common order within a millisecond.
-  it.skipIf(isSharded)('[SUBJ-1] are listed in login order, even if the logins share a millisecond', async () => {
-    for (const callsAMillisecond of [1, 2, 3, 4, 5, 6, 7, 40]) {
-      let calls = 0
-      const start = systemClock.now()
-      const clock = { ...systemClock, now: () => start + Math.floor(calls++ / callsAMillisecond) }
-      const eu = await open({ subjectKey, ports: { clock } })
-      const handles = []
-      for (let n = 0; n < 20; n++) {
-        const { id, handle } = await eu.create({ n }, n % 2 === 0 ? { subject: 'ada' } : {})
-        handles.push(handle)
-        if (n % 2 === 1) await eu.elevate(id, { subject: 'ada' })
+  it.skipIf(isSharded)(
+    "[SUBJ-1] a subject's sessions are listed in login order, even if the logins share a millisecond",
+    async () => {
+      for (const callsAMillisecond of [1, 2, 3, 4, 5, 6, 7, 40]) {
+        let calls = 0
+        const start = systemClock.now()
+        const clock = { ...systemClock, now: () => start + Math.floor(calls++ / callsAMillisecond) }
+        const eu = await open({ subjectKey, ports: { clock } })
+        const handles = []
+        for (let n = 0; n < 20; n++) {
+          const { id, handle } = await eu.create({ n }, n % 2 === 0 ? { subject: 'ada' } : {})
+          handles.push(handle)
+          if (n % 2 === 1) await eu.elevate(id, { subject: 'ada' })
+        }
+        expect(await handlesOf(eu, 'ada'), `${callsAMillisecond} calls a millisecond`).toEqual(handles)
       }
-      expect(await handlesOf(eu, 'ada'), `${callsAMillisecond} calls a millisecond`).toEqual(handles)
-    }
-  })
+    },
+  )
 
-  it('[API-1] are listed completely if there are 600, and the caller may stop early', async () => {
+  it('[API-1] all 600 sessions of a subject are listed, and the caller may stop early', async () => {
     const eu = await open({ subjectKey })
     for (let n = 0; n < 600; n++) await eu.create({}, { subject: 'ada' })
     expect(new Set(await handlesOf(eu, 'ada')).size).toBe(600)
@@ -315,7 +318,7 @@ describe('the sessions of a subject', () => {
     expect(seen).toBe(3)
   })
 
-  it('[API-1] endHandle ends the one with the given handle, with the given reason', async () => {
+  it('[API-1] endHandle ends the session with the given handle, with the given reason', async () => {
     const eu = await open({ subjectKey })
     const ended = listen(eu, 'ended')
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
@@ -327,7 +330,7 @@ describe('the sessions of a subject', () => {
     await refuses(eu.endHandle('no handle'), 'INVALID_OPTION', { option: 'handle' })
   })
 
-  it('[API-1] endOthers ends all but the one whose id was given', async () => {
+  it('[API-1] endOthers ends all sessions of a subject except the one whose id was given', async () => {
     const eu = await open({ subjectKey })
     const sessions = []
     for (let n = 0; n < 4; n++) sessions.push(await eu.create({ n }, { subject: 'ada' }))
@@ -341,7 +344,7 @@ describe('the sessions of a subject', () => {
     await refuses(eu.endOthers('nobody has it'), 'SESSION_NOT_FOUND')
   })
 
-  it('[API-1] endSubject ends all but the listed exceptions, and no later login', async () => {
+  it('[API-1] endSubject ends all sessions of a subject except the listed ones, and does not affect a later login', async () => {
     const eu = await open({ subjectKey })
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     expect(await eu.endSubject('ada', { except: [other.handle] })).toEqual({ ended: 1, regions: { eu: 'held' } })
@@ -360,8 +363,8 @@ describe('the sessions of a subject', () => {
 
 const handle = (_: string, n: number) => n.toString(16).padStart(32, '0')
 
-describe('at the limit of sessions per subject', () => {
-  it('[API-1] atLimit: endOldest ends the oldest login', async () => {
+describe('the limit of sessions per subject', () => {
+  it("[API-1] atLimit: 'endOldest' ends the oldest login when a subject has too many sessions", async () => {
     const [eu, clock] = await openStepped({ subjectKey, session: { maxPerSubject: 2, atLimit: 'endOldest' } })
     const ended = listen(eu, 'ended')
     const sessions = []
@@ -375,7 +378,7 @@ describe('at the limit of sessions per subject', () => {
     expect(await eu.get(sessions[0]!.id)).toBeUndefined()
   })
 
-  it('[API-1] atLimit: refuse fails a new login with SUBJECT_LIMIT, but lets an existing session log in again', async () => {
+  it("[API-1] atLimit: 'refuse' fails a new login with SUBJECT_LIMIT, but lets an existing session log in again", async () => {
     const eu = await open({ subjectKey, session: { maxPerSubject: 2, atLimit: 'refuse' } })
     const one = await eu.create({}, { subject: 'ada' })
     await eu.create({}, { subject: 'ada' })
@@ -390,7 +393,7 @@ describe('at the limit of sessions per subject', () => {
 })
 
 describe('logins across regions', () => {
-  it('[API-1] a receipt lists the regions that have an end, and a disconnected region gets it on its return', async () => {
+  it("[API-1] a logout's receipt lists the regions that it reached, and a disconnected region learns of it later", async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu, us, ap } = regions
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await us.create({}, { subject: 'ada' })]
@@ -409,7 +412,7 @@ describe('logins across regions', () => {
     for (const region of regions.all) expect(await handlesOf(region, 'ada')).toEqual([one.handle])
   })
 
-  it('[API-1] an end whose quorum cannot be met fails, but still applies locally', async () => {
+  it('[API-1] ending a session fails if the quorum cannot be met, but the session still ends locally', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu } = regions
     const { handle, id } = await eu.create({}, { subject: 'ada' })

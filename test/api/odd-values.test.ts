@@ -8,11 +8,11 @@ afterEach(closeOpened)
 
 const subjectKey = 'a key for subjects, of the tests'
 
-describe('an id from a forged cookie', () => {
+describe('ids from forged cookies', () => {
   const ODD = ['', 'x'.repeat(600), 'x'.repeat(200_000), '漢'.repeat(513), '\0', '\ud800', 'a\udc00b', 'é\n']
 
   it.each(ODD.map((id) => [JSON.stringify(id).slice(0, 20), id]))(
-    'finds no session and causes no error: %s',
+    'a forged id finds no session and causes no error: %s',
     async (_shown, id) => {
       const eu = await open({ subjectKey })
       const { data } = await eu.create({ n: 1 }, { id: 'one' })
@@ -36,13 +36,13 @@ describe('an id from a forged cookie', () => {
     },
   )
 
-  it('is refused by create', async () => {
+  it('create refuses a forged id', async () => {
     const eu = await open()
     for (const id of ODD.slice(0, -1)) await refuses(eu.create({}, { id }), 'INVALID_OPTION', { option: 'id' })
     expect((await eu.create({}, { id: 'é\n' })).id).toBe('é\n')
   })
 
-  it('is not a live handle, and isLive refuses a real id as a handle', async () => {
+  it('isLive returns false for a forged handle, and refuses an id in place of a handle', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     expect(await eu.isLive('A'.repeat(32))).toBe(false)
@@ -64,7 +64,7 @@ describe('the device and authentication labels of a login', () => {
     return elevated!
   }
 
-  it('are truncated to their limits, at a character boundary', async () => {
+  it("a login's device and authentication labels are truncated to their limits, at a character boundary", async () => {
     const eu = await open({ subjectKey })
     const agent = `Mozilla/5.0 (iPhone) ${'[FBAN/FBIOS;FBAV/490]'.repeat(20)}`
     expect((await login(eu, { device: agent })).device).toBe(agent.slice(0, 256))
@@ -80,14 +80,14 @@ describe('the device and authentication labels of a login', () => {
   it.each([
     ['empty', ''],
     ['null, as `headers.get` has it', null],
-  ])('are omitted if they are %s', async (_name, none) => {
+  ])("a login's device and authentication labels are omitted if they are %s", async (_name, none) => {
     const eu = await open({ subjectKey })
     const session = await login(eu, { device: none, auth: { acr: none, amr: [''] } })
     expect([session.device, session.auth!.acr, session.auth!.amr]).toEqual([undefined, undefined, undefined])
   })
 })
 
-it('an auth.time in seconds, as ID tokens have it, is refused', async () => {
+it('an auth.time in seconds, the unit of ID tokens, is refused', async () => {
   const eu = await open({ subjectKey })
   const seconds = Math.floor(systemClock.now() / 1_000)
   const { id } = await eu.create({})

@@ -11,34 +11,37 @@ afterEach(closeOpened)
 const subjectKey = 'a key for subjects, of the tests'
 const auth = { sid: '08a5019c-17e1-4977' }
 
-describe("a logout by the identity provider's sid", () => {
+describe("logout by the identity provider's sid", () => {
   it.each([
     ['with the subject', 'ada'],
     ['alone', undefined],
-  ] as const)('ends the sessions with that sid and no others, when the sid is given %s', async (_how, subject) => {
-    const eu = await open({ subjectKey })
-    const guest = await eu.create({})
-    const [created, elevated, laptop, bob] = [
-      await eu.create({}, { subject: 'ada', auth }),
-      await eu.elevate(guest.id, { subject: 'ada', auth }),
-      await eu.create({}, { subject: 'ada', auth: { sid: 'another' } }),
-      await eu.create({}, { subject: 'bob' }),
-    ]
-    const ended = listen(eu, 'ended')
-    await until(() => eu.status().head >= 7, 'the notes of whose they are')
-    expect(ended).toEqual([])
-    expect(await eu.endSubject(subject, { sid: auth.sid, reason: 'logout' })).toMatchObject({ ended: 2 })
-    expect([await eu.get(created.id), await eu.get(elevated.id)]).toEqual([undefined, undefined])
-    expect([await eu.isLive(laptop.handle), await eu.isLive(bob.handle)]).toEqual([true, true])
-    await until(() => ended.length === 2, 'the sessions to be ended on the disk')
-    expect(await eu.count()).toBe(2)
-    expect(await eu.endSubject(subject, { sid: auth.sid })).toMatchObject({ ended: 0 })
-    expect(await eu.isLive(laptop.handle)).toBe(true)
-    // A new login has another provider session.
-    expect(await eu.get((await eu.create({}, { subject: 'ada', auth: { sid: 'a third' } })).id)).toBeDefined()
-  })
+  ] as const)(
+    'a logout by sid ends the sessions with that sid and no others, when the sid is given %s',
+    async (_how, subject) => {
+      const eu = await open({ subjectKey })
+      const guest = await eu.create({})
+      const [created, elevated, laptop, bob] = [
+        await eu.create({}, { subject: 'ada', auth }),
+        await eu.elevate(guest.id, { subject: 'ada', auth }),
+        await eu.create({}, { subject: 'ada', auth: { sid: 'another' } }),
+        await eu.create({}, { subject: 'bob' }),
+      ]
+      const ended = listen(eu, 'ended')
+      await until(() => eu.status().head >= 7, 'the notes of whose they are')
+      expect(ended).toEqual([])
+      expect(await eu.endSubject(subject, { sid: auth.sid, reason: 'logout' })).toMatchObject({ ended: 2 })
+      expect([await eu.get(created.id), await eu.get(elevated.id)]).toEqual([undefined, undefined])
+      expect([await eu.isLive(laptop.handle), await eu.isLive(bob.handle)]).toEqual([true, true])
+      await until(() => ended.length === 2, 'the sessions to be ended on the disk')
+      expect(await eu.count()).toBe(2)
+      expect(await eu.endSubject(subject, { sid: auth.sid })).toMatchObject({ ended: 0 })
+      expect(await eu.isLive(laptop.handle)).toBe(true)
+      // A new login has another provider session.
+      expect(await eu.get((await eu.create({}, { subject: 'ada', auth: { sid: 'a third' } })).id)).toBeDefined()
+    },
+  )
 
-  it('that is unknown ends all sessions of the given subject, and none without a subject', async () => {
+  it('a logout by an unknown sid ends all sessions of the given subject, and none if no subject is given', async () => {
     const eu = await open({ subjectKey })
     const { handle } = await eu.create({}, { subject: 'ada' })
     expect(await eu.endSubject(undefined, { sid: 'unknown' })).toMatchObject({ ended: 0 })
@@ -49,7 +52,7 @@ describe("a logout by the identity provider's sid", () => {
     await refuses(eu.endSubject(undefined, { sid: '' }), 'INVALID_OPTION', { option: 'subject' })
   })
 
-  it('matches only the latest login of a session', async () => {
+  it('a logout by sid matches only the latest login of a session', async () => {
     const eu = await open({ subjectKey })
     const first = await eu.create({}, { subject: 'ada', auth })
     const again = await eu.elevate(first.id, { subject: 'ada', auth: { sid: 'later' } })
@@ -61,7 +64,7 @@ describe("a logout by the identity provider's sid", () => {
     expect([await eu.isLive(rotated.handle), await eu.isLive(plain.handle)]).toEqual([false, true])
   })
 
-  it('that arrives before its login makes that login fail', async () => {
+  it('a logout by sid that arrives before its login makes that login fail', async () => {
     const eu = await open({ subjectKey })
     const time = systemClock.now() - 5_000
     await eu.endSubject(undefined, { sid: auth.sid })
@@ -71,14 +74,14 @@ describe("a logout by the identity provider's sid", () => {
   })
 })
 
-describe('[NET-16] calls that are not awaited take effect in order', () => {
+describe('[NET-16] the order of calls that are not awaited', () => {
   it.each([
     ['created', undefined],
     ['elevated', undefined],
     ['created', 'ada'],
     ['elevated', 'ada'],
   ] as const)(
-    'a session that is %s is ended by an immediately following end by sid (subject: %s)',
+    'a logout by sid ends a session that was %s just before, even if that call was not awaited (subject: %s)',
     async (how, subject) => {
       const eu = await open({ subjectKey })
       const { id } = await eu.create({})
@@ -90,7 +93,7 @@ describe('[NET-16] calls that are not awaited take effect in order', () => {
     },
   )
 
-  it('a login after endSubject is ended by a following endAll', async () => {
+  it('endSubject, a login and endAll take effect in that order, even if they are not awaited', async () => {
     const eu = await open({ subjectKey })
     const ended = eu.endSubject('ada')
     const made = eu.create({}, { subject: 'ada' })
@@ -99,35 +102,41 @@ describe('[NET-16] calls that are not awaited take effect in order', () => {
     await ended
   })
 
-  it('a login, an end of the other sessions and an end of this one are applied in that order', async () => {
+  it('elevate, endOthers and endHandle take effect in that order, even if they are not awaited', async () => {
     const eu = await open({ subjectKey })
     const [phone, laptop] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     const ended = [eu.elevate(phone.id, { subject: 'ada' }), eu.endOthers(laptop.id), eu.endHandle(laptop.handle)]
     expect(await Promise.all(ended)).toMatchObject([{}, { ended: 1 }, { ended: 1 }])
   })
 
-  it.each([undefined, 'ada'])('a read that follows an end by sid finds no session (subject: %s)', async (subject) => {
-    const eu = await open({ subjectKey })
-    const { id } = await eu.create({}, { subject: 'ada', auth })
-    const ended = eu.endSubject(subject, auth)
-    expect(await eu.get(id)).toBeUndefined()
-    await ended
-  })
+  it.each([undefined, 'ada'])(
+    'a read finds no session after a logout by sid that was not awaited (subject: %s)',
+    async (subject) => {
+      const eu = await open({ subjectKey })
+      const { id } = await eu.create({}, { subject: 'ada', auth })
+      const ended = eu.endSubject(subject, auth)
+      expect(await eu.get(id)).toBeUndefined()
+      await ended
+    },
+  )
 
   it.each([
     ['ada', {}],
     [undefined, auth],
-  ])('a login that follows an end of sessions survives it', async (subject, options) => {
-    const eu = await open({ subjectKey })
-    const ended = eu.endSubject(subject, options)
-    const { id } = await eu.create({}, { subject: 'ada', auth })
-    await ended
-    expect(await eu.get(id)).toBeDefined()
-  })
+  ])(
+    'a login survives an earlier call that ends sessions, even if that call was not awaited',
+    async (subject, options) => {
+      const eu = await open({ subjectKey })
+      const ended = eu.endSubject(subject, options)
+      const { id } = await eu.create({}, { subject: 'ada', auth })
+      await ended
+      expect(await eu.get(id)).toBeDefined()
+    },
+  )
 })
 
-describe('a logout by sid alone in another region', () => {
-  it('ends a session that was created elsewhere', async () => {
+describe('logout by sid across regions', () => {
+  it('a logout by sid ends a session that another region created', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id, handle } = await eu.create({}, { subject: 'ada', auth })
@@ -141,7 +150,7 @@ describe('a logout by sid alone in another region', () => {
     expect([await eu.count(), await us.count(), await eu.isLive(other.handle)]).toEqual([1, 1, true])
   })
 
-  it('ends a session that has not replicated yet, once the regions reconnect', async () => {
+  it('a logout by sid ends a session that has not replicated yet, once the regions reconnect', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     await regions.cutAll()
@@ -156,7 +165,7 @@ describe('a logout by sid alone in another region', () => {
     expect([await eu.isLive(other.handle), await us.isLive(other.handle)]).toEqual([true, true])
   })
 
-  it('ends no other session, with or without the subject, even if the region has just started', async () => {
+  it('a logout by sid ends no other session of the user, even in a region that has just started', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu } = regions
     await regions.shut('us')
@@ -170,7 +179,7 @@ describe('a logout by sid alone in another region', () => {
     expect([await eu.isLive(phone.handle), await eu.isLive(laptop.handle)]).toEqual([false, true])
   })
 
-  it('at level majority is seen by every later majority read, whichever region has the session', async () => {
+  it('a logout by sid at level majority is seen by every later majority read, whichever region has the session', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu, us, ap } = regions
     await regions.cut('eu', 'us')

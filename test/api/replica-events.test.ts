@@ -10,7 +10,7 @@ import { until } from '../support/until.js'
 afterEach(closeOpened)
 
 describe('the events of a replica', () => {
-  it('[API-1] are emitted in every region, with their origin and without ids', async () => {
+  it('[API-1] session events are emitted in every region, with their origin and without ids', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const [atEu, atUs] = [eu, us].map((replica) => listen(replica, 'created', 'updated', 'ended'))
@@ -57,7 +57,7 @@ describe('the events of a replica', () => {
     expect(await us.count()).toBe(0)
   })
 
-  it('[API-1] an expiry is emitted soon, even if the session was created while the reaper ran', async () => {
+  it('[API-1] an expiry is emitted soon, even if the session was created during a sweep for expired sessions', async () => {
     const turn = () => new Promise<void>((resolve) => setImmediate(resolve))
     await Promise.all(
       Array.from({ length: 25 }, async (_, index) => {
@@ -117,7 +117,7 @@ describe('the events of a replica', () => {
     expect(eu.status().store.journalBytes).toBeLessThan(4_096)
   })
 
-  it('[API-1] link changes are emitted, and a listener can be removed', async () => {
+  it('[API-1] a replica emits the changes of its links until the listener is removed', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu } = regions
     const emitted = listen(eu, 'link')
@@ -139,7 +139,7 @@ describe('the events of a replica', () => {
 })
 
 describe('two regions', () => {
-  it('[API-1] each see every write of the other', async () => {
+  it('[API-1] two regions each see every write of the other', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const both = async (id: string) => {

@@ -11,7 +11,7 @@ import { all, closeOpened, EVERYTHING, open, refuses, temporary } from '../suppo
 afterEach(closeOpened)
 
 describe("a replica's directory", () => {
-  it('[API-1] keeps its sessions and tombstones when it is reopened', async () => {
+  it('[API-1] a replica keeps its sessions and tombstones when its directory is reopened', async () => {
     const location = await temporary()
     const first = await open({ location })
     const kept = await first.create(EVERYTHING)
@@ -33,7 +33,7 @@ describe("a replica's directory", () => {
     expect((await second.get(kept.id))?.data).toStrictEqual({ ...EVERYTHING, more: true })
   })
 
-  it('[API-1] cannot be opened twice at once', async () => {
+  it("[API-1] a replica's directory cannot be opened twice at once", async () => {
     const location = await temporary()
     const first = await open({ location })
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
@@ -41,7 +41,7 @@ describe("a replica's directory", () => {
     await open({ location })
   })
 
-  it('[API-1] never contains a session id or a part of one', async () => {
+  it("[API-1] a replica's directory never contains a session id or a part of one", async () => {
     await using regions = await openRegions(['eu', 'us'], { disk: true })
     const { eu, us } = regions
     const ids: string[] = []
@@ -80,7 +80,7 @@ describe("a replica's directory", () => {
 })
 
 describe.runIf(isEmbedded)('closing a replica', () => {
-  it('[API-1] makes every later call fail with REPLICA_CLOSED', async () => {
+  it('[API-1] every call on a closed replica fails with REPLICA_CLOSED', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     await eu.close()
@@ -106,7 +106,7 @@ describe.runIf(isEmbedded)('closing a replica', () => {
     expect(eu.status()).toMatchObject({ region: 'eu', sessions: 1, head: 1 })
   })
 
-  it('[API-1] first stores the writes that were already made', async () => {
+  it('[API-1] a replica stores its pending writes before it closes', async () => {
     const location = await temporary()
     const eu = await open({ location })
     const made = Array.from({ length: 100 }, (_, n) => eu.create({ n }, { id: `id ${n}` }))
@@ -115,7 +115,7 @@ describe.runIf(isEmbedded)('closing a replica', () => {
     expect(await (await open({ location })).count()).toBe(100)
   })
 
-  it('[API-1] happens at the end of `await using`', async () => {
+  it('[API-1] a replica closes at the end of `await using`', async () => {
     let kept: Replica
     {
       await using eu = await openReplica({ region: 'eu', location: ':memory:' })
@@ -181,11 +181,11 @@ describe.runIf(isEmbedded)('openReplica', () => {
   ]
 
   for (const [option, options] of BAD_OPTIONS)
-    it(`[API-1] rejects an invalid ${option} option: ${JSON.stringify(options).slice(0, 70)}`, async () => {
+    it(`[API-1] openReplica rejects an invalid ${option} option: ${JSON.stringify(options).slice(0, 70)}`, async () => {
       await refuses(openReplica(options as ReplicaOptions), 'INVALID_OPTION', { option })
     })
 
-  it('[API-1] refuses a port that is in use, and leaves the directory unlocked', async () => {
+  it('[API-1] openReplica refuses a port that is in use, and leaves the directory unlocked', async () => {
     const location = await temporary()
     const first = await open({ ...linked, listen: { port: 0 } })
     const { port } = first.address!
@@ -193,7 +193,7 @@ describe.runIf(isEmbedded)('openReplica', () => {
     await open({ location })
   })
 
-  it('[API-1] serves even if a peer is down', async () => {
+  it('[API-1] a replica opens and serves calls even if a peer is down', async () => {
     const eu = await open({
       ...linked,
       peers: { us: `ws://127.0.0.1:${await freePort()}` },
@@ -204,7 +204,7 @@ describe.runIf(isEmbedded)('openReplica', () => {
     expect(eu.status().links.us!.state).toBe('down')
   })
 
-  it('[API-1] refuses a location that is not a directory with STORE_FAILED', async () => {
+  it('[API-1] openReplica refuses a location that is not a directory with STORE_FAILED', async () => {
     const location = await temporary()
     await writeFile(join(location, 'file'), 'x')
     await refuses(openReplica({ ...base, location: join(location, 'file') }), 'STORE_FAILED')

@@ -7,7 +7,7 @@ import { until } from '../support/until.js'
 afterEach(closeOpened)
 
 describe('the status of a replica', () => {
-  it('[API-1] reports its identity, its session counts and its links', async () => {
+  it("[API-1] a replica's status reports its identity, its session counts and its links", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id } = await eu.create({ a: 1 })
@@ -85,7 +85,7 @@ describe('the status of a replica', () => {
     await until(() => eu.status().links.us!.unacked === 0, 'the acks')
   })
 
-  it('[API-1] reports a disconnected peer and how far it lags', async () => {
+  it("[API-1] a replica's status reports a disconnected peer and how far it lags", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu } = regions
     await regions.cut('eu', 'us')
@@ -96,7 +96,7 @@ describe('the status of a replica', () => {
     await until(() => eu.status().links.us!.unacked === 0, 'the acks')
   })
 
-  it('[API-1] counts bytes, cache hits and misses, and catch-ups that read the whole feed', async () => {
+  it("[API-1] a replica's status counts bytes, cache hits and misses, and catch-ups that read the whole feed", async () => {
     await using regions = await openRegions(['eu', 'us'], { limits: { maxRecentCommits: 2, maxCacheEntries: 1 } })
     const { eu } = regions
     const ids: string[] = []
@@ -125,7 +125,7 @@ describe('the status of a replica', () => {
     expect(eu.status().totals.fullCatchUps).toBe(before.totals.fullCatchUps + 1)
   })
 
-  it('[API-1] shows that a region is isolated, until it rejoins', async () => {
+  it("[API-1] a replica's status shows that the region is isolated, until it rejoins", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     eu.isolate()
@@ -139,7 +139,7 @@ describe('the status of a replica', () => {
     expect(await eu.get(id)).toBeDefined()
   })
 
-  it('[API-1] names the region and its listening address', async () => {
+  it("[API-1] a replica's status names the region and its listening address", async () => {
     const eu = await open({ listen: { port: 0 }, secret: SECRET })
     expect(eu.region).toBe('eu')
     expect(eu.address).toEqual({ host: '127.0.0.1', port: expect.any(Number) })
@@ -184,7 +184,7 @@ describe('the limits on pending writes', () => {
     expect(await lonely.count()).toBe(3)
   })
 
-  it('[API-1] reads and refused calls do not count against the limits', async () => {
+  it('[API-1] reads and refused calls do not count against the limits on pending writes', async () => {
     const eu = await open({ limits: { maxPendingCommits: 1 } })
     const { id } = await eu.create({ n: 0 })
     const write = eu.increment(id, '/n')

@@ -82,7 +82,7 @@ const line = (name: string, quantity = 1, tags: string[] = []) => ({ name, quant
 
 describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   it.each(['middleware', 'SojournStore'] as const)(
-    '[LIST-6] that are declared in `merge` keep concurrent edits under %s',
+    '[LIST-6] arrays that are declared in `merge` keep concurrent edits under %s',
     async (app) => {
       const declared = { counters: ['/cart/*/quantity'], merge: ['/cart', '/seen'] }
       const browser = await APPS[app](await WAYS[way]!(), { cart: [line('tea'), line('cup')] }, declared)
@@ -122,7 +122,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each(['middleware', 'SojournStore'] as const)(
-    '[LIST-7] merge overlapping requests under %s exactly as a region does',
+    '[LIST-7] overlapping requests under %s merge their array edits exactly as a region does',
     async (app) => {
       const sessions = await WAYS[way]!()
       const random = seeded(way.length + app.length)
@@ -140,7 +140,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each([{}, { merge: ['/cart'] }])(
-    '[LIST-2] apply a removal that follows an earlier save in the same request (options: %j)',
+    '[LIST-2] a request can remove an array element after an earlier save (options: %j)',
     async (declared) => {
       const browser = await APPS.middleware(await WAYS[way]!(), { cart: [line('tea'), line('jam')] }, declared)
       const { session, save } = await browser()
@@ -157,7 +157,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
     },
   )
 
-  it('[LIST-1] [LIST-4] [DOC-9] are merged or overwritten by update and replace, as their options say', async () => {
+  it('[LIST-1] [LIST-4] [DOC-9] update and replace merge or overwrite arrays, as their options say', async () => {
     const sessions = await WAYS[way]!()
     const { id, data: base } = await sessions.create({ cart: [line('tea')], total: 4 })
     await Promise.all(['pot', 'cup'].map((name) => sessions.update(id, (draft) => void draft.cart.push(line(name)))))
@@ -170,8 +170,8 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   })
 })
 
-describe('a request that edits an array', () => {
-  it("[LIST-3] keeps other requests' edits made before and between its two saves", async () => {
+describe('array edits within a request', () => {
+  it('[LIST-3] a request that saves an array twice keeps the edits that other requests made before and between its saves', async () => {
     const browser = await APPS.middleware(await WAYS['a replica']!(), { cart: [line('tea')] }, {})
     const { session, save } = await browser()
     await overlap(browser, ({ cart }) => cart.push(line('cup')))
@@ -183,7 +183,7 @@ describe('a request that edits an array', () => {
     expect((await browser()).session.cart).toEqual([line('tray'), line('tea'), line('cup'), line('pot', 2)])
   })
 
-  it('[LIST-3] inserts an element once, even if the reply to its save is lost', async () => {
+  it('[LIST-3] a request inserts an array element only once, even if the reply to its save is lost', async () => {
     const { replica } = await opened.serve()
     let isLost = true
     const replace: SessionApi['replace'] = async (...args) => {
@@ -221,7 +221,7 @@ it.each([
   },
 )
 
-it('[LIST-5] editing a large array does not make its session exceed the size limit through list metadata alone', async () => {
+it('[LIST-5] the merge metadata of an edited large array does not push its session over the size limit', async () => {
   const { replica } = await opened.serve()
   const { id } = await replica.create({ cart: Array.from({ length: 1_000 }, (_, at) => line(`line ${at}`)) })
   const { data } = await replica.update(id, (draft) => void draft.cart.push(line('tea')))

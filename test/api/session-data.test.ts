@@ -36,7 +36,7 @@ const cycle = (): object => {
 }
 
 describe('session data', () => {
-  it('[API-1] is read back exactly as it was written', async () => {
+  it('[API-1] session data is read back exactly as it was written', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { id, data } = await regions.eu.create(EVERYTHING)
     expect(data).toStrictEqual(EVERYTHING)
@@ -51,7 +51,7 @@ describe('session data', () => {
     expect(copy.data).toStrictEqual(EVERYTHING)
   })
 
-  it('[DATA-2] from another realm is stored like data from this one', async () => {
+  it('[DATA-2] session data from another JavaScript realm is stored like data from this one', async () => {
     const eu = await open()
     const make =
       '({ at: new Date(5), in: { list: [{ a: new Date(6) }], raw: Uint8Array.of(7), none: Object.create(null) } })'
@@ -76,7 +76,7 @@ describe('session data', () => {
     )
   })
 
-  it('[DATA-2] of an unsupported type is refused, whichever realm created it', async () => {
+  it('[DATA-2] session data of an unsupported type is refused, whichever realm created it', async () => {
     const eu = await open()
     for (const what of [
       'new Map()',
@@ -93,14 +93,14 @@ describe('session data', () => {
         await refuses(eu.create({ made }), 'INVALID_DATA', { path: '/made' }, what)
   })
 
-  it('[DATA-1] is returned with the keys of each object sorted', async () => {
+  it('[DATA-1] session data is returned with the keys of each object sorted', async () => {
     const eu = await open()
     const { id, data } = await eu.create({ b: 1, a: { d: 1, c: 2 }, B: 3, list: [{ z: 1, y: 2 }] })
     expect(JSON.stringify(data)).toBe('{"B":3,"a":{"c":2,"d":1},"b":1,"list":[{"y":2,"z":1}]}')
     expect(JSON.stringify((await eu.get(id))!.data)).toBe(JSON.stringify(data))
   })
 
-  it('[API-1] is deep-frozen, and shares nothing with the caller’s objects', async () => {
+  it('[API-1] session data is deep-frozen, and shares nothing with the caller’s objects', async () => {
     const eu = await open()
     const mine = { list: [1, { a: 1 }], object: { x: 1 }, date: new Date(5), bytes: Uint8Array.of(1) }
     const { id, data } = await eu.create(mine)
@@ -122,7 +122,7 @@ describe('session data', () => {
     }).toThrow(TypeError)
   })
 
-  it('[API-1] a session is a snapshot: later writes do not change it', async () => {
+  it('[API-1] a returned session is a snapshot that later writes do not change', async () => {
     const eu = await open()
     const first = await eu.create<{ n: number }>({ n: 1 })
     const second = await eu.update<{ n: number }>(first.id, { n: 2 })
@@ -130,7 +130,7 @@ describe('session data', () => {
     expect([first.data.n, second.data.n, (await eu.get(first.id))?.data.n]).toEqual([1, 2, 3])
   })
 
-  it('[API-1] that is invalid is refused by every write, with a pointer to the value, and nothing is written', async () => {
+  it('[API-1] every write refuses invalid data with a pointer to the value, and writes nothing', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 'before' })
     const { head } = eu.status()
@@ -153,7 +153,7 @@ describe('session data', () => {
     expect((await eu.get(id))?.data).toEqual({ a: 'before' })
   })
 
-  it('[API-1] that would exceed the size limit is refused, with the limit in the error, and nothing is written', async () => {
+  it('[API-1] a write that would exceed the size limit is refused, with the limit in the error', async () => {
     const eu = await open({ limits: { maxSessionBytes: 2_000 } })
     const { id } = await eu.create({ a: 'x'.repeat(1_000) })
     const tooLarge = ['SESSION_TOO_LARGE', { limit: 2_000 }] as const
@@ -206,7 +206,7 @@ describe('session data', () => {
     expect((await eu.get(next.id))?.data).toEqual({ a: 1 })
   })
 
-  it('[API-1] that is nested deeper than maxDepth is refused', async () => {
+  it('[API-1] session data that is nested deeper than maxDepth is refused', async () => {
     const eu = await open({ limits: { maxDepth: 3 } })
     const { id } = await eu.create({ a: { b: { c: 1 } } })
     await refuses(eu.create({ a: { b: { c: { d: 1 } } } }), 'INVALID_DATA')
@@ -221,7 +221,7 @@ describe('update', () => {
     return { eu, id }
   }
 
-  it('[API-1] saves changes to the draft, or the value that the function returns', async () => {
+  it('[API-1] update saves changes to the draft, or the value that the function returns', async () => {
     const { eu, id } = await fresh({ cart: { items: { x: 1 } }, list: [1] })
     const changed = await eu.update(id, (draft) => {
       draft.cart.items.y = 2
@@ -234,7 +234,7 @@ describe('update', () => {
     expect((await eu.get(id))?.data).toEqual(replaced.data)
   })
 
-  it('[API-1] takes a JSON merge patch (RFC 7396, with the cases of its appendix)', async () => {
+  it('[API-1] update takes a JSON merge patch (RFC 7396, with the cases of its appendix)', async () => {
     const cases: readonly (readonly [target: object, patch: object, result: object])[] = [
       [{ a: 'b' }, { a: 'c' }, { a: 'c' }],
       [{ a: 'b' }, { b: 'c' }, { a: 'b', b: 'c' }],
@@ -259,7 +259,7 @@ describe('update', () => {
     }
   })
 
-  it('[API-1] renews the session, unless touch is false', async () => {
+  it('[API-1] update renews the session, unless touch is false', async () => {
     const [eu, clock] = await openStepped()
     const { id, expiresAt } = await eu.create({ n: 0 })
     clock.advance(10 * MINUTE)
@@ -277,7 +277,7 @@ describe('update', () => {
     }
   })
 
-  it('[API-1] writes nothing if nothing changes', async () => {
+  it('[API-1] update writes nothing if nothing changes', async () => {
     const { eu, id } = await fresh({ a: { b: [1, { c: 2 }] }, date: new Date(1), bytes: Uint8Array.of(1) })
     const { head } = eu.status()
     const untouched = { touch: false }
@@ -289,7 +289,7 @@ describe('update', () => {
     expect(eu.status().head).toBeLessThanOrEqual(head + 1)
   })
 
-  it('[API-1] fails with SESSION_NOT_FOUND for an unknown, ended or expired session', async () => {
+  it('[API-1] update fails with SESSION_NOT_FOUND for an unknown, ended or expired session', async () => {
     const [eu, clock] = await openStepped()
     const ended = await eu.create({})
     await eu.end(ended.id)
@@ -310,13 +310,13 @@ describe('update', () => {
     expect(eu.status().head).toBe(head)
   })
 
-  it('[API-1] concurrent calls do not overwrite each other', async () => {
+  it('[API-1] concurrent calls of update do not overwrite each other', async () => {
     const { eu, id } = await fresh({})
     await Promise.all(Array.from({ length: 50 }, (_, n) => eu.update(id, { [`field${n}`]: n })))
     expect(Object.keys((await eu.get(id))!.data).length).toBe(50)
   })
 
-  it("[API-1] rethrows the function's error and writes nothing", async () => {
+  it('[API-1] update rethrows an error of its function and writes nothing', async () => {
     const { eu, id } = await fresh({ n: 0 })
     const boom = new Error('boom')
     await expect(
@@ -328,7 +328,7 @@ describe('update', () => {
     expect((await eu.get(id))?.data).toEqual({ n: 0 })
   })
 
-  it('[API-1] refuses an async function, which would read and write at different times', async () => {
+  it('[API-1] update refuses an async function, which would read and write at different times', async () => {
     const { eu, id } = await fresh({ n: 0 })
     const later = async (draft: { n: number }) => {
       draft.n = 1
@@ -339,7 +339,7 @@ describe('update', () => {
 })
 
 describe('replace', () => {
-  it('[API-1] writes only the differences from the base that the caller read', async () => {
+  it('[API-1] replace writes only the differences from the base that the caller read', async () => {
     const eu = await open()
     const { id, data: read } = await eu.create({ a: 1, b: { x: 1, y: 1 }, gone: 1 })
     await eu.update(id, { a: 2, b: { z: 1 }, c: 1 })
@@ -347,13 +347,13 @@ describe('replace', () => {
     expect(data).toEqual({ a: 2, b: { x: 2, y: 1, z: 1 }, c: 1 })
   })
 
-  it('[API-1] overwrites all data if no base is given', async () => {
+  it('[API-1] replace overwrites all data if no base is given', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 1, b: { x: 1 } })
     expect((await eu.replace(id, { b: { y: 1 } })).data).toEqual({ b: { y: 1 } })
   })
 
-  it('[API-1] writes a change of a counter as an increment', async () => {
+  it('[API-1] replace writes a change of a counter as an increment', async () => {
     const eu = await open()
     const counters = ['/views', '/deep/er']
     const { id, data: read } = await eu.create({ views: 1, deep: { er: 5 } })
@@ -362,7 +362,7 @@ describe('replace', () => {
     expect(data).toEqual({ views: 5, deep: { er: 5 } })
   })
 
-  it('[API-1] refuses counters that are not JSON pointers', async () => {
+  it('[API-1] replace refuses counters that are not JSON pointers', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 1 })
     for (const bad of ['views', '', '/~2', '/__proto__/x', 7])
@@ -372,7 +372,7 @@ describe('replace', () => {
 })
 
 describe('increment', () => {
-  it('[API-1] adds 1 or the given amount, and creates a missing field', async () => {
+  it('[API-1] increment adds 1 or the given amount, and creates a missing field', async () => {
     const eu = await open()
     const { id } = await eu.create({ n: 5, 'a/b': 1 })
     expect((await eu.increment(id, '/n')).data.n).toBe(6)
@@ -383,7 +383,7 @@ describe('increment', () => {
     expect((await eu.get(id))?.data.n).toBe(16)
   })
 
-  it('[COUNT-2] refuses a path through a value that is not an object, and names the pointer and the value', async () => {
+  it('[COUNT-2] increment refuses a path through a value that is not an object, and names the pointer and the value', async () => {
     const eu = await open()
     const data = {
       list: [1, [2]],
@@ -424,7 +424,7 @@ describe('increment', () => {
     expect((await eu.increment(id, '/toString/valueOf')).data.toString).toEqual({ valueOf: 1 })
   })
 
-  it('[COUNT-1] shows 2^53 - 1 for a counter that two regions pushed past 2^53, and can still decrease it', async () => {
+  it('[COUNT-1] a counter that two regions pushed past 2^53 reads as 2^53 - 1, and can still be decreased', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const max = Number.MAX_SAFE_INTEGER
@@ -447,7 +447,7 @@ describe('increment', () => {
     expect((await us.get(id))!.data).toEqual({ n: max })
   })
 
-  it('[API-1] refuses an invalid amount, an invalid path, and a field that is not an integer', async () => {
+  it('[API-1] increment refuses an invalid amount, an invalid path, and a field that is not an integer', async () => {
     const eu = await open()
     const { id } = await eu.create({ text: 'x', half: 0.5, list: [], object: {}, max: Number.MAX_SAFE_INTEGER })
     const { head } = eu.status()

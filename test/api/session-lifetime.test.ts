@@ -17,7 +17,7 @@ import {
 afterEach(closeOpened)
 
 describe('the configured lifetimes', () => {
-  it('[OPT-3] [API-1] an idle timeout above maxLifetime is refused, the default one is shortened, and lifetimes() reports both', async () => {
+  it('[OPT-3] [API-1] a configured idle timeout above maxLifetime is refused, but the default one is shortened to fit', async () => {
     const refused = openReplica({
       region: 'eu',
       location: ':memory:',
@@ -35,7 +35,7 @@ describe('the configured lifetimes', () => {
 })
 
 describe('create', () => {
-  it('[API-1] returns a session with an id of 256 random bits, its data and its times', async () => {
+  it('[API-1] create returns a session with an id of 256 random bits, its data and its times', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '10m', maxLifetime: '1h' } })
     const before = clock.now()
     const session = await eu.create({ user: 'ada' })
@@ -47,7 +47,7 @@ describe('create', () => {
     expect((await eu.create({})).id).not.toBe(session.id)
   })
 
-  it('[API-1] accepts an id, an idle timeout and a lifetime, and caps the deadline at the lifetime', async () => {
+  it('[API-1] create accepts an id, an idle timeout and a lifetime, and caps the deadline at the lifetime', async () => {
     const eu = await open({ session: { idleTimeout: '10m', maxLifetime: '1h' } })
     const session = await eu.create({}, { id: 'chosen', idleTimeout: 1_000 })
     expect(session.id).toBe('chosen')
@@ -56,7 +56,7 @@ describe('create', () => {
     expect(short.expiresAt).toBe(short.createdAt + 30 * MINUTE)
   })
 
-  it('[API-1] refuses an id that is in use, and reports the state of its session', async () => {
+  it('[API-1] create refuses an id that is in use, and reports the state of its session', async () => {
     const [eu, clock] = await openStepped()
     await eu.create({}, { id: 'a' })
     await refuses(eu.create({}, { id: 'a' }), 'SESSION_EXISTS', { state: 'live' })
@@ -74,14 +74,14 @@ describe('create', () => {
     await refuses(eu.create({}, { id: 'c' }), 'SESSION_EXISTS', { state: 'ended' })
   })
 
-  it('[API-1] refuses the second of two creations with the same id in one tick', async () => {
+  it('[API-1] create refuses the second of two calls with the same id in one tick', async () => {
     const eu = await open()
     const results = await Promise.allSettled([eu.create({ n: 1 }, { id: 'a' }), eu.create({ n: 2 }, { id: 'a' })])
     expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected'])
     expect((await eu.get('a'))?.data).toEqual({ n: 1 })
   })
 
-  it('[API-1] refuses invalid options and names them', async () => {
+  it('[API-1] create refuses invalid options and names them', async () => {
     const eu = await open({ session: { maxLifetime: '1h' } })
     const refusedWith = (options: object, option: string) =>
       refuses(eu.create({}, options), 'INVALID_OPTION', { option }, JSON.stringify(options))
@@ -98,7 +98,7 @@ describe('create', () => {
 })
 
 describe('get', () => {
-  it('[API-1] returns undefined for an unknown, ended or expired session', async () => {
+  it('[API-1] `get` returns undefined for an unknown, ended or expired session', async () => {
     const [eu, clock] = await openStepped()
     expect(await eu.get('unknown')).toBeUndefined()
     const { id } = await eu.create({ a: 1 }, { idleTimeout: '1m' })
@@ -111,14 +111,14 @@ describe('get', () => {
     expect(await eu.get(ended.id)).toBeUndefined()
   })
 
-  it('[API-1] does not renew the session', async () => {
+  it('[API-1] `get` does not renew the session', async () => {
     const [eu, clock] = await openStepped()
     const { id, expiresAt } = await eu.create({})
     clock.advance(10 * MINUTE)
     expect((await eu.get(id))?.expiresAt).toBe(expiresAt)
   })
 
-  it('[API-1] refuses an id that is not a string', async () => {
+  it('[API-1] `get` refuses an id that is not a string', async () => {
     const eu = await open()
     for (const id of [undefined, 7, {}] as string[])
       await refuses(eu.get(id), 'INVALID_OPTION', { option: 'id' }, String(id).slice(0, 10))
@@ -126,7 +126,7 @@ describe('get', () => {
 })
 
 describe('touch', () => {
-  it('[EXP-5] writes every renewal exactly if session.touchGranularity is 0', async () => {
+  it('[EXP-5] touch writes every renewal exactly if session.touchGranularity is 0', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', touchGranularity: 0 } })
     const { id } = await eu.create({})
     for (const step of [10, 1_000, MINUTE]) {
@@ -142,7 +142,7 @@ describe('touch', () => {
     expect(await eu.get(id)).toBeUndefined()
   })
 
-  it('[EXP-5] writes less often with a larger granularity, and extends the session by that much', async () => {
+  it('[EXP-5] with a larger touchGranularity, touch writes less often and extends the session by that much more', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', touchGranularity: '5m' } })
     const { id, createdAt, expiresAt } = await eu.create({})
     expect(expiresAt).toBe(createdAt + 20 * MINUTE)
@@ -164,7 +164,7 @@ describe('touch', () => {
     expect((await eu.touch(short.id))!.expiresAt).toBeLessThanOrEqual(clock.now() + 2 * MINUTE)
   })
 
-  it('[API-1] renews the session, but skips the write if the deadline would barely move', async () => {
+  it('[API-1] touch renews the session, but skips the write if the deadline would barely move', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m' } })
     const { id } = await eu.create({})
     clock.advance(10 * MINUTE)
@@ -182,7 +182,7 @@ describe('touch', () => {
     expect(eu.status().head).toBe(head + 1)
   })
 
-  it('[API-1] keeps a session alive for a full idle timeout after its last use', async () => {
+  it('[API-1] touch keeps a session alive for a full idle timeout after its last use', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m' } })
     const { id } = await eu.create({})
     for (const minutes of [0.1, 0.5, 0.9, 1.1, 3, 19.9, 0.2]) {
@@ -194,7 +194,7 @@ describe('touch', () => {
     }
   })
 
-  it('[API-1] can set a new idle timeout, which then stays', async () => {
+  it('[API-1] touch can set a new idle timeout, which later renewals keep', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', maxLifetime: '9h' } })
     const { id } = await eu.create({})
     const longer = (await eu.touch(id, { idleTimeout: '2h' }))!
@@ -206,7 +206,7 @@ describe('touch', () => {
     await refuses(eu.touch(id, { idleTimeout: 'soon' as Duration }), 'INVALID_OPTION', { option: 'idleTimeout' })
   })
 
-  it('[API-1] never extends a session past its absolute lifetime', async () => {
+  it('[API-1] touch never extends a session past its absolute lifetime', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', maxLifetime: '1h' } })
     const { id, createdAt } = await eu.create({})
     for (let minutes = 0; minutes < 55; minutes += 5) {
@@ -221,7 +221,7 @@ describe('touch', () => {
 })
 
 describe('end', () => {
-  it('[API-1] returns whether the session was live, and keeps the reason of the first end', async () => {
+  it('[API-1] `end` returns whether the session was live, and keeps the reason of the first end', async () => {
     const [eu, clock] = await openStepped()
     const emitted = listen(eu, 'ended')
     const { id } = await eu.create({ a: 1 })
@@ -233,14 +233,14 @@ describe('end', () => {
     expect(emitted[0]).toEqual(['ended', { key: sessionKey(id), origin: 'local', reason: 'revoked' }])
   })
 
-  it('[API-1] leaves no tombstone for an id that all regions confirm as unknown', async () => {
+  it('[API-1] `end` leaves no tombstone for an id that all regions confirm as unknown', async () => {
     await using regions = await openRegions(['eu', 'us'])
     expect(await regions.eu.end('unknown')).toBe(false)
     expect(regions.eu.status()).toMatchObject({ tombstones: 0, head: 0 })
     await regions.eu.create({}, { id: 'unknown' })
   })
 
-  it('[API-1] leaves a tombstone for an id that a disconnected region may have, and ends the session there later', async () => {
+  it('[API-1] `end` leaves a tombstone for an id that a disconnected region may have, and ends the session there later', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     await regions.cut('eu', 'us')
@@ -254,7 +254,7 @@ describe('end', () => {
     expect(await us.end('elsewhere')).toBe(false)
   })
 
-  it('[API-1] refuses an unknown reason', async () => {
+  it('[API-1] `end` refuses an unknown reason', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     for (const reason of ['bored', '', 1, null] as never[]) {
@@ -269,7 +269,7 @@ describe('rotate', () => {
   it.each([
     ['that the store made goes on under its handle', undefined],
     ['that middleware chose goes on under another one', 'chosen'],
-  ])('[API-1] keeps data, creation time and lifetime, and invalidates the old id: an id %s', async (_what, chosen) => {
+  ])('[API-1] rotate keeps the data and the lifetime, and invalidates the old id: an id %s', async (_what, chosen) => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', maxLifetime: '1h' } })
     const emitted = listen(eu, 'created', 'rotated', 'ended')
     const old = await eu.create({ ...EVERYTHING }, chosen === undefined ? {} : { id: chosen })
@@ -302,7 +302,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toBeUndefined()
   })
 
-  it('[API-1] keeps the session’s own idle timeout', async () => {
+  it('[API-1] rotate keeps the session’s own idle timeout', async () => {
     const [eu, clock] = await openStepped()
     const { id } = await eu.create({}, { idleTimeout: '5m' })
     const rotated = await eu.rotate(id)
@@ -311,7 +311,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toBeUndefined()
   })
 
-  it('[API-1] refuses the second of two rotations of one id in one tick', async () => {
+  it('[API-1] rotate refuses the second of two calls with the same id in one tick', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     const results = await Promise.allSettled([eu.rotate(id), eu.rotate(id)])
@@ -320,8 +320,8 @@ describe('rotate', () => {
   })
 })
 
-describe('all sessions', () => {
-  it('[API-1] are listed in key order without ids, and counted', async () => {
+describe('calls on all sessions', () => {
+  it('[API-1] a region counts its sessions, and lists them in key order without ids', async () => {
     const [eu, clock] = await openStepped()
     const made = await Promise.all(Array.from({ length: 300 }, (_, n) => eu.create({ n })))
     await eu.end(made[0]!.id)
@@ -346,7 +346,7 @@ describe('all sessions', () => {
     }
   })
 
-  it('[API-1] can be scanned during writes, and a scan can be abandoned', async () => {
+  it('[API-1] a scan of all sessions works during writes, and can be abandoned', async () => {
     const eu = await open()
     for (let n = 0; n < 300; n++) await eu.create({ n })
     for await (const _ of eu.sessions()) break
@@ -359,7 +359,7 @@ describe('all sessions', () => {
     expect(await eu.count()).toBe(305)
   })
 
-  it('[API-1] can be ended with one call', async () => {
+  it('[API-1] one call ends all sessions', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const emitted = listen(us, 'ended')

@@ -33,7 +33,7 @@ describe('objects in two regions', () => {
   const ada = { id: 1, name: 'ada', admin: true }
   const bob = { id: 2, name: 'bob' }
 
-  it('[DOC-6] two concurrent logins leave one complete user object', async () => {
+  it('[DOC-6] concurrent logins in two regions leave one complete user object', async () => {
     const login = (user: typeof bob) => (draft: Held) => {
       draft.user = user
     }
@@ -54,7 +54,7 @@ describe('objects in two regions', () => {
     })
   })
 
-  it('[DOC-8] carts that are created concurrently merge into one', async () => {
+  it('[DOC-8] carts that two regions create concurrently merge into one', async () => {
     const add = (item: string) => (draft: Held) => {
       draft.cart ??= {}
       draft.cart[item] = 1
@@ -62,7 +62,7 @@ describe('objects in two regions', () => {
     expect(await atOneTime({}, add('tea'), add('milk'))).toEqual({ cart: { tea: 1, milk: 1 } })
   })
 
-  it('[DOC-9] an atomic object is one value: only one of two concurrent edits inside it wins', async () => {
+  it('[DOC-9] only one of two concurrent edits inside an atomic object wins', async () => {
     const regions = await regionsOf(['eu', 'us'], { session: { atomic: ['/user'] } })
     const { eu, us } = regions
     const { id } = await eu.create<Held>({ user: ada })
@@ -135,7 +135,7 @@ describe('objects in concurrent requests of one region', () => {
     ]).toContainEqual(user)
   })
 
-  it('[DOC-8] carts that the requests create merge into one', async () => {
+  it('[DOC-8] carts that concurrent requests create merge into one', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(3)
     const add: RequestHandler = async (req, res) => {

@@ -5,13 +5,13 @@ import { ROOT } from '../support/sources.js'
 
 const graph = importGraph(ROOT)
 
-describe('[ARCH-6] imports have no cycles', () => {
-  it('between files', () => {
+describe('[ARCH-6] import cycles', () => {
+  it('imports between files have no cycles', () => {
     expect(graph.size).toBeGreaterThan(200)
     expect(circlesIn(new Map([...graph].map(([path, { imports }]) => [path, imports])))).toEqual([])
   })
 
-  it('between packages', () => {
+  it('imports between packages have no cycles', () => {
     const packages = new Map<string, Set<string>>()
     for (const [path, { packages: siblings }] of graph) {
       const name = path.split('/')[1]!
@@ -24,12 +24,12 @@ describe('[ARCH-6] imports have no cycles', () => {
     expect(circlesIn(new Map([...packages].map(([name, siblings]) => [name, [...siblings]])))).toEqual([])
   })
 
-  it('and every import resolves to an existing file', () => {
+  it('every import resolves to an existing file', () => {
     for (const [path, { imports }] of graph)
       for (const target of imports) expect(graph.has(target), `${path}: ${target}`).toBe(true)
   })
 
-  it('and the check detects a cycle in a sample graph', () => {
+  it('the cycle check detects the cycles in a sample graph', () => {
     const edges = new Map([
       ['a', ['b']],
       ['b', ['c', 'd']],

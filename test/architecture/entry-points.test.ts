@@ -52,12 +52,12 @@ const exportedBy = (code: string): string[] =>
 describe('[FACE-1] the public entry point of core', () => {
   const index = readSource('packages/core/src/index.ts').code
 
-  it('exports exactly the listed names', () => {
+  it("core's public entry point exports exactly the listed names", () => {
     expect(index).not.toMatch(/export \*/)
     expect(exportedBy(index).sort()).toEqual([...FACE].sort())
   })
 
-  it('has no name that the internal entry point lists again', () => {
+  it("core's internal entry point does not list a public name a second time", () => {
     const inner = readSource('packages/core/src/internal.ts').code
     expect(inner).toMatch(/^export \* from '.\/index.js'$/m)
     expect(exportedBy(inner).filter((name) => FACE.includes(name))).toEqual([])
@@ -71,18 +71,18 @@ describe('[FACE-2] the internals of core', () => {
       .map(([name, value]) => [value, name]),
   )
 
-  it.each(Object.entries(APPS))('are not exported by %s', (_name, door) => {
+  it.each(Object.entries(APPS))("core's internals are not exported by %s", (_name, door) => {
     expect(hidden.size).toBeGreaterThan(50)
     expect(Object.values(door).flatMap((value) => hidden.get(value) ?? [])).toEqual([])
   })
 
-  it('are not re-exported by any file, not even as types', () => {
+  it("core's internals are not re-exported by any file, not even as types", () => {
     const sources = sourceFiles().map(readSource)
     expect(sources.filter(({ code }) => INTERNAL.test(code)).map(({ path }) => path)).toEqual([])
     expect("export { a } from '@sojourn/core/internal'").toMatch(INTERNAL)
   })
 
-  it('are not imported by any app', () => {
+  it("core's internals are not imported by any app", () => {
     const apps = ['demo', 'examples', 'packages/sojourn/src'].flatMap((folder) => filesOf(folder))
     expect(apps.length).toBeGreaterThan(3)
     const strays = apps.filter(({ imports }) => imports.some((target) => target.endsWith('/internal')))
@@ -90,7 +90,7 @@ describe('[FACE-2] the internals of core', () => {
   })
 })
 
-describe('[FACE-2] an entry point that once exported a whole package', () => {
+describe('[FACE-2] entry points with deprecated exports', () => {
   it.each([
     ['region', 11],
     ['replica', 11],

@@ -28,14 +28,17 @@ const hasExample = (name: string): boolean => {
   return sources.some(({ text }) => declared.exec(text)?.[1]?.includes('@example'))
 }
 
-describe('[FACE-3] the docstring has an example', () => {
-  it.each(Object.entries(FACES))('for every public function of @sojourn/%s', (_name, face) => {
-    const functions = Object.entries(face).filter(([, value]) => typeof value === 'function')
-    expect(functions.length).toBeGreaterThan(0)
-    expect(functions.map(([name]) => name).filter((name) => !hasExample(name))).toEqual([])
-  })
+describe('[FACE-3] examples in doc comments', () => {
+  it.each(Object.entries(FACES))(
+    'every public function of @sojourn/%s has an example in its doc comment',
+    (_name, face) => {
+      const functions = Object.entries(face).filter(([, value]) => typeof value === 'function')
+      expect(functions.length).toBeGreaterThan(0)
+      expect(functions.map(([name]) => name).filter((name) => !hasExample(name))).toEqual([])
+    },
+  )
 
-  it('for every method of the session API', () => {
+  it('every method of the session API has an example in its doc comment', () => {
     const { text } = readSource('packages/core/src/api/session.ts')
     const api = text.slice(text.indexOf('export interface SessionApi'))
     const methods = [...api.matchAll(/^ {2}(\w+)(?:<[^>]*>)?\(/gm)].map(([, name]) => name!)

@@ -9,14 +9,14 @@ const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 
 const PAGES = ['README.md', ...filesBelow('docs', '.md'), ...filesBelow('packages', 'README.md')]
 
-describe('[OPT-4] the documented options match their declarations', () => {
-  it.each(PAGES)('in the tables of %s', (path) => {
+describe('[OPT-4] documented options', () => {
+  it.each(PAGES)('the option tables of %s match the declared options', (path) => {
     const text = withTables(read(path))
     if (process.env.UPDATE_DOCS) writeFileSync(join(ROOT, path), text)
     expect(read(path), `${path} is out of date: npm run docs:options`).toBe(text)
   })
 
-  it.each(SIGNATURES)('in the signature that %s shows for %s', (page, call, options) => {
+  it.each(SIGNATURES)('the signature that %s shows for %s matches the declared options', (page, call, options) => {
     const pattern = new RegExp(`\`${call.replace('.', '\\.')}\\([^{\`]*\\{(.*?)\\}\\)\``)
     const signature = read(page).match(pattern)?.[1] ?? ''
     const named = [...signature.matchAll(/(\w+)(?: = '?(\w+)'?)?/g)].map(([, name, fallback = '']) => [name, fallback])
@@ -27,7 +27,7 @@ describe('[OPT-4] the documented options match their declarations', () => {
     expect(named.sort()).toEqual(declared.sort())
   })
 
-  it('and every group of options has a table in the manual', () => {
+  it('every group of options has a table in the manual', () => {
     const pages = PAGES.map(read).join('\n')
     expect(Object.keys(TABLES).filter((name) => !pages.includes(`<!-- options: ${name} -->`))).toEqual([])
   })

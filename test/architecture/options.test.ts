@@ -128,8 +128,8 @@ const namedIn = (code: string): string[] =>
     /\bregionsNeeded\([^()]*(?:\([^()]*\)[^()]*)*,\s*'([\w.]+)'/g,
   ].flatMap((pattern) => [...code.matchAll(pattern)].map((match) => match[1]!))
 
-describe('[ARCH-5] each option is declared once', () => {
-  it('defaults appear only in the declarations', () => {
+describe('[ARCH-5] option declarations', () => {
+  it('the defaults of options appear only in their declarations', () => {
     const declaring = sources.filter(isDeclaration).map(({ path }) => path)
     expect(declaring).toEqual([
       'packages/core/src/api/call-options.ts',
@@ -180,7 +180,7 @@ describe('[ARCH-5] each option is declared once', () => {
     expect(wrong.map(([path]) => path)).toEqual([])
   })
 
-  it('an option of both server and replica has the same description', () => {
+  it('an option that both the server and the replica have is described in the same words', () => {
     const server = new Map(pathsOf(SERVER_OPTIONS))
     for (const [path, option] of pathsOf(REPLICA_OPTIONS)) {
       const setting = server.get(path)
@@ -189,7 +189,7 @@ describe('[ARCH-5] each option is declared once', () => {
     }
   })
 
-  it('the search patterns of these tests match their samples', () => {
+  it('the search patterns that check the options match their samples', () => {
     expect(defaultsIn("parseDuration(given.timeout ?? '5s', 'timeout')")).toEqual(["'5s'", ".timeout ?? '5"])
     expect(defaultsIn('const { maxEntries = 10_000, other = 5 } = given')).toEqual(['{ maxEntries = 10_000'])
     expect(defaultsIn("settings.fsync ?? 'always'")).toEqual([".fsync ?? 'a"])

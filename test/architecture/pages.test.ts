@@ -19,7 +19,7 @@ const ALL = [
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
 
 describe('[README-3] the README', () => {
-  it(`has at most ${MAX_README_LINES} lines`, () => {
+  it(`the README has at most ${MAX_README_LINES} lines`, () => {
     expect(read('README.md').trimEnd().split('\n').length).toBeLessThanOrEqual(MAX_README_LINES)
   })
 })
@@ -41,8 +41,8 @@ const LINKING = [
   ...['packages', 'deploy', 'bench'].flatMap((folder) => filesBelow(folder, 'README.md')),
 ]
 
-describe('[README-5] every link has an existing target', () => {
-  it.each(LINKING)('in %s', (page) => {
+describe('[README-5] links', () => {
+  it.each(LINKING)('every link in %s has an existing target', (page) => {
     const text = read(page).replace(/^```[\s\S]*?^```$/gm, '')
     const targets = [...text.matchAll(/\]\(([^)\s]+)\)|(?:src|srcset)="([^"]+)"/g)].map(
       ([, link, source]) => link ?? source!,
@@ -73,7 +73,7 @@ describe('[README-4] docs/api.md', () => {
     )
   }
 
-  it('has an example of each call of the session API', () => {
+  it('docs/api.md has an example of each call of the session API', () => {
     const calls = callsOf('packages/core/src/api/session.ts', 'export interface SessionApi').filter(
       (name) => name !== 'answersWithinMs',
     )
@@ -86,7 +86,7 @@ describe('[README-4] docs/api.md', () => {
     ['packages/replica/src/replica.ts', 'export class Replica'],
     ['packages/client/src/client.ts', 'export class Client'],
     ['packages/region/src/region.ts', 'export class Region'],
-  ])('mentions every public method of the class in %s', (path, declaration) => {
+  ])('docs/api.md mentions every public method of the class in %s', (path, declaration) => {
     const calls = callsOf(path, declaration)
     expect(calls).toContain('status')
     expect(calls.filter((name) => !new RegExp(`\`${name}\\b|^### ${name}$`, 'm').test(page))).toEqual([])

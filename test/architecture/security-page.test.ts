@@ -41,28 +41,31 @@ describe('[README-7] docs/security.md', () => {
   /** A row may answer several requirements. */
   const numbersOf = (rows: readonly string[][]): string[] => rows.flatMap(([numbers]) => numbers!.split(', '))
 
-  it('answers each ASVS requirement, in order', () => {
+  it('docs/security.md answers each ASVS requirement, in order', () => {
     const numbers = ASVS.flatMap(([section, count]) => Array.from({ length: count }, (_, n) => `${section}.${n + 1}`))
     expect(numbersOf(LISTS.asvs)).toEqual(numbers)
   })
 
-  it('answers each NIST requirement once', () => {
+  it('docs/security.md answers each NIST requirement once', () => {
     expect(numbersOf(LISTS.nist).sort()).toEqual([...NIST].sort())
   })
 
-  it.each(Object.entries(LISTS))('names the tests for each row of %s, or says why there are none', (_, rows) => {
-    expect(rows.length).toBeGreaterThan(10)
-    const silent = rows.filter((cells) => {
-      const shown = cells.at(-1)!
-      return rulesIn(shown).length === 0 && !/^none: .{10,}/.test(shown)
-    })
-    expect(silent).toEqual([])
-    // Every requirement that Sojourn meets has a test.
-    const idle = rows.filter((cells) => cells.at(-1)!.startsWith('none') && cells.at(-2) !== 'nothing')
-    expect(idle).toEqual([])
-  })
+  it.each(Object.entries(LISTS))(
+    'docs/security.md names the tests for each row of %s, or says why there are none',
+    (_, rows) => {
+      expect(rows.length).toBeGreaterThan(10)
+      const silent = rows.filter((cells) => {
+        const shown = cells.at(-1)!
+        return rulesIn(shown).length === 0 && !/^none: .{10,}/.test(shown)
+      })
+      expect(silent).toEqual([])
+      // Every requirement that Sojourn meets has a test.
+      const idle = rows.filter((cells) => cells.at(-1)!.startsWith('none') && cells.at(-2) !== 'nothing')
+      expect(idle).toEqual([])
+    },
+  )
 
-  it('cites only rules that SPEC.md states and that appear in a test title', () => {
+  it('docs/security.md cites only rules that SPEC.md states and that appear in a test title', () => {
     const [carried, stated] = [carriedRules(), new Set(statedRules())]
     const named = [...new Set(rulesIn(page))]
     expect(named.length).toBeGreaterThan(30)

@@ -74,7 +74,7 @@ const sourcesOf = (name: string): Source[] => filesBelow(`packages/${name}/src`,
 const all = packages.flatMap(sourcesOf)
 const product = packages.filter((name) => !(name in TOOLS)).flatMap(sourcesOf)
 
-describe('[ARCH-1] imports point in one direction', () => {
+describe('[ARCH-1] dependencies between packages', () => {
   it.each(packages)('@sojourn/%s imports only its own files and its declared dependencies', (name) => {
     const manifest = JSON.parse(readFileSync(join(ROOT, `packages/${name}/package.json`), 'utf8'))
     // A package of Sojourn that is only a peer may be missing, so nothing may import it.
@@ -108,8 +108,8 @@ const isTypeOnly = (source: Source, target: string): boolean => {
   return all.length > 0 && all.every(([statement]) => /^(import|export) type\b/.test(statement))
 }
 
-describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
-  it('in every file except the one that implements the system ports', () => {
+describe('[ARCH-2] time, randomness and I/O', () => {
+  it('only the file that implements the system ports uses time, randomness and I/O directly', () => {
     const strays = all
       .filter(({ path }) => path !== SYSTEM && !OUTSIDE.includes(path))
       .flatMap(({ path, code }) =>
@@ -118,7 +118,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
     expect(strays).toEqual([])
   })
 
-  it('and the banned patterns do match that file', () => {
+  it('the patterns that ban direct use of the system do match the file that implements the system ports', () => {
     const system = readSource(SYSTEM)
     for (const [pattern, what] of BANNED) {
       if (what === 'entropy') expect(system.code).toMatch(/randomBytes/)
@@ -126,7 +126,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
     }
   })
 
-  it('and only the net package opens sockets', () => {
+  it('only the net package opens sockets', () => {
     const modules = ['ws', 'node:http', 'node:https', 'node:http2', 'node:tls', 'node:net', 'node:dgram']
     const users = product.filter((source) =>
       modules.some((name) => source.imports.includes(name) && !isTypeOnly(source, name)),
@@ -139,7 +139,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
     expect(fetchers).toEqual(['packages/net/src/fetch.ts'])
   })
 
-  it('and only the listed files access the disk', () => {
+  it('only the listed files access the disk', () => {
     const importers: Record<string, readonly string[]> = {
       level: ['packages/store/src/engines/level-rows.ts', 'packages/store/src/engines/level-module.ts'],
       'node:fs': [
@@ -185,7 +185,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
   })
 })
 
-describe('[ARCH-3] there is no dead code', () => {
+describe('[ARCH-3] dead code', () => {
   it.each(packages)('every file of @sojourn/%s is reachable from an entry point', (name) => {
     const byPath = new Map(sourcesOf(name).map((source) => [source.path, source]))
     const reached = new Set<string>()
@@ -223,11 +223,11 @@ describe('[ARCH-3] there is no dead code', () => {
   })
 })
 
-describe('[ARCH-4] errors have a code from the error table', () => {
+describe('[ARCH-4] error codes', () => {
   const table = readSource('packages/core/src/errors/errors.ts')
   const codes = [...table.code.matchAll(/^ {2}([A-Z_]+):/gm)].map((match) => match[1]!)
 
-  it('every code in the table is used somewhere', () => {
+  it('every code in the error table is used somewhere', () => {
     const elsewhere = all.filter(({ path }) => path !== table.path)
     expect(codes.length).toBeGreaterThan(20)
     expect(codes.filter((code) => !elsewhere.some((source) => source.code.includes(code)))).toEqual([])
@@ -252,7 +252,7 @@ describe('[ARCH-4] errors have a code from the error table', () => {
   })
 })
 
-describe('[ARCH-7] type names are unique', () => {
+describe('[ARCH-7] type names', () => {
   it('no two files export a class, an interface or a type of the same name', () => {
     const names = all.flatMap(({ code }) => [
       ...new Set(code.match(/(?<=^export (?:abstract )?(?:class|interface|type) )\w+/gm)),

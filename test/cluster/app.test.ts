@@ -35,7 +35,7 @@ describe.skipIf(without !== undefined)("the manual's app in containers", () => {
     await run('docker', ['network', 'rm', NETWORK])
   })
 
-  it('[PROC-1] [PROC-2] counts correctly and logs nobody out while the containers are killed one by one', async () => {
+  it("[PROC-1] [PROC-2] the manual's app counts correctly and logs nobody out while its containers are killed one by one", async () => {
     await output('docker', ['network', 'create', NETWORK])
     const login = ['--env', 'POSTGRES_USER=shop', '--env', 'POSTGRES_PASSWORD=tea']
     const database = await start('--network-alias', 'database', ...login, POSTGRES_IMAGE)

@@ -103,7 +103,7 @@ describe.skipIf(!isThere)(`[DEPLOY-3] the balancer${isThere ? '' : ' (skipped: n
     return regions
   }
 
-  it('in round-robin mode uses all regions, and skips one that is down', async () => {
+  it('the round-robin balancer uses all regions, and skips one that is down', async () => {
     await start()
     expect(await regionsOf(new Browser(), anyRegion, 9)).toEqual(new Set(['eu', 'us', 'ap']))
     shops.get('us')!.closeAllConnections()
@@ -111,7 +111,7 @@ describe.skipIf(!isThere)(`[DEPLOY-3] the balancer${isThere ? '' : ' (skipped: n
     expect(await regionsOf(new Browser(), anyRegion, 9)).toEqual(new Set(['eu', 'ap']))
   })
 
-  it('in sticky mode keeps a user at one shop, even across a login, and moves the user if that shop goes down', async () => {
+  it('the sticky balancer keeps a user at one shop, even across a login, until that shop goes down', async () => {
     await start()
     const ada = new Browser()
     const [home] = await regionsOf(ada, sticky, 1)
@@ -131,7 +131,7 @@ describe.skipIf(!isThere)(`[DEPLOY-3] the balancer${isThere ? '' : ' (skipped: n
 })
 
 describe("[DEPLOY-3] the balancer's configuration template", () => {
-  it('uses exactly the variables that docker-compose.yml sets', () => {
+  it("the balancer's template uses exactly the variables that docker-compose.yml sets", () => {
     const { environment } = parse(readSource('docker-compose.yml').text, { merge: true }).services.balancer
     const names = new Set([...readSource(TEMPLATE).text.matchAll(/\$\{(\w+)\}/g)].map((match) => match[1]!))
     expect([...names].sort()).toEqual(Object.keys(environment).sort())

@@ -47,7 +47,7 @@ const settingsOf = (region: string) => {
 }
 
 describe('[DEPLOY-2] docker-compose.yml', () => {
-  it('gives each server valid settings, with the other two as peers at existing names and ports', () => {
+  it('docker-compose.yml gives each server valid settings, with the other two as peers at existing names and ports', () => {
     for (const region of REGIONS) {
       const { settings } = settingsOf(region)
       expect(settings.region).toBe(region)
@@ -65,14 +65,14 @@ describe('[DEPLOY-2] docker-compose.yml', () => {
     }
   })
 
-  it('sets only environment variables that are known settings', () => {
+  it('docker-compose.yml sets only environment variables that are known settings', () => {
     const known = settingsTable()
     for (const region of REGIONS)
       for (const name of Object.keys(services[`server-${region}`]!.environment))
         if (name.startsWith('SOJOURN_')) expect(known, name).toContain(`\`${name}\``)
   })
 
-  it('has one network per region and one between them, and publishes ports only on localhost', () => {
+  it('docker-compose.yml has a network per region and one between them, and publishes ports only on localhost', () => {
     for (const region of REGIONS) {
       expect(services[`server-${region}`]!.networks).toEqual([region, 'between'])
       expect(services[`server-${region}`]!.volumes).toEqual([`${region}-data:/var/lib/sojourn`])
@@ -83,7 +83,7 @@ describe('[DEPLOY-2] docker-compose.yml', () => {
     for (const name of ['balancer', 'prometheus', 'grafana']) expect(services[name]!.profiles).toHaveLength(1)
   })
 
-  it('uses the secrets that make-secrets.sh writes, which are private and not in the repository', async () => {
+  it('docker-compose.yml uses the private, untracked secret files that make-secrets.sh writes', async () => {
     const needed = { ...compose.secrets, ...scaled.secrets } as { [name: string]: { file: string } }
     const files = Object.values(needed).map(({ file }) => file.replace(/^.*\//, ''))
     expect((await readdir(secrets)).sort()).toEqual(files.sort())
@@ -97,7 +97,7 @@ describe('[DEPLOY-2] docker-compose.yml', () => {
     expect(await secret('shop_token')).toBe(before)
   })
 
-  it('gives the servers only hashes of the tokens, each with its scope', async () => {
+  it('docker-compose.yml gives the servers only hashes of the tokens, each with its scope', async () => {
     const tokens = await secret('tokens.txt')
     for (const name of ['shop_token', 'admin_token', 'metrics_token']) expect(tokens).not.toContain(await secret(name))
     const entries = settingsOf('eu').readTokens()

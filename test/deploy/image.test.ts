@@ -38,8 +38,8 @@ const build = async (stage: string): Promise<string> => {
   return app
 }
 
-describe('[DEPLOY-5] the Docker image', () => {
-  it('of the server has the sojourn command and every package that it needs', async () => {
+describe('[DEPLOY-5] Docker images', () => {
+  it("the server's image has the sojourn command and every package that it needs", async () => {
     const app = await build('server-files')
     const [, bin] = /ln -s \/app(\S+) \/usr\/local\/bin\/sojourn/.exec(dockerfile)!
     const env = { PATH: process.env.PATH }
@@ -59,7 +59,7 @@ describe('[DEPLOY-5] the Docker image', () => {
     })
   })
 
-  it('of the shop has every package that it needs', async () => {
+  it("the shop's image has every package that it needs", async () => {
     const app = await build('shop-files')
     const { code, stderr } = await run(process.execPath, [join(app, 'demo/dist/remote.js')], {
       cwd: directory,

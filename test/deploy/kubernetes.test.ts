@@ -26,7 +26,7 @@ afterEach(() => rm(directory, { recursive: true, force: true }))
 
 describe('[DEPLOY-1] the Kubernetes manifests', () => {
   it.each(manifests.map((manifest) => [`${manifest.kind} ${manifest.metadata.name}`, manifest] as const))(
-    'match the Kubernetes schemas: %s',
+    'the manifests match the Kubernetes schemas: %s',
     (_, manifest) => {
       expect(unknownNames(manifest)).toEqual([])
       // The check itself works: it finds these mistakes.
@@ -36,19 +36,19 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
     },
   )
 
-  it('are checked by a validator that detects misspelled fields', () => {
+  it('the manifest validator detects misspelled fields', () => {
     const wrong = structuredClone(server)
     wrong.spec.template.spec.containers[0].livenesProbe = {}
     wrong.spec.replicaz = 3
     expect(unknownNames(wrong)).toEqual(['spec.template.spec.containers.0.livenesProbe', 'spec.replicaz'])
   })
 
-  it('are all listed in kustomization.yaml', () => {
+  it('the Kubernetes manifests are all listed in kustomization.yaml', () => {
     const files = filesBelow(FOLDER, '.yaml').map((path) => path.replace(`${FOLDER}/`, ''))
     expect(files.sort()).toEqual([...resources, 'kustomization.yaml'].sort())
   })
 
-  it('have services, a disruption budget and an autoscaler that select existing pods, ports and workloads', () => {
+  it('the services, the disruption budget and the autoscaler select existing pods, ports and workloads', () => {
     const workloads = manifests.filter(({ kind }) => kind === 'StatefulSet' || kind === 'Deployment')
     for (const { spec } of workloads) expect(spec.template.metadata.labels).toMatchObject(spec.selector.matchLabels)
     const selected = (labels: Record<string, string>) =>
@@ -74,7 +74,7 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
     expect(container.env).toContainEqual({ name: 'REPLICAS', value: String(server.spec.replicas) })
   })
 
-  it('have a network policy that selects the servers, and opens only existing ports to existing pods', () => {
+  it('the network policy selects the servers, and opens only existing ports to existing pods', () => {
     const { podSelector, policyTypes, ingress, egress } = find('NetworkPolicy', 'sojourn').spec
     expect(policyTypes).toEqual(['Ingress', 'Egress'])
     const workloads = manifests.filter(({ kind }) => kind === 'StatefulSet' || kind === 'Deployment')
@@ -112,7 +112,7 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
     expect(peers.ports.map(({ port }: Manifest) => port)).toEqual(['peers', 'admin'])
   })
 
-  it('match the Prometheus job that scrapes them', () => {
+  it('the Kubernetes manifests match the Prometheus job that scrapes them', () => {
     const { scrape_configs } = parse(readSource('deploy/observability/prometheus-kubernetes.yml').text)
     const [{ job_name, authorization, relabel_configs }] = scrape_configs
     expect([job_name, authorization.type]).toEqual(['sojourn', 'Bearer'])
@@ -122,7 +122,7 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
     expect(relabel_configs[0].regex).toBe(`${name};${port}`)
   })
 
-  it('mount only existing volumes, and contain no secret', () => {
+  it('the Kubernetes manifests mount only existing volumes, and contain no secret', () => {
     for (const { spec } of manifests.filter(({ kind }) => kind === 'StatefulSet' || kind === 'Deployment')) {
       const { volumes, containers } = spec.template.spec
       const there = [...volumes, ...(spec.volumeClaimTemplates ?? []).map(({ metadata }: Manifest) => metadata)]
@@ -136,7 +136,7 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
     for (const name of ['sojourn', 'shop']) expect(readme).toContain(`kubectl create secret generic ${name} `)
   })
 
-  it('give the server valid settings, with the ports that the manifests declare', async () => {
+  it('the Kubernetes manifests give the server valid settings, with the ports that the manifests declare', async () => {
     const secrets = join(directory, 'secrets')
     await output('sh', ['deploy/make-secrets.sh', secrets])
     const mounted = config['sojourn.yaml']
@@ -159,7 +159,7 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
     expect(Number.parseInt(container.resources.limits.memory, 10) * 2 ** 20).toBeGreaterThan(total)
   })
 
-  it('give each pod its region and its peers', async () => {
+  it('the Kubernetes manifests give each pod its region and its peers', async () => {
     await writeFile(join(directory, 'start.sh'), config['start.sh'])
     await writeFile(join(directory, 'sojourn'), '#!/bin/sh\necho "$@"\nenv | grep ^SOJOURN_ | sort\n', { mode: 0o755 })
     const env = {
@@ -180,7 +180,7 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
       ).toBe(true)
   })
 
-  it('probe paths that a server answers without a token', async () => {
+  it('the Kubernetes probes use paths that a server answers without a token', async () => {
     await using servers = await openServers(['eu'])
     for (const probe of ['startupProbe', 'livenessProbe', 'readinessProbe']) {
       const { path, port } = container[probe].httpGet

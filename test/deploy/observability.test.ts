@@ -63,7 +63,7 @@ describe('[DEPLOY-4] monitoring', () => {
     expect(shown.length).toBeGreaterThan(30)
   })
 
-  it('counters start at zero, so that an alert sees the first failure', async () => {
+  it("a server's counters start at zero, so that an alert sees the first failure", async () => {
     const text = await (await servers.get('eu').ask('/metrics', { token: TOKENS.read })).text()
     const samples = text.split('\n').filter((line) => !line.startsWith('#'))
     const missing = [...text.matchAll(/^# TYPE (sojourn_\w+) counter$/gm)].filter(
@@ -155,7 +155,7 @@ describe.skipIf(!isThere)(`[DEPLOY-4] Prometheus${isThere ? '' : ' (skipped: no 
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
   it.for(['prometheus.yml', 'prometheus-kubernetes.yml'])(
-    'accepts the shipped configuration file %s',
+    'Prometheus accepts the shipped configuration file %s',
     async (name, { skip }) => {
       const file = join(directory, name)
       const config = await readFile(file, 'utf8')
@@ -169,13 +169,13 @@ describe.skipIf(!isThere)(`[DEPLOY-4] Prometheus${isThere ? '' : ' (skipped: no 
     },
   )
 
-  it('accepts the alert rules, which fire when they should', async () => {
+  it('Prometheus accepts the alert rules, which fire when they should', async () => {
     expect(await output('promtool', ['check', 'rules', join(directory, 'alerts.yml')])).toContain('SUCCESS')
     for (const file of ['alerts.test.yml', 'alerts-events.test.yml'])
       expect(await output('promtool', ['test', 'rules', join(directory, file)])).toContain('SUCCESS')
   })
 
-  it('scrapes the servers with its token, and answers every query of the dashboard', async () => {
+  it('Prometheus scrapes the servers with its token, and answers every query of the dashboard', async () => {
     const probe = createServer().listen(0, '127.0.0.1')
     await once(probe, 'listening')
     const { port } = probe.address() as AddressInfo

@@ -33,7 +33,7 @@ describe('[DEPLOY-2] docker-compose.scale.yml', () => {
   it.each([
     ['eu', 'us'],
     ['us', 'eu'],
-  ])('has three servers of %s on their database, linked with the servers of %s', async (region, other) => {
+  ])("the three servers of %s share their region's database, and link to the servers of %s", async (region, other) => {
     const { settings, location } = settingsOf(region)
     const server = services[`server-${region}`]
     expect(server.deploy.replicas).toBe(3)
@@ -52,7 +52,7 @@ describe('[DEPLOY-2] docker-compose.scale.yml', () => {
     )
   })
 
-  it('refers only to existing settings, secrets, networks and volumes, and publishes ports only on localhost', () => {
+  it('docker-compose.scale.yml names only existing settings, secrets, networks and volumes, and only local ports', () => {
     const known = settingsTable()
     for (const { environment, secrets: needed, networks, volumes = [], ports = [] } of Object.values<Manifest>(
       services,
@@ -77,11 +77,11 @@ describe('[DEPLOY-1] the Kubernetes manifests with a database', () => {
   const ports = Object.fromEntries(container.ports.map(({ name, containerPort }: Manifest) => [name, containerPort]))
 
   it.each(manifests.map((manifest) => [`${manifest.kind} ${manifest.metadata.name}`, manifest] as const))(
-    'match the Kubernetes schemas: %s',
+    'the manifests for a database match the Kubernetes schemas: %s',
     (_, manifest) => expect(unknownNames(manifest)).toEqual([]),
   )
 
-  it('are all listed in kustomization.yaml, and select existing pods and ports', () => {
+  it('the manifests for a database are all listed in kustomization.yaml, and select existing pods and ports', () => {
     const files = filesBelow(folder, '.yaml').map((path) => path.replace(`${folder}/`, ''))
     expect(files.sort()).toEqual([...resources, 'kustomization.yaml'].sort())
     const { labels } = pod.metadata
@@ -100,11 +100,11 @@ describe('[DEPLOY-1] the Kubernetes manifests with a database', () => {
     }
   })
 
-  it('expose only the port for peers in the external service', () => {
+  it('the external service exposes only the port for peers', () => {
     expect(find('Service', 'sojourn-peers').spec.ports).toMatchObject([{ targetPort: 'peers' }])
   })
 
-  it('scale the pods by CPU, up to the number of shards', () => {
+  it('the autoscaler scales the pods by CPU, up to the number of shards', () => {
     const { scaleTargetRef, minReplicas, maxReplicas } = find('HorizontalPodAutoscaler', 'sojourn').spec
     expect(find(scaleTargetRef.kind, scaleTargetRef.name)).toBe(deployment)
     // A number of replicas would undo the scaler's at each `kubectl apply`.
@@ -114,7 +114,7 @@ describe('[DEPLOY-1] the Kubernetes manifests with a database', () => {
     expect(maxReplicas).toBe(16)
   })
 
-  it('give the server valid settings, with the ports that the manifests declare', async () => {
+  it('the manifests for a database give the server valid settings, with the ports that they declare', async () => {
     const file = join(secrets, '..', 'sojourn.yaml')
     const text: string = find('ConfigMap', 'sojourn').data['sojourn.yaml']
     await writeFile(
@@ -133,7 +133,7 @@ describe('[DEPLOY-1] the Kubernetes manifests with a database', () => {
     expect(Number.parseInt(container.resources.limits.memory, 10) * 2 ** 20).toBeGreaterThan(total)
   })
 
-  it('probe paths that a server answers without a token', async () => {
+  it('the probes in the manifests for a database use paths that a server answers without a token', async () => {
     await using servers = await openServers(['eu'])
     for (const probe of ['startupProbe', 'livenessProbe', 'readinessProbe']) {
       const { path, port } = container[probe].httpGet

@@ -46,7 +46,7 @@ describe('the devices page', () => {
   }
   const listed = (browser: Browser) => browser.json('GET', `${url}/devices`)
 
-  it('names each browser, marks the current one, and escapes HTML in labels', async () => {
+  it('the devices page names each browser, marks the current one, and escapes HTML in labels', async () => {
     const browser = await loggedIn('ada', FIREFOX)
     await loggedIn('ada', '<script>alert(1)</script>')
     const response = await browser.request('GET', `${url}/devices`, undefined, PAGE)
@@ -59,7 +59,7 @@ describe('the devices page', () => {
     expect(response.headers.get('cache-control')).toBe('no-store')
   })
 
-  it('logs out one device, or all others', async () => {
+  it('the devices page logs out one device, or all others', async () => {
     const [here, phone, tablet] = [
       await loggedIn('bob', 'here'),
       await loggedIn('bob', 'phone'),
@@ -75,7 +75,7 @@ describe('the devices page', () => {
     expect((await listed(here)).sessions).toHaveLength(1)
   })
 
-  it("refuses to end another user's session by its handle, and refuses cross-site requests", async () => {
+  it("the devices page refuses to end another user's session by its handle, and refuses cross-site requests", async () => {
     const [eve, carol] = [await loggedIn('eve', 'eve'), await loggedIn('carol', 'carol')]
     const { current } = await listed(carol)
     expect((await eve.request('POST', `${url}/devices?end=${current}`)).status).toBe(404)
@@ -84,7 +84,7 @@ describe('the devices page', () => {
     expect((await listed(carol)).current).toBe(current)
   })
 
-  it('gives the same responses in frameworks that use the Fetch API', async () => {
+  it('the devices page gives the same responses in frameworks that use the Fetch API', async () => {
     const { id, handle } = await sessions.create({}, { subject: 'dan' })
     const answer = devicesHandler({ sessions })
     const response = await answer(new Request('https://shop.example/devices'), { id })
@@ -93,7 +93,7 @@ describe('the devices page', () => {
     expect([ended.status, ended.headers.get('location')]).toEqual([303, '?'])
   })
 
-  it('answers 401 to a visitor who is not logged in', async () => {
+  it('the devices page answers 401 to a visitor who is not logged in', async () => {
     expect((await new Browser().request('GET', `${url}/devices`)).status).toBe(401)
   })
 })

@@ -21,7 +21,7 @@ const visitor = async (...setup: Parameters<typeof sessionApp>) => {
 }
 
 describe('[WEB-7] req.sessionID', () => {
-  it('is created when it is first read, and stays the same for that browser', async () => {
+  it('req.sessionID is created when it is first read, and stays the same for that browser', async () => {
     const get = await visitor({ '/id': (req) => [req.sessionID, req.session.id] })
     await get('/')
     expect(await get.sessions.count()).toBe(0)
@@ -30,7 +30,7 @@ describe('[WEB-7] req.sessionID', () => {
     expect(await new Browser().json('GET', `${get.url}/id`)).not.toContain(id)
   })
 
-  it('is the new id right after a login, and still the previous id after a logout', async () => {
+  it('req.sessionID is the new id right after a login, and still the previous id after a logout', async () => {
     const get = await visitor({
       '/id': (req) => req.sessionID,
       '/enter': (req) => Object.assign(req.session, { user: 'ada' }) && req.sessionID,
@@ -41,7 +41,7 @@ describe('[WEB-7] req.sessionID', () => {
     expect([await get('/id'), await get('/leave'), await get.sessions.count()]).toEqual([user, user, 0])
   })
 
-  it("changes at a login, even if the anonymous visitor's id was read in the same request", async () => {
+  it("req.sessionID changes at a login, even if the anonymous visitor's id was read in the same request", async () => {
     const get = await visitor({
       '/both': (req) => {
         const guest = req.sessionID
@@ -54,7 +54,7 @@ describe('[WEB-7] req.sessionID', () => {
     expect([await get.sessions.get(guest), (await get.sessions.get(user))?.subject]).toEqual([undefined, 'ada'])
   })
 
-  it('binds csrf-csrf tokens to an anonymous visitor who has no session data', async () => {
+  it('req.sessionID lets csrf-csrf bind its tokens to an anonymous visitor who has no session data', async () => {
     const csrf = doubleCsrf({
       getSecret: () => 'a secret',
       getSessionIdentifier: (req) => req.sessionID,
@@ -74,7 +74,7 @@ describe('[WEB-7] req.sessionID', () => {
 })
 
 describe("[WEB-7] other members of express-session's API", () => {
-  it('cookie.maxAge and cookie.expires set the lifetime', async () => {
+  it("cookie.maxAge and cookie.expires set the session's lifetime", async () => {
     const get = await visitor({
       '/life': ({ session }) => session.cookie.maxAge,
       '/long': ({ session }) => void Object.assign(session.cookie, { maxAge: 2 * DAY_MS }),
@@ -109,9 +109,9 @@ describe("[WEB-7] other members of express-session's API", () => {
   })
 })
 
-describe('[WEB-8] a data field with the name of a session method', () => {
+describe('[WEB-8] fields named like session methods', () => {
   it.each(['id', 'handle', 'remember', 'flash', 'touch', 'cookie'])(
-    'is stored like any other field: %s',
+    'a field named like a session method is stored like any other field: %s',
     async (name) => {
       const get = await visitor({ '/set': sloppy(`req.session.${name} = 'mine'`), '/get': (req) => req.session[name] })
       await get('/set')
@@ -119,7 +119,7 @@ describe('[WEB-8] a data field with the name of a session method', () => {
     },
   )
 
-  it('is stored if the app adds properties to `flash`, but adding them to another method fails the request', async () => {
+  it('properties that the app adds to `flash` are stored, but adding them to another method fails the request', async () => {
     const get = await visitor({
       '/flash': sloppy('const box = (req.session.flash ||= {}); (box.notes ||= []).push("welcome")'),
       '/notes': ({ session }) => [session.flash.notes, { ...session.flash }, session.flash],
@@ -133,7 +133,7 @@ describe('[WEB-8] a data field with the name of a session method', () => {
     expect(await get.status('/remember')).toBe(500)
   })
 
-  it('is undefined until it is set, if the option `fields` lists it', async () => {
+  it('a field named like a session method is undefined until it is set, if the option `fields` lists it', async () => {
     const types: Handler = ({ session }) => [typeof session.flash, typeof session.remember]
     const set: Handler = ({ session }) => void Object.assign(session, { flash: {} })
     const get = await visitor({ '/types': types, '/set': set }, { fields: ['flash'] })
@@ -165,7 +165,7 @@ describe('[WEB-8] flash messages', () => {
     ['connect-flash', require('connect-flash')()],
     ['express-flash', require('express-flash')()],
     ['session.flash', own],
-  ])('of %s arrive once, in order', async (_, flash) => {
+  ])('flash messages of %s arrive once, in order', async (_, flash) => {
     const get = await visitor(routes, { use: [flash] })
     expect(await get('/all')).toEqual(['object', {}])
     expect(await get('/tell')).toEqual([2, 1, 2, 3, 4])
@@ -174,14 +174,14 @@ describe('[WEB-8] flash messages', () => {
     expect(await get('/all')).toEqual(['object', {}])
   })
 
-  it('that connect-flash stored are returned by session.flash', async () => {
+  it('flash messages that connect-flash stored are returned by session.flash', async () => {
     const left: Handler = ({ session }) => void Object.assign(session, { flash: { errors: ['Earlier'] } })
     const get = await visitor({ ...routes, '/left': left }, { use: [own] })
     await get('/left')
     expect([await get('/errors'), await get('/errors')]).toEqual([['Earlier'], []])
   })
 
-  it('from a slow request survive a concurrent page that shows earlier ones', async () => {
+  it('flash messages from a slow request survive a concurrent page that shows earlier ones', async () => {
     const get = await visitor({
       '/first': ({ session }) => session.flash('info', 'Saved'),
       '/show': ({ session }) => session.flash('info'),

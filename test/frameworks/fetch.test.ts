@@ -35,7 +35,7 @@ describeFramework('Hono 4', underHono('hono'))
 describeFramework('Fetch over HTTP/2', overHttp2(underFetch))
 describeFramework('Hono 4 over HTTP/2', overHttp2(underHono('hono')))
 
-describe('a Fetch API handler', () => {
+describe('sessionHandler for the Fetch API', () => {
   type Shop = { user?: string; cart?: string }
   let sessions: SessionApi
   let close: () => Promise<unknown>
@@ -55,7 +55,7 @@ describe('a Fetch API handler', () => {
     return { response, data: found?.data }
   }
 
-  it('adds the cookie to a redirect, whose headers are immutable', async () => {
+  it('the Fetch API handler adds the cookie to a redirect, whose headers are immutable', async () => {
     const { response, data } = await answered((_request, session) => {
       session.user = 'ada'
       return Response.redirect('http://localhost/home', 302)
@@ -64,7 +64,7 @@ describe('a Fetch API handler', () => {
     expect(data).toEqual({ user: 'ada' })
   })
 
-  it('saves the session before a streamed body ends', async () => {
+  it('the Fetch API handler saves the session before a streamed body ends', async () => {
     const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>()
     const { response, data } = await answered((_request, session) => {
       session.cart = 'tea'
@@ -78,7 +78,7 @@ describe('a Fetch API handler', () => {
     expect(await text).toBe('late')
   })
 
-  it('keeps the same session object after regenerate', async () => {
+  it('the Fetch API handler keeps the same session object after regenerate', async () => {
     const { data } = await answered(async (_request, session) => {
       session.cart = 'tea'
       await session.save()
@@ -90,7 +90,7 @@ describe('a Fetch API handler', () => {
     expect(data).toEqual({ user: 'ada' })
   })
 
-  it("returns undefined if the app's handler does, as Bun requires for a WebSocket upgrade", async () => {
+  it("the Fetch API handler returns undefined if the app's handler does, as Bun requires for a WebSocket upgrade", async () => {
     const upgrade = sessionHandler({ sessions }, (_request, session) => {
       session.cart = 'tea'
       return undefined
@@ -98,12 +98,12 @@ describe('a Fetch API handler', () => {
     expect(await upgrade(new Request('http://localhost'))).toBe(undefined)
   })
 
-  it("types the session's data, also in Hono", async () => {
+  it("the Fetch API handler and the Hono middleware give the session's data a type", async () => {
     const app = new Hono().use(session<Shop>({ sessions })).get('/', (c) => c.text(c.var.session.user ?? 'guest'))
     expect(await (await app.request('/')).text()).toBe('guest')
   })
 
-  it("passes the server's arguments to the app, and the app's errors to the server", async () => {
+  it("the Fetch API handler passes the server's arguments to the app, and the app's errors to the server", async () => {
     const fail = sessionHandler({ sessions }, (_request, _session, { why }: { why: string }) => {
       throw new Error(why)
     })

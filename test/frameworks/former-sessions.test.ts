@@ -32,7 +32,7 @@ const moved = async (options: Parameters<typeof session>[0]) => {
 }
 
 describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
-  it('adopts a login at its first request under a new cookie, and a logout is then final', async () => {
+  it('adoptFrom moves a login to a new cookie at its first request, and a logout is then final', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store } })
@@ -54,7 +54,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect(adoptFrom).toMatchObject({ adopted: 1, failed: 0 })
   })
 
-  it('lets `req.sessionStore.destroy` end a login that has not moved yet', async () => {
+  it('`req.sessionStore.destroy` ends a login that is still in the previous store', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store } })
@@ -65,7 +65,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect((await browser.json('GET', url)).before).toEqual({})
   })
 
-  it('warns about an adopted field that hides a method', async () => {
+  it('the middleware warns about an adopted field that hides a session method', async () => {
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })
     const browser = new Browser()
@@ -78,7 +78,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect(warned).toHaveBeenCalledWith(expect.stringContaining("fields: ['resetMaxAge']"), expect.anything())
   })
 
-  it('keeps a login while the previous store fails', async () => {
+  it('a login is not lost while the previous store fails', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store } })
@@ -95,7 +95,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     ['that of its cookie', 120 * MINUTE_MS, 120],
     ['the default for a cookie without one', null, 30],
   ])(
-    'finds an imported login without the previous store, and sets its idle timeout to %s',
+    'the middleware finds an imported login without the previous store, and sets its idle timeout to %s',
     async (_, maxAge, minutes) => {
       const { eu } = await regionsOf(['eu'], { session: { idleTimeout: '30m', touchGranularity: 0 } })
       const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })
@@ -109,7 +109,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     },
   )
 
-  it('accepts a Buffer as the secret, as express-session does', async () => {
+  it('formerSessions accepts a Buffer as the secret, as express-session does', async () => {
     const { eu } = await regionsOf(['eu'])
     const [store, secret] = [new MemoryStore(), Buffer.alloc(32, 0xff)]
     const legacy = await serve(eu, { '/login': login }, { session: { store, secret } })
@@ -119,7 +119,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect((await browser.json('GET', url)).before).toEqual({ user: 'ada' })
   })
 
-  it('asks the previous store only for ids with a valid signature', async () => {
+  it('the previous store is asked only for ids with a valid signature', async () => {
     const { eu } = await regionsOf(['eu'])
     const asked: string[] = []
     const store = { get: async (id: string) => void asked.push(id) }
@@ -136,7 +136,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect(asked).toEqual([])
   })
 
-  it('reads the cookies of @fastify/session', async () => {
+  it('formerSessions reads the cookies of @fastify/session', async () => {
     const [{ eu: before }, { eu }] = [await regionsOf(['eu']), await regionsOf(['eu'])]
     const [, fastify] = FRAMEWORKS[0]!
     const legacy = await fastify(before, { '/login': ({ fields }) => void Object.assign(fields, { user: 'ada' }) })

@@ -102,12 +102,12 @@ describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression %s t
   describe.each(Object.entries(ROUTES))('%s', (path, [, body]) => {
     const answer = { status: 200, encoding: place === 'without' ? null : 'gzip', body }
 
-    it('gives the same response with and without a save', async () => {
+    it('a route gives the same response whether or not the session is saved', async () => {
       expect(await get(path)).toEqual({ ...answer, cookies: 0 })
       expect(await get(`${path}?change=/login`)).toEqual({ ...answer, cookies: 1 })
     })
 
-    it('gives an error response if the save fails', async () => {
+    it('a route gives an error response if the session cannot be saved', async () => {
       const failed = await get(`${path}?change=/large`).catch(() => ({ status: 'closed' }))
       // After `next()`, the page of Express for unknown paths competes with the error.
       expect(path === '/then-next' ? [413, 404, 'closed'] : [413]).toContain(failed.status)

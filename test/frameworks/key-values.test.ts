@@ -62,7 +62,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     expect(await user.names()).toEqual(['a'])
   })
 
-  it("Better Auth's session list has a renewed login once, and keeps a login that overlaps the last logout", async () => {
+  it("Better Auth's session list shows a renewed login once, and keeps a login that overlaps the last logout", async () => {
     const user = userOf('dan')
     await user.list('a', [], 60)
     await user.store('a')
@@ -88,7 +88,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     expect(await driver.getItem('again')).toBe('3')
   })
 
-  it('a value lives for its ttl, or without one for as long as it is used', async () => {
+  it('a value lives for its ttl, and a value without a ttl lives for as long as it is used', async () => {
     const driver = sojournDriver({ sessions: regions.eu })
     await Promise.all([driver.setItem('used', '1'), driver.setItem('timed', '1', { ttl: 45 * 60 })])
     for (const timed of ['1', '1', null]) {
@@ -97,7 +97,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     }
   })
 
-  it('changes of different fields merge, and a delete wins over a change', async () => {
+  it('changes to different fields of a value merge, and a delete wins over a change', async () => {
     const [eu, us] = [sojournDriver({ sessions: regions.eu }), sojournDriver({ sessions: regions.us })]
     for (const key of ['merged', 'gone']) await eu.setItem(key, '{"a":0,"b":0}')
     await until(async () => (await us.hasItem('merged')) && (await us.hasItem('gone')), 'the values in us')
@@ -111,7 +111,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     }
   })
 
-  it('concurrent writes leave one whole value, and the other one never returns', async () => {
+  it('concurrent writes to a key leave one whole value, and the losing value never reappears', async () => {
     const driver = sojournDriver({ sessions: regions.eu })
     const write = (values: string[]) => Promise.all(values.map((value) => driver.setItem('whole', value)))
     await write(['{"a":0,"b":0}', '{"a":0,"b":0}'])

@@ -24,11 +24,11 @@ const replacing = (sessions: SessionApi, name: string, call: (original: () => Pr
     },
   })
 
-describe("[WEB-9] a request that arrives without its browser's session", () => {
+describe("[WEB-9] requests without the browser's current session", () => {
   it.each<[string, Handler]>([
     ['assigns the user', ({ session }) => Object.assign(session, { user: 'ada' })],
     ['regenerates', (req) => req.session.regenerate().then(() => Object.assign(req.session, { user: 'ada' }))],
-  ])('does not replace a login that %s', async (_, login) => {
+  ])('a request that still has the cookie from before a login does not replace a login that %s', async (_, login) => {
     const drops: string[] = []
     const { url } = await sessionApp(
       { '/cart': cart, '/note': note, '/login': login },
@@ -43,7 +43,7 @@ describe("[WEB-9] a request that arrives without its browser's session", () => {
     expect([pairsOf(page)[0], drops]).toEqual(['sid-guest=', ['displaced']])
   })
 
-  it('starts a new session if the previous one was revoked, and can log in with it', async () => {
+  it('a request with the cookie of a revoked session starts a new session, and can log in with it', async () => {
     const { url, sessions } = await sessionApp({ '/cart': cart })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
@@ -64,7 +64,7 @@ describe("[WEB-9] a request that arrives without its browser's session", () => {
     ['a link', 'strict', 'GET', '/note', { 'sec-fetch-site': 'cross-site' }, 'sid-guest'],
     ['the post of a login', 'lax', 'POST', '/login', OTHER_SITE, 'sid'],
   ] as const)(
-    'keeps its data in a cookie that the browser can store, after %s from another site (SameSite=%s)',
+    'a new session gets a cookie that the browser can store, after %s from another site (SameSite=%s)',
     async (_, sameSite, method, path, headers, name) => {
       const { url } = await sessionApp({ '/note': note }, { cookie: { ...CONTRACT_OPTIONS.cookie, sameSite } })
       const response = await fetch(url + path, { method, headers })
@@ -75,11 +75,11 @@ describe("[WEB-9] a request that arrives without its browser's session", () => {
   )
 })
 
-describe('[WEB-3] a login', () => {
+describe('[WEB-3] logins', () => {
   it.each([
     ['the usual limit', {}, 70_000],
     ['a small limit', { limits: { maxSessionBytes: 1_024 } }, 2_000],
-  ])('whose data exceeds %s fails, keeps the cart, and lists no device', async (_, region, bytes) => {
+  ])('a login whose data exceeds %s fails, and leaves the anonymous session as it was', async (_, region, bytes) => {
     const large: Handler = ({ session }) => void Object.assign(session, { user: 'ada', groups: 'x'.repeat(bytes) })
     const { url, sessions } = await sessionApp({ '/cart': cart, '/large': large }, { region })
     const browser = new Browser()
@@ -89,7 +89,7 @@ describe('[WEB-3] a login', () => {
     expect([await sessions.count(), (await sessions.endSubject('ada')).ended]).toEqual([1, 0])
   })
 
-  it('as another user keeps the data, but resets "remember me"', async () => {
+  it('a login as another user keeps the data, but resets "remember me"', async () => {
     const { url, clock } = await sessionApp({
       '/remember': ({ session }) => session.remember('20 days'),
       '/bob': ({ session }) => Object.assign(session, { user: 'bob' }),
@@ -103,7 +103,7 @@ describe('[WEB-3] a login', () => {
   })
 })
 
-describe('a request whose store fails', () => {
+describe('store failures during a request', () => {
   const opened = async (name: string, call: Parameters<typeof replacing>[2], options = {}) => {
     const { sessions } = await regionOfTest()
     const { id } = await sessions.create({ user: 'ada', views: 1 }, { subject: 'ada' })
@@ -120,33 +120,33 @@ describe('a request whose store fails', () => {
     times-- > 0 ? Promise.reject(new SojournError('UNAVAILABLE', 'away')) : call()
   const CLEARED = [expect.stringMatching(/^__Host-sid=;/)]
 
-  it('[WEB-10] retries a logout before it responds', async () => {
+  it('[WEB-10] a request retries a failed logout before it responds', async () => {
     const { sessions, visit } = await opened('end', failing(1))
     await expect(visit.session.destroy()).rejects.toThrow('UNAVAILABLE')
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
   })
 
-  it('[WEB-10] fails if the logout fails again, and still clears the cookie', async () => {
+  it('[WEB-10] a request fails if its logout fails twice, and still clears the cookie', async () => {
     const { visit } = await opened('end', failing(2))
     visit.session.destroy()
     await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
     expect(visit.failureCookies()).toEqual(CLEARED)
   })
 
-  it('[WEB-10] still logs out a user whom it has treated as anonymous', async () => {
+  it('[WEB-10] a logout ends the session even if a failed read made the request treat the user as anonymous', async () => {
     const { sessions, visit } = await opened('get', failing(1), { guestsWhenAway: true })
     await visit.session.destroy()
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
   })
 
-  it('[WEB-3] ends the session that it could not read, when another user logs in', async () => {
+  it("[WEB-3] another user's login ends the previous session, even if the request could not read that session", async () => {
     const { sessions, id, visit } = await opened('get', failing(1), { guestsWhenAway: true })
     visit.session.user = 'bob'
     await visit.close()
     expect([await sessions.get(id), await sessions.count()]).toEqual([undefined, 1])
   })
 
-  it('[WEB-3] sends the cookie of a login that follows a slow renewal', async () => {
+  it('[WEB-3] the response has the cookie of a login that follows a slow renewal', async () => {
     const late = async (call: () => Promise<never>) => {
       const renewed = await call()
       for (let turns = 0; turns < 20; turns++) await setImmediate()
@@ -160,14 +160,14 @@ describe('a request whose store fails', () => {
     expect((await sessionCookie().find({ cookie }, sessions))?.subject).toBe('bob')
   })
 
-  it('[WEB-9] does not renew the cookie, because a login may have replaced it', async () => {
+  it('[WEB-9] a request whose save fails does not renew the cookie, because a login may have replaced it', async () => {
     const { visit } = await opened('replace', failing(1))
     visit.session.views++
     await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
     expect(visit.failureCookies()).toEqual([])
   })
 
-  it('[WEB-5] counts an increment once if it saves again after a lost reply', async () => {
+  it('[WEB-5] an increment counts once if the request saves again after a lost reply', async () => {
     let calls = 0
     const lost = async (call: () => Promise<never>) => {
       const written = await call()
@@ -182,7 +182,7 @@ describe('a request whose store fails', () => {
     expect((await sessions.get(id))?.data).toMatchObject({ views: 2, theme: 'dark' })
   })
 
-  it('[WEB-1] counts an increment once if too few regions confirm the save', async () => {
+  it('[WEB-1] an increment counts once if too few regions confirm the save', async () => {
     const unmet = async (call: () => Promise<never>) => {
       throw new SojournError('QUORUM_UNMET', 'one region', { session: await call() })
     }
@@ -198,18 +198,21 @@ describe('the session cookie', () => {
   it.each([
     ['signed', CONTRACT_OPTIONS.cookie],
     ['unsigned', { url: 'http://localhost' }],
-  ])('[WEB-3] is sent again once after a background job has renewed the session (%s cookie)', async (_, cookie) => {
-    const { url, sessions, clock } = await sessionApp({ '/id': (req) => req.sessionID }, { cookie })
-    const browser = new Browser()
-    await browser.json('GET', `${url}/login`)
-    const id = await browser.json('GET', `${url}/id`)
-    clock.advance(20 * MINUTE_MS)
-    await sessions.touch(id)
-    const sent = async () => pairsOf(await browser.request('GET', url)).length
-    expect([await sent(), await sent()]).toEqual([1, 0])
-  })
+  ])(
+    '[WEB-3] the cookie is sent again once after a background job has renewed the session (%s cookie)',
+    async (_, cookie) => {
+      const { url, sessions, clock } = await sessionApp({ '/id': (req) => req.sessionID }, { cookie })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/login`)
+      const id = await browser.json('GET', `${url}/id`)
+      clock.advance(20 * MINUTE_MS)
+      await sessions.touch(id)
+      const sent = async () => pairsOf(await browser.request('GET', url)).length
+      expect([await sent(), await sent()]).toEqual([1, 0])
+    },
+  )
 
-  it('[WEB-3] [WEB-9] is resent without another touch to a client that ignores it, as long as its id is valid', async () => {
+  it('[WEB-3] [WEB-9] a client that ignores a renewed cookie gets it again without another renewal, while its id is valid', async () => {
     const { sessions, clock } = await regionOfTest()
     const { id } = await sessions.create({ cart: 1 })
     const middleware = new SessionMiddleware({ sessions, clock })
@@ -238,21 +241,24 @@ describe('the session cookie', () => {
     [{ 'Cache-Control': 'Public, max-age=9, immutable' }, 'private, max-age=9, immutable', false],
     [{ 'cache-control': 's-maxage=60' }, 'private', false],
     [{ 'cdn-cache-control': 'max-age=60' }, 'private', false],
-  ])('[WEB-11] is never sent in a response that a shared cache may store: %j', async (headers, control, isRenewed) => {
-    const { url, clock } = await sessionApp({ '/cart': cached(cart), '/file': cached(() => {}) })
-    const browser = new Browser()
-    const get = (path: string) => browser.request('GET', `${url + path}?headers=${JSON.stringify(headers)}`)
-    const first = await get('/cart')
-    const shown = ['cache-control', 'cdn-cache-control'].map((name) => first.headers.get(name))
-    expect([pairsOf(first).length, ...shown]).toEqual([1, control, null])
-    clock.advance(10 * MINUTE_MS)
-    const file = await get('/file')
-    expect(pairsOf(file)).toHaveLength(Number(isRenewed))
-    if (!isRenewed) for (const [name, value] of Object.entries(headers)) expect(file.headers.get(name)).toBe(value)
-    expect(pairsOf(await get('/'))).toHaveLength(Number(!isRenewed))
-  })
+  ])(
+    '[WEB-11] the cookie is never sent in a response that a shared cache may store: %j',
+    async (headers, control, isRenewed) => {
+      const { url, clock } = await sessionApp({ '/cart': cached(cart), '/file': cached(() => {}) })
+      const browser = new Browser()
+      const get = (path: string) => browser.request('GET', `${url + path}?headers=${JSON.stringify(headers)}`)
+      const first = await get('/cart')
+      const shown = ['cache-control', 'cdn-cache-control'].map((name) => first.headers.get(name))
+      expect([pairsOf(first).length, ...shown]).toEqual([1, control, null])
+      clock.advance(10 * MINUTE_MS)
+      const file = await get('/file')
+      expect(pairsOf(file)).toHaveLength(Number(isRenewed))
+      if (!isRenewed) for (const [name, value] of Object.entries(headers)) expect(file.headers.get(name)).toBe(value)
+      expect(pairsOf(await get('/'))).toHaveLength(Number(!isRenewed))
+    },
+  )
 
-  it("[WEB-4] allows writes from the app's own origin behind a proxy that changes Host", async () => {
+  it('[WEB-4] writes from the origin in cookie.url are allowed behind a proxy that changes Host', async () => {
     const { url } = await sessionApp({}, { cookie: { url: 'https://shop.example/app' } })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)

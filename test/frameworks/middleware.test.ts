@@ -44,7 +44,7 @@ const browse = (options: Omit<MiddlewareOptions, 'cookie'>) => {
 const all = (session: AppSession) => ({ ...session })
 
 describe('the session middleware of every framework', () => {
-  it('refuses unknown options, and names the replacement for options of other libraries', async () => {
+  it('the middleware refuses unknown options, and names the replacement for options of other libraries', async () => {
     const { eu } = await open()
     const made = (options: object) => () => new SessionMiddleware({ sessions: eu, ...options } as MiddlewareOptions)
     expect(made({ colour: 'red' })).toThrow(/INVALID_OPTION.*colour/)
@@ -52,7 +52,7 @@ describe('the session middleware of every framework', () => {
     expect(() => new SessionMiddleware({} as MiddlewareOptions)).toThrow(/sessions/)
   })
 
-  it('opens the region once, at the first request, and retries after a failure', async () => {
+  it('the middleware opens the region once, at the first request, and retries after a failure', async () => {
     const { eu } = await open()
     let opened = 0
     const sessions = async () => {
@@ -67,7 +67,7 @@ describe('the session middleware of every framework', () => {
     expect(opened).toBe(2)
   })
 
-  it('[WEB-2] with guestsWhenAway treats users as anonymous during an outage, and saves nothing for them', async () => {
+  it('[WEB-2] with guestsWhenAway, the middleware treats users as anonymous during an outage, and saves nothing for them', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, guestsWhenAway: true })
     await browser.visit((session) => Object.assign(session, { name: 'Ada' }))
@@ -82,7 +82,7 @@ describe('the session middleware of every framework', () => {
     expect(await browser.visit(all)).toEqual({ name: 'Ada' })
   })
 
-  it("with `follow` sees the previous request's write in another region", async () => {
+  it('with `follow`, a request sees the write that the previous request made in another region', async () => {
     const { eu, us } = await open()
     const browser = browse({ sessions: eu, follow: true })
     for (const tea of [1, 2, 3]) {
@@ -94,7 +94,7 @@ describe('the session middleware of every framework', () => {
     }
   })
 
-  it('[WEB-3] ends the session if the user is removed from it, and keeps the other data', async () => {
+  it('[WEB-3] removing the user from a session ends it, and the other data moves to a new session', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, subject: (session) => session.user })
     await browser.visit((session) => Object.assign(session, { user: 'ada', theme: 'dark' }))
@@ -106,7 +106,7 @@ describe('the session middleware of every framework', () => {
     expect(await browser.visit(all)).toEqual({ theme: 'dark' })
   })
 
-  it('logs a user in even if the anonymous session has just ended', async () => {
+  it('the middleware logs a user in even if the anonymous session has just ended', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, subject: (session) => session.user })
     await browser.visit((session) => Object.assign(session, { cart: { tea: 1 } }))
@@ -117,7 +117,7 @@ describe('the session middleware of every framework', () => {
     expect(await browser.visit(all)).toEqual({ user: 'ada', cart: { tea: 1 } })
   })
 
-  it('begins a new session after `destroy` in the same request', async () => {
+  it('the middleware begins a new session after `destroy` in the same request', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu })
     await browser.visit((session) => Object.assign(session, { user: 'ada' }))
@@ -128,7 +128,7 @@ describe('the session middleware of every framework', () => {
     expect(await browser.visit((session) => [session.user, session.flash('info')])).toEqual([undefined, ['Goodbye']])
   })
 
-  it('does not let a library store data on the methods, which all sessions share', async () => {
+  it('a library cannot store data on the session methods, which all sessions share', async () => {
     const browser = browse({ sessions: (await open()).eu })
     await browser.visit((session) => {
       expect(() => Object.assign(session.save, { info: ['of this user'] })).toThrow('INVALID_DATA')
@@ -137,7 +137,7 @@ describe('the session middleware of every framework', () => {
     expect(await browse({ sessions: regions!.eu }).visit((session) => ({ ...session.flash }))).toEqual({})
   })
 
-  it('replaces the session with an assigned object, and ends it if null is assigned', async () => {
+  it("assigning an object replaces the session's data, and assigning null ends the session", async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu })
     await browser.visit((session) => Object.assign(session, { a: 1, b: 2 }))
@@ -148,7 +148,7 @@ describe('the session middleware of every framework', () => {
     expect(await eu.count()).toBe(0)
   })
 
-  it('saves several times in one request, each time on top of the previous save', async () => {
+  it('the middleware saves several times in one request, each time on top of the previous save', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, counters: ['/views'] })
     await browser.visit(async (session) => {
@@ -165,7 +165,7 @@ describe('the session middleware of every framework', () => {
   it.each([
     ['before it was written', false],
     ['after it was written', true],
-  ])('[WEB-5] applies a write exactly once if the server dies %s', async (_when, isWritten) => {
+  ])('[WEB-5] the middleware applies a write exactly once if the server dies %s', async (_when, isWritten) => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, subject: (session) => session.user, counters: ['/count'] })
     const lossy = new Proxy(eu, {

@@ -15,7 +15,7 @@ describeFramework('Nest 12 on Express', async (sessions) => {
 })
 
 describe('the Nest session module', () => {
-  it('opens the region when the app starts, injects it, and closes it with the app', async () => {
+  it('the Nest module opens and injects the region when the app starts, and closes it with the app', async () => {
     class Devices {
       readonly sessions: SessionApi
       constructor(sessions: SessionApi) {

@@ -72,7 +72,7 @@ it('[SECRET-1] an app that does not ask for cookieKeys accepts the unsigned cook
   expect(await app.usersOf(sessionCookie().serialize(created).split(';')[0]!)).toEqual(['ada'])
 })
 
-it('[SECRET-2] a rolling deploy with acceptUnsigned starts signing cookies, and logs no active user out', async () => {
+it('[SECRET-2] a rolling deploy with acceptUnsigned starts signing cookies without logging an active user out', async () => {
   const before = await start({ secret: OLD }, () => ({}))
   const during = await start({ secret: OLD }, (sessions) => ({ ...signed(sessions), acceptUnsigned: true }))
   const [unsigned, fresh] = [await before.login(), await during.login()]

@@ -31,7 +31,7 @@ const regionsInDirectory = async () => {
 }
 
 describe('[OPEN-1] the option `sessions` of SojournStore', () => {
-  it('may be a function, which is called once, at the first request', async () => {
+  it('a `sessions` function is called once, at the first request', async () => {
     const { eu } = await regionsOf(['eu'])
     const sessions = vi.fn(async () => eu)
     const { url } = await serve(
@@ -48,14 +48,14 @@ describe('[OPEN-1] the option `sessions` of SojournStore', () => {
     expect(sessions).toHaveBeenCalledTimes(1)
   })
 
-  it('may be a promise, and calls keep their order while it is pending', async () => {
+  it('calls keep their order while a `sessions` promise is pending', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: Promise.resolve(eu) })
     await Promise.all([store.set('kept', DATA), store.set('ended', DATA), store.destroy('ended')])
     expect(await store.all()).toMatchObject([{ user: 'ada' }])
   })
 
-  it('may be a function that fails: the call gets its error, and the next call retries', async () => {
+  it('if the `sessions` function fails, the call gets its error and the next call retries', async () => {
     const { eu } = await regionsOf(['eu'])
     const sessions = vi.fn(async () => eu).mockRejectedValueOnce(new Error('away'))
     const store = new SojournStore({ sessions: sessions.mockResolvedValueOnce(undefined as never) })
@@ -65,8 +65,8 @@ describe('[OPEN-1] the option `sessions` of SojournStore', () => {
   })
 })
 
-describe('[OPEN-1] a `sessions` function that a hot reload recreates', () => {
-  it('replaces its previous member of the region, and the previous module keeps working', async () => {
+describe('[OPEN-1] hot reloads', () => {
+  it("a hot reload replaces the app's previous member of the region, and the previous module keeps working", async () => {
     vi.stubEnv('NODE_ENV', 'development')
     const open = await regionsInDirectory()
     const load = () => openOnce(() => open('eu'))
@@ -79,7 +79,7 @@ describe('[OPEN-1] a `sessions` function that a hot reload recreates', () => {
     expect(await region.count()).toBe(1)
   })
 
-  it('does not close a region that the app opened itself', async () => {
+  it('a hot reload does not close a region that the app opened itself', async () => {
     vi.stubEnv('NODE_ENV', 'development')
     const open = await regionsInDirectory()
     const regions = [await open('eu'), await open('eu')]
@@ -91,7 +91,7 @@ describe('[OPEN-1] a `sessions` function that a hot reload recreates', () => {
   it.each([
     ['of another region', 'development', ['a', 'b']],
     ['in production', 'production', ['a', 'a']],
-  ])('leaves the previously opened region open if it is one %s', async (_, mode, folders) => {
+  ])('a new `sessions` function leaves the previously opened region open if it is one %s', async (_, mode, folders) => {
     vi.stubEnv('NODE_ENV', mode)
     const open = await regionsInDirectory()
     const regions = []
@@ -113,7 +113,7 @@ it('[OPEN-1] a `sessions` function that joins a region repeatedly causes a warni
   expect(warnings()).toHaveLength(1)
 })
 
-it('[OPEN-1] a region keeps its relative location when the working directory changes', async () => {
+it('[OPEN-1] a region with a relative location stays in its directory when the working directory changes', async () => {
   const open = await regionsInDirectory()
   const [first, second] = [await open('eu'), await open('eu')]
   const { id } = await first.create({ user: 'ada' })

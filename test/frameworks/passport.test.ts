@@ -104,7 +104,7 @@ describe.each(Object.entries(APPS))('Passport under %s', (_name, start) => {
     await regions?.close()
   })
 
-  it('a login gives the visitor a new id and keeps the cart, and a logout ends the session', async () => {
+  it('a Passport login gives the visitor a new id and keeps the cart, and a logout ends the session', async () => {
     const browser = new Browser()
     const get = (path: string, by = browser) => by.json('GET', app.url + path)
     await get('/cart')

@@ -89,14 +89,14 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     [(data: AnyData) => data.claims.sid, /auth.*returned a string/],
     [async (data: AnyData) => data.claims, /auth.*returned a promise/],
     [() => ({ amr: 'pwd' }), /auth\.amr/],
-  ])('a login fails with the cause if the function returns no claims: %s', async (auth, message) => {
+  ])('a login fails, and the error says why, if the `auth` function returns no claims: %s', async (auth, message) => {
     const { post, devices } = await start({ auth })
     const answer = await post(new Browser(), { claims: { sub: 'ada', sid: 'phone' } }).catch(String)
     expect(answer).toMatch(message)
     expect(await devices()).toEqual([])
   })
 
-  it('is refused without the option `subject`', async () => {
+  it('the option `auth` is refused without the option `subject`', async () => {
     await expect(start({ subject: undefined })).rejects.toThrow(/auth.*Give `subject`/)
   })
 })

@@ -52,7 +52,7 @@ describe('the session storage for React Router', () => {
     return (await storage.commitSession(session, options)).split(';')[0]!
   }
 
-  it('keeps the writes of concurrent requests', async () => {
+  it("React Router's session storage keeps the writes of concurrent requests", async () => {
     const cookie = await requestWith('', (session) => session.set('user', 'ada'))
     const [one, other] = [await storage.getSession(cookie), await storage.getSession(cookie)]
     one.set('tea', 1)
@@ -62,7 +62,7 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(next)).data).toEqual({ user: 'ada', tea: 1, honey: 2 })
   })
 
-  it('returns the cookie at each commit, and none for a visitor without data', async () => {
+  it("React Router's session storage returns the cookie at each commit, and none for a visitor without data", async () => {
     const session = await storage.getSession(null)
     expect(await storage.commitSession(session)).toBe('')
     session.set('tea', 1)
@@ -71,13 +71,13 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(cookie)).get('tea')).toBe(1)
   })
 
-  it('shows a flash message once', async () => {
+  it("React Router's session storage shows a flash message once", async () => {
     const cookie = await requestWith('', (session) => session.flash('info', 'Saved'))
     await requestWith(cookie, (session) => expect(session.get('info')).toBe('Saved'))
     expect((await storage.getSession(cookie)).has('info')).toBe(false)
   })
 
-  it("keeps a destroyed session ended, even after a slow request's commit", async () => {
+  it("React Router's session storage keeps a destroyed session ended, even after a slow request's commit", async () => {
     const cookie = await requestWith('', (session) => session.set('user', 'ada'))
     const slow = await storage.getSession(cookie)
     expect(await storage.destroySession(await storage.getSession(cookie))).toMatch(/^sid=; .*Max-Age=0/)
@@ -86,7 +86,7 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(cookie)).data).toEqual({})
   })
 
-  it('[WEB-10] does not log the user in again when a destroyed session is committed', async () => {
+  it("[WEB-10] React Router's session storage does not log the user in again when a destroyed session is committed", async () => {
     const session = await storage.getSession(await requestWith('', (session) => session.set('user', 'ada')))
     await storage.destroySession(session)
     session.flash('info', 'Goodbye')
@@ -94,7 +94,7 @@ describe('the session storage for React Router', () => {
     expect([next.get('user'), next.get('info')]).toEqual([undefined, 'Goodbye'])
   })
 
-  it('keeps a session for the maxAge or until the expiry of its commit', async () => {
+  it("React Router's session storage keeps a session for the maxAge or until the expiry of its commit", async () => {
     const write = (session: ShopSession) => session.set('tea', 1)
     const short = await requestWith('', write)
     const maxAge = await requestWith('', write, { maxAge: 3 * DAY_SECONDS })

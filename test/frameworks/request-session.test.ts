@@ -42,7 +42,7 @@ const streaming =
 
 const set = (fields: object) => (session: AnyData) => Object.assign(session, fields)
 
-describe('[WEB-12] a session change after the headers were sent', () => {
+describe('[WEB-12] session changes after the headers were sent', () => {
   it.each<[string, object, Change, object, string[], number]>([
     ['a write is saved', { a: 1 }, set({ b: 2 }), { a: 1, b: 2 }, [], 1],
     ['a logout holds', { user: 'ada' }, (session) => delete session.user, {}, [], 0],
@@ -53,11 +53,14 @@ describe('[WEB-12] a session change after the headers were sent', () => {
     ['a login with save', { a: 1 }, (session) => set({ user: 'ada' })(session).save(), { a: 1 }, ['late'], 1],
     ["another user's login", { user: 'ada' }, set({ user: 'bob' }), {}, ['late'], 0],
     ["reading a guest's id", {}, (session) => session.id, {}, [], 0],
-  ])('is applied only if it needs no new cookie: %s', async (_, start, change, ...outcome) => {
-    expect(await outcomeOf(start, streaming(change))).toEqual(outcome)
-  })
+  ])(
+    'a change after the headers were sent is applied only if it needs no new cookie: %s',
+    async (_, start, change, ...outcome) => {
+      expect(await outcomeOf(start, streaming(change))).toEqual(outcome)
+    },
+  )
 
-  it('aborts the body if its save fails, and reaches the error handler', async () => {
+  it('a save that fails after the headers were sent aborts the body, and reaches the error handler', async () => {
     const onError = vi.fn((_error, _req, _res, _next) => {})
     const routes = { '/large': streaming(set({ large: TOO_LARGE })) }
     const { url } = await sessionApp(routes, { onError: (error, req, res, next) => onError(error, req, res, next) })
@@ -67,7 +70,7 @@ describe('[WEB-12] a session change after the headers were sent', () => {
     expect(onError.mock.calls.map(([error]) => error.code)).toEqual(['SESSION_TOO_LARGE'])
   })
 
-  it("is not reported for an error handler's save, which succeeds after the request's own save has failed", async () => {
+  it("an error handler can save the session after the request's own save has failed", async () => {
     const onError = async (_error: unknown, { session }: AnyData, res: AnyData, _next: unknown) => {
       await set({ large: 'too large' })(session).save()
       res.status(413).end()
@@ -93,23 +96,26 @@ describe('[WEB-12] a session change after the headers were sent', () => {
     ['in chunks', fetching, { 'content-type': 'application/json', 'transfer-encoding': 'chunked' }],
     ['of SvelteKit', svelteKit, { 'content-type': 'text/html' }],
     ['of Nitro without a socket', nitro, {}],
-  ])('is saved when the body ends, for a Response %s', async (_, serve, headers) => {
-    const { sessions } = await regionOfTest()
-    const { id } = await sessions.create({ a: 1 })
-    const { readable, writable } = new TransformStream()
-    let held: AnyData
-    const handler = serve({ sessions }, (session) => {
-      held = session
-      return new Response(readable, { headers })
-    })
-    const response = await handler(new Request('http://localhost', { headers: { cookie: `__Host-sid=${id}` } }))
-    held.b = 2
-    await Promise.all([writable.close(), response.text()])
-    expect((await sessions.get(id))?.data).toEqual({ a: 1, b: 2 })
-  })
+  ])(
+    'a change after the headers were sent is saved when the body ends, for a Response %s',
+    async (_, serve, headers) => {
+      const { sessions } = await regionOfTest()
+      const { id } = await sessions.create({ a: 1 })
+      const { readable, writable } = new TransformStream()
+      let held: AnyData
+      const handler = serve({ sessions }, (session) => {
+        held = session
+        return new Response(readable, { headers })
+      })
+      const response = await handler(new Request('http://localhost', { headers: { cookie: `__Host-sid=${id}` } }))
+      held.b = 2
+      await Promise.all([writable.close(), response.text()])
+      expect((await sessions.get(id))?.data).toEqual({ a: 1, b: 2 })
+    },
+  )
 })
 
-describe('[WEB-13] a session object that the app keeps after regenerate', () => {
+describe('[WEB-13] session objects that the app keeps', () => {
   const ADA = { user: { name: 'ada' }, cart: ['tea'] }
   const upon =
     (call: string, change: Change, ...args: unknown[]): Handler =>
@@ -138,11 +144,14 @@ describe('[WEB-13] a session object that the app keeps after regenerate', () => 
     ['passes on a deletion', upon('regenerate', (held) => delete held.cart, ['user', 'cart']), { user: 'ada' }, []],
     ['undoes no logout', upon('destroy', set({ user: 'ada' })), {}, ['ended']],
     ['saves after reload', upon('reload', (held) => set({ cart: [] })(held).save()), { user: 'ada', cart: [] }, []],
-  ])('stays usable, and passes later writes on to the new session: it %s', async (_, route, ...outcome) => {
-    expect((await outcomeOf({ ...ADA, user: 'ada' }, route)).slice(0, 2)).toEqual(outcome)
-  })
+  ])(
+    'a session object that the app keeps after regenerate, destroy or reload stays usable: it %s',
+    async (_, route, ...outcome) => {
+      expect((await outcomeOf({ ...ADA, user: 'ada' }, route)).slice(0, 2)).toEqual(outcome)
+    },
+  )
 
-  it('does not revive the login through a change inside the user object', async () => {
+  it('a change inside the user object of a replaced session does not revive the login', async () => {
     const { sessions } = await regionOfTest()
     const { id } = await sessions.create(ADA)
     const onDropped = vi.fn()
@@ -156,7 +165,7 @@ describe('[WEB-13] a session object that the app keeps after regenerate', () => 
   })
 })
 
-describe('[WEB-11] a cookie renewal', () => {
+describe('[WEB-11] cookie renewals', () => {
   const cached: Handler = (req, res) => res.writeHead(200, JSON.parse(req.query.headers)).end()
 
   it.each<[Record<string, string>, boolean]>([
@@ -171,16 +180,19 @@ describe('[WEB-11] a cookie renewal', () => {
     [{ 'x-accel-expires': '@1900000000' }, false],
     [{ 'cache-control': 'no-store', 'surrogate-control': 'max-age=600' }, false],
     [{ 'cache-control': 'public', 'cdn-cache-control': 'no-store' }, false],
-  ])('is sent only if no shared cache may store the response: the headers %j give %s', async (headers, isRenewed) => {
-    const { url, clock } = await sessionApp({ '/page': cached })
-    const browser = new Browser()
-    await browser.json('GET', `${url}/login`)
-    clock.advance(10 * MINUTE_MS)
-    const response = await browser.request('GET', `${url}/page?headers=${JSON.stringify(headers)}`)
-    expect(response.headers.has('set-cookie')).toBe(isRenewed)
-  })
+  ])(
+    'the cookie is renewed only if no shared cache may store the response: the headers %j give %s',
+    async (headers, isRenewed) => {
+      const { url, clock } = await sessionApp({ '/page': cached })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/login`)
+      clock.advance(10 * MINUTE_MS)
+      const response = await browser.request('GET', `${url}/page?headers=${JSON.stringify(headers)}`)
+      expect(response.headers.has('set-cookie')).toBe(isRenewed)
+    },
+  )
 
-  it('is skipped, with a warning, if all responses are publicly cacheable', async () => {
+  it('the middleware skips cookie renewals, with a warning, if all responses are publicly cacheable', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warned.mockRestore())
     const { url, clock } = await sessionApp({ '/page': cached })
@@ -196,7 +208,7 @@ describe('[WEB-11] a cookie renewal', () => {
   })
 })
 
-describe('[WEB-5] a failed save is reported even if the app already responds with status 500', () => {
+describe('[WEB-5] failed saves behind status 500', () => {
   const fail = (session: AnyData, response: AnyData) => {
     session.large = TOO_LARGE
     response.writeHead(500).end('the fault of the app')
@@ -235,7 +247,7 @@ describe('[WEB-5] a failed save is reported even if the app already responds wit
         return toNodeListener(createApp().use([eventHandler(onNuxt(options)), handler]))
       },
     ],
-  ])('under %s', async (_, start) => {
+  ])('%s reports a failed save even if the app already responds with status 500', async (_, start) => {
     const report = vi.fn()
     const listener = await start({ sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS }, report)
     const { url, stop } = await serving(createServer(listener).listen(0, '127.0.0.1'))

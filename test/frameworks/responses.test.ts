@@ -16,7 +16,7 @@ const TOO_LARGE = 'x'.repeat(70_000)
 const optionsOfTest = async () => ({ sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS })
 const cookieOf = (response: Response) => response.headers.getSetCookie()[0]?.split(';')[0] ?? ''
 
-describe('[WEB-5] a save that fails while the handler streams', () => {
+describe('[WEB-5] failed saves during streaming', () => {
   const rows: Handler = async ({ session }, res) => {
     session.query = TOO_LARGE
     for (let row = 0; row < 20; row++) {
@@ -32,13 +32,16 @@ describe('[WEB-5] a save that fails while the handler streams', () => {
       res.status(status).send('failed')
     }
 
-  it.each([0, 1, 10])('sends the response of an error handler that takes %i ticks', async (turns) => {
-    const { url } = await sessionApp({ '/rows': rows }, { onError: after(turns) })
-    const response = await fetch(`${url}/rows`)
-    expect([response.status, await response.text()]).toEqual([413, 'failed'])
-  })
+  it.each([0, 1, 10])(
+    'a save that fails while the handler streams sends the response of an error handler that takes %i ticks',
+    async (turns) => {
+      const { url } = await sessionApp({ '/rows': rows }, { onError: after(turns) })
+      const response = await fetch(`${url}/rows`)
+      expect([response.status, await response.text()]).toEqual([413, 'failed'])
+    },
+  )
 
-  it("sends Express's default error page", async () => {
+  it("a save that fails while the handler streams sends Express's default error page", async () => {
     const { url } = await sessionApp({ '/rows': rows })
     expect((await fetch(`${url}/rows`)).status).toBe(413)
   })
@@ -51,20 +54,23 @@ describe('[WEB-5] Fastify', () => {
     ['raw answer', ({ raw }) => void raw.writeHead(302).end()],
   ]
 
-  it.each(guards)("runs no handler after a guard's %s, with and without a save", async (_, refuse) => {
-    const app = fastify()
-    const options = await optionsOfTest()
-    await app.register(onFastify, options).register(onFastify, options)
-    const handler = vi.fn(async () => 'secret')
-    app.addHook('preHandler', async ({ session, url }, reply) => {
-      if (url === '/save') Object.assign(session, { returnTo: url })
-      return refuse(reply)
-    })
-    app.get('/*', handler)
-    const [plain, saved] = [await app.inject('/'), await app.inject('/save')]
-    expect([plain.statusCode, saved.statusCode, saved.cookies.length]).toEqual([302, 302, 1])
-    expect(handler).not.toHaveBeenCalled()
-  })
+  it.each(guards)(
+    "Fastify runs no handler after a preHandler hook's %s, whether or not the session is saved",
+    async (_, refuse) => {
+      const app = fastify()
+      const options = await optionsOfTest()
+      await app.register(onFastify, options).register(onFastify, options)
+      const handler = vi.fn(async () => 'secret')
+      app.addHook('preHandler', async ({ session, url }, reply) => {
+        if (url === '/save') Object.assign(session, { returnTo: url })
+        return refuse(reply)
+      })
+      app.get('/*', handler)
+      const [plain, saved] = [await app.inject('/'), await app.inject('/save')]
+      expect([plain.statusCode, saved.statusCode, saved.cookies.length]).toEqual([302, 302, 1])
+      expect(handler).not.toHaveBeenCalled()
+    },
+  )
 })
 
 describe('[WEB-5] Nitro without a socket', () => {
@@ -89,14 +95,14 @@ describe('[WEB-5] Nitro without a socket', () => {
     ['a Response', () => new Response('made', { status: 201 }), 201, 'made'],
     ['nothing', () => null, 204, ''],
     ['a redirect', (event) => sendRedirect(event, '/me'), 302, 'url=/me'],
-  ])('returns the body and the cookie for %s', async (_, answer, status, body) => {
+  ])('Nitro without a socket returns the body and the cookie for %s', async (_, answer, status, body) => {
     const { handler, response } = await called(answer)
     const me = await handler(new Request('http://localhost/me', { headers: { cookie: cookieOf(response) } }))
     expect([response.status, await response.text()]).toEqual([status, expect.stringContaining(body)])
     expect(await me.json()).toEqual({ user: 'ada' })
   })
 
-  it('fails the body if the save fails', async () => {
+  it('Nitro without a socket fails the response body if the save fails', async () => {
     const logged = vi.spyOn(console, 'error').mockImplementation(() => {})
     onTestFinished(() => logged.mockRestore())
     const { response } = await called(({ context }) => Object.assign(context.session, { large: TOO_LARGE }))

@@ -53,7 +53,7 @@ const subscribe = () => {
 }
 
 describe.each(Object.entries(OPENERS))('[TRACE-1] tracing of %s', (_name, open) => {
-  it('publishes each call once, with only the name of its operation', async () => {
+  it('tracing publishes each call once, with only the name of its operation', async () => {
     const sessions = await open()
     const events = subscribe()
     const { id, handle, data } = await sessions.create({ views: 1 }, { subject: 'ada' })
@@ -71,7 +71,7 @@ describe.each(Object.entries(OPENERS))('[TRACE-1] tracing of %s', (_name, open) 
     )
   })
 
-  it('publishes only the code of an error, and gives the caller the error itself', async () => {
+  it('tracing publishes only the code of an error, and gives the caller the error itself', async () => {
     const sessions = await open()
     const { id } = await sessions.create({})
     const events = subscribe()

@@ -108,7 +108,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     return { sessions, middleware, requests, url, browser, cookie, get, answer, go: slow.go }
   }
 
-  it("[TURN-1] saves a waiting request's change even if it restores the value that the session had when the request arrived", async () => {
+  it("[TURN-1] a waiting request's change is saved even if it restores the value from when the request arrived", async () => {
     const { sessions, get, go } = await held((req) => Object.assign(req.session, { step: 'two' }))
     const back = get('/set?step=one')
     await waiting(sessions, 1)
@@ -117,7 +117,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'one' })
   })
 
-  it('[TURN-1] lets the holder save and reload, and exempt requests do not wait', async () => {
+  it('[TURN-1] the request that holds the lock can save and reload, and requests that `when` exempts do not wait', async () => {
     const slowly: Handler = async (req) => {
       req.session.step = 'two'
       expect([await called(req.session, 'save'), await called(req.session, 'reload')].filter(Boolean)).toEqual([])
@@ -139,7 +139,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     expect(await (await answer).json()).toMatchObject([503, error])
   })
 
-  it('[TURN-3] a logout that is aborted while it waits still runs', async () => {
+  it('[TURN-3] a logout still runs if its request is aborted while it waits for the lock', async () => {
     const logout: Handler = (req, res) => req.session.destroy(() => res.end())
     const { sessions, requests, url, cookie, get, go } = await held(() => {}, { '/logout': logout })
     const aborter = new AbortController()
@@ -152,7 +152,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     expect(await get('/')).toEqual({})
   })
 
-  it('[TURN-3] a waiting request does not run if an abort has discarded its body', async () => {
+  it('[TURN-3] a request that waits for the lock does not run if an abort has discarded its body', async () => {
     const { sessions, url, cookie, get, go } = await held(() => {})
     const socket = dial(Number(new URL(url).port), '127.0.0.1')
     socket.write(`POST /set?step=two HTTP/1.1\r\nhost: a\r\ncookie: ${cookie}\r\ncontent-length: 2\r\n\r\n{}`)
@@ -163,7 +163,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'one' })
   })
 
-  it('[TURN-3] `save()` releases the lock, and later changes merge', async () => {
+  it("[TURN-3] `save()` releases the lock, and the request's later changes are merged", async () => {
     const rest = pause()
     const { sessions, get, go, answer } = await held(async (req) => {
       await called(Object.assign(req.session, { step: 'two' }), 'save')
@@ -179,7 +179,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'two', note: 'next', late: 'kept' })
   })
 
-  it('[TURN-6] a request that waits during a login neither sees nor replaces it', async () => {
+  it('[TURN-6] a request that waits for the lock during a login neither sees nor replaces that login', async () => {
     const { sessions, url, browser, get, go, answer } = await held((req) => Object.assign(req.session, { user: 'ada' }))
     const late = browser.request('GET', `${url}/set?note=late`)
     await waiting(sessions, 1)
@@ -220,7 +220,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     expect(paid).toEqual(['one'])
   })
 
-  it('[TURN-6] `reload()` tells a request that a login has ended its session during the wait', async () => {
+  it('[TURN-6] `reload()` tells a request that a login ended its session while it waited for the lock', async () => {
     const login: Handler = (req) => called(req.session, 'regenerate')
     const check: Handler = async (req, res) => res.json((await called(req.session, 'reload')) instanceof Error)
     const { sessions, get, go } = await held(login, { '/check': check })
@@ -326,7 +326,7 @@ describe('`lock` through clients', () => {
     return (id: string) => handler(new Request('http://localhost', { headers: { cookie: `__Host-sid=${id}` } }))
   }
 
-  it('[TURN-1] loses no update over sockets, with near caches, or over fetch', async () => {
+  it('[TURN-1] `lock` loses no update over sockets, with near caches, or over fetch', async () => {
     const { sessions } = await regionOfTest()
     const cached = { nearCache: {} }
     const apps = [counter(sessions, 'ws', cached), counter(sessions, 'ws', cached), counter(sessions, 'http')]
@@ -335,14 +335,14 @@ describe('`lock` through clients', () => {
     expect((await sessions.get(id))!.data).toEqual({ n: 30 })
   })
 
-  it('[TURN-2] fails against an older server, and says to upgrade it', async () => {
+  it('[TURN-2] `lock` fails against an older server, and the error says to upgrade that server', async () => {
     const { sessions } = await regionOfTest()
     const count = await counter(sessions, 'ws', {}, { maxVersion: 6 })
     await expect(count((await sessions.create({ n: 0 })).id)).rejects.toThrow(/LINK_VERSION.*`lock`. Upgrade/)
   })
 })
 
-it('[WEB-2] with `guestsWhenAway`, an outage during the wait for the lock makes the user anonymous, but a full queue gives 503', async () => {
+it('[WEB-2] with `guestsWhenAway`, an outage while waiting for the lock makes the user anonymous, but a full queue gives 503', async () => {
   const { sessions } = await regionOfTest()
   const headers = { cookie: `__Host-sid=${(await sessions.create({ user: 'ada' })).id}` }
   const handler = sessionHandler({ sessions, lock: true, guestsWhenAway: true }, (_, data) =>

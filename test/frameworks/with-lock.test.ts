@@ -49,10 +49,10 @@ const expectOneRefresh = async (
   await released(region)
 }
 
-describe('[TURN-8] parallel requests that use withLock refresh a token once', () => {
+describe('[TURN-8] token refresh with withLock', () => {
   const lockable = Object.entries(ADAPTERS).filter(([, { seesOnlyCookie }]) => !seesOnlyCookie)
   describe.each([false, true])('with lock: %s', (lock) => {
-    it.each(lockable)('under %s', async (_, adapter) => {
+    it.each(lockable)('parallel requests that use withLock refresh a token only once under %s', async (_, adapter) => {
       const { sessions, clock } = await regionOfTest()
       await expectOneRefresh(sessions, async (handle) => {
         const app = await adapter.start({ sessions, clock, guestsWhenAway: false, lock }, async (path, held) => {
@@ -66,7 +66,7 @@ describe('[TURN-8] parallel requests that use withLock refresh a token once', ()
     })
   })
 
-  it('under @fastify/session', async () => {
+  it('parallel requests that use withLock refresh a token only once under @fastify/session', async () => {
     const { sessions } = await regionOfTest()
     await expectOneRefresh(sessions, async (handle) => {
       const app = fastify().register(fastifyCookie)
@@ -80,7 +80,7 @@ describe('[TURN-8] parallel requests that use withLock refresh a token once', ()
     })
   })
 
-  it('through clients: over sockets, with near caches, and over fetch', async () => {
+  it('parallel requests that use withLock refresh a token only once through every kind of client', async () => {
     const { sessions: replica } = await regionOfTest()
     const listener = await listenForClients({ replica, tokens: ANYBODY, listen: { port: 0 } })
     const address = `127.0.0.1:${listener.address.port}`
@@ -146,7 +146,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     return { sessions, browser, get, url: server.url, stopped: stop.arrived, go: stop.go }
   }
 
-  it('keeps earlier changes, and the objects in fields that no other request has changed', async () => {
+  it("withLock keeps the request's earlier changes, and its references to fields that no other request changed", async () => {
     const { get, stopped, go } = await browsing(async (req, stop) => {
       const { cart } = req.session
       cart.push('honey')
@@ -162,7 +162,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/')).toEqual({ step: 'two', cart: ['tea', 'honey', 'two', 'milk'] })
   })
 
-  it('saves a later change that restores the value from when the request arrived', async () => {
+  it('withLock saves a later change that restores the value from when the request arrived', async () => {
     const { get, stopped, go } = await browsing(async (req, stop) => {
       await stop()
       await withLock(req.session, () => {})
@@ -176,7 +176,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/')).toMatchObject({ step: 'one' })
   })
 
-  it('does not block requests without a lock, and keeps their writes', async () => {
+  it('withLock does not block requests that take no lock, and keeps their writes', async () => {
     const { get, stopped, go } = await browsing((req, stop) =>
       withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'two' }))),
     )
@@ -188,7 +188,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/')).toMatchObject({ step: 'two', note: 'kept' })
   })
 
-  it('saves the session and releases the lock if the function throws', async () => {
+  it('withLock saves the session and releases the lock if the function throws', async () => {
     const { get } = await browsing(async (req, _, res) => {
       const fail = () => Promise.reject(Object.assign(req.session, { step: 'two' }) && new Error('a fault of the app'))
       const message = await withLock(req.session, fail).catch((error) => error.message)
@@ -197,7 +197,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/slow')).toEqual(['a fault of the app', 'two'])
   })
 
-  it('does not run the function after a logout', async () => {
+  it('withLock does not run the function after a logout', async () => {
     let runs = 0
     const { get, stopped, go } = await browsing((req, stop) => stop().then(() => withLock(req.session, () => runs++)))
     const answer = get('/slow')
@@ -207,7 +207,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect([await answer, runs]).toEqual([[404, 'SESSION_NOT_FOUND'], 0])
   })
 
-  it('fails if a logout during the function drops its changes', async () => {
+  it('withLock fails if a logout during the function drops its changes', async () => {
     const { get, stopped, go } = await browsing((req, stop) =>
       withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'two' }))),
     )
@@ -218,7 +218,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await answer).toEqual([404, 'SESSION_NOT_FOUND'])
   })
 
-  it("waits no longer than the lock's timeout", async () => {
+  it("withLock waits no longer than the lock's timeout", async () => {
     const { get, stopped, go } = await browsing((req, stop) => withLock(req.session, stop), { timeout: 300 })
     const answer = get('/slow')
     await stopped
@@ -227,7 +227,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     await answer
   })
 
-  it('never overwrites a write that was made after it lost the lock', async () => {
+  it('withLock never overwrites a write that was made after it lost the lock', async () => {
     const { sessions, url, browser, get, stopped, go } = await browsing((req, stop) =>
       withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'stale' }))),
     )
@@ -245,7 +245,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/')).toMatchObject({ step: 'two' })
   })
 
-  it('stores no session for an anonymous visitor without data', async () => {
+  it('withLock stores no session for an anonymous visitor without data', async () => {
     const { sessions, url } = await browsing(() => {})
     expect((await fetch(`${url}/locked`)).headers.getSetCookie()).toEqual([])
     expect(await sessions.count()).toBe(1)
@@ -254,7 +254,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
   describe.each([false, true])('withLock in a request with lock: %s', (isLocked) => {
     const options = { when: (req: AnyData) => isLocked && req.path === '/slow' }
 
-    it('runs parallel calls in order, and nested ones at once', async () => {
+    it('withLock runs parallel calls of one request in order, and nested calls at once', async () => {
       const { get } = await browsing((req) => {
         const append = async (letter: string) => {
           const { step } = req.session
@@ -268,7 +268,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
       expect(await get('/')).toMatchObject({ step: 'oneabcd' })
     })
 
-    it('keeps the lock through `save()` and the response', async () => {
+    it('withLock keeps the lock even if its function calls `save()` and sends the response', async () => {
       const { sessions, get, stopped, go } = await browsing(
         (req, stop, res) =>
           withLock(req.session, async () => {
@@ -289,7 +289,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
       await released(sessions)
     })
 
-    it('holds the lock afterwards only if the request itself has it', async () => {
+    it('the session stays locked after withLock only if the whole request holds the lock', async () => {
       const { sessions, get, stopped, go } = await browsing(
         (req, stop) => withLock(req.session, () => {}).then(stop),
         options,
@@ -302,16 +302,19 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
       await released(sessions)
     })
 
-    it.each(['before', 'in'])('follows the session through a login %s the function', async (moment) => {
-      const { sessions, get } = await browsing(async (req) => {
-        if (moment === 'before') req.session.user = 'ada'
-        await withLock(req.session, () => Object.assign(req.session, { user: 'ada', step: 'two' }))
-      }, options)
-      await get('/slow')
-      expect(await get('/')).toEqual({ user: 'ada', step: 'two', cart: ['tea'] })
-      expect(await sessions.endSubject('ada')).toMatchObject({ ended: 1 })
-      await released(sessions)
-    })
+    it.each(['before', 'in'])(
+      'withLock follows the session to its new id after a login %s its function',
+      async (moment) => {
+        const { sessions, get } = await browsing(async (req) => {
+          if (moment === 'before') req.session.user = 'ada'
+          await withLock(req.session, () => Object.assign(req.session, { user: 'ada', step: 'two' }))
+        }, options)
+        await get('/slow')
+        expect(await get('/')).toEqual({ user: 'ada', step: 'two', cart: ['tea'] })
+        expect(await sessions.endSubject('ada')).toMatchObject({ ended: 1 })
+        await released(sessions)
+      },
+    )
   })
 })
 

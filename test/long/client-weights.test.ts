@@ -13,8 +13,8 @@ afterEach(() => opened.close())
 
 const MB = 1024 * 1024
 
-describe("a server's watches of cached sessions", () => {
-  it('[BUDGET-1] of 200,000 unknown ids use no memory', async () => {
+describe('the memory of watches on cached sessions', () => {
+  it("[BUDGET-1] a server uses no memory for clients' watches on 200,000 unknown ids", async () => {
     const served = await opened.serve({ tokens })
     const caller = await joined(direct(served), { token: 'read' })
     await say(caller, 4_000, (n) => watch(n + 1, `warm ${n}`))
@@ -25,7 +25,7 @@ describe("a server's watches of cached sessions", () => {
     expect(status(served)).toMatchObject({ watched: 0, kept: { watches: 0, requests: 0 } })
   })
 
-  it('[BUDGET-1] use no more memory than their accounted weight', async () => {
+  it("[BUDGET-1] clients' watches on cached sessions use no more memory than the server accounts for", async () => {
     const limits = { maxWatched: 100_000 }
     const served = await opened.serve({ tokens, limits, region: { limits: { maxCacheEntries: 1 } } })
     const count = 30_000
@@ -53,7 +53,7 @@ describe('the replies that a server remembers for retries', () => {
     choices: {},
   })
 
-  it('[BUDGET-1] stay within their byte limit when one token floods the server, and other tokens keep theirs', async () => {
+  it("[BUDGET-1] a token that floods the server neither exceeds the limit on remembered replies nor evicts other tokens' replies", async () => {
     const max = 2 * MB
     const served = await opened.serve({ tokens, limits: { maxRememberedBytesInAll: max, maxAwayClients: 1_000 } })
     await served.replica.create({ n: 0, text: 'x'.repeat(4_000) }, { id: 'a' })
@@ -81,7 +81,7 @@ describe('the replies that a server remembers for retries', () => {
     expect(await served.replica.get('a')).toMatchObject({ data: { n: 20_001 } })
   })
 
-  it('[BUDGET-1] use no more memory than their accounted weight', async () => {
+  it('[BUDGET-1] the replies that a server remembers for retries use no more memory than it accounts for', async () => {
     const limits = { maxRemembered: 100_000, maxRememberedBytes: 100 * MB, maxRememberedBytesInAll: 200 * MB }
     const served = await opened.serve({ tokens, limits })
     await served.replica.create({ n: 0 }, { id: 'a' })

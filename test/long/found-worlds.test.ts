@@ -17,12 +17,12 @@ const worlds = filesBelow('test/long/found-worlds', '.json').map(
 )
 
 describe.each(worlds)('the stored simulation plan %s', (path, { found, breaks, bug, plan }) => {
-  it(`[SIM-1] breaks no rule now, although once ${found}`, async () => {
+  it(`[SIM-1] the stored plan breaks no rule, although once ${found}`, async () => {
     for (let schedule = 0; schedule < (EVERYTHING ? SCHEDULES : 1); schedule++)
       expectClean(await runPlan({ ...plan, seed: plan.seed + schedule }), `--plan ${path} --seeds ${SCHEDULES}`)
   })
 
-  it(`[SIM-4] violates ${breaks} when its fix is removed`, async () => {
+  it(`[SIM-4] the stored plan violates ${breaks} when the fix of its bug is removed`, async () => {
     const edits = typeof bug === 'string' ? ALL_MUTATIONS.find(({ name }) => name === bug)!.edits : bug
     const loader = pathToFileURL(join(SIM, 'bugs/mutation-loader.js')).href
     const args = ['--import', loader, join(SIM, 'main.js'), '--plan', join(ROOT, path), '--seeds', `${SCHEDULES}`]

@@ -9,22 +9,19 @@ import { FAULTS, MOVES, moveWithFault } from '../support/simulation/move-faults.
 const IS_WHOLE = process.env.SOJOURN_STEPS === 'all'
 const STRIDE = IS_WHOLE ? 1 : 7
 
-describe.each(Object.keys(MOVES) as (keyof typeof MOVES)[])(
-  '[MOVE-3] %s ends with all data in one location',
-  (move) => {
-    it.runIf(EVERYTHING || IS_WHOLE).each(FAULTS)(
-      'after the fault "%s" at any step',
-      { timeout: 300_000 },
-      async (fault) => {
-        const failures: string[] = []
-        for (let at = FAULTS.indexOf(fault) % STRIDE, steps = at + 1; at < steps; at += STRIDE)
-          try {
-            steps = (await moveWithFault(move, fault, at)).steps
-          } catch (error) {
-            steps = failures.push(String(error)) < 3 ? at + STRIDE + 1 : 0
-          }
-        expect(failures).toEqual([])
-      },
-    )
-  },
-)
+describe.each(Object.keys(MOVES) as (keyof typeof MOVES)[])('[MOVE-3] %s', (move) => {
+  it.runIf(EVERYTHING || IS_WHOLE).each(FAULTS)(
+    'a move ends with all data in one location after the fault "%s" at any step',
+    { timeout: 300_000 },
+    async (fault) => {
+      const failures: string[] = []
+      for (let at = FAULTS.indexOf(fault) % STRIDE, steps = at + 1; at < steps; at += STRIDE)
+        try {
+          steps = (await moveWithFault(move, fault, at)).steps
+        } catch (error) {
+          steps = failures.push(String(error)) < 3 ? at + STRIDE + 1 : 0
+        }
+      expect(failures).toEqual([])
+    },
+  )
+})

@@ -6,7 +6,7 @@ import { expectClean } from '../support/simulation/clean-world.js'
 
 describe('the simulator', () => {
   it.runIf(EVERYTHING).each(AIMED_BUGS)(
-    '[SIM-1] finds no violation in the plans aimed at %s while that bug is off',
+    '[SIM-1] the simulator finds no violation in the plans that target the seeded bug %s while that bug is off',
     async (bug) => {
       const { worlds = 'regions' } = ALL_MUTATIONS.find(({ name }) => name === bug)!
       for (let seed = 1; seed <= 5; seed++)
@@ -16,7 +16,7 @@ describe('the simulator', () => {
 
   // Searching for all of them takes minutes. found-worlds.test.ts replays some from stored plans.
   it.runIf(EVERYTHING).concurrent.each(ALL_MUTATIONS.map((each) => [each.name, each] as const))(
-    '[SIM-4] detects the seeded bug %s',
+    '[SIM-4] the simulator detects the seeded bug %s',
     { timeout: 1_800_000 },
     async (_, mutation) => {
       const caught = await tryMutation(mutation)

@@ -11,7 +11,7 @@ import { seeded } from '../support/seeded.js'
 import { compareUntil, flipIn, journalAt, make, rowsAt } from '../support/stores/rot.js'
 import { until } from '../support/until.js'
 
-describe('after bit flips on disk', () => {
+describe('bit flips on disk', () => {
   const TRIALS = 12
   const parts = {
     rows: { directory: rowsAt, files: /\.(ldb|log)$/ },
@@ -19,7 +19,7 @@ describe('after bit flips on disk', () => {
   }
 
   test.each(Object.entries(parts))(
-    `[ROT-3] in ${TRIALS} trials on the %s, a region opens or reports the damage, and recovers from its peer`,
+    `[ROT-3] after bit flips in the %s, a region opens or reports the damage, and recovers from its peer (${TRIALS} trials)`,
     async (part, { directory, files }) => {
       const random = seeded(20_261_123)
       const location = await mkdtemp(join(tmpdir(), 'sojourn-rot-'))

@@ -5,7 +5,7 @@ import { linkAs } from '../support/hostile/peer.js'
 import { openRegions } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
-describe('a stalled peer', () => {
+describe('stalled peers', () => {
   const UPDATES = 50_000
   const MAX_BUFFERED = 256 * 1024
   const LIMITS = { maxBufferedBytes: MAX_BUFFERED, maxUnackedBytes: 1024 * 1024, maxRecentBytes: 1024 * 1024 }
@@ -25,7 +25,7 @@ describe('a stalled peer', () => {
     return ids
   }
 
-  test("[BOUND-1] keeps the sender's memory bounded, does not delay other peers, and catches up later", async () => {
+  test("[BOUND-1] a stalled peer neither exhausts the sender's memory nor delays other peers, and catches up later", async () => {
     await using regions = await openRegions(['a', 'b', 'c'], {
       limits: LIMITS,
       links: { heartbeat: 50, timeout: '30s', maxReconnectDelay: 100, digestInterval: '1h' },
@@ -53,7 +53,7 @@ describe('a stalled peer', () => {
     await regions.settled()
   })
 
-  test('[BOUND-1] cannot grow the send buffer beyond its limit by still sending heartbeats', async () => {
+  test('[BOUND-1] a stalled peer that still sends heartbeats cannot grow the send buffer beyond its limit', async () => {
     await using regions = await openRegions(['a', 'c'], {
       limits: LIMITS,
       each: { a: { peers: { b: null, c: null } } },
@@ -76,7 +76,7 @@ describe('a stalled peer', () => {
     peer.socket.terminate()
   })
 
-  test('[BOUND-1] is sent no more than maxUnackedBytes if it reads but never acknowledges', async () => {
+  test('[BOUND-1] a peer that reads but never acknowledges is sent no more than maxUnackedBytes', async () => {
     await using regions = await openRegions(['a', 'c'], {
       limits: LIMITS,
       each: { a: { peers: { b: null, c: null } } },

@@ -106,7 +106,7 @@ const bytesIn = async (directory: string): Promise<number> => {
 }
 
 test(
-  `[STORE-5] every record keeps its last acknowledged state through ${WRITES} writes with concurrent backups, listings and catch-ups`,
+  `[STORE-5] every record keeps its last acknowledged state through ${WRITES} writes during backups, listings and catch-ups`,
   async () => {
     await using regions = await openRegions(['a', 'b'], {
       disk: true,

@@ -18,7 +18,7 @@ const top = read('package.json')
 const published = read('packages/sojourn/package.json')
 
 describe('[PACK-6] the package at the top of the repository', () => {
-  it('has the same entry points as `sojourn`', () => {
+  it("the repository's root package has the same entry points as `sojourn`", () => {
     const moved = JSON.parse(JSON.stringify(published.exports).replaceAll('"./dist/', '"./lib/sojourn/dist/'))
     expect(top.exports).toEqual(moved)
     expect([top.name, top.version, top.peerDependencies]).toEqual([
@@ -28,7 +28,7 @@ describe('[PACK-6] the package at the top of the repository', () => {
     ])
   })
 
-  it('has the dependencies of all packages that it bundles', () => {
+  it("the repository's root package has the dependencies of all packages that it bundles", () => {
     const needed = new Map<string, string>()
     const visit = (name: string): void => {
       for (const [other, range] of Object.entries(read(`packages/${name}/package.json`).dependencies ?? {}))
@@ -39,7 +39,7 @@ describe('[PACK-6] the package at the top of the repository', () => {
     expect(top.dependencies).toEqual(Object.fromEntries(needed))
   })
 
-  it('supports the same Node.js versions as all other packages', () => {
+  it("the repository's root package supports the same Node.js versions as all other packages", () => {
     const engines = ['package.json', 'demo/package.json', ...filesBelow('packages', 'package.json')].map(
       (path) => (read(path) as Manifest & { engines: { node: string } }).engines.node,
     )
@@ -48,7 +48,7 @@ describe('[PACK-6] the package at the top of the repository', () => {
   })
 
   it.runIf(isInstalling)(
-    "runs the README's app after the README's steps",
+    "the README's app runs after the README's installation steps",
     async () => {
       const clone = join(await mkdtemp(join(tmpdir(), 'sojourn-steps-')), 'clone')
       await output('git', ['clone', '--quiet', ROOT, clone])
@@ -60,7 +60,7 @@ describe('[PACK-6] the package at the top of the repository', () => {
     INSTALLING_MS,
   )
 
-  it('refuses to pack a clone without `npm ci`, which would give an empty package', async () => {
+  it('packing a clone fails without `npm ci`, because the package would be empty', async () => {
     const clone = await mkdtemp(join(tmpdir(), 'sojourn-bare-'))
     for (const path of ['package.json', 'tools/release/library.mjs']) await cp(join(ROOT, path), join(clone, path))
     await expect(output('npm', ['pack', '--offline'], { cwd: clone })).rejects.toThrow(/Run `npm ci` first/)
@@ -68,7 +68,7 @@ describe('[PACK-6] the package at the top of the repository', () => {
   })
 
   it.runIf(isInstalling)(
-    'runs the app of the README from a git address',
+    "the README's app runs with Sojourn installed from a git URL",
     async () => {
       const project = await mkdtemp(join(tmpdir(), 'sojourn-git-'))
       await writeFile(join(project, 'package.json'), '{ "private": true }\n')

@@ -57,7 +57,7 @@ const builtOf = (source: string): string[] => {
 }
 
 describe.each(names)('the tarball of %s', (name) => {
-  it('[PACK-1] contains licence, README and build, and no leftovers of earlier builds or tests', () => {
+  it('[PACK-1] the tarball contains the licence, the README and the build, and no leftovers of earlier builds or tests', () => {
     const { files, folder, manifest } = packed(name)
     expect(files.get('LICENSE')).toBe(readFileSync(join(ROOT, 'LICENSE'), 'utf8'))
     expect(files.get('README.md')).toMatch(/^# /)
@@ -68,7 +68,7 @@ describe.each(names)('the tarball of %s', (name) => {
     expect(compiled.sort()).toEqual([...paths, ...paths.flatMap(builtOf), ...rest].sort())
   })
 
-  it('[PACK-1] has source maps whose sources are included', () => {
+  it('[PACK-1] the tarball has source maps whose sources are included', () => {
     const { files } = packed(name)
     const maps = ending(packed(name), /\.map$/)
     expect(maps.length).toBeGreaterThan(1)
@@ -80,7 +80,7 @@ describe.each(names)('the tarball of %s', (name) => {
     expect(missing).toEqual([])
   })
 
-  it('[PACK-1] declares its licence, engines and keywords, and contains no URLs', () => {
+  it('[PACK-1] the tarball declares its licence, engines and keywords, and contains no URLs', () => {
     const { manifest } = packed(name)
     expect(manifest).toMatchObject({
       license: 'MIT',
@@ -91,7 +91,7 @@ describe.each(names)('the tarball of %s', (name) => {
     expect(JSON.stringify(manifest)).not.toMatch(/https?:|git[+@]/)
   })
 
-  it('[PACK-2] declares every package that its code and types import', () => {
+  it('[PACK-2] the tarball declares every package that its code and types import', () => {
     const { dependencies, peerDependencies } = packed(name).manifest
     const declared = { ...dependencies, ...peerDependencies }
     const strays: string[] = []
@@ -107,7 +107,7 @@ describe.each(names)('the tarball of %s', (name) => {
     expect(strays.filter((stray) => stray !== 'bin/sojourn.js: @sojourn/cli')).toEqual([])
   })
 
-  it('[PACK-2] pins the packages of the same release, and uses ranges for other dependencies', () => {
+  it('[PACK-2] the tarball pins the packages of the same release, and uses ranges for other dependencies', () => {
     const { manifest } = packed(name)
     for (const [other, range] of Object.entries(manifest.dependencies ?? {})) {
       if (other.startsWith('@sojourn/')) expect([other, range]).toEqual([other, manifest.version])
@@ -118,7 +118,7 @@ describe.each(names)('the tarball of %s', (name) => {
       expect(`${other} ${range}`).toMatch(manifest.peerDependenciesMeta?.[other]?.optional ? / \*$/ : / \^/)
   })
 
-  it('[PACK-3] passes publint and attw', async () => {
+  it('[PACK-3] the tarball passes publint and attw', async () => {
     const { tarball } = packed(name)
     const bytes = new Uint8Array(await readFile(tarball))
     const { messages, pkg } = await publint({ strict: true, pack: { tarball: bytes.buffer } })
@@ -206,24 +206,24 @@ const countsViews = async (code: string, file: string, node?: string): Promise<v
   expect(running.output()).toBe('')
 }
 
-describe("the README's app, with the packages installed", () => {
-  it('[PACK-4] runs as an ES module', () => countsViews(app, 'app.mjs'))
+describe('the installed packages', () => {
+  it("[PACK-4] the README's app runs as an ES module", () => countsViews(app, 'app.mjs'))
 
-  it('[PACK-4] runs as CommonJS', () => countsViews(asCommonJs(app), 'app.cjs'))
+  it("[PACK-4] the README's app runs as CommonJS", () => countsViews(asCommonJs(app), 'app.cjs'))
 
-  it('[PACK-4] runs in strict TypeScript, with nodenext', async () =>
+  it("[PACK-4] the README's app runs in strict TypeScript, with nodenext", async () =>
     countsViews(await compile('app.mts', app, { module: 'nodenext' }), 'app.mjs'))
 
-  it('[PACK-4] runs in strict TypeScript, with nodenext as CommonJS', async () =>
+  it("[PACK-4] the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
     countsViews(await compile('app.cts', asCommonTs(app), { module: 'nodenext' }), 'app.cjs'))
 
-  it('[PACK-4] runs in strict TypeScript, with a bundler', async () => {
+  it("[PACK-4] the README's app runs in strict TypeScript, with a bundler", async () => {
     const options = { module: 'esnext', moduleResolution: 'bundler' }
     await countsViews(await compile('app.ts', app, options), 'app.mjs')
   })
 
   it.runIf(registry)(
-    `[PACK-4] is understood by TypeScript ${OLDEST_TYPESCRIPT}`,
+    `[PACK-4] the README's app compiles with TypeScript ${OLDEST_TYPESCRIPT}`,
     async () => {
       const tsc = join(await installTool('typescript', OLDEST_TYPESCRIPT), 'bin', 'tsc')
       await compile('app.mts', app, { module: 'nodenext' }, tsc)
@@ -233,7 +233,7 @@ describe("the README's app, with the packages installed", () => {
   )
 
   it.each(OTHER_NODES)(
-    '[PACK-4] runs on Node.js %s',
+    "[PACK-4] the README's app runs on Node.js %s",
     async (major) => {
       const platform = process.platform === 'win32' ? 'win' : process.platform
       const node = join(await installTool(`node-${platform}-${process.arch}`, major), 'bin', 'node')
@@ -244,7 +244,7 @@ describe("the README's app, with the packages installed", () => {
     INSTALLING_MS,
   )
 
-  it('[PACK-4] gets the same objects from require and import at every entry point', async () => {
+  it('[PACK-4] require and import return the same objects at every entry point', async () => {
     const doors = packing.packages.flatMap(({ manifest }) =>
       Object.keys(manifest.exports)
         .filter((door) => door !== './package.json')
@@ -261,7 +261,7 @@ Promise.all(${JSON.stringify(doors)}.map(check)).then(() => process.exit())
     expect({ code: await running.ended(), output: running.output() }).toEqual({ code: 0, output: '' })
   })
 
-  it('[PACK-4] runs where ES modules cannot be required, as in Jest, with the same exports', async () => {
+  it('[PACK-4] the packages load with the same exports where ES modules cannot be required, as in Jest', async () => {
     // Nest and Hono 5 are ES modules only, so no such app can load them. The lockfile has Hono 4.
     const leftOut = registry ? /nest|hono|package/ : /nest|package/
     const doors = Object.keys(packed('sojourn').manifest.exports).filter((door) => !leftOut.test(door))
@@ -277,7 +277,7 @@ Promise.all(${JSON.stringify(doors.map((door) => `sojourn${door.slice(1)}`))}.ma
     expect(await output(process.execPath, flags, { cwd: dirname(modules) })).toMatch(/^ada true\s*$/)
   })
 
-  it('[PACK-4] is told how to install a missing database driver', async () => {
+  it('[PACK-4] the error for a missing database driver says how to install it', async () => {
     const code = `import { openRegion } from '@sojourn/region'
 const location = 'postgres://db.example.net/shop'
 openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({ message }) => console.log(message))`
@@ -288,14 +288,14 @@ openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({
     })
   })
 
-  it('[DEMO-5] comes with the built pages, and without the tools that build them', () => {
+  it('[DEMO-5] the installation includes the built web pages, but not the tools that build them', () => {
     for (const page of ['demo', 'console'])
       expect(packed('@sojourn/console').files.get(`dist/pages/${page}/index.html`)).toContain('<script')
     const needed = packing.packages.flatMap(({ manifest }) => Object.keys(manifest.dependencies ?? {}))
     expect(needed.filter((name) => ['vite', 'preact', 'uplot'].includes(name))).toEqual([])
   })
 
-  it('[PACK-4] comes with the `sojourn` command', async () => {
+  it('[PACK-4] the installation includes the `sojourn` command', async () => {
     const { manifest } = packed('sojourn')
     const version = await output(process.execPath, [join(modules, 'sojourn', manifest.bin!.sojourn!), '--version'])
     expect(version.split('+')[0]).toBe(manifest.version)
@@ -308,15 +308,15 @@ const pages = names.flatMap((name) => {
   return snippets.map((snippet) => [name, snippet] as const)
 })
 
-describe('the README of a package', () => {
+describe('the READMEs of the packages', () => {
   const opened = new Opened()
   afterAll(() => opened.close())
 
-  it('[PACK-5] has a code example', () => {
+  it("[PACK-5] every package's README has a code example", () => {
     expect(names.filter((name) => !pages.some(([other]) => other === name))).toEqual([])
   })
 
-  it.each(names)('[PACK-5] has no links to files outside the package: %s', (name) => {
+  it.each(names)("[PACK-5] a package's README has no links to files outside the package: %s", (name) => {
     const links = [
       ...packed(name)
         .files.get('README.md')!
@@ -327,7 +327,7 @@ describe('the README of a package', () => {
 
   // The example of a storage engine needs a database server, so test/services-* runs it.
   const running = pages.filter(([, { mark }]) => !mark?.startsWith('not run'))
-  it.each(running)('[PACK-5] has an example that runs: %s', async (_name, snippet) => {
+  it.each(running)("[PACK-5] the example in a package's README runs: %s", async (_name, snippet) => {
     if (isApp(snippet)) return countsViews(snippet.code, 'app.mjs')
     if (isClient(snippet)) {
       const { listener } = await opened.serve()

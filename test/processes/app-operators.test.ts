@@ -38,7 +38,7 @@ it('[ADM-9] [REGION-3] the workers of node:cluster report joint metrics, and log
   )
 })
 
-it("[CON-10] [GUEST-3] the link that `sojourn console` prints signs in only once, and an app that starts takes over the command's shards", async () => {
+it("[CON-10] [GUEST-3] the link from `sojourn console` signs in only once, and an app that starts takes over the command's shards", async () => {
   const { options, location, id } = await stoppedApp()
   const command = startSojourn(['console', '--location', location])
   onTestFinished(() => command.kill('SIGKILL'))

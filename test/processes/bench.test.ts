@@ -28,7 +28,7 @@ const bench = async (args: string[], env = process.env) => {
 const rowsOf = ({ suite, rows }: Result) => rows.map(({ name }) => `${suite}: ${name}`)
 
 describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () => {
-  it('continues after a failed suite, and leaves no store behind', async () => {
+  it('`npm run bench` continues after a failed suite, and leaves no store behind', async () => {
     const [programs, stores] = [newDirectory(), newDirectory()]
     writeFileSync(join(programs, 'redis-cli'), '#!/bin/sh\necho broken >&2\nexit 1\n', { mode: 0o755 })
     // PostgreSQL may run as another user.
@@ -41,10 +41,13 @@ describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () 
     expect(readdirSync(stores)).toEqual([])
   })
 
-  it.runIf(EVERYTHING)('measures every benchmark target and every row of the documented tables', async () => {
-    const { code, stdout, results } = await bench(['--beside', ROOT])
-    expect(stdout).not.toMatch(/not measured|suite \w+ failed/)
-    expect(code).toBe(0)
-    expect(results.flatMap(rowsOf)).toEqual(savedResults().flatMap(rowsOf))
-  })
+  it.runIf(EVERYTHING)(
+    '`npm run bench` measures every benchmark target and every row of the documented tables',
+    async () => {
+      const { code, stdout, results } = await bench(['--beside', ROOT])
+      expect(stdout).not.toMatch(/not measured|suite \w+ failed/)
+      expect(code).toBe(0)
+      expect(results.flatMap(rowsOf)).toEqual(savedResults().flatMap(rowsOf))
+    },
+  )
 })

@@ -46,7 +46,7 @@ const CASES: readonly [words: string[], offers: string[]][] = [
   [['restore', '--config', 'LICEN'], ['LICENSE']],
 ]
 
-describe.each(SHELLS)('[CLI-4] completion', (shell) => {
+describe.each(SHELLS)('[CLI-4] shell completion', (shell) => {
   const isThere = hasShell(shell)
   let script = ''
   beforeAll(async () => {
@@ -56,7 +56,7 @@ describe.each(SHELLS)('[CLI-4] completion', (shell) => {
   })
 
   it.skipIf(!isThere)(
-    `${shell} offers commands, flags, values and files${isThere ? '' : ' (skipped: no such shell)'}`,
+    `${shell} completes commands, flags, values and files${isThere ? '' : ' (skipped: no such shell)'}`,
     () => {
       const offers = offersOf(
         shell,
@@ -69,7 +69,7 @@ describe.each(SHELLS)('[CLI-4] completion', (shell) => {
     },
   )
 
-  it(`the ${shell} script contains every command, flag and choice`, () => {
+  it(`the ${shell} completion script contains every command, flag and choice`, () => {
     for (const { path, command } of commandPaths(COMMANDS)) {
       for (const word of path) expect(script).toContain(word)
       for (const [name, { choices = [] }] of Object.entries(command.flags)) {
@@ -80,7 +80,7 @@ describe.each(SHELLS)('[CLI-4] completion', (shell) => {
   })
 })
 
-it.skipIf(!hasShell('bash'))('[CLI-4] bash offers exactly the flags of each command', async () => {
+it.skipIf(!hasShell('bash'))('[CLI-4] bash completes exactly the flags of each command', async () => {
   const { stdout } = await sojourn(['completion', 'bash'])
   const all = commandPaths(COMMANDS)
   const offers = offersOf(

@@ -24,7 +24,7 @@ const file = async (name: string, text: string): Promise<string> => {
 const check = (args: readonly string[], env: NodeJS.ProcessEnv = {}) => sojourn(['config', 'check', ...args], env)
 
 describe('[CLI-5] sojourn config check', () => {
-  it('shows each effective setting and its source, with flags over the environment over the file', async () => {
+  it('`config check` shows each effective setting and its source, with flags over the environment over the file', async () => {
     const yaml = await file(
       'good.yaml',
       'region: eu\nfsync: always\nlinks: { port: 1, heartbeat: 2s }\npeers: { us: wss://me:pass@us:1 }\n',
@@ -49,7 +49,7 @@ describe('[CLI-5] sojourn config check', () => {
     expect(stdout).not.toContain('pass')
   })
 
-  it('prints JSON with --json, and only the settings that were set with --given', async () => {
+  it('`config check` prints JSON with --json, and only the settings that were set with --given', async () => {
     const tokens = `app:write:${TOKEN}`
     const env = { SOJOURN_REGION: 'eu', SOJOURN_TOKENS: tokens, SOJOURN_SUBJECT_KEY: KEY, SOJOURN_REGIO: 'x' }
     const { code, stdout } = await check(['--given', '--json', '--clients-port', '0'], env)
@@ -67,7 +67,7 @@ describe('[CLI-5] sojourn config check', () => {
     })
   })
 
-  it('prints the same warnings as serve', async () => {
+  it('`config check` prints the same warnings as serve', async () => {
     await using certificates = await CertificateDirectory.open()
     const { certFile, keyFile, caFile } = await certificates.issue('eu', { clientAuth: false })
     const tls = ['--links-tls-cert-file', certFile, '--links-tls-key-file', keyFile, '--links-tls-ca-file', caFile]
@@ -91,7 +91,7 @@ describe('[CLI-5] sojourn config check', () => {
     expect(stdout + stderr).not.toContain(KEY)
   })
 
-  it('reports all errors as serve does, and exits with 2', async () => {
+  it('`config check` reports all errors as serve does, and exits with 2', async () => {
     const yaml = await file('bad.yaml', 'fsync: soon\nclients: { prot: 1 }\n')
     const env = { SOJOURN_LINKS_PORT: 'x', SOJOURN_SECRET: 'geheim' }
     const [checked, served, json] = await Promise.all([
@@ -119,7 +119,7 @@ describe('[CLI-5] sojourn config check', () => {
     for (const text of [checked.stderr, json.stdout]) expect(text).not.toContain('geheim')
   })
 
-  it('reads the files of secrets, tokens and certificates, too', async () => {
+  it('`config check` also reads the files of secrets, tokens and certificates', async () => {
     const nothing = join(directory, 'nothing')
     const wrong = await file('wrong.pem', 'no certificate')
     const cases: [args: string[], says: string][] = [
@@ -137,7 +137,7 @@ describe('[CLI-5] sojourn config check', () => {
       })
   })
 
-  it('reports errors in all files at once, shared ports, and contradictory limits', async () => {
+  it('`config check` reports errors in all files, port conflicts and contradictory limits at once', async () => {
     const nothing = join(directory, 'nothing')
     const wrong = await file('wrong.pem', 'no certificate')
     const files = ['--secret-file', nothing, '--encryption-keys-file', nothing, '--tokens-file', nothing]

@@ -91,7 +91,7 @@ const gone = (guide: Guide) =>
   until(() => Object.values(guide.regions).every(({ pid }) => !isAlive(pid)), 'the regions to be gone')
 
 describe('[CLI-6] sojourn dev', () => {
-  it('runs a server per region with generated secrets, prints their addresses, and cleans up on exit', async () => {
+  it('`sojourn dev` runs a server per region with generated secrets, prints their addresses, and cleans up on exit', async () => {
     const child = dev(['--regions', '3', '--json'])
     const guide = await guideOf(child)
     expect(Object.keys(guide.regions)).toEqual(['eu', 'us', 'ap'])
@@ -123,7 +123,7 @@ describe('[CLI-6] sojourn dev', () => {
     expect(existsSync(guide.directory)).toBe(false)
   })
 
-  it('keeps data, ports and tokens in the --data directory, and locks it', async () => {
+  it('`sojourn dev` keeps data, ports and tokens in the --data directory, and locks it', async () => {
     const data = join(directory, 'kept')
     const first = dev(['--regions', 'north,south', '--data', data, '--json'])
     const before = await guideOf(first)
@@ -152,7 +152,7 @@ describe('[CLI-6] sojourn dev', () => {
     await home.close()
   })
 
-  it('keeps the other regions running when one exits, and exits with the last', async () => {
+  it('`sojourn dev` keeps the other regions running when one exits, and exits when the last one does', async () => {
     const { child, output, guide, type, answers } = await typedInto(['--regions', '2'])
     process.kill(guide.regions.us!.pid, 'SIGKILL')
     await until(() => answers().includes('us ended by SIGKILL. "start us" brings it back'), 'the report')
@@ -165,7 +165,7 @@ describe('[CLI-6] sojourn dev', () => {
     expect(existsSync(guide.directory)).toBe(false)
   })
 
-  it('cuts off, heals, stops and starts a region while sample visitors use all regions', async () => {
+  it('`sojourn dev` can disconnect, reconnect, stop and start a region while sample visitors use all regions', async () => {
     const { child, output, guide, type } = await typedInto(['--regions', '2', '--visitors'])
     const ask = async (region: string, path: string, body?: object) => {
       const request = { headers: { authorization: `Bearer ${guide.tokens.ops}` }, body: JSON.stringify(body) }
@@ -205,7 +205,7 @@ describe('[CLI-6] sojourn dev', () => {
   it.each([
     [[], true],
     [['--idle'], false],
-  ])('runs sample visitors unless --idle is given: %j gives %s', async (args, hasVisitors) => {
+  ])('`sojourn dev` runs sample visitors unless --idle is given: %j gives %s', async (args, hasVisitors) => {
     const child = dev(['--regions', '1', ...args])
     await until(() => child.stdout.includes('Ctrl-C'), 'the cluster to be ready')
     const [, admin, token] = /SOJOURN_ADMIN_URL=(\S+) SOJOURN_TOKEN=(\S+)/.exec(child.stdout)!
@@ -214,7 +214,7 @@ describe('[CLI-6] sojourn dev', () => {
     expect(child.stdout.includes('Sample visitors')).toBe(hasVisitors)
   })
 
-  it('reports why a region cannot start, and exits with its code', async () => {
+  it('`sojourn dev` reports why a region cannot start, and exits with its code', async () => {
     await using server = createServer().listen(0, '127.0.0.1')
     await until(() => server.address(), 'a port to be taken')
     const { port } = server.address() as { port: number }
@@ -223,7 +223,7 @@ describe('[CLI-6] sojourn dev', () => {
     expect(taken.stderr).toMatch(new RegExp(`region "eu" ended with exit code 4: .*${port}`))
   })
 
-  it('chooses other ports if one from the last run is in use', async () => {
+  it('`sojourn dev` chooses other ports if one from the last run is in use', async () => {
     const data = join(directory, 'moved')
     const first = dev(['--regions', '1', '--data', data, '--json'])
     const before = await guideOf(first)
@@ -237,14 +237,14 @@ describe('[CLI-6] sojourn dev', () => {
     expect(again.tokens).toEqual(before.tokens)
   })
 
-  it('[CLI-3] exits quietly and cleans up when its output pipe is closed', async () => {
+  it('[CLI-3] `sojourn dev` exits quietly and cleans up when its output pipe is closed', async () => {
     const place = await mkdtemp(join(directory, 'unread-'))
     const ended = await sojournUnread(['dev', '--regions', '1'], { TMPDIR: place })
     expect(ended).toEqual({ code: 0, stdout: '', stderr: '' })
     expect(await readdir(place)).toEqual([])
   })
 
-  it('rejects invalid regions, ports and flag combinations', async () => {
+  it('`sojourn dev` rejects invalid regions, ports and flag combinations', async () => {
     const cases: [args: string[], says: string][] = [
       [['--regions', '0'], '--regions is "0"; give a number from 1 to 9'],
       [['--regions', '10'], '--regions is "10"'],
@@ -266,7 +266,7 @@ describe('[CLI-6] sojourn dev', () => {
     expect((await readdir(directory)).filter((name) => name.startsWith('sojourn-dev-'))).toEqual([])
   })
 
-  it('stops its regions when it is killed, and ignores server settings in the environment', async () => {
+  it('`sojourn dev` stops its regions when it is killed, and ignores server settings in the environment', async () => {
     const env = { SOJOURN_LINKS_PORT: '1', SOJOURN_REGION: 'mars', SOJOURN_TOKENS: 'nonsense' }
     const child = dev(['--regions', '2', '--json'], env)
     const guide = await guideOf(child)
@@ -275,7 +275,7 @@ describe('[CLI-6] sojourn dev', () => {
     await rm(guide.directory, { recursive: true })
   })
 
-  it('stops each region only once when Ctrl-C reaches the whole process group', async () => {
+  it('`sojourn dev` stops each region only once when Ctrl-C reaches the whole process group', async () => {
     const child = spawn(process.execPath, [BIN, 'dev', '--regions', '2', '--json', '--verbose'], {
       detached: true,
       env: { PATH: process.env.PATH, TMPDIR: directory },

@@ -68,7 +68,7 @@ it('[EVENT-9] the event stream needs no settings, starts with new events, and re
     expect((await server.ask(`/events?${query}`, { token: TOKENS.admin })).status).toBe(400)
 })
 
-it('[EVENT-9] Last-Event-ID resumes without gaps or duplicates, on another server and while shards move', async () => {
+it('[EVENT-9] the event stream resumes at Last-Event-ID without gaps or duplicates, on another server and while shards move', async () => {
   const { server, start, create } = await open(() => ({ 'events.retainFor': '1h' }))
   const read = await stream(server)
   const handles = await create(20)

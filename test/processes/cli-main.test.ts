@@ -19,12 +19,12 @@ beforeAll(async () => {
 })
 afterAll(() => rm(directory, { recursive: true }))
 
-describe('every command that reads settings', () => {
+describe('commands that read settings', () => {
   const backup = join(ROOT, 'test/fixtures/store-format-4/clear.backup')
   const runIn = (cwd: string, ...args: string[]) =>
     spawnSync(process.execPath, [BIN, ...args], { cwd, encoding: 'utf8' })
 
-  it('reports a sojourn.yaml that was not passed with --config', async () => {
+  it('every command that reads settings reports a sojourn.yaml that was not passed with --config', async () => {
     const cwd = await mkdtemp(join(directory, 'unread-'))
     await writeFile(join(cwd, 'sojourn.yaml'), 'region: eu\ndata: elsewhere\n')
     for (const args of [['serve'], ['restore', backup]]) {
@@ -33,7 +33,7 @@ describe('every command that reads settings', () => {
     }
   })
 
-  it('rejects a misspelt setting, so that a restore cannot skip encryption by mistake', async () => {
+  it('every command that reads settings rejects a misspelt one, so that a restore cannot skip encryption by mistake', async () => {
     const cwd = await mkdtemp(join(directory, 'wrong-'))
     await writeFile(join(cwd, 'a.yaml'), 'encryptionKeyFile: keys\n')
     const { status, stderr } = runIn(cwd, 'restore', backup, '--config', 'a.yaml')
@@ -61,14 +61,14 @@ it('main() leaves the event listeners of the calling program unchanged', async (
   }
 })
 
-describe('the command line accepts', () => {
-  it('`version` and `--version`', async () => {
+describe('accepted arguments', () => {
+  it('the command line accepts `version` and `--version`', async () => {
     const [word, flag] = [await sojourn(['version']), await sojourn(['--version'])]
     expect(word).toEqual(flag)
     expect(word).toMatchObject({ code: 0, stderr: '', stdout: expect.stringMatching(/^\d+\.\d+\.\d+/) })
   })
 
-  it('a file name after `config check`, with .yml or .yaml', async () => {
+  it('the command line accepts a file name after `config check`, with .yml or .yaml', async () => {
     const file = join(directory, 'sojourn.yml')
     await writeFile(file, 'region: eu\n')
     for (const name of [file, file.replace('.yml', '.yaml')])
@@ -78,7 +78,7 @@ describe('the command line accepts', () => {
       })
   })
 
-  it('the value of each flag after a space', async () => {
+  it('the command line accepts the value of each flag after a space', async () => {
     const names = Object.keys(SETTING_FLAGS).filter((name) => flagName(name).length === 43)
     expect(names.length).toBeGreaterThan(0)
     for (const name of names) {
@@ -90,7 +90,7 @@ describe('the command line accepts', () => {
     }
   })
 
-  it('repeated list and map flags, which accumulate until an empty value resets them', async () => {
+  it('repeated list and map flags accumulate until an empty value resets them', async () => {
     const flags = [
       ...['--keyspace-final', 'a:*', '--keyspace-final', 'b:*, c:*'],
       ...['--keyspace-unpooled', 'a:*', '--keyspace-unpooled', ''],
@@ -105,7 +105,7 @@ describe('the command line accepts', () => {
     })
   })
 
-  it('former flag names, with a deprecation warning', async () => {
+  it('the command line accepts former flag names, with a deprecation warning', async () => {
     const check = ['config', 'check', '--region', 'eu', '--given']
     expect(await sojourn([...check, '--clients-limits-max-walks', '3'])).toMatchObject({
       code: 0,
@@ -122,7 +122,7 @@ describe('the command line accepts', () => {
     })
   })
 
-  it('an admin listener as host:port', async () => {
+  it('the command line accepts an admin listener as host:port', async () => {
     const server = createServer((_, response) => response.writeHead(404).end('{}')).listen(0, '127.0.0.1')
     await once(server, 'listening')
     const place = `127.0.0.1:${(server.address() as AddressInfo).port}`

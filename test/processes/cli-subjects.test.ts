@@ -77,7 +77,7 @@ it('[CLI-1] control characters in session data are never printed raw, and JSON o
 })
 
 describe('[CLI-9] sojourn sessions', () => {
-  it('lists the sessions of a subject from an argument or standard input, without their ids', async () => {
+  it('`sojourn sessions` lists the sessions of a subject from an argument or standard input, without their ids', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -121,7 +121,7 @@ describe('[CLI-9] sojourn sessions', () => {
     await client.close()
   })
 
-  it('[CON-8] lists recent sessions in pages, with browser names', async () => {
+  it('[CON-8] `sojourn sessions` lists recent sessions in pages, with browser names', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -142,7 +142,7 @@ describe('[CLI-9] sojourn sessions', () => {
       expect((await run(eu, ['sessions', ...wrong])).code).toBe(2)
   })
 
-  it('exits with 1 if there is no session, and with 2 if no subject is given', async () => {
+  it('`sojourn sessions` exits with 1 if there is no session, and with 2 if no subject is given', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     expect(await json(eu, ['sessions', '--subject'], 1, 'nobody')).toEqual({ sessions: [] })
@@ -163,7 +163,7 @@ describe('[CLI-9] sojourn sessions', () => {
     }
   })
 
-  it('finds sessions only with the right subject key, and reports a missing key', async () => {
+  it('`sojourn sessions` finds sessions only with the right subject key, and reports a missing key', async () => {
     const [key, other] = ['a-key-of-subjects-of-the-tests', 'another-key-of-subjects-of-them']
     const env = { SOJOURN_SUBJECT_KEY: key }
     await using servers = await openServers(['eu'], { options: { env, flags: { 'log.level': 'trace' } } })
@@ -191,7 +191,7 @@ describe('[CLI-9] sojourn sessions', () => {
     await none.stop()
   })
 
-  it('shows the subject of a session to a caller who has its id', async () => {
+  it('`sojourn sessions` shows the subject of a session to a caller who has its id', async () => {
     await using servers = await openServers(['eu'])
     const client = await clientOf(servers.get('eu'))
     const { id, handle } = await login(client, ADA, 'Phone')
@@ -205,7 +205,7 @@ describe('[CLI-9] sojourn sessions', () => {
 })
 
 describe('[CLI-9] sojourn end', () => {
-  it('ends the sessions of a subject, and lists regions that have not received the end as pending', async () => {
+  it("`sojourn end` ends a subject's sessions, and lists the regions that it has not reached as pending", async () => {
     await using servers = await openServers(['eu', 'us'])
     const [eu, us] = REGIONS.map((name) => servers.get(name)) as [Server, Server]
     const [here, there] = [await clientOf(eu), await clientOf(us)]
@@ -248,7 +248,7 @@ describe('[CLI-9] sojourn end', () => {
     await Promise.all([here.close(), there.close()])
   })
 
-  it('ends the session of a handle, and no other', async () => {
+  it('`sojourn end` ends the session of a handle, and no other', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -263,7 +263,7 @@ describe('[CLI-9] sojourn end', () => {
     await client.close()
   })
 
-  it('ends all sessions in every region with --all', async () => {
+  it('`sojourn end` ends all sessions in every region with --all', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -278,7 +278,7 @@ describe('[CLI-9] sojourn end', () => {
     await client.close()
   })
 
-  it('requires exactly one of id, subject, handle and --all, and shows none of them in errors', async () => {
+  it('`sojourn end` requires exactly one of id, subject, handle and --all, and shows none of them in errors', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const handle = 'a'.repeat(32)
@@ -313,7 +313,7 @@ describe('[ADM-7] the admin calls for sessions of a subject', () => {
     ['/end-all', {}],
   ]
 
-  it('require a token with the admin scope', async () => {
+  it("the admin calls for a subject's sessions require a token with the admin scope", async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     for (const [path, body] of bodies) {
@@ -324,7 +324,7 @@ describe('[ADM-7] the admin calls for sessions of a subject', () => {
     }
   })
 
-  it('never write the subject to logs, metrics or status, even if they fail', async () => {
+  it('the admin calls never write a subject to logs, metrics or status, even if they fail', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { 'log.level': 'trace' } } })
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -372,7 +372,7 @@ describe('[ADM-7] the admin calls for sessions of a subject', () => {
     await client.close()
   })
 
-  it('stream the progress of end-all in lines, with the result in the last line', async () => {
+  it('the admin call end-all streams its progress in lines, with the result in the last line', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.timeout': '3s' } } })
     const eu = servers.get('eu')
     const client = await clientOf(eu)

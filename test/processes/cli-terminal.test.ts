@@ -26,7 +26,7 @@ afterAll(() => rm(directory, { recursive: true }))
 describe.skipIf(!HAS_TERMINAL)(
   `[CLI-7] on a terminal${HAS_TERMINAL ? '' : ' (skipped: no script(1) of util-linux)'}`,
   () => {
-    it('colours states unless NO_COLOR is set, and in a pipe only if FORCE_COLOR is set', async () => {
+    it('states are coloured on a terminal unless NO_COLOR is set, and in a pipe only if FORCE_COLOR is set', async () => {
       await using servers = await openServers(['eu'])
       const env = envOf(servers.get('eu'))
       const green = `${ESCAPE}[32mready${ESCAPE}[39m`

@@ -51,7 +51,7 @@ const isRefused = async (browser: Browser, url: string): Promise<boolean> =>
   (await browser.request('GET', `${url}/account`)).status === 401
 
 describe('the demo', () => {
-  it("[DEMO-5] prints the page's address as soon as it can be opened, followed by three more lines", async () => {
+  it("[DEMO-5] the demo prints the page's address as soon as it can be opened, followed by three more lines", async () => {
     const demo = startDemo()
     await demo.said('\n')
     expect(demo.output.split('\n')[0]).toContain(`http://localhost:${port}/demo/`)
@@ -65,7 +65,7 @@ describe('the demo', () => {
     expect(await (await fetch(`${urls()[0]}/demo/manual-demo.html`)).text()).toContain('try with curl')
   })
 
-  it('[DEMO-1] merges a cart across regions and a partition, and logs out everywhere', async () => {
+  it('[DEMO-1] the demo merges a cart across regions after a partition, and a logout reaches every region', async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu, us, ap] = urls()
@@ -105,7 +105,7 @@ describe('the demo', () => {
     expect(demo.output).not.toMatch(/fault|Error/)
   })
 
-  it('[DEMO-2] stops all three regions on Ctrl-C, keeps sessions across a restart, and keeps its secrets private', async () => {
+  it('[DEMO-2] the demo stops all three regions on Ctrl-C, keeps sessions across a restart, and keeps its secrets private', async () => {
     const first = startDemo()
     await first.said(READY)
     const ada = new Browser()
@@ -121,7 +121,7 @@ describe('the demo', () => {
       await until(async () => (await lookAt(ada, url)).cart?.tea === 1, `the session of ada to be at ${url} again`)
   })
 
-  it('[DEMO-1] rotates the id at a login, so an earlier cookie no longer works', async () => {
+  it('[DEMO-1] the demo rotates the id at a login, so an earlier cookie no longer works', async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu] = urls()
@@ -133,7 +133,7 @@ describe('the demo', () => {
     expect(await lookAt(old, eu)).toMatchObject({ user: null })
   })
 
-  it('[DEMO-4] handles two devices of one user through a new login, and a password change during a partition', async () => {
+  it("[DEMO-4] the demo tracks a user's two devices through a new login and a password change during a partition", async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu, us, ap] = urls()
@@ -191,7 +191,7 @@ describe('the demo', () => {
     expect(demo.output).not.toMatch(/fault|Error|Warning/)
   })
 
-  it('[DEMO-4] shows a login in the next region at once, because the cookie names the write', async () => {
+  it("[DEMO-4] the demo shows a login in the next region at once, because the cookie names the login's write", async () => {
     const demo = startDemo()
     await demo.said(READY)
     // Many at a time, so that writes reach the other regions later than the browser does.
@@ -210,7 +210,7 @@ describe('the demo', () => {
     )
   })
 
-  it('[DEMO-4] accepts account writes from its own pages and from programs, but not from other sites', async () => {
+  it('[DEMO-4] the demo accepts account writes from its own pages and from programs, but not from other sites', async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu] = urls()
@@ -226,7 +226,7 @@ describe('the demo', () => {
     expect((await fetch(`${eu}/account/login?user=ada`, { method: 'POST' })).status).toBe(400)
   })
 
-  it('[DEMO-3] exits if a port is in use, and names the port and the variable to set', async () => {
+  it('[DEMO-3] the demo exits if a port is in use, and names the port and the variable to set', async () => {
     for (const [offset, variable] of [
       [1, 'SOJOURN_DEMO_PORT'],
       [5, 'SOJOURN_DEMO_LINK_PORT'],
@@ -242,7 +242,7 @@ describe('the demo', () => {
     }
   })
 
-  it('[DEMO-3] exits if another demo uses the same data, and leaves that one running', async () => {
+  it('[DEMO-3] the demo exits if another demo uses the same data, and leaves that one running', async () => {
     const first = startDemo()
     await first.said(READY)
     const second = startDemo()

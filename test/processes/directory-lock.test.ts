@@ -52,8 +52,8 @@ const openInWorker = (location: string): Worker =>
     { eval: true, workerData: { built: BUILT, location } },
   )
 
-describe('[LOCK-1] a directory has one owner', () => {
-  it('and a refused open neither releases the lock nor loses acknowledged writes', async () => {
+describe('[LOCK-1] a directory that is in use', () => {
+  it('a refused attempt to open a directory neither releases its lock nor loses acknowledged writes', async () => {
     const location = await newLocation()
     const first = await open({ location })
     const ids: string[] = []
@@ -73,7 +73,7 @@ describe('[LOCK-1] a directory has one owner', () => {
     for (const id of ids) expect(await second.get(id)).toBeDefined()
   })
 
-  it('under any spelling of its path, and through symbolic links', async () => {
+  it("a directory's lock holds under any spelling of its path, and through symbolic links", async () => {
     const location = await newLocation()
     const link = join(await temporary(), 'link')
     const first = await open({ location })
@@ -88,7 +88,7 @@ describe('[LOCK-1] a directory has one owner', () => {
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
   })
 
-  it('even for a restore or a repair', async () => {
+  it("a directory's lock also keeps out a restore and a repair", async () => {
     const location = await newLocation()
     await open({ location })
     const nothing = (async function* () {})()
@@ -99,7 +99,7 @@ describe('[LOCK-1] a directory has one owner', () => {
     expect(await readFile(join(location, 'CURRENT'), 'utf8')).toBe('nonsense')
   })
 
-  it('even among the threads of a process, and a terminated thread releases it', async () => {
+  it("a directory's lock holds among the threads of a process, and a terminated thread releases it", async () => {
     const location = await newLocation()
     const worker = openInWorker(location)
     expect(await once(worker, 'message')).toEqual(['open'])
@@ -114,7 +114,7 @@ describe('[LOCK-1] a directory has one owner', () => {
     await expect(openRegionProcess({ region: 'eu', location })).rejects.toThrow(/STORE_LOCKED/)
   })
 
-  it('when many callers open it at the same time', async () => {
+  it('only one of many callers that open a directory at the same time gets it', async () => {
     const location = await newLocation()
     const asked = await Promise.allSettled([
       ...Array.from({ length: 4 }, () => openReplica({ region: 'eu', location })),
@@ -128,7 +128,7 @@ describe('[LOCK-1] a directory has one owner', () => {
     await open({ location })
   })
 
-  it('even while its rows are briefly closed to grow their buffer', async () => {
+  it('a directory stays locked while its row database is briefly closed to grow its buffer', async () => {
     const location = await newLocation()
     const storage = await levelEngine.open(location, 'eu')
     await (storage.rows as unknown as { close(): Promise<void> }).close()
@@ -137,7 +137,7 @@ describe('[LOCK-1] a directory has one owner', () => {
     await storage.close()
   })
 
-  it('and the error names the owner, its start time and the remedy', async () => {
+  it('the error for a locked directory names the owner, its start time and the remedy', async () => {
     const location = await newLocation()
     const before = Date.now()
     const first = await open({ location })
@@ -153,8 +153,8 @@ describe('[LOCK-1] a directory has one owner', () => {
   })
 })
 
-describe('[LOCK-2] a directory whose owner is gone can be opened', () => {
-  it('after the owner was killed', async () => {
+describe('[LOCK-2] a directory whose owner is gone', () => {
+  it('a directory can be opened after its owner was killed', async () => {
     const location = await newLocation()
     const child = await openRegionProcess({ region: 'eu', location })
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
@@ -163,7 +163,7 @@ describe('[LOCK-2] a directory whose owner is gone can be opened', () => {
     expect(await ownerFiles(location)).toHaveLength(1)
   })
 
-  it("after the owner's process id was reused by a live process that looks the same", async () => {
+  it("a directory can be opened after its dead owner's process id was reused by a process that looks the same", async () => {
     const location = await newLocation()
     const own = await open({ location })
     const text = await readFile(join(location, (await ownerFiles(location))[0]!), 'utf8')
@@ -172,7 +172,7 @@ describe('[LOCK-2] a directory whose owner is gone can be opened', () => {
     await (await openRegionProcess({ region: 'eu', location })).close()
   })
 
-  it('if the lock files are damaged or missing', async () => {
+  it('a directory can be opened if its lock files are damaged or missing', async () => {
     const location = await newLocation()
     await (await open({ location })).close()
     for (const damage of [(path: string) => writeFile(path, 'nonsense'), rm])
@@ -183,40 +183,43 @@ describe('[LOCK-2] a directory whose owner is gone can be opened', () => {
       }
   })
 
-  it.skipIf(!hasProc)("if the owner's process id now belongs to this or another process", async () => {
-    const location = await newLocation()
-    await leaveOwnerFile(location)
-    await forge(location, { started: '1' })
-    await (await open({ location })).close()
+  it.skipIf(!hasProc)(
+    "a directory can be opened if its dead owner's process id belongs to this or another process",
+    async () => {
+      const location = await newLocation()
+      await leaveOwnerFile(location)
+      await forge(location, { started: '1' })
+      await (await open({ location })).close()
 
-    const other = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'])
-    await once(other, 'spawn')
-    await leaveOwnerFile(location)
-    await forge(location, { pid: other.pid, started: '1' })
-    await (await open({ location })).close()
-    // The same process id and start time: that is the owner.
-    const stat = await readFile(`/proc/${other.pid}/stat`, 'utf8')
-    const started = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19]
-    await leaveOwnerFile(location)
-    await forge(location, { pid: other.pid, started })
-    await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
-    other.kill()
-    await once(other, 'exit')
-    await open({ location })
-  })
+      const other = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'])
+      await once(other, 'spawn')
+      await leaveOwnerFile(location)
+      await forge(location, { pid: other.pid, started: '1' })
+      await (await open({ location })).close()
+      // The same process id and start time: that is the owner.
+      const stat = await readFile(`/proc/${other.pid}/stat`, 'utf8')
+      const started = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19]
+      await leaveOwnerFile(location)
+      await forge(location, { pid: other.pid, started })
+      await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
+      other.kill()
+      await once(other, 'exit')
+      await open({ location })
+    },
+  )
 
   it.each([
     ['the machine was rebooted', { boot: 'another' }],
     ['the owner ran in a container that is gone', { pids: 'pid:[1]' }],
     ['the owner file belongs to another directory', { directory: '1:1' }],
-  ])('if %s', async (_, change) => {
+  ])('a directory with a leftover owner file can be opened if %s', async (_, change) => {
     const location = await newLocation()
     await leaveOwnerFile(location)
     await forge(location, { pid: process.ppid, ...change })
     await open({ location })
   })
 
-  it('if the owner file is truncated or invalid', async () => {
+  it('a directory can be opened if its owner file is truncated or invalid', async () => {
     const location = await newLocation()
     for (const text of ['', '{', 'null', '{"pid":"x"}']) {
       await leaveOwnerFile(location)
@@ -225,7 +228,7 @@ describe('[LOCK-2] a directory whose owner is gone can be opened', () => {
     }
   })
 
-  it('as can a copy of an open directory, and the old path of a moved one', async () => {
+  it('a copy of an open directory can be opened, and so can the old path of a moved one', async () => {
     const location = await newLocation()
     const first = await open({ location })
     const { id } = await first.create({})
@@ -241,7 +244,7 @@ describe('[LOCK-2] a directory whose owner is gone can be opened', () => {
     await open({ location })
   })
 
-  it('but a live owner in another container or on another machine still holds it', async () => {
+  it('a directory stays locked while its owner is alive in another container or on another machine', async () => {
     const location = await newLocation()
     const child = await openRegionProcess({ region: 'eu', location })
     await forge(location, { pids: 'pid:[1]', host: 'other' })

@@ -28,7 +28,7 @@ const shell = (command: string, cwd: string, env: NodeJS.ProcessEnv = process.en
   })
 
 describe('a region as a server', () => {
-  it('[README-1] starts as the manual describes, and answers the operator commands', async () => {
+  it('[README-1] a server starts as the manual describes, and answers the operator commands', async () => {
     const [server] = codesOf('run: server')
     const [operators] = codesOf('run: operators of the server')
     const directory = await emptyDirectory()
@@ -94,7 +94,7 @@ const isInStep = async (port: number): Promise<boolean> => {
 }
 
 describe('the demo', () => {
-  it('[DEMO-1] prints what the transcripts in the manual show', async () => {
+  it('[DEMO-1] the demo prints what the transcripts in the manual show', async () => {
     const port = await freePorts()
     const directory = await mkdtemp(join(tmpdir(), 'sojourn-demo-'))
     const demos: Demo[] = []

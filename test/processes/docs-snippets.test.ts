@@ -48,8 +48,8 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: transcript of the demo, started again': ['console'],
 }
 
-describe('[README-1] every code snippet of the manual declares how it is tested', () => {
-  it('by a known annotation, or gives a reason why it is not run', () => {
+describe("[README-1] the annotations of the manual's snippets", () => {
+  it('every snippet of the manual has an annotation that says how it is tested, or why it is not run', () => {
     expect(snippets.length).toBeGreaterThan(30)
     const strays = snippets.filter(({ mark = '', language }) => {
       if (/^not run: .{20,}/.test(mark)) return false
@@ -58,11 +58,11 @@ describe('[README-1] every code snippet of the manual declares how it is tested'
     expect(strays.map((snippet) => `${nameOf(snippet)}: ${snippet.mark}`)).toEqual([])
   })
 
-  it('and every known annotation is used by some snippet', () => {
+  it('every known annotation is used by some snippet', () => {
     expect(Object.keys(WAYS).filter((mark) => marked(mark).length === 0)).toEqual([])
   })
 
-  it('and every code fence of a page is recognized as a snippet', () => {
+  it('every code fence of a page is recognized as a snippet', () => {
     for (const page of PAGES) {
       const fences = readFileSync(join(ROOT, page), 'utf8').match(/^```/gm)?.length ?? 0
       expect(snippetsOfPage(page), page).toHaveLength(fences / 2)
@@ -81,14 +81,17 @@ beforeAll(async () => {
   for (const [index, code] of made.emitted.entries()) emitted.set(nameOf(typed[index]!), code)
 })
 
-describe("[README-2] the manual's TypeScript snippets compile in strict mode", () => {
-  it.each(['nodenext', 'bundler'] as const)('with the module resolution %s', async (resolution) => {
-    expect(typed.length).toBeGreaterThan(3)
-    const codes = typed.map(({ code }) => code)
-    expect((await compile(codes, resolution)).errors).toBe('')
-  })
+describe("[README-2] the manual's TypeScript snippets", () => {
+  it.each(['nodenext', 'bundler'] as const)(
+    "the manual's TypeScript snippets compile in strict mode with the module resolution %s",
+    async (resolution) => {
+      expect(typed.length).toBeGreaterThan(3)
+      const codes = typed.map(({ code }) => code)
+      expect((await compile(codes, resolution)).errors).toBe('')
+    },
+  )
 
-  it('while a snippet with an invalid duration fails to compile', async () => {
+  it('a snippet with an invalid duration fails to compile', async () => {
     const wrong = "import type { Duration } from 'sojourn'\nexport const idle: Duration = '30 months'\n"
     expect((await compile([wrong], 'bundler')).errors).toContain('30 months')
   })
@@ -120,13 +123,14 @@ const expectScript = async (script: { readonly code: string }): Promise<void> =>
 }
 
 describe.each(marked('run: script'))("the manual's script %s", (_name, snippet) => {
-  it('[README-1] runs to completion in one region without a secret', () => expectScript(javaScriptOf(snippet)))
+  it("[README-1] the manual's script runs to completion in one region without a secret", () =>
+    expectScript(javaScriptOf(snippet)))
 })
 
 describe.each(PAGES.filter((page) => marked('run: page').some(([, snippet]) => snippet.page === page)))(
   'the snippets of %s',
   (page) => {
-    it('[README-1] form one program, which runs to completion', () =>
+    it('[README-1] the snippets of a page form one program, which runs to completion', () =>
       expectScript({
         code: marked('run: page')
           .filter(([, snippet]) => snippet.page === page)
@@ -137,7 +141,7 @@ describe.each(PAGES.filter((page) => marked('run: page').some(([, snippet]) => s
 )
 
 describe.each(marked('run: region'))("the manual's region snippet %s", (_name, snippet) => {
-  it('[README-1] listens for its peers, and keeps running while they are down', async () => {
+  it("[README-1] the manual's region snippet listens for its peers, and keeps running while they are down", async () => {
     await using running = await runSnippet(javaScriptOf(snippet), { env: { SOJOURN_SECRET: 'a secret of the tests' } })
     expect(await running.port(7101)).toBeGreaterThan(0)
     await until(() => running.output().includes('us'), 'the links')
@@ -146,7 +150,7 @@ describe.each(marked('run: region'))("the manual's region snippet %s", (_name, s
 })
 
 describe.each(marked('run: app'))("the manual's app %s", (_name, snippet) => {
-  it('[README-1] keeps a separate session for each browser on http://localhost', async () => {
+  it("[README-1] the manual's app keeps a separate session for each browser on http://localhost", async () => {
     await using running = await runSnippet(javaScriptOf(snippet))
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()
@@ -159,7 +163,7 @@ describe.each(marked('run: app'))("the manual's app %s", (_name, snippet) => {
 })
 
 describe('the app on the demo page', () => {
-  it('[DEMO-7] keeps the items of overlapping requests, and ends the cart at a logout', async () => {
+  it('[DEMO-7] the app on the demo page keeps the items of overlapping requests, and drops the cart at a logout', async () => {
     const code = readFileSync(join(ROOT, 'packages/console/web/demo/express-shop.mjs'), 'utf8')
     await using running = await runSnippet({ code })
     const url = `http://localhost:${await running.port(3000)}`
@@ -175,7 +179,7 @@ describe('the app on the demo page', () => {
 })
 
 describe.each(marked('run: second region of the app'))('the regions of %s', (_name, lines) => {
-  it('[README-1] share one view counter, and one keeps serving when the other is down', async () => {
+  it("[README-1] the manual's two regions share one view counter, and one keeps serving when the other is down", async () => {
     const [, app] = marked('run: app').find(([, { page }]) => page === lines.page)!
     const code = app.code.replace(/^.*openRegion\(.*\n/m, () => lines.code)
     const browser = new Browser()
@@ -195,7 +199,7 @@ describe.each(marked('run: second region of the app'))('the regions of %s', (_na
 })
 
 describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) => {
-  it("[README-1] logs a visitor in under a new id, and keeps the visitor's cart", async () => {
+  it("[README-1] the manual's app logs a visitor in under a new id, and keeps the visitor's cart", async () => {
     await using running = await runSnippet(javaScriptOf(snippet))
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()
@@ -215,7 +219,7 @@ describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) 
     expect(running.output()).toBe('')
   })
 
-  it('[README-1] sets a Secure cookie in production, and only over HTTPS', async () => {
+  it("[README-1] the manual's app sets a Secure cookie in production, and only over HTTPS", async () => {
     const production = { NODE_ENV: 'production', SUBJECT_KEY: 'a secret of the tests, at length' }
     const env = { ...production, COOKIE_SECRET: 'another secret of the tests, at length' }
     await using running = await runSnippet(javaScriptOf(snippet), { env })
@@ -231,7 +235,7 @@ describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) 
 })
 
 describe.each(marked('run: framework'))("the manual's app %s", (_name, snippet) => {
-  it('[README-1] logs a user in under a new id, and recognizes the user in later requests', async () => {
+  it("[README-1] the manual's app logs a user in under a new id, and recognizes the user in later requests", async () => {
     const secret = 'a secret of the tests, at length'
     const env = { APP_URL: 'http://localhost:3000', COOKIE_SECRET: secret, COOKIE_KEY: secret, SUBJECT_KEY: secret }
     await using running = await runSnippet(javaScriptOf(snippet), { env, files: filesOf(snippet) })
@@ -248,7 +252,7 @@ describe.each(marked('run: framework'))("the manual's app %s", (_name, snippet) 
 })
 
 describe.each(marked('run: client'))("the manual's client snippet %s", (_name, snippet) => {
-  it('[README-1] connects to a server that has the token shown on the page', async () => {
+  it("[README-1] the manual's client snippet connects to a server that has the token shown on the page", async () => {
     const shop = { name: 'shop', scope: 'write' } as const
     const tokens = { check: (token: string) => (token === 'a-token-of-the-shop' ? shop : undefined) }
     const { listener } = await opened.serve({ tokens })
@@ -274,15 +278,15 @@ const cookieOf = (sid: string): string => {
   return `connect.sid=${encodeURIComponent(`s:${sid}.${mac}`)}`
 }
 
-describe.runIf(hasRedis)('[README-1] sessions that are migrated from Redis as the manual describes', () => {
+describe.runIf(hasRedis)("[README-1] the manual's migration from Redis", () => {
   const [, app] = marked('run: app from redis')[0]!
   const [, command] = marked('run: import from redis')[0]!
 
-  it("get connect-redis's default idle timeout of one day if they have no maxAge", () => {
+  it("sessions from Redis that have no maxAge get connect-redis's default idle timeout of one day", () => {
     expect(app.code).toContain("session: { idleTimeout: '1d' }")
   })
 
-  it('keep working in the app, and stay ended after a logout', async () => {
+  it('sessions from Redis keep working in the app, and stay ended after a logout', async () => {
     await using redis = await startRedis()
     const { client } = redis
     await client.set('sess:ada', oldSession(7))
@@ -308,7 +312,7 @@ describe.runIf(hasRedis)('[README-1] sessions that are migrated from Redis as th
     expect(running.output()).toBe('')
   })
 
-  it('are all imported by the documented command', async () => {
+  it("the manual's import command imports all sessions from Redis", async () => {
     await using redis = await startRedis()
     const { client } = redis
     for (let n = 0; n < 300; n++) await client.set(`sess:${n}`, oldSession(n))

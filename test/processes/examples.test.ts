@@ -164,27 +164,30 @@ const logins = async ([eu, us, ap]: readonly string[]): Promise<void> => {
   expect([forged.status, await forged.json()]).toEqual([403, { error: 'CSRF_REFUSED' }])
 }
 
-describe('[EXAMPLE-1] each example runs unmodified', () => {
+describe('[EXAMPLE-1] running the examples', () => {
   const OTHERS = ['client-and-server', 'logins', 'three-regions']
-  it.each(names.filter((name) => !OTHERS.includes(name)))('and serves its shop: %s', async (name) => {
-    const { urls, stop } = await start(await copyOf(name), ['eu'])
-    await shop(urls)
-    await stop()
-  })
+  it.each(names.filter((name) => !OTHERS.includes(name)))(
+    'an example runs unmodified and serves its shop: %s',
+    async (name) => {
+      const { urls, stop } = await start(await copyOf(name), ['eu'])
+      await shop(urls)
+      await stop()
+    },
+  )
 
-  it('and three-regions serves one shop from three regions', async () => {
+  it('the example three-regions serves one shop from three regions', async () => {
     const { urls, stop } = await start(await copyOf('three-regions'), ['eu', 'us', 'ap'])
     await shop(urls)
     await stop()
   })
 
-  it('and logins handles logins across three regions', async () => {
+  it('the example `logins` handles logins across three regions', async () => {
     const { urls, stop } = await start(await copyOf('logins'), ['eu', 'us', 'ap'])
     await logins(urls)
     await stop()
   })
 
-  it('and client-and-server serves its shop through a server', async () => {
+  it('the example client-and-server serves its shop through a server', async () => {
     const directory = await copyOf('client-and-server')
     const server = runScript(directory, 'server', {
       NODE_OPTIONS: `--import ${join(ROOT, 'test/support/pages/mapped-ports.mjs')}`,
@@ -214,8 +217,8 @@ const fits = (version: string, range: string): boolean => {
   return at === -1 || have[at]! > want[at]!
 }
 
-describe('[EXAMPLE-2] each example declares its dependencies', () => {
-  it.each(names)('in the versions that the tests run: %s', (name) => {
+describe('[EXAMPLE-2] the dependencies of the examples', () => {
+  it.each(names)('an example declares its dependencies in the versions that the tests run: %s', (name) => {
     const { dependencies, devDependencies } = manifestOf(join(EXAMPLES, name))
     for (const [dependency, range] of Object.entries({ ...dependencies, ...devDependencies })) {
       expect(range).toMatch(/^\^\d+\.\d+\.\d+$/)
@@ -224,7 +227,7 @@ describe('[EXAMPLE-2] each example declares its dependencies', () => {
     }
   })
 
-  it.each(names)('exactly those that it imports: %s', (name) => {
+  it.each(names)('an example declares exactly the dependencies that it imports: %s', (name) => {
     const { dependencies } = manifestOf(join(EXAMPLES, name))
     const source = ['app.js', 'src/app.ts'].map((file) => join(EXAMPLES, name, file)).find(existsSync)!
     const imports = [...readFileSync(source, 'utf8').matchAll(/from '([^.'][^']*)'/g)].map(([, target]) => target!)

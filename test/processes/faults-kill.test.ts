@@ -35,7 +35,7 @@ const alive = ({ counts, ended }: Acknowledged) => [...counts.keys()].filter((id
 
 describe('kill -9', () => {
   test.each(['everysec', 'always', 'never'] as const)(
-    '[KEEP-1] repeated under load loses no acknowledged write (fsync %s)',
+    '[KEEP-1] repeated kill -9 under load loses no acknowledged write (fsync %s)',
     async (fsync) => {
       const location = await temporary()
       const acknowledged = nothingAcknowledged()
@@ -57,7 +57,7 @@ describe('kill -9', () => {
     },
   )
 
-  test('[KEEP-1] of a linked region under load leaves all regions in agreement, with every acknowledged write', async () => {
+  test('[KEEP-1] after kill -9 of one region under load, all regions agree and have every acknowledged write', async () => {
     const location = await temporary()
     const common = { location: ':memory:', secret: SECRET, links: LINKS, listen: { port: 0 } }
     await using b = await openReplica({ ...common, region: 'b', peers: { a: null, c: null } })
@@ -117,7 +117,7 @@ describe('kill -9', () => {
 describe('catching up', () => {
   const SESSIONS = 20_000
 
-  test('[CATCH-1] [CATCH-2] needs bounded memory for 20,000 changed sessions, and few bytes for ten', async () => {
+  test("[CATCH-1] [CATCH-2] a peer's catch-up needs bounded memory for 20,000 changed sessions, and transfers few bytes for ten", async () => {
     const common = { secret: SECRET, links: LINKS }
     await using b = await openReplica({
       ...common,

@@ -176,7 +176,7 @@ it.each<[Build, Build]>([
   },
 )
 
-it('[FORMAT-3] an earlier version restores a copy of format 4, and refuses one of format 5', async () => {
+it('[FORMAT-3] an earlier version restores a backup of format 4, and refuses one of format 5', async () => {
   const { fillStore, levelEngine } = loadEarlier(earlier('store')) as typeof import('@sojourn/store')
   const restore = async (maxFormat: number, isForeign: boolean) => {
     const replica = await open({ maxFormat })

@@ -87,29 +87,35 @@ const FORBIDDEN: { readonly [name: string]: History } = {
 }
 
 describe.runIf(isChecked)('the linearizability model of a session', () => {
-  it.each(Object.keys(ALLOWED))('[LIN-1] [LIN-2] [LIN-3] accepts a valid history: %s', async (name) => {
-    expect(await judged(ALLOWED[name]!)).toEqual([])
-  })
+  it.each(Object.keys(ALLOWED))(
+    '[LIN-1] [LIN-2] [LIN-3] the linearizability check accepts a valid history: %s',
+    async (name) => {
+      expect(await judged(ALLOWED[name]!)).toEqual([])
+    },
+  )
 
-  it.each(Object.keys(FORBIDDEN))('[LIN-1] [LIN-2] [LIN-3] rejects an invalid history: %s', async (name) => {
-    expect(await judged(FORBIDDEN[name]!)).toEqual([expect.stringMatching(/^not linearizable: /)])
-  })
+  it.each(Object.keys(FORBIDDEN))(
+    '[LIN-1] [LIN-2] [LIN-3] the linearizability check rejects an invalid history: %s',
+    async (name) => {
+      expect(await judged(FORBIDDEN[name]!)).toEqual([expect.stringMatching(/^not linearizable: /)])
+    },
+  )
 
-  it('[NEM-5] names the call that does not fit, and saves the history', async () => {
+  it('[NEM-5] the linearizability check names the call that does not fit, and saves the history', async () => {
     const [verdict] = await judged(FORBIDDEN['a stale read']!)
     const [text, saved] = verdict!.split('. See ')
     expect(text).toBe('not linearizable: get = {n: 0, v: 0} in process 0 does not fit after {n: 0, v: 2}')
     expect((await readdir(saved!)).sort()).toEqual(['history.html', 'history.json'])
   })
 
-  it('[NEM-5] treats a timeout as a failure', async () => {
+  it('[NEM-5] the linearizability check treats its own timeout as a failure', async () => {
     const writes = Array.from({ length: 60 }, (_, at) => open('patch', 2 + at))
     expect(await judged([...writes, call('get', [98, 99], [1, 0])], 50)).toEqual([
       expect.stringMatching(/^undecided: /),
     ])
   })
 
-  it('[NEM-5] treats histories without contention as a failure', async () => {
+  it('[NEM-5] the linearizability check fails if no two processes have used a session at the same time', async () => {
     const porcupine = await Porcupine.find()
     await porcupine.judge([[CREATED]])
     expect(porcupine.findings).toEqual(['no two processes have used a session at the same time'])
@@ -120,7 +126,7 @@ const nemesis = (...args: string[]) =>
   run(process.execPath, [join(ROOT, 'test/nemesis/dist/processes/main.js'), ...args])
 
 describe.runIf(isChecked)('real processes', () => {
-  it('[LIN-1] [LIN-2] [LIN-3] are linearizable while some are killed', async () => {
+  it('[LIN-1] [LIN-2] [LIN-3] the calls of real processes are linearizable while some of the processes are killed', async () => {
     const { code, stdout } = await nemesis('--rounds', '2', '--faults', 'kill', '--shards', '2')
     expect(stdout).toMatch(/Porcupine checked \d{4,} calls/)
     expect(code, stdout).toBe(0)
@@ -129,7 +135,7 @@ describe.runIf(isChecked)('real processes', () => {
   it.each([
     ['mark-after-the-answer', /BROKEN: not linearizable: get = /],
     ['write-over-an-unseen-change', /BROKEN: not linearizable: update/],
-  ])('[NEM-5] are not linearizable with the seeded bug %s', async (bug, verdict) => {
+  ])('[NEM-5] the calls of real processes are not linearizable with the seeded bug %s', async (bug, verdict) => {
     const { code, stdout } = await nemesis('--rounds', '0', '--bug', bug)
     expect(stdout).toMatch(verdict)
     expect(code).toBe(1)
@@ -137,7 +143,7 @@ describe.runIf(isChecked)('real processes', () => {
 })
 
 describe('without Go', () => {
-  it('[CI-1] the nemesis reports that it skipped the check', async () => {
+  it('[CI-1] without Go, the nemesis reports that it skipped the linearizability check', async () => {
     // A shell function that hides Go, wherever it is installed.
     vi.stubEnv('BASH_FUNC_command%%', '() { [[ $2 != go ]] && builtin command "$@"; }')
     for (const name of ['CI', 'INSTALL']) vi.stubEnv(name, '')

@@ -39,7 +39,7 @@ describe.runIf(EVERYTHING)('the current build and an earlier one (commit 224c603
   const dataOf = (region: Replica, ids: readonly string[]) =>
     Promise.all(ids.map(async (id) => (await region.get(id))!.data))
 
-  it("[UPGRADE-1] each build opens the other's store and edits its lists", async () => {
+  it("[UPGRADE-1] the current and an earlier build each open the other's store and edit its arrays", async () => {
     const options = { region: 'eu', location: await temporary() }
     let region = opened.add(await openEarlier(options))
     const ids = await create(region)
@@ -52,7 +52,7 @@ describe.runIf(EVERYTHING)('the current build and an earlier one (commit 224c603
     }
   })
 
-  it('[UPGRADE-1] [DOC-5] two regions agree on arrays that both edit during a partition', async () => {
+  it('[UPGRADE-1] [DOC-5] regions of the current and an earlier build agree on arrays that both edit during a partition', async () => {
     const options = { secret: SECRET, location: ':memory:', links: { maxReconnectDelay: 100 } }
     const eu = opened.add(await openReplica({ ...options, region: 'eu', listen: { port: 0 }, peers: { us: null } }))
     const us = opened.add(

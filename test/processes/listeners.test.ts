@@ -37,21 +37,21 @@ const ask = async (server: Server, path: string, agent: Agent, token?: string): 
   return answer
 }
 
-describe('a listener', () => {
-  it('does not share its port with another worker of node:cluster', async () => {
+describe('listeners', () => {
+  it('a listener does not share its port with another worker of node:cluster', async () => {
     const { ended } = outputOf(spawn(process.execPath, [join(ROOT, 'test/support/processes/port-sharers.mjs')]))
     const { stdout, stderr } = await ended
     expect(stderr).toBe('')
     expect(JSON.parse(stdout)).toEqual([{ host: '127.0.0.1', port: expect.any(Number) }, { refused: 'EADDRINUSE' }])
   })
 
-  it('for HTTP keeps an idle connection open longer than load balancers do', async () => {
+  it('an HTTP listener keeps an idle connection open longer than load balancers do', async () => {
     const answer = await ask(await start(), '/livez', keptAlive())
     const seconds = Number(/^timeout=(\d+)$/.exec(String(answer.headers['keep-alive']))?.[1])
     expect(seconds).toBeGreaterThan(600)
   })
 
-  it('for HTTP closes the oldest idle authenticated connection when it is full', async () => {
+  it('a full HTTP listener closes its oldest idle authenticated connection', async () => {
     const server = await start({ 'admin.limits.maxConnections': '2' })
     const agents = Array.from({ length: 4 }, keptAlive)
     for (const agent of agents) expect((await ask(server, '/status', agent, TOKENS.read)).statusCode).toBe(200)
@@ -59,7 +59,7 @@ describe('a listener', () => {
     await until(() => open().join() === '0,0,1,1', 'the two that were used longest ago to be closed')
   })
 
-  it('for WebSockets closes the connection after answering a plain HTTP request', async () => {
+  it('a WebSocket listener closes the connection after answering a plain HTTP request', async () => {
     await using servers = await openServers(['eu'])
     for (const listener of ['links', 'clients'] as const) {
       const asked = request(servers.get('eu').url(listener, 'http'), { agent: keptAlive() }).end()
@@ -72,7 +72,7 @@ describe('a listener', () => {
   it.each([
     ['links', LINK_PROTOCOL],
     ['clients', CLIENT_PROTOCOL],
-  ] as const)('for %s answers WebSocket pings, at least the latest one', async (listener, protocol) => {
+  ] as const)('the listener for %s answers WebSocket pings, at least the latest one', async (listener, protocol) => {
     await using servers = await openServers(['eu'])
     const socket = new WebSocket(servers.get('eu').url(listener), protocol)
     await once(socket, 'open')
@@ -87,8 +87,8 @@ describe('a listener', () => {
   })
 })
 
-describe('a health probe', () => {
-  it.each(['GET', 'HEAD', 'OPTIONS'])('answers a %s request with status 200', async (method) => {
+describe('health probes', () => {
+  it.each(['GET', 'HEAD', 'OPTIONS'])('the health endpoint answers a %s request with status 200', async (method) => {
     const server = await start()
     await until(() => server.status().ready, 'readiness')
     for (const path of ['/livez', '/readyz']) expect((await server.ask(path, { method })).status, path).toBe(200)

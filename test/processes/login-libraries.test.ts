@@ -88,7 +88,7 @@ describe.skipIf(!installed)('[EXPR-16] express-openid-connect', () => {
     return () => warn.mock.calls.map(([, options]) => (options as AnyData)?.code)
   }
 
-  it('applies every back-channel logout of a user with the stores from the manual', async () => {
+  it('express-openid-connect applies every back-channel logout of a user with the stores from the manual', async () => {
     const directory = await emptyDirectory()
     onTestFinished(() => rm(directory, { recursive: true }))
     const file = join(directory, 'openid-stores.mjs')
@@ -98,7 +98,7 @@ describe.skipIf(!installed)('[EXPR-16] express-openid-connect', () => {
     for (let count = 0; count < 3; count++) expect(await round()).toEqual(['ada', null])
   })
 
-  it('causes one warning if its logouts are in a SojournStore', async () => {
+  it('express-openid-connect causes one warning if it keeps its logouts in a SojournStore', async () => {
     const codes = watchWarnings()
     const store = new SojournStore({ sessions: (await regionOfTest()).sessions })
     const round = await startApp({ session: { store }, backchannelLogout: true })

@@ -31,21 +31,21 @@ it('[RUN-2] a named pipe accepts only callers that have the passwords from its f
   expect(printed).toBe('passed')
 })
 
-describe('[RUN-3] the native module is loaded only for a directory location', () => {
-  it('so importing `sojourn` does not load it', async () => {
+describe('[RUN-3] the native module', () => {
+  it('importing `sojourn` does not load the native module', async () => {
     const code = `const { cache } = (await import('node:module')).createRequire(import.meta.url)
       console.log(Object.keys(cache).filter((path) => path.endsWith('.node')))`
     expect(await node([], code, '')).toBe('[]')
     expect(await node([], `await (await import('@sojourn/store')).loadLevel()\n${code}`, '')).toContain('classic-level')
   })
 
-  it('and the error names it if addons are disabled', async () => {
+  it('opening a directory fails with an error that names the native module if addons are disabled', async () => {
     expect(await node(['--no-addons'], OPEN, await temporary())).toMatch(/^STORE_FAILED: LevelDB's native module/)
   })
 })
 
-describe('[RUN-4] an unusable directory is rejected with a remedy', () => {
-  it('under --permission, even if it exists', async () => {
+describe('[RUN-4] unusable directories', () => {
+  it('the error names the remedy if --permission forbids the directory, even one that exists', async () => {
     const location = await temporary()
     const known = (...flags: string[]) => flags.filter((flag) => process.allowedNodeEnvironmentFlags.has(flag))
     const flags = [known('--permission')[0] ?? '--experimental-permission', '--allow-fs-read=*', '--allow-fs-write=*']
@@ -57,19 +57,22 @@ describe('[RUN-4] an unusable directory is rejected with a remedy', () => {
   it.each([
     ['is missing', 'missing'],
     ['has a long path, too', 'y'.repeat(100)],
-  ])('if its path is too long for a socket, and the temporary directory %s', async (_, name) => {
-    const folder = await temporary()
-    await mkdir(join(folder, 'y'.repeat(100)))
-    const message = await node([], OPEN, join(folder, 'x'.repeat(100)), { TMPDIR: join(folder, name) })
-    expect(message).toMatch(/too long for a socket.* Shorten `location`, or set TMPDIR/)
-    expect(await readdir(join(folder, 'y'.repeat(100)))).toEqual([])
-  })
+  ])(
+    "the error names the remedy if a directory's path is too long for a socket, and the temporary directory %s",
+    async (_, name) => {
+      const folder = await temporary()
+      await mkdir(join(folder, 'y'.repeat(100)))
+      const message = await node([], OPEN, join(folder, 'x'.repeat(100)), { TMPDIR: join(folder, name) })
+      expect(message).toMatch(/too long for a socket.* Shorten `location`, or set TMPDIR/)
+      expect(await readdir(join(folder, 'y'.repeat(100)))).toEqual([])
+    },
+  )
 
   const asUser = (id: number) => `await (await import('@sojourn/store')).loadLevel(); process.setuid(${id})\n`
   it.skipIf(process.getuid?.() !== 0).each([
     ['was killed', OPEN],
     ['has closed it', `await (await openRegion({ region: 'eu', location: process.argv[1] })).close()`],
-  ])('if root has run the app, and %s', async (_, ofRoot) => {
+  ])('the error suggests chown if root has run the app in the directory, and %s', async (_, ofRoot) => {
     const location = (await output('mktemp', ['-d', '/tmp/sojourn-XXXXXX'])).trim()
     await output('chown', ['65534', location])
     try {

@@ -35,7 +35,7 @@ const modesIn = async (path: string) => {
 }
 
 describe('[SRV-5] an embedded store', () => {
-  it('creates its directory and any missing parents with owner-only permissions', async () => {
+  it('an embedded store creates its directory and any missing parents with owner-only permissions', async () => {
     const location = join(directory, 'above', 'store')
     const replica = await openReplica({ region: 'eu', location })
     expect([await modeOf(join(directory, 'above')), await modeOf(location)]).toEqual(['700', '700'])
@@ -43,7 +43,7 @@ describe('[SRV-5] an embedded store', () => {
     await replica.close()
   })
 
-  it('tightens the permissions of an existing directory and its files', async () => {
+  it('an embedded store tightens the permissions of an existing directory and its files', async () => {
     const location = join(directory, 'store')
     const first = await openReplica({ region: 'eu', location })
     const { id } = await first.create({ a: 1 })
@@ -58,7 +58,7 @@ describe('[SRV-5] an embedded store', () => {
     await second.close()
   })
 
-  it('fails with STORE_FAILED if the location is a file', async () => {
+  it('an embedded store fails with STORE_FAILED if the location is a file', async () => {
     await writeFile(join(directory, 'file'), '')
     await expect(openReplica({ region: 'eu', location: join(directory, 'file') })).rejects.toMatchObject({
       code: 'STORE_FAILED',

@@ -10,8 +10,8 @@ afterEach(() => opened.close())
 
 const SAID = { code: 0, stderr: '' }
 
-describe.each(['module', 'commonjs'] as const)('a program with nothing else open, as %s', (kind) => {
-  it('[LIFE-1] waits until connecting to an absent server times out', async () => {
+describe.each(['module', 'commonjs'] as const)('an otherwise idle program, as %s', (kind) => {
+  it('[LIFE-1] an idle program stays alive until its connection to an absent server times out', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/client': ['connect'] },
@@ -20,7 +20,7 @@ describe.each(['module', 'commonjs'] as const)('a program with nothing else open
     expect(ran).toEqual({ ...SAID, stdout: 'UNAVAILABLE\n' })
   })
 
-  it('[LIFE-1] waits for an unreachable majority, and exits although it leaves the replica open', async () => {
+  it('[LIFE-1] an idle program stays alive while it waits for a majority, then exits with its replica still open', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/replica': ['openReplica'] },
@@ -33,7 +33,7 @@ describe.each(['module', 'commonjs'] as const)('a program with nothing else open
     expect(ran).toEqual({ ...SAID, stdout: 'QUORUM_UNMET\nQUORUM_UNMET\n' })
   })
 
-  it('[LIFE-1] waits for a call while the server is down, and exits although it leaves the client open', async () => {
+  it('[LIFE-1] an idle program stays alive for a call while the server is down, then exits with its client still open', async () => {
     const { url, proxy } = await opened.serve()
     const running = runScript(
       kind,
@@ -54,7 +54,7 @@ describe.each(['module', 'commonjs'] as const)('a program with nothing else open
     expect(await running).toEqual({ ...SAID, stdout: 'UNAVAILABLE\n' })
   })
 
-  it('[LIFE-1] waits for the adapter to time out on calls that never return', async () => {
+  it('[LIFE-1] an idle program stays alive until SojournStore times out on a call that never returns', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/express': ['SojournStore'] },

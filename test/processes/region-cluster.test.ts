@@ -7,7 +7,7 @@ import { until } from '../support/until.js'
 const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code
 
 describe('[PROC-1] the app of the manual under node:cluster', () => {
-  it('counts every view, whichever worker answers', async () => {
+  it("the manual's app counts every view under node:cluster, whichever worker answers", async () => {
     await using workers = await startWorkers(app)
     const visitor = new Visitor()
     expect((await visitor.ask(workers.url)).body).toEqual({ views: 1 })
@@ -18,8 +18,8 @@ describe('[PROC-1] the app of the manual under node:cluster', () => {
   })
 })
 
-describe('[PROC-2] when the worker that runs the store is killed under load', () => {
-  it('the other workers continue without a failed request, and nobody is logged out', async () => {
+describe('[PROC-2] a killed worker', () => {
+  it('when the worker that runs the store is killed under load, no request to the others fails and nobody is logged out', async () => {
     await using workers = await startWorkers(app, { env: KILLABLE })
     const { visitors, answers, stop } = startLoad(workers.url, 6)
     for (let round = 0; round < 3; round++) {

@@ -80,7 +80,7 @@ it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards un
   await expect(startServer('eu', old)).rejects.toThrow(`the region has moved to ${join(data, 'store')}`)
 })
 
-it('[MOVE-4] [MOVE-6] a split leaves no sessions in the old files, and writes no plain text if the region is encrypted', async () => {
+it('[MOVE-4] [MOVE-6] a shard split leaves no sessions in the old files, and writes no plain text if the region is encrypted', async () => {
   const root = await temporary()
   const encryption = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
   for (const options of [{ location: join(root, 'sealed'), encryption }, { location: join(root, 'plain') }]) {

@@ -64,7 +64,7 @@ const start = async (directory: string, app: string) => {
 }
 
 describe('PM2 in cluster mode', () => {
-  it("[PROC-1] runs the manual's app, which counts every view", async ({ skip }) => {
+  it("[PROC-1] PM2 runs the manual's app in cluster mode, and the app counts every view", async ({ skip }) => {
     skip(!isInstalled, NEEDS_REGISTRY)
     const directory = await emptyDirectory()
     const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code
@@ -76,7 +76,7 @@ describe('PM2 in cluster mode', () => {
     expect(visitor.sessions).toBe(1)
   })
 
-  it('[PROC-2] reloads an app that closes its server, without a failed request', async ({ skip }) => {
+  it('[PROC-2] PM2 reloads an app that closes its server, without a failed request', async ({ skip }) => {
     skip(!isInstalled, NEEDS_REGISTRY)
     const directory = await emptyDirectory()
     await cp(join(ROOT, 'examples/express/app.js'), join(directory, 'app.mjs'))

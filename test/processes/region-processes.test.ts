@@ -61,21 +61,24 @@ const count = async (members: readonly MemberProcess[]) => {
 }
 
 describe('[PROC-2] the process that runs the store', () => {
-  it.each([1, 4])('can be killed without losing an acknowledged write, with %i shards', async (shards) => {
-    const location = join(await temporary(), 'eu')
-    const members = [
-      await enter(location, { shards }),
-      await enter(location, { shards }),
-      await enter(location, { shards }),
-    ]
-    const { more, expectKept } = await count(members.slice(1))
-    await more()
-    members[0]!.signal('SIGKILL')
-    await more()
-    await expectKept(members[1]!, false)
-  })
+  it.each([1, 4])(
+    'killing the process that runs the store loses no acknowledged write, with %i shards',
+    async (shards) => {
+      const location = join(await temporary(), 'eu')
+      const members = [
+        await enter(location, { shards }),
+        await enter(location, { shards }),
+        await enter(location, { shards }),
+      ]
+      const { more, expectKept } = await count(members.slice(1))
+      await more()
+      members[0]!.signal('SIGKILL')
+      await more()
+      await expectKept(members[1]!, false)
+    },
+  )
 
-  it('can be paused: calls wait, and each is applied once when it resumes', async () => {
+  it('calls wait while the process that runs the store is paused, and each is applied once when it resumes', async () => {
     const location = join(await temporary(), 'eu')
     const members = [await enter(location), await enter(location), await enter(location)]
     const impatient = await enter(location, { processes: { timeout: '2s' } })
@@ -91,25 +94,28 @@ describe('[PROC-2] the process that runs the store', () => {
     await expectKept(members[2]!, true)
   })
 
-  it.each([1, 4])('can be replaced in a rolling restart without a failed call, with %i shards', async (shards) => {
-    const location = join(await temporary(), 'eu')
-    const old = [await enter(location, { shards }), await enter(location, { shards })]
-    const steady = await enter(location, { shards })
-    const { more, expectKept } = await count([steady])
-    for (const member of old) {
+  it.each([1, 4])(
+    'a rolling restart replaces the process that runs the store without a failed call, with %i shards',
+    async (shards) => {
+      const location = join(await temporary(), 'eu')
+      const old = [await enter(location, { shards }), await enter(location, { shards })]
+      const steady = await enter(location, { shards })
+      const { more, expectKept } = await count([steady])
+      for (const member of old) {
+        await more()
+        const next = await enter(location, { shards })
+        await member.call('close')
+        await member.close()
+        expect(await next.call<number>('count')).toBe(1)
+      }
       await more()
-      const next = await enter(location, { shards })
-      await member.call('close')
-      await member.close()
-      expect(await next.call<number>('count')).toBe(1)
-    }
-    await more()
-    await expectKept(steady, true)
-  })
+      await expectKept(steady, true)
+    },
+  )
 })
 
 describe('[PROC-2] worker_threads', () => {
-  it('join a region as processes do, and can be terminated', async () => {
+  it('worker threads join a region as processes do, and can be terminated', async () => {
     const options = { region: 'eu', location: join(await temporary(), 'eu') }
     const threads = [await startThread(options), await startThread(options), await startThread(options)]
     for (const thread of threads) opened.add(thread)
@@ -136,7 +142,7 @@ const mayContain = isAllowed(CONTAINER[0]!, ...CONTAINER.slice(1), 'true')
 if (!mayContain) console.warn('skipped: containers; this process may not create namespaces')
 
 describe.skipIf(!mayContain)('[PROC-2] processes in containers', () => {
-  it('share a volume that is mounted at different paths, and take over from each other', async () => {
+  it('processes in containers share a volume that is mounted at different paths, and take over from each other', async () => {
     const place = await temporary()
     const location = join(place, 'volume')
     await mkdir(location)

@@ -11,7 +11,7 @@ const replay = (line: string, input = '') =>
   })
 
 describe('[DEMO-6] npm run replay', () => {
-  it('reads steps from standard input, and reports every write and every skipped click', () => {
+  it('`npm run replay` reads steps from standard input, and reports every write and every skipped click', () => {
     const { status, stdout } = replay('-', 'eu.tea, eu.login 200\r\nus.tea  ap.honey\n')
     expect(stdout).toMatch(/^skipped eu\.tea.*#2 us\.tea +Sojourn: kept +plain store: lost\n/s)
     expect(status).toBe(0)
@@ -22,7 +22,7 @@ describe('[DEMO-6] npm run replay', () => {
     ['eu-us.5000', 'from 20 to 400'],
     ['--seed tea', '--seed is "tea"'],
     ['--random 1000000', '--random is "1000000"'],
-  ])('refuses invalid arguments with exit code 2 and the reason: %s', (line, reason) => {
+  ])('`npm run replay` refuses invalid arguments with exit code 2 and the reason: %s', (line, reason) => {
     expect(replay(line)).toMatchObject({ status: 2, stderr: expect.stringContaining(reason) })
   })
 })

@@ -11,7 +11,7 @@ import { until } from '../support/until.js'
 const FIXTURE = join(import.meta.dirname, '../fixtures/store-format-1')
 
 describe('[BACKUP-3] a restored region without peers', () => {
-  test('reads its name from the backup, even one of version 0.1.0, and accepts no clients until the operator decides', async () => {
+  test('a region that is restored without peers accepts no clients until the operator allows it (backup of 0.1.0)', async () => {
     const data = join(await temporary(), 'data')
     const restored = await sojourn(['restore', join(FIXTURE, 'eu.backup'), '--data', data, '--json'])
     expect(restored).toMatchObject({ code: 0, stderr: '' })
@@ -38,7 +38,7 @@ describe('[BACKUP-3] a restored region without peers', () => {
     await serving.ended
   })
 
-  test("can be restored into an app's directory with --location, and opens only after the operator decides", async () => {
+  test("a backup that --location restores into an app's directory opens only after the operator allows it", async () => {
     const [waiting, atOnce] = [join(await temporary(), 'eu'), await temporary()]
     const [location, file] = [await temporary(), join(await temporary(), 'eu.backup')]
     const app = await openRegion({ region: 'eu', location, shards: 4 })

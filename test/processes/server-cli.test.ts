@@ -31,7 +31,7 @@ beforeAll(async () => {
 afterAll(() => rm(directory, { recursive: true }))
 
 describe('[CLI-1] the command line', () => {
-  it('shows regions, links and their activity', async () => {
+  it('the command line shows regions, links and their activity', async () => {
     await using servers = await openServers(['eu', 'us'])
     const [eu, us] = [servers.get('eu'), servers.get('us')]
     const client = await clientOf(eu)
@@ -61,7 +61,7 @@ describe('[CLI-1] the command line', () => {
     await client.close()
   })
 
-  it('reports an unreachable region in its tables, and a silent one after a short timeout', async () => {
+  it('the command line reports an unreachable region in its tables, and a silent one after a short timeout', async () => {
     // Accepts connections and never answers, like a paused process or a network that drops packets.
     const silent = createServer().listen(0, '127.0.0.1')
     await once(silent, 'listening')
@@ -87,7 +87,7 @@ describe('[CLI-1] the command line', () => {
     silent.close()
   })
 
-  it('[ADM-6] rejects a response of the wrong shape, names the field, and exits with 5', async () => {
+  it('[ADM-6] the command line rejects a response of the wrong shape, names the field, and exits with 5', async () => {
     let body = ''
     const server = createHttpServer((_request, response) => response.end(body)).listen(0, '127.0.0.1')
     await once(server, 'listening')
@@ -122,7 +122,7 @@ describe('[CLI-1] the command line', () => {
     server.close()
   })
 
-  it('[CLI-3] reports why each given region is down, and exits with 5', async () => {
+  it('[CLI-3] the command line reports why each given region is down, and exits with 5', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     const eu = servers.get('eu')
     const gone = servers.get('us').url('admin')
@@ -160,7 +160,7 @@ describe('[CLI-1] the command line', () => {
     for (const url of [gone, nobody]) expect(none.stderr).toContain(`${url} cannot be reached`)
   })
 
-  it('prints help for each command, and no redraw codes in a pipe', async () => {
+  it('the command line prints help for each command, and no redraw codes in a pipe', async () => {
     await using servers = await openServers(['eu'])
     for (const command of ['get', 'touch', 'end']) {
       const { code, stdout } = await run(undefined, [command, '--help'])
@@ -174,7 +174,7 @@ describe('[CLI-1] the command line', () => {
     expect(top.stdout.match(/^REGION /gm)).toHaveLength(3)
   })
 
-  it('[CLI-3] exits quietly when its output pipe is closed', async () => {
+  it('[CLI-3] the command line exits quietly when its output pipe is closed', async () => {
     await using servers = await openServers(['eu'])
     const env = { SOJOURN_ADMIN_URL: servers.get('eu').url('admin') }
     const commands = [['serve', '--help'], ['settings'], ['top', '--interval', '1ms'], ['status']]
@@ -182,7 +182,7 @@ describe('[CLI-1] the command line', () => {
       expect(await sojournUnread(args, env), args.join(' ')).toEqual({ code: 0, stdout: '', stderr: '' })
   })
 
-  it('shows, renews and ends a session without printing its id', async () => {
+  it('the command line shows, renews and ends a session without printing its id', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -226,7 +226,7 @@ describe('[CLI-1] the command line', () => {
     await client.close()
   })
 
-  it('exits with the matching code for unreachable servers, refused tokens and invalid arguments', async () => {
+  it('the command line exits with the matching code for unreachable servers, refused tokens and invalid arguments', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const tokenFile = join(directory, 'token')
@@ -278,7 +278,7 @@ describe('[CLI-1] the command line', () => {
   })
 })
 
-it('[CLI-2] verify reports whether the regions agree, and lists the records that differ', async () => {
+it('[CLI-2] `sojourn verify` reports whether the regions agree, and lists the records that differ', async () => {
   await using servers = await openServers(['eu', 'us'])
   const [eu, us] = [servers.get('eu'), servers.get('us')]
   const all = ['--admin', eu.url('admin'), '--admin', us.url('admin')]
@@ -329,7 +329,7 @@ it('[CLI-2] verify reports whether the regions agree, and lists the records that
 })
 
 describe('[BACKUP-2] sojourn backup', () => {
-  it('copies a running region, and restore rejects a damaged copy or an existing target', async () => {
+  it('`sojourn backup` copies a running region, and restore rejects a damaged copy or an existing target', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -412,7 +412,7 @@ describe('[BACKUP-2] sojourn backup', () => {
 })
 
 describe('[BACKUP-3] sojourn restore', () => {
-  it('revives no ended session, because it accepts clients only after catching up with every peer', async () => {
+  it('a restored region revives no ended session, because it catches up with every peer before it accepts clients', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'], { options: { flags: { readyPeerWait: '1ms' } } })
     const eu = servers.get('eu')
     const client = await clientOf(servers.get('us'))
@@ -463,7 +463,7 @@ describe('[BACKUP-3] sojourn restore', () => {
     await client.close()
   })
 
-  it('serves immediately if restoredDangerouslyServeAtOnce is set', async () => {
+  it('a restored region serves immediately if restoredDangerouslyServeAtOnce is set', async () => {
     await using servers = await openServers(['eu', 'us'])
     const client = await clientOf(servers.get('eu'))
     const { id } = await client.create({ n: 1 })

@@ -55,7 +55,7 @@ const expectAll = async (server: Server, ids: readonly string[]): Promise<void> 
 }
 
 describe('[CRYPT-7] a server with a key file', () => {
-  test('[CRYPT-7] no longer needs the previous key after `sojourn rekey`', async () => {
+  test('[CRYPT-7] a server does not need the previous key after `sojourn rekey`', async () => {
     const { keysFile, start } = await place()
     const first = await start()
     const ids = await fill(first, 50)
@@ -90,7 +90,7 @@ describe('[CRYPT-7] a server with a key file', () => {
     })
   })
 
-  test('[CRYPT-4] keeps no row under the previous key on disk after `sojourn rekey`', async () => {
+  test('[CRYPT-4] a server keeps no row under the previous key on disk after `sojourn rekey`', async () => {
     const { keysFile, data, start } = await place()
     const filled = await start()
     await fill(filled, 50)
@@ -104,7 +104,7 @@ describe('[CRYPT-7] a server with a key file', () => {
     await server.stop()
   })
 
-  test('[CRYPT-7] reports why a rekey fails, and refuses to rekey an unencrypted store', async () => {
+  test('[CRYPT-7] `sojourn rekey` reports why it fails, and refuses an unencrypted store', async () => {
     const { keysFile, data, start } = await place()
     const server = await start()
     await writeFile(keysFile, 'no key\n')
@@ -120,19 +120,22 @@ describe('[CRYPT-7] a server with a key file', () => {
     await clear.stop()
   })
 
-  test.skipIf(process.platform === 'win32')('[CRYPT-7] refuses a file that every user can open', async () => {
-    const { keysFile, start } = await place()
-    for (const mode of [0o644, 0o602, 0o601]) {
-      await chmod(keysFile, mode)
-      await expect(start()).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'encryptionKeysFile' })
-    }
-    await chmod(keysFile, 0o640)
-    await (await start()).stop()
-  })
+  test.skipIf(process.platform === 'win32')(
+    '[CRYPT-7] a server refuses a key file that every user can open',
+    async () => {
+      const { keysFile, start } = await place()
+      for (const mode of [0o644, 0o602, 0o601]) {
+        await chmod(keysFile, mode)
+        await expect(start()).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'encryptionKeysFile' })
+      }
+      await chmod(keysFile, 0o640)
+      await (await start()).stop()
+    },
+  )
 })
 
 describe('[CRYPT-6] a backup of an encrypted region', () => {
-  test('[CRYPT-5][CRYPT-6] contains no plain text, and is restored only with its key', async () => {
+  test("[CRYPT-5][CRYPT-6] an encrypted region's backup contains no plain text, and is restored only with its key", async () => {
     const { directory, keysFile, data, start } = await place()
     const server = await start()
     const ids = await fill(server, 40)
@@ -161,7 +164,7 @@ describe('[CRYPT-6] a backup of an encrypted region', () => {
     await again.stop()
   })
 
-  test('[CRYPT-6] can be made from a plain one: restoring a plain backup with keys encrypts the store', async () => {
+  test('[CRYPT-6] restoring an unencrypted backup with keys encrypts the store', async () => {
     const { directory, keysFile, data, start } = await place()
     const flags = { 'clients.port': '0' }
     const clear = await started(data, flags)

@@ -30,7 +30,7 @@ const namesOf = (server: Server) =>
     .sort()
 
 describe('[MEM-3] sojourn region', () => {
-  it('adds a region everywhere, including a region that was down, once it is back', async () => {
+  it('`region add` reaches every region, and one that was down learns of it when it is back', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'], { later: ['sa'] })
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -68,7 +68,7 @@ describe('[MEM-3] sojourn region', () => {
     await client.close()
   })
 
-  it('removes a region while another is down, and the removal survives restarts and overrides the settings', async () => {
+  it('`region remove` works while another region is down, and the removal outlasts restarts and the settings', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     await servers.stop('us')
     const removed = await region(servers.get('eu'), 'remove', 'ap')
@@ -99,7 +99,7 @@ describe('[MEM-3] sojourn region', () => {
     await client.close()
   })
 
-  it('rejects invalid changes and leaves the list unchanged', async () => {
+  it('`sojourn region` rejects invalid changes and leaves the member list unchanged', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.write': '2' } } })
     const eu = servers.get('eu')
     for (const [args, says] of [
@@ -113,7 +113,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(await servers.start('eu'))).toEqual(['us'])
   })
 
-  it('adds a region that does not answer only with --force', async () => {
+  it('`region add` needs --force for a region that does not answer', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     expect(await region(eu, 'add', 'us', SILENT)).toMatchObject({
@@ -125,7 +125,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(eu)).toEqual(['us'])
   })
 
-  it('rejects the address of another region or of the wrong listener', async () => {
+  it('`region add` rejects the address of another region or of the wrong listener', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     const eu = servers.get('eu')
     await region(eu, 'remove', 'ap')
@@ -139,7 +139,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(eu)).toEqual(['us'])
   })
 
-  it('rejects a region with which TLS fails, and gives the reason', async () => {
+  it('`region add` rejects a region with which TLS fails, and gives the reason', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     const { cert, key } = await openAuthority()
@@ -155,7 +155,7 @@ describe('[MEM-3] sojourn region', () => {
     secure.close()
   })
 
-  it('keeps a region that was removed while it was down from accepting clients', async () => {
+  it('a region that was removed while it was down accepts no clients', async () => {
     await using servers = await openServers(['eu', 'us'])
     await servers.settled()
     await servers.stop('us')
@@ -168,7 +168,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(us.status().listeners.clients).toBeUndefined()
   })
 
-  it('changes nothing if the member list cannot be written', async () => {
+  it('`sojourn region` changes nothing if the member list cannot be written', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     // A directory in place of the temporary file.
@@ -182,7 +182,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(servers.get('us'))).toEqual(['eu'])
   })
 
-  it('stores its changes in a file, and a server refuses to start if that file is damaged', async () => {
+  it('a server stores changes of the member list in a file, and refuses to start if that file is damaged', async () => {
     await using servers = await openServers(['eu'])
     await servers.stop('eu')
     const file = join(servers.data('eu'), 'members.json')
@@ -214,7 +214,7 @@ describe('[MEM-4] the member list', () => {
       ...(proof !== undefined && { headers: { 'sojourn-proof': proof } }),
     })
 
-  it('is not changed by a request with a missing, wrong, reflected or mismatched proof', async () => {
+  it('a request without a valid proof of the shared secret does not change the member list', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'links.port': '0' } })
     const body = JSON.stringify([entry])
     for (const proof of [
@@ -239,7 +239,7 @@ describe('[MEM-4] the member list', () => {
     await server.stop()
   })
 
-  it('is not changed by an invalid list from an authenticated peer', async () => {
+  it('an invalid list from an authenticated peer does not change the member list', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'links.port': '0' } })
     const nonsense = [
       'x',
@@ -263,7 +263,7 @@ describe('[MEM-4] the member list', () => {
     await server.stop()
   })
 
-  it('converges, whatever the order and repetition of updates', async () => {
+  it('the member list converges, whatever the order and repetition of updates', async () => {
     const entries = [
       { ...entry, region: 'ap', version: 1 },
       { ...entry, region: 'ap', version: 2, present: false },

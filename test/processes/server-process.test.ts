@@ -49,7 +49,7 @@ const adminOf = ({ ports }: ServerProcess) => `http://127.0.0.1:${ports.admin}`
 const connectTo = ({ ports }: ServerProcess) => connect({ url: `ws://127.0.0.1:${ports.clients}`, token: APP })
 
 describe('[SRV-1] sojourn serve', () => {
-  it('serves clients, and keeps their sessions across a restart', async () => {
+  it('`sojourn serve` serves clients, and keeps their sessions across a restart', async () => {
     const data = await directory()
     const first = await start(data)
     const client = await connectTo(first)
@@ -66,7 +66,7 @@ describe('[SRV-1] sojourn serve', () => {
   it.each([
     ['has lost its reader', 'pipe'],
     ['is on a full disk', '/dev/full'],
-  ])('keeps running when its log %s', async (_, log) => {
+  ])('`sojourn serve` keeps running when its log %s', async (_, log) => {
     if (log !== 'pipe' && process.platform !== 'linux') return
     const port = await freePort()
     const args = ['serve', '--region', 'eu', '--data', await directory(), '--admin-port', String(port)]
@@ -87,7 +87,7 @@ describe('[SRV-1] sojourn serve', () => {
     expect(await ended).toEqual([0, null])
   })
 
-  it('writes no id and no data to its log, and keeps no id on its disk', async () => {
+  it('`sojourn serve` writes no id and no data to its log, and keeps no id on its disk', async () => {
     const data = await directory()
     const server = await start(data, ['--log-level', 'trace'])
     const client = await connectTo(server)
@@ -112,8 +112,8 @@ describe('[SRV-1] sojourn serve', () => {
   })
 })
 
-describe('[SRV-2] on a signal, a server', () => {
-  it('reloads its tokens for SIGHUP and keeps running', async () => {
+describe('[SRV-2] signals', () => {
+  it('on SIGHUP, a server reloads its tokens and keeps running', async () => {
     const data = await directory()
     const file = join(data, 'tokens')
     await writeFile(file, `app:write:${APP}`)
@@ -127,7 +127,7 @@ describe('[SRV-2] on a signal, a server', () => {
     await client.close()
   })
 
-  it('answers the requests in flight and exits with 0', async () => {
+  it('a server that is told to stop answers the requests in flight and exits with 0', async () => {
     const data = await directory()
     const server = await start(data, ['--peers', 'us=null', '--links-port', '0', '--ready-peer-wait', '1ms']).catch(
       (error: Error) => error,
@@ -157,7 +157,7 @@ describe('[SRV-2] on a signal, a server', () => {
   it.each([
     ['SIGTERM', 143],
     ['SIGINT', 130],
-  ] as const)('exits immediately if a second signal (%s) follows, with %i', async (signal, code) => {
+  ] as const)('a stopping server exits immediately on a second signal (%s), with code %i', async (signal, code) => {
     const data = await directory()
     await writeFile(join(data, 'secret'), 'a secret of the tests')
     const server = await start(data, [
@@ -182,7 +182,7 @@ describe('[SRV-2] on a signal, a server', () => {
   })
 
   it.skipIf(spawnSync('prlimit', ['--version']).error !== undefined)(
-    'stops cleanly even if its disk is full, and keeps acknowledged writes',
+    'a server stops cleanly even if its disk is full, and keeps acknowledged writes',
     async () => {
       const data = await directory()
       const server = await start(data)
@@ -202,7 +202,7 @@ describe('[SRV-2] on a signal, a server', () => {
     },
   )
 
-  it('aborts requests in flight after shutdownTimeout, and exits with 6', async () => {
+  it('a stopping server aborts requests in flight after shutdownTimeout, and exits with 6', async () => {
     const data = await directory()
     await writeFile(join(data, 'secret'), 'a secret of the tests')
     const server = await start(data, [
@@ -219,8 +219,8 @@ describe('[SRV-2] on a signal, a server', () => {
   })
 })
 
-describe('[SRV-3] a server that cannot start', () => {
-  it('gives the reason, and exits with 2 for a setting, 3 for the store and 4 for an address', async () => {
+describe('[SRV-3] startup failures', () => {
+  it('a server that cannot start says why, and exits with 2 for a setting, 3 for the store and 4 for an address', async () => {
     const data = await directory()
     const args = ['serve', '--region', 'eu', '--admin-port', '0']
     expect(await sojourn([...args, '--fsync', 'x'])).toMatchObject({
@@ -275,7 +275,7 @@ describe('[SRV-3] a server that cannot start', () => {
       expect(await sojourn([...nowhere, ...args])).toMatchObject({ code: 4, stderr: expect.stringContaining(says) })
   })
 
-  it('suggests a remedy for each error of listening on an address', () => {
+  it('a server that cannot listen on an address suggests a remedy for each kind of error', () => {
     const at = { name: 'links', option: 'links.port', host: '::1', port: 80 }
     const says = (code: string) => listenError(at, Object.assign(new Error(code), { code })).message
     expect(says('EACCES')).toBe(

@@ -17,8 +17,8 @@ const script = async (commands: string): Promise<Ran> => {
   }
 }
 
-describe.runIf(process.platform === 'linux')('a node of a service', () => {
-  it('still counts as up after it changes its working directory, as Java does at startup', async () => {
+describe.runIf(process.platform === 'linux')('the scripts that run test services', () => {
+  it("a service's node still counts as up after it changes its working directory, as Java does at startup", async () => {
     const ran = await script(`
       start_node a bash -c 'cd / && echo moved && exec sleep 300'
       await_node a grep -q moved "$dir/a.log"
@@ -28,12 +28,12 @@ describe.runIf(process.platform === 'linux')('a node of a service', () => {
     expect(ran).toEqual({ code: 0, stdout: 'up\ndown\n', stderr: '' })
   })
 
-  it('is reported with its log if it exits immediately', async () => {
+  it("a service's node is reported with its log if it exits immediately", async () => {
     const ran = await script(`start_node a echo no licence; await_node a false`)
     expect(ran).toMatchObject({ code: 1, stderr: 'example: node a did not start: no licence\n' })
   })
 
-  it('is not confused with another process that reuses its process id', async () => {
+  it("a service's node is not confused with another process that reuses its process id", async () => {
     const ran = await script(`
       start_node a sleep 300
       echo 1 >"$dir/b.pid"

@@ -14,7 +14,7 @@ afterEach(closeOpened)
 describe.runIf(EVERYTHING && hasChromium)('[CON-10] `sojourn console`', () => {
   const open = useChromium()
 
-  it("signs in the first browser that opens its link, and shows the app's sessions and calls", async () => {
+  it("`sojourn console` signs in the first browser that opens its link, and shows the app's sessions and calls", async () => {
     const location = join(await temporary(), 'eu')
     await using app = await openRegion({ region: 'eu', location, subjectKey: 'the key of all subjects' })
     const { id } = await app.create({}, { subject: 'ada' })

@@ -54,7 +54,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
       .client('eu')
       .create({ cart: { tea: 2 }, card: 'not-for-operators' }, { subject, device, auth: { amr: ['pwd', 'otp'] } })
 
-  it('refuses a wrong token, does not store the right one in the browser, and limits a read-only token', async () => {
+  it('the console refuses a wrong token, keeps the right one out of browser storage, and limits a read-only one', async () => {
     const urls: string[] = []
     const prepare = async (page: Page) => page.on('request', (request) => urls.push(request.url()))
     const page = await open(`${cluster.admin('us')}/console`, { expectedErrors: /status of 401/, prepare })
@@ -77,7 +77,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(await page.context().cookies()).toEqual([])
   })
 
-  it('works behind a proxy that adds TLS and a prefix, and changes the host', async () => {
+  it('the console works behind a proxy that adds TLS and a prefix, and changes the host', async () => {
     const proxy = createServer(await (await openAuthority()).sign('proxy'), (asked, response) => {
       const { method, url = '', headers } = asked
       const target = `${cluster.admin('eu')}/${/^\/sojourn\/(.*)/.exec(url)?.[1]}`
@@ -94,7 +94,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await inSync(page)
   })
 
-  it('does not ask for a token if the browser reports an insecure connection', async () => {
+  it('the console does not ask for a token if the browser reports an insecure connection', async () => {
     const prepare = (page: Page) =>
       page.addInitScript('Object.defineProperty(window, "isSecureContext", { value: false })')
     const page = await open(`${cluster.admin('eu')}/console`, { prepare })
@@ -102,7 +102,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(await page.locator('input').count()).toBe(0)
   })
 
-  it("shows the calls, last week's history, the servers, and a replication lag that updates", async () => {
+  it("the console shows the calls, last week's history, the servers, and a replication lag that updates", async () => {
     // Clears the charts of the test's own setup.
     if (process.env.SCREENSHOTS) await cluster.kill('eu').then(() => cluster.start('eu'))
     const eu = cluster.client('eu')
@@ -146,7 +146,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await expectAccessible(page)
   })
 
-  it('shows a killed region within three seconds', async () => {
+  it('the console shows a killed region within three seconds', async () => {
     const page = await signedIn()
     let tookMs = Number.POSITIVE_INFINITY
     // A busy machine can delay one attempt.
@@ -164,7 +164,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(tookMs).toBeLessThan(3_000)
   })
 
-  it("ends one session and shows each region's confirmation and the reason, and can end all sessions", async () => {
+  it("the console ends one session or all, and shows the reason and each region's confirmation", async () => {
     const ada = 'ada@example.net'
     const [phone, laptop] = [
       await login(ada, 'Safari on iPhone'),
@@ -204,7 +204,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(page.url()).not.toContain('ada')
   })
 
-  it('[CON-8] lists recent sessions in pages, and returns to the same page after one is inspected', async () => {
+  it('[CON-8] the console lists recent sessions in pages, and returns to the same page after one is inspected', async () => {
     for (let index = 0; index < 22; index++) await login(`user${index}@example.net`, index % 3 ? 'Shop app' : FIREFOX)
     const page = await signedIn()
     await visit(page, 'Sessions')
@@ -225,7 +225,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await see(page, 'user21@')
   })
 
-  it('[CON-9] finds a session by a pasted id or cookie, and neither shows nor sends it', async () => {
+  it('[CON-9] the console finds a session by a pasted id or cookie, and neither shows nor sends it', async () => {
     const [chosen, unknown] = ['Zk3-q_9XbT0aLw7PnR5sVuYc2dEfGhIj', 'Qk3-q_9XbT0aLw7PnR5sVuYc2dEfGhIj']
     const [made, other] = [await login('alan', FIREFOX), await cluster.client('eu').create({}, { id: chosen })]
     const sent: unknown[] = []
@@ -249,7 +249,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     for (const secret of [made.id.slice(23), chosen]) expect(sent.join()).not.toContain(secret)
   })
 
-  it('lists a field with lost edits once, with the count of each region', async () => {
+  it('the console lists a field with lost edits once, with the count of each region', async () => {
     const page = await signedIn()
     const { id } = await cluster.client('eu').create({ theme: 'light' }, { write: 'all', timeout: '30s' })
     const links = REGIONS.map((name) => cluster.proxy(name, 'links'))
@@ -262,7 +262,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await expectAccessible(page)
   })
 
-  it('shows every tab on a narrow phone, and a chart in a region without a history', async () => {
+  it('the console shows every tab on a narrow phone, and a chart in a region without a history', async () => {
     const page = await open(`${cluster.admin('us')}/console`, { viewport: { width: 320, height: 640 } })
     await enter(page, 'Token', TOKENS.read)
     await card(page, 'Sessions')
@@ -276,7 +276,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     })
   })
 
-  it('escapes HTML in a device name, and finds a subject that looks like a handle', async () => {
+  it('the console escapes HTML in a device name, and finds a subject that looks like a handle', async () => {
     const device = `<b>${'w'.repeat(90)}</b>`
     await login('ab'.repeat(16), device)
     const page = await signedIn()
@@ -288,7 +288,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await see(page, 'has no record of the handle')
   })
 
-  it("shows another region's events, including those that arrive while the view is paused, and links to their session", async () => {
+  it("the console shows another region's events, including those that arrive while the view is paused", async () => {
     const page = await signedIn()
     await visit(page, 'Events')
     await page.getByText('Waiting for events').or(card(page, 'The latest 100 events')).waitFor()
@@ -305,7 +305,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await see(page, 'The user logged out')
   })
 
-  it('lets the operator verify the regions, download a backup, and add and remove a region', async () => {
+  it('the console lets the operator verify the regions, download a backup, and add and remove a region', async () => {
     const page = await signedIn({ expectedErrors: /status of 400/ })
     await visit(page, 'Maintenance')
     // A region that is slow to answer is left out of one comparison.
@@ -340,7 +340,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await cluster.kill('sa')
   })
 
-  it('shows the owners of shards, the archive, and a sink that fails and recovers', async () => {
+  it('the console shows the owners of shards, the archive, and a sink that fails and recovers', async () => {
     const [directory, receiver] = [await scratchDirectory(), await openReceiver()]
     receiver.answer = () => 503
     const env = {
@@ -372,7 +372,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await page.getByText('of eu is failing').waitFor({ state: 'detached' })
   })
 
-  it('reports when its server is down, resumes when it is back, and asks for a new sign-in after a restart', async () => {
+  it('the console reports that its server is down, resumes when it is back, and asks for a sign-in after a restart', async () => {
     const page = await signedIn({ expectedErrors: /net::ERR_|status of 401/ })
     const resumed = page.waitForRequest((request) => /eu=\d+/.test(request.headers()['last-event-id'] ?? ''))
     await see(page, 'Per second')

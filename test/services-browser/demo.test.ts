@@ -47,7 +47,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       prepare: (page) => page.addInitScript(fastFrames(holdAt)),
     })
 
-  it('[DEMO-7] [DEMO-9] plays a four-step tour by itself, and each step ends with the announced totals', async () => {
+  it('[DEMO-7] [DEMO-9] the demo plays a four-step tour by itself, and each step ends with the announced totals', async () => {
     const page = await open(': 1 of 3 writes')
     await runUntil(page, ': 1 of 3 writes')
     expect(await totals(page)).toEqual([3, 0, 3, 1])
@@ -77,7 +77,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await expectAccessible(page)
   })
 
-  it('[DEMO-7] [DEMO-9] stops the tour at the first click, and lets the visitor cut links, stop regions, heal and log out', async () => {
+  it('[DEMO-7] [DEMO-9] the demo stops its tour at the first click, and lets the visitor control links, regions and the logout', async () => {
     const page = await open('#1')
     await runUntil(page, '#1')
     await page.getByRole('slider', { name: 'Europe–America' }).press('End')
@@ -103,7 +103,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await page.getByText('Writes appear here').waitFor()
   })
 
-  it('[DEMO-9] has no labels that overlap, and shows both scores on the first screen of a phone', async () => {
+  it('[DEMO-9] the demo has no labels that overlap, and shows both scores on the first screen of a phone', async () => {
     const page = await open(': 1 of 3 writes')
     for (const moment of [': 1 of 3 writes', 'of the 7 writes', ': 3 of 7 writes']) {
       await runUntil(page, moment)
@@ -124,7 +124,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(y + height).toBeLessThan(400)
   })
 
-  it("[DEMO-7] shows the shop's Express code, avoids internal jargon, and links to the manual", async () => {
+  it("[DEMO-7] the demo shows the shop's Express code, avoids internal jargon, and links to the manual", async () => {
     const page = await open(': 1 of 3 writes')
     await runUntil(page, ': 1 of 3 writes')
     await press(page, '#2')
@@ -138,7 +138,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await expectAccessible(page)
   })
 
-  it('[DEMO-6] shows a command that replays random clicks in Node.js and produces the same frames', async () => {
+  it('[DEMO-6] the demo shows a command that replays random clicks in Node.js and produces the same frames', async () => {
     const page = await open('#1', '?seed=7')
     await runUntil(page, '#1')
     await press(page, 'random clicks')
@@ -156,7 +156,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(acknowledged).toBeGreaterThan(50)
   })
 
-  it('[DEMO-7] reports an invalid seed in the URL, and runs with the default seed', async () => {
+  it('[DEMO-7] the demo reports an invalid seed in the URL, and runs with the default seed', async () => {
     const page = await openPage(`${await servePages()}/demo/?seed=<b>tea</b>`)
     expect(await page.getByRole('alert').textContent()).toMatch(/positive integer.*Using 4711/)
     await page.getByText('#1').waitFor()

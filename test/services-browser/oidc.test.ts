@@ -67,7 +67,7 @@ const openSocket = async (page: Page, url: string) => {
 describe.skipIf(!installed)('examples/oidc in a browser', () => {
   const open = useChromium()
 
-  it('[EXAMPLE-1] [TURN-8] refreshes the token once for parallel requests, and a logout closes the sockets of only one device', async () => {
+  it("[EXAMPLE-1] [TURN-8] the OIDC example refreshes a token once for parallel requests, and a logout closes only that device's sockets", async () => {
     const directory = await copyOfExample()
     const ports = new Set<number>()
     while (ports.size < 5) ports.add(await freePort())

@@ -63,7 +63,7 @@ const write = ({ rows }: Storage, values: Record<string, string | null>) =>
     true,
   )
 
-describe.runIf(await hasService('mongod'))('[PROC-4] a shard owner in MongoDB that is replaced', () => {
+describe.runIf(await hasService('mongod'))('[PROC-4] replaced shard owners in MongoDB', () => {
   const server = useServer('mongod')
 
   it.each([
@@ -71,7 +71,7 @@ describe.runIf(await hasService('mongod'))('[PROC-4] a shard owner in MongoDB th
     ['its commit', 'insertMany', 'logs', 'STORE_FENCED', ['old', 'old', undefined, undefined]],
     ['its cleanup', 'deleteMany', 'rows', undefined, ['new', undefined, 'new', undefined]],
   ] as const)(
-    'just before %s writes all rows or none, and leaves no stale documents',
+    'a shard owner that is replaced just before %s writes all rows or none, and leaves no stale documents',
     async (_, method, collection, code, expected) => {
       const location = freshIn(server().url)
       const former = await takeOver(location)
@@ -93,7 +93,7 @@ describe.runIf(await hasService('mongod'))('[PROC-4] a shard owner in MongoDB th
     },
   )
 
-  it('many times leaves a bounded number of fence documents', async () => {
+  it("replacing a shard's owner many times leaves a bounded number of fence documents", async () => {
     const location = freshIn(server().url)
     await write(await takeOver(location), { a: 'kept' })
     const region = await connect(location)
@@ -102,7 +102,7 @@ describe.runIf(await hasService('mongod'))('[PROC-4] a shard owner in MongoDB th
     expect(await documentsIn(location, 'logs')).toBeLessThan(205)
   })
 
-  it('just before an append is fenced, even if the next owner has already dropped its journal entries', async () => {
+  it("a replaced owner's append is fenced, even if the next owner has already dropped those journal entries", async () => {
     const location = freshIn(server().url)
     const former = await takeOver(location)
     pauseBefore('insertMany', 'logs', async () => {

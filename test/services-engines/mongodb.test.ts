@@ -36,7 +36,7 @@ describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
       }),
     )
 
-    it('[STORE-23] retries a call that failed because the driver connected with the previous password', async () => {
+    it('[STORE-23] the MongoDB engine retries a call that failed because the driver connected with the previous password', async () => {
       const admin = new MongoClient(server().url)
       onTestFinished(() => admin.close())
       let password = 'first'

@@ -47,7 +47,7 @@ for (const service of ['redis', 'valkey'] as const)
       }),
     )
 
-    it('[STORE-23] treats credentials without a colon as the user name when a function provides the password', async () => {
+    it('[STORE-23] the Redis engine treats URL credentials without a colon as the user name if a function provides the password', async () => {
       const engine = oneShardOf(redisEngine({ password: () => PASSWORD }))
       await expect(engine.open(freshIn(as('guest', server().url)))).rejects.toThrow(/lacks a right/)
     })

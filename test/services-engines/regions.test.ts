@@ -36,7 +36,7 @@ for (const [service, isInstalled, ...settings] of SERVERS)
       expect(found.map((bytes) => value.equals(bytes!))).toEqual([true, true, true])
     })
 
-    it('[BACKUP-3] the engine accepts a restored backup, and no client is admitted until the peers have reported ended sessions', () =>
+    it('[BACKUP-3] a backup restores into the engine, and no client is admitted until the peers have reported ended sessions', () =>
       restoreInto(freshIn(server().url)))
 
     it.runIf(EVERYTHING)("[CLI-11] the engine's URL works as the --location of CLI commands", () =>

@@ -19,7 +19,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
   })
   afterAll(() => server?.[Symbol.asyncDispose]())
 
-  it('connects over TLS and over a Unix socket', async () => {
+  it('the PostgreSQL engine connects over TLS and over a Unix socket', async () => {
     const certificate = encodeURIComponent(`${server.directory}/root.crt`)
     const host = `localhost:${server.port}`
     expect(await use(server.url)).toBe(1)
@@ -33,7 +33,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     expect(await use(other.replace('verify-full', 'verify-ca'))).toBe(5)
   })
 
-  it('[STORE-21] checks the certificate against the IP address, even if the driver does not pass that address to TLS', async () => {
+  it('[STORE-21] the engine checks the certificate against the IP address, even if the driver does not pass it to TLS', async () => {
     const search = `?sslmode=verify-full&sslrootcert=${encodeURIComponent(`${server.directory}/root.crt`)}`
     const [options] = transportsOf(parseLocation(server.at({ search })), '127.0.0.1')
     const socket = createConnection(Number(server.port), '127.0.0.1')
@@ -44,7 +44,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     await expect(once(connectSecurely({ socket, ...options }), 'secureConnect')).rejects.toThrow('IP: 127.0.0.1')
   })
 
-  it('keeps each region in its own schema, and creates the schema if the role is allowed to', async () => {
+  it('the PostgreSQL engine keeps each region in its own schema, and creates the schema if the role is allowed to', async () => {
     await server.execute(
       `create role app login password '${server.password}'`,
       'create schema "Its ""own"" one" authorization app',
@@ -55,7 +55,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     await expect(connect(server.at({ username: 'app', ...schema('newer') }))).rejects.toThrow(/lacks a right/)
   })
 
-  it('[STORE-20] works with a single connection per process', async () => {
+  it('[STORE-20] the PostgreSQL engine works with a single connection per process', async () => {
     await server.execute(
       `create role small login password '${server.password}' connection limit 1`,
       'create schema small authorization small',
@@ -63,7 +63,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     expect(await use(server.at({ username: 'small', search: '?schema=small' }))).toBe(1)
   })
 
-  it('[STORE-20] releases a shard that failed to open', async () => {
+  it('[STORE-20] the PostgreSQL engine releases a shard that failed to open', async () => {
     const location = server.at({ search: '?prefix=broken_' })
     const [a, b] = [await connect(location, 'a'), await connect(location, 'b')]
     await server.execute('alter table broken_journal rename to away')
@@ -74,7 +74,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     await Promise.all([a.close(), b.close()])
   })
 
-  it('finds journal heads without index scans, even after VACUUM FULL has moved their rows', async () => {
+  it('the engine finds the journal heads without index scans, even after VACUUM FULL has moved their rows', async () => {
     const region = await connect(server.at({ search: '?prefix=hint_&application_name=hint' }))
     const shards = [(await region.open(0))!, (await region.open(1))!]
     const append = (some: typeof shards) =>
@@ -89,7 +89,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     expect(await server.query('select count(*) from hint_journal group by shard order by shard')).toBe('50\n100')
   })
 
-  it('spreads a region over several locations, and rejects them in another order', async () => {
+  it('the PostgreSQL engine spreads a region over several locations, and rejects them in another order', async () => {
     const both = ['one', 'two'].map((schema) => server.at({ search: `?schema=${schema}` }))
     const [a, b] = [await connect(both.join(','), 'a'), await connect(both.join(','), 'b')]
     expect(a.shards).toBe(4)
@@ -105,7 +105,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     await expect(connect(both[0]!)).rejects.toThrow(/created as 1 of 2/)
   })
 
-  it('keeps a confirmed entry through a crash, even if the server has synchronous_commit=off', async () => {
+  it('the PostgreSQL engine keeps a confirmed entry through a crash, even if the server has synchronous_commit=off', async () => {
     await using careless = await PostgresServer.start('-c synchronous_commit=off -c wal_writer_delay=10000')
     const region = await connect(careless.url)
     const shard = (await region.open(0))!
@@ -119,7 +119,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     expect(await use(careless.url)).toBe(3)
   })
 
-  it('refuses a server with fsync=off', async () => {
+  it('the PostgreSQL engine refuses a server with fsync=off', async () => {
     await using careless = await PostgresServer.start('-c fsync=off')
     const error: unknown = await connect(careless.url).catch((reason: unknown) => reason)
     expect(isSojournError(error, 'STORE_FAILED')).toBe(true)

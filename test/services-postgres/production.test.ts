@@ -63,7 +63,7 @@ it('[README-1] the production page shows the whole app of examples/production, i
 })
 
 it.skipIf(!(await hasPostgres()))(
-  '[EXAMPLE-1] [PROC-2] [SAFE-1] two instances of the production example start without a warning, restart under load without a failed request, and serve a restored backup',
+  '[EXAMPLE-1] [PROC-2] [SAFE-1] two instances of the production example restart under load without a failed request, and serve a restored backup',
   async () => {
     await using postgres = await PostgresServer.start()
     const { env, printed, start, send, sojourn } = await deploy(postgres.url)

@@ -28,7 +28,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
   const open = (prefix: string) =>
     openRegion({ region: 'eu', location: location(prefix), secret: SECRET, processes: { host: '127.0.0.1' } })
 
-  it('[MOVE-2] [MOVE-4] moves in from a directory, splits its shards, and moves out again while serving writes', async () => {
+  it('[MOVE-2] [MOVE-4] a region moves from a directory into PostgreSQL and out again while it serves writes', async () => {
     const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
     onTestFinished(() => rm(root, { recursive: true, force: true }))
     const common = { region: 'eu', secret: SECRET, processes: { host: '127.0.0.1' } }
@@ -57,7 +57,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     await expect(open('moving')).rejects.toThrow(`the region has moved to ${last}`)
   })
 
-  it('[MOVE-11] can undo a move only when no process runs at the new location', async () => {
+  it('[MOVE-11] a move into PostgreSQL can be undone only when no process runs at the new location', async () => {
     const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
     onTestFinished(() => rm(root, { recursive: true, force: true }))
     const before = { region: 'eu', location: root, secret: SECRET, processes: { host: '127.0.0.1' } }
@@ -73,13 +73,13 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     expect((await again.get(id))?.data).toEqual({ n: 1 })
   })
 
-  it("[PACK-5] runs the example in the package's README", async () => {
+  it('[PACK-5] the example in the README of the PostgreSQL package runs', async () => {
     const [snippet] = snippetsOf(readFileSync(join(ROOT, 'packages/engines/README.md'), 'utf8'))
     await using running = await runSnippet(snippet!, { ports: { 5432: server.port }, env: { SOJOURN_SECRET: SECRET } })
     expect({ code: await running.ended(), output: running.output() }).toEqual({ code: 0, output: "{ user: 'ada' }\n" })
   })
 
-  it('[EVENT-1] lets the next shard owner deliver pending events from an encrypted journal', async () => {
+  it('[EVENT-1] the next shard owner delivers pending events from an encrypted journal in PostgreSQL', async () => {
     const delivered = new Map<string, string>()
     const member = async (send: EventSink['send']) => {
       const region = await openRegion({
@@ -104,7 +104,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     )
   })
 
-  it('[EVENT-6] replays all events from a time before its first start, even after a checkpoint', async () => {
+  it('[EVENT-6] a region in PostgreSQL replays all events from a time before its first start, even after a checkpoint', async () => {
     const options = {
       region: 'eu',
       location: location('replay'),
@@ -121,7 +121,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     expect(events.map(({ event }) => event.type)).toEqual(['sojourn.session.created'])
   })
 
-  it('[TLS-1] encrypts calls between its processes with the certificate that its links use', async () => {
+  it('[TLS-1] a region in PostgreSQL encrypts calls between its processes with the certificate that its links use', async () => {
     await using certificates = await CertificateDirectory.open()
     const tls = await certificates.issue('eu', { hosts: ['eu.sessions.example.net'] })
     const member = (options: Partial<RegionOptions>) =>
@@ -139,7 +139,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     await expect(plain.get(id)).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) })
   })
 
-  it('[PROC-20] names the address of a process that cannot be reached', async () => {
+  it('[PROC-20] a region in PostgreSQL names the address of a process that cannot be reached', async () => {
     const options = { region: 'eu', location: location('far'), secret: SECRET, shards: 1 }
     // Another program listens there.
     const advertise = `127.0.0.1:${server.port}`
@@ -149,7 +149,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     await expect(other.get(id)).rejects.toThrow(new RegExp(`${advertise} runs shard 0.*processes.advertise`))
   })
 
-  it('[STORE-1] keeps its sessions when processes join, leave and crash', async () => {
+  it('[STORE-1] a region in PostgreSQL keeps its sessions when processes join, leave and crash', async () => {
     const crashing = `
       import { openRegion } from 'sojourn/region'
       const options = { region: 'eu', secret: '${SECRET}', processes: { host: '127.0.0.1' } }

@@ -131,8 +131,8 @@ const ENDINGS: readonly ((session: object, random: Seeded) => string[][])[] = [
   ],
 ]
 
-describe.skipIf(!(await hasService('redis')))('[KEYS-6] Sojourn replies exactly as Redis does', () => {
-  it('for glob patterns in KEYS', async () => {
+describe.skipIf(!(await hasService('redis')))('[KEYS-6] comparison with Redis', () => {
+  it('Sojourn replies exactly as Redis does for glob patterns in KEYS', async () => {
     await using service = await startService('redis')
     const redis = new RawClient(Number(new URL(service.url).port))
     await redis.call('MSET', ...WORDS.KEY!.flatMap((key) => [key, 1]))
@@ -142,7 +142,7 @@ describe.skipIf(!(await hasService('redis')))('[KEYS-6] Sojourn replies exactly 
       )
   })
 
-  it(`for commands on several connections (SOJOURN_SEED=${SEED})`, async () => {
+  it(`Sojourn replies exactly as Redis does for commands on several connections (SOJOURN_SEED=${SEED})`, async () => {
     await using service = await startService('redis')
     const pool = await openPool(service.url, {})
     const random = seeded(SEED)
@@ -157,40 +157,46 @@ describe.skipIf(!(await hasService('redis')))('[KEYS-6] Sojourn replies exactly 
     ['each command on any connection of a pool', 'sess:', {}],
     ['each on one connection, as in PHP', 'PHPREDIS_SESSION:', {}],
     ['each on one connection, with merged keys', 'sess:', MERGE],
-  ])(`for whole requests with logouts, %s (SOJOURN_SEED=${SEED})`, async (kind, prefix, flags) => {
-    await using service = await startService('redis')
-    const pool = await openPool(service.url, flags)
-    const random = seeded(SEED)
-    const any = () => pool[random.below(POOL_SIZE)]!
-    for (let round = 0; round < runs(1_500); round++) {
-      const [key, first] = [prefix + random.below(2), any()]
-      const session = JSON.parse(String((await first('GET', key)) || '{}'))
-      for (const [name, , ...args] of ENDINGS[random.below(ENDINGS.length)]!(session, random))
-        await (kind.includes('pool') ? any() : first)(name!, key, ...args)
-    }
-  })
+  ])(
+    `Sojourn replies exactly as Redis does for whole requests with logouts, %s (SOJOURN_SEED=${SEED})`,
+    async (kind, prefix, flags) => {
+      await using service = await startService('redis')
+      const pool = await openPool(service.url, flags)
+      const random = seeded(SEED)
+      const any = () => pool[random.below(POOL_SIZE)]!
+      for (let round = 0; round < runs(1_500); round++) {
+        const [key, first] = [prefix + random.below(2), any()]
+        const session = JSON.parse(String((await first('GET', key)) || '{}'))
+        for (const [name, , ...args] of ENDINGS[random.below(ENDINGS.length)]!(session, random))
+          await (kind.includes('pool') ? any() : first)(name!, key, ...args)
+      }
+    },
+  )
 
   it.each([
     [2, {}],
     [3, MERGE],
-  ])(`for pipelines in RESP%i, with %j (SOJOURN_SEED=${SEED})`, async (version, flags) => {
-    await using service = await startService('redis')
-    const clients = [
-      await redisOf(await serveProtocols({ ...FLAGS, ...flags }), TOKENS.admin),
-      new RawClient(Number(new URL(service.url).port)),
-    ]
-    for (const client of clients) await client.call('HELLO', version)
-    const random = seeded(SEED + version)
-    for (let round = 0; round < runs(30); round++) {
-      const commands = Array.from({ length: PIPELINE }, () => redisCommands(random)).flat()
-      const [ours, theirs] = clients.map((client) =>
-        Promise.all(
-          commands.map(async (words) => [JSON.stringify(words), comparable(words, await client.call(...words))]),
-        ),
-      )
-      expect(await ours).toEqual(await theirs)
-    }
-  })
+  ])(
+    `Sojourn replies exactly as Redis does for pipelines in RESP%i, with %j (SOJOURN_SEED=${SEED})`,
+    async (version, flags) => {
+      await using service = await startService('redis')
+      const clients = [
+        await redisOf(await serveProtocols({ ...FLAGS, ...flags }), TOKENS.admin),
+        new RawClient(Number(new URL(service.url).port)),
+      ]
+      for (const client of clients) await client.call('HELLO', version)
+      const random = seeded(SEED + version)
+      for (let round = 0; round < runs(30); round++) {
+        const commands = Array.from({ length: PIPELINE }, () => redisCommands(random)).flat()
+        const [ours, theirs] = clients.map((client) =>
+          Promise.all(
+            commands.map(async (words) => [JSON.stringify(words), comparable(words, await client.call(...words))]),
+          ),
+        )
+        expect(await ours).toEqual(await theirs)
+      }
+    },
+  )
 })
 
 /** Memcached pads a number that gets shorter, so counters have their own key, which only arithmetic reads. */
@@ -211,8 +217,8 @@ const drawPacket = (random: Seeded): Packet => {
   return { opcode: Number.parseInt(opcode!, 16), opaque: random.below(1_000), key, extras, value }
 }
 
-describe.skipIf(!(await hasService('memcached')))('[KEYS-6] Sojourn replies exactly as Memcached does', () => {
-  it(`in the text and meta protocols (SOJOURN_SEED=${SEED})`, async () => {
+describe.skipIf(!(await hasService('memcached')))('[KEYS-6] comparison with Memcached', () => {
+  it(`Sojourn replies exactly as Memcached does in the text and meta protocols (SOJOURN_SEED=${SEED})`, async () => {
     await using service = await startService('memcached')
     const clients = [await memcachedOf(await serveProtocols(FLAGS)), new RawClient(Number(new URL(service.url).port))]
     const random = seeded(SEED)
@@ -231,7 +237,7 @@ describe.skipIf(!(await hasService('memcached')))('[KEYS-6] Sojourn replies exac
     }
   })
 
-  it(`in the binary protocol (SOJOURN_SEED=${SEED})`, async () => {
+  it(`Sojourn replies exactly as Memcached does in the binary protocol (SOJOURN_SEED=${SEED})`, async () => {
     await using service = await startService('memcached')
     const server = await serveProtocols({ ...FLAGS, 'memcached.dangerouslyAllowAnyone': 'true' })
     const clients = [await portOf(server, 'memcached'), Number(new URL(service.url).port)].map(
@@ -251,7 +257,7 @@ describe.skipIf(!(await hasService('memcached')))('[KEYS-6] Sojourn replies exac
     }
   })
 
-  it('in the memccapable suite, run with an admin token', async () => {
+  it('Sojourn replies exactly as Memcached does in the memccapable suite, run with an admin token', async () => {
     const port = await portOf(await serveProtocols(), 'memcached')
     const token = TOKENS.admin
     const logins = {

@@ -20,7 +20,7 @@ describe.skipIf(!(await hasPostgres()))('the archive in PostgreSQL', () => {
 
   archiveCases(async () => server.at({ search: `prefix=a${++archives}_` }))
 
-  it('[ARCHIVE-1] keeps confirmed entries through a crash, in the schema that its URL names', async () => {
+  it('[ARCHIVE-1] the PostgreSQL archive keeps confirmed entries through a crash, in the schema that its URL names', async () => {
     await server.execute('create schema "Audit log"')
     const to = server.at({ search: 'schema=Audit%20log' })
     const sink = await opened(archiveSink({ to }))
@@ -34,7 +34,7 @@ describe.skipIf(!(await hasPostgres()))('the archive in PostgreSQL', () => {
     expect(await archive.forget('ada').finally(archive.close)).toBe(5_002)
   })
 
-  it('[README-1] accepts the SQL queries shown in docs/events.md', async () => {
+  it('[README-1] the PostgreSQL archive accepts the SQL queries shown in docs/events.md', async () => {
     await opened(archiveSink({ to: server.url }))
     const page = readFileSync(join(ROOT, 'docs/events.md'), 'utf8')
     const queries = [...page.matchAll(/```sql\n([^`]*)```/g)].map(([, sql]) => sql!)

@@ -55,7 +55,7 @@ describe.skipIf(!(await hasService('nats')))('the NATS sink', () => {
   }
   describeSink('[SINK-1] contract', newPlace, { describe, test })
 
-  it('[SINK-1] stores a repeated event once, and rejects one that is too large', async () => {
+  it('[SINK-1] the NATS sink stores a repeated event once, and rejects one that is too large', async () => {
     const sink = await opened(natsSink({ url: server.url }))
     const large = sampleEvent(2, { data: { device: 'x'.repeat(2 ** 20) } })
     await sink.send([sampleEvent(1)])
@@ -69,7 +69,7 @@ describe.skipIf(!(await hasService('nats')))('the NATS sink', () => {
     expect(stored).toEqual([['sojourn.session.ended', sampleEvent(1).id]])
   })
 
-  it('[SINK-1] fails if no stream takes the subject, or if TLS is requested and the server has none', async () => {
+  it('[SINK-1] the NATS sink fails if no stream takes the subject, or if TLS is requested and the server has none', async () => {
     const sink = await opened(sinkFromUrl(`${server.url}/nowhere?create=false`))
     await expect(sink.send([sampleEvent(1)])).rejects.toThrow('no stream takes the subject nowhere.ended')
     await expect(opened(sinkFromUrl(`${server.url}?tls`))).rejects.toThrow(/tls/i)
@@ -81,7 +81,7 @@ describe.skipIf(!(await hasService('nats')))('the NATS sink', () => {
     ['localhost', 'DNS:localhost', true],
     ['localhost', 'IP:127.0.0.1', false],
   ])(
-    '[SINK-1] accepts only a certificate that names the dialed host: %s with a certificate for %s gives %s',
+    '[SINK-1] the NATS sink accepts only a certificate for the dialed host: %s with a certificate for %s gives %s',
     async (host, name, isTaken) => {
       const directory = await mkdtemp(join(tmpdir(), 'sojourn-nats-'))
       onTestFinished(() => rm(directory, { recursive: true }))
@@ -121,7 +121,7 @@ describe.skipIf(!(await hasService('rabbitmq')))('the RabbitMQ sink', () => {
   }
   describeSink('[SINK-1] contract', newPlace, { describe, test })
 
-  it('[SINK-1] does not count an event as delivered if it is routed to no queue', async () => {
+  it('[SINK-1] the RabbitMQ sink does not count an event as delivered if it is routed to no queue', async () => {
     const send = async (query: string) =>
       (await opened(sinkFromUrl(`${server.url}/%2F?${query}`))).send([sampleEvent(1)])
     await expect(send('create=false')).rejects.toThrow("no exchange 'sojourn'")
@@ -129,7 +129,7 @@ describe.skipIf(!(await hasService('rabbitmq')))('the RabbitMQ sink', () => {
     expect(await send('unroutable=reject')).toMatchObject([{ id: sampleEvent(1).id }])
   })
 
-  it("[SINK-4] verifies the broker's certificate", async () => {
+  it("[SINK-4] the RabbitMQ sink verifies the broker's certificate", async () => {
     const { url, caFile } = await behindTls(server.url)
     await expect(opened(rabbitmqSink({ url, tls: true }))).rejects.toThrow(/certificate/)
     expect(

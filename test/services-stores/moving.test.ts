@@ -84,7 +84,7 @@ describe.each([
   ['connect-mongo', await hasService('mongod'), mongodb],
 ] as const)('migrating from %s', (_, isInstalled, start) => {
   it.runIf(isInstalled)(
-    '[EXPR-15] [CLI-10] moves sessions on first use or by a bulk import, and does not revive a logout',
+    '[EXPR-15] [CLI-10] sessions move from the previous store on first use or by a bulk import, and a logout stays final',
     async () => {
       await using former = await start()
       const [first, second] = [await loggedIn(former.store), await loggedIn(former.store)]

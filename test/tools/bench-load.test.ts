@@ -29,7 +29,7 @@ const counter = (): RequestListener => {
 const visit = (browser: Browser, ports: number[], writes = 1) => browse({ browsers: [browser], ports, writes }, 0)
 
 describe('[BENCH-2] a simulated user of the benchmarks', () => {
-  it('sends the latest value of each cookie', async () => {
+  it('a simulated user sends the latest value of each cookie', async () => {
     const given = [['id=1; Path=/; HttpOnly', 'other=a=b'], ['id=2'], [], ['other=; Max-Age=0'], []]
     const sent: unknown[] = []
     const port = await serve(({ headers }, response) => {
@@ -40,29 +40,32 @@ describe('[BENCH-2] a simulated user of the benchmarks', () => {
     expect(sent).toEqual([undefined, 'id=1; other=a=b', 'id=2; other=a=b', 'id=2; other=a=b', 'id=2'])
   })
 
-  it.each([0, 1])('alternates between workers, and notices one that lacks a write (writes: %d)', async (writes) => {
-    const ports = [await serve(counter()), await serve(counter())]
-    const browser = newBrowser()
-    expect(flawless(await visit(browser, ports)).latencies).toHaveLength(1)
-    const second = await visit(browser, ports, writes)
-    expect(() => flawless(second)).toThrow('1 of 1 answers showed a stale or lost session')
-  })
+  it.each([0, 1])(
+    'a simulated user alternates between workers, and notices one that lacks a write (writes: %d)',
+    async (writes) => {
+      const ports = [await serve(counter()), await serve(counter())]
+      const browser = newBrowser()
+      expect(flawless(await visit(browser, ports)).latencies).toHaveLength(1)
+      const second = await visit(browser, ports, writes)
+      expect(() => flawless(second)).toThrow('1 of 1 answers showed a stale or lost session')
+    },
+  )
 
-  it('counts an error as a failure, not as a fast answer', async () => {
+  it('a simulated user counts an error as a failure, not as a fast answer', async () => {
     const port = await serve((_, response) => response.writeHead(503, { 'content-length': 2 }).end('{}'))
     const traffic = await visit(newBrowser(), [port])
     expect(traffic.latencies).toEqual([])
     expect(() => flawless(traffic)).toThrow('503')
   })
 
-  it('waits for the last byte, which express-session holds back until it has saved', async () => {
+  it('a simulated user waits for the last byte, which express-session holds back until it has saved', async () => {
     const port = await serve((_, response) => response.writeHead(200, { 'content-length': 12 }).write('{"views":1}'))
     await expect(newBrowser(50).write(port)).rejects.toThrow('no answer within 50 ms')
   })
 })
 
 describe('[BENCH-2] the network of the benchmarks', () => {
-  it('delays both directions, and cuts off only one region', async () => {
+  it("the benchmarks' network delays both directions, and cuts off only one region", async () => {
     const network = new Network()
     onTestFinished(() => network.close())
     const port = await serve(counter())

@@ -11,24 +11,24 @@ const results = savedResults()
 const resultOf = (name: string): Result => results.find(({ suite }) => suite === name)!
 
 describe('[BENCH-1] the benchmark pages', () => {
-  it.each(PAGES)('match bench/results (if not, run node bench/dist/readme.js): %s', (page) => {
+  it.each(PAGES)('the benchmark pages match bench/results (if not, run node bench/dist/readme.js): %s', (page) => {
     const { text } = readSource(page)
     expect(text).toContain('<!-- figures: ')
     expect(text).toBe(fill(text, results))
   })
 
-  it('have the table of each suite, and a figure in each headline', () => {
+  it('the benchmark pages have a table for each suite, and a figure in each headline', () => {
     for (const suite of SUITE_NAMES) expect(readSource('bench/README.md').text).toContain(`<!-- figures: ${suite} -->`)
     expect(fill('<!-- figures: headlines -->\n<!-- /figures -->', results)).not.toContain('–')
   })
 
-  it('name the suites that were measured at another commit', () => {
+  it('the benchmark pages name the suites that were measured at another commit', () => {
     const first = results[0]!
     const origin = showOrigin([first, { ...first, suite: 'server', commit: 'abcdef1' }])
     expect(origin).toMatch(/figures of process are from .* figures of server are from .*abcdef1/)
   })
 
-  it('show a loss as a ratio below one, and a missing figure as a dash', () => {
+  it('the benchmark pages show a loss as a ratio below one, and a missing figure as a dash', () => {
     const rows = [{ name: 'writes', unit: '/s', values: { theirs: 20_040, ours: 5_010 } }] as const
     expect(showTable({ columns: ['theirs', 'ours', 'skipped'], rows })).toMatch(
       /20,000\/s \| 5,010\/s \(0\.25×\) \| +– \|/,
@@ -43,13 +43,13 @@ describe('[BENCH-1] the benchmark pages', () => {
     [16_009, 'B', '16 kB'],
     [275e6, 'B', '275 MB'],
     [Number.NaN, 'B', '–'],
-  ] as const)('round a figure and scale its unit: %s %s is shown as %s', (value, unit, shown) =>
+  ] as const)('the benchmark pages round a figure and scale its unit: %s %s is shown as %s', (value, unit, shown) =>
     expect(showFigure(value, unit)).toBe(shown),
   )
 })
 
 describe('[BENCH-1] the benchmark targets', () => {
-  it('all refer to figures in the saved results', () => {
+  it('all benchmark targets refer to figures in the saved results', () => {
     const own = TARGETS.filter((target) => !('to' in target && target.to === BESIDE))
     expect(own.filter((target) => judge(target, resultOf(target.suite)).outcome === 'not measured')).toEqual([])
   })
@@ -61,15 +61,18 @@ describe('[BENCH-1] the benchmark targets', () => {
     [{ maxRatio: 0.5, to: BESIDE }, 'reached'],
     [{ maxRatio: 0.4, to: BESIDE }, 'missed'],
     [{ max: 29, unit: 'ms' }, 'missed'],
-  ] as const)('are judged as reached, missed or not measured by their bounds: %j is %s', (bound, outcome) => {
-    const rows = [{ name: 'row', unit: 'ms', values: { ours: 30, theirs: 20, [BESIDE]: 60 } }] as const
-    const target = { suite: 'process', row: 'row', column: 'ours', ...bound } as const
-    expect(judge(target, { ...resultOf('process'), rows }).outcome).toBe(outcome)
-  })
+  ] as const)(
+    'a benchmark target counts as reached, missed or not measured according to its bounds: %j is %s',
+    (bound, outcome) => {
+      const rows = [{ name: 'row', unit: 'ms', values: { ours: 30, theirs: 20, [BESIDE]: 60 } }] as const
+      const target = { suite: 'process', row: 'row', column: 'ours', ...bound } as const
+      expect(judge(target, { ...resultOf('process'), rows }).outcome).toBe(outcome)
+    },
+  )
 })
 
 describe('the arguments of the benchmarks', () => {
-  it('accept former suite names, and warn with their replacements', () => {
+  it('the benchmarks accept former suite names, with a warning that names the new ones', () => {
     const warnings: string[] = []
     const { suites } = readArguments(['--only', 'throughput, workers,lag,cpu'], (text) => warnings.push(text))
     expect(suites).toEqual(['process', 'workers', 'regions'])
@@ -81,7 +84,7 @@ describe('the arguments of the benchmarks', () => {
     ['--only worker', 'The suites are process, workers'],
     ['--patience long', 'Give a number of seconds'],
     ['--beside docs', 'npm run build'],
-  ])('are refused with the reason if invalid: %s', (line, reason) =>
+  ])('the benchmarks refuse invalid arguments with the reason: %s', (line, reason) =>
     expect(() => readArguments(line.split(' '), () => {})).toThrow(reason),
   )
 })

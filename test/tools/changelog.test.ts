@@ -13,32 +13,32 @@ const CHANGESET = `---
 It also does that.
 `
 
-describe('[RELEASE-1] a release', () => {
-  it('moves the unreleased notes and all changesets under the new version', () => {
+describe('[RELEASE-1] the changelog at a release', () => {
+  it('a release moves the unreleased notes and all changesets under the new version', () => {
     const before = '# Changelog\n\n## Unreleased\n\n- One.\n- Two.\n\n## 0.1.0\n\nThe first version.\n'
     expect(released(before, [noteOf(CHANGESET), '- Four.'], '0.2.0')).toBe(
       '# Changelog\n\n## Unreleased\n\n## 0.2.0\n\n- One.\n- Two.\n- `SojournStore` does this.\n  It also does that.\n- Four.\n\n## 0.1.0\n\nThe first version.\n',
     )
   })
 
-  it('adds the changesets to the New section, above the upgrade steps', () => {
+  it('a release adds the changesets to the New section, above the upgrade steps', () => {
     const before = '# Changelog\n\n## Unreleased\n\n### New\n\n- One.\n\n### Upgrading\n\n1. Back up.\n'
     expect(released(before, ['Two.'], '0.2.0')).toBe(
       '# Changelog\n\n## Unreleased\n\n## 0.2.0\n\n### New\n\n- One.\n- Two.\n\n### Upgrading\n\n1. Back up.\n',
     )
   })
 
-  it('works without existing notes or an earlier version', () => {
+  it('a release works without existing notes or an earlier version', () => {
     expect(released('# Changelog\n\n## Unreleased\n', ['Note.'], '0.2.0')).toBe(
       '# Changelog\n\n## Unreleased\n\n## 0.2.0\n\n- Note.\n',
     )
   })
 
-  it('rejects a changelog without an Unreleased heading', () => {
+  it('a release rejects a changelog without an Unreleased heading', () => {
     expect(() => released('# Changelog\n', ['Note.'], '0.2.0')).toThrow('Unreleased')
   })
 
-  it('keeps every line of the existing changelog', () => {
+  it('a release keeps every line of the existing changelog', () => {
     const changelog = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8')
     const after = released(changelog, ['Note.'], '9.9.9')
     expect(after.split('\n').filter((line) => line !== '')).toEqual(

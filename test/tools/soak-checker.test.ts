@@ -21,7 +21,7 @@ const visit = () => {
 }
 
 describe('[NEM-2] the checker of the soak test', () => {
-  it('allows another region to lag, but not to go back to an older state', () => {
+  it('the soak checker allows another region to lag, but not to go back to an older state', () => {
     const { ledger, answer } = visit()
     expect(answer('eu', ['tea', 'jam'], { add: 'jam' })).toBe('')
     expect(answer('us', GUEST) + answer('us', ['tea'])).toBe('')
@@ -32,7 +32,7 @@ describe('[NEM-2] the checker of the soak test', () => {
     expect(answer('us', GUEST)).toBe('[GUAR-2] a live session is gone')
   })
 
-  it('allows an unanswered request to take effect late, but only once', () => {
+  it('the soak checker allows an unanswered request to take effect late, but only once', () => {
     const { ledger, answer } = visit()
     ledger.begin('eu', 1, { add: 'jam' })
     ledger.begin('eu', 1, { remove: 'tea' })
@@ -41,7 +41,7 @@ describe('[NEM-2] the checker of the soak test', () => {
     expect(answer('eu', ['tea', 'jam'])).toBe('[GUAR-2] the removed tea is back')
   })
 
-  it("allows overlapping requests to miss each other's writes, but not a later request", () => {
+  it("the soak checker allows overlapping requests to miss each other's writes, but not a later request", () => {
     const { ledger, answer } = visit()
     const slow = ledger.begin('eu', 1, { add: 'jam' })
     expect(answer('eu', ['tea', 'oil'], { add: 'oil' })).toBe('')
@@ -49,7 +49,7 @@ describe('[NEM-2] the checker of the soak test', () => {
     expect(answer('eu', ['tea', 'jam'])).toBe('[KEEP-1] oil is lost')
   })
 
-  it('detects an undone logout, in its own region and in one that has already seen it', () => {
+  it('the soak checker detects an undone logout, in its own region and in one that has already seen it', () => {
     const { ledger, answer } = visit()
     answer('us', ['tea'])
     ledger.beginLogout('eu')()
@@ -57,20 +57,20 @@ describe('[NEM-2] the checker of the soak test', () => {
     for (const region of ['eu', 'us']) expect(answer(region, ['tea'])).toMatch(/^\[END-1\]/)
   })
 
-  it('detects the data of another user', () => {
+  it("the soak checker detects a response with another user's data", () => {
     const { ledger, answer } = visit()
     expect(answer('eu', ['tea', 'gin'])).toBe('[WEB-6] nobody has added gin')
     expect(ledger.begin('eu', 1)({ user: 'bob', cart: [] }, 1)).toEqual(['[WEB-6] ada sees the session of bob'])
   })
 
-  it('allows a session to expire only after the idle timeout since its last change', () => {
+  it('the soak checker allows a session to expire only after the idle timeout since its last change', () => {
     const { answer } = visit()
     answer('eu', ['tea', 'jam'], { add: 'jam' }, 500)
     expect(answer('eu', GUEST, {}, IDLE_MS + 499)).toBe('[GUAR-2] a live session is gone')
     expect(answer('eu', GUEST, {}, IDLE_MS + 500)).toBe('')
   })
 
-  it('distinguishes a leak from a filling cache and from noise', () => {
+  it('the soak checker distinguishes a leak from a filling cache and from noise', () => {
     const over = (of: (minute: number) => number) => Array.from({ length: 120 }, (_, minute) => of(minute))
     const noise = (minute: number) => (minute * 7) % 5
     expect(grows(over((minute) => 35 + minute / 10 + noise(minute)))).toBe(true)

@@ -10,8 +10,8 @@ const file = (path: string, status: string, ...tests: string[]): FileReport => (
   assertionResults: tests.map((each, index) => ({ status: each, fullName: `case ${index}` })),
 })
 
-describe('[CI-1] a test run', () => {
-  it('ends with a summary of passed and skipped tests, and counts a file that did not load as failed', () => {
+describe('[CI-1] the test runner', () => {
+  it('a test run ends with a summary of passed and skipped tests, and counts a file that did not load as failed', () => {
     const files = [
       file('test/services-sinks/kafka.test.ts', 'passed', 'passed', 'skipped', 'skipped', 'skipped'),
       file('packages/core/test/unit/a.test.ts', 'failed', 'passed', 'failed'),
@@ -40,7 +40,7 @@ install kafka  SKIPPED        3
 2 passed, 2 failed, 3 skipped`)
   })
 
-  it('of `npm run test:all` has a part for every folder of tests', () => {
+  it('`npm run test:all` runs every test file', () => {
     const filters = Object.values(PARTS).flatMap(({ commands }) => commands.join(' ').split(' '))
     const isRun = (path: string) => filters.some((filter) => filter.startsWith('test/') && path.includes(filter))
     expect(testFiles('.test.ts').filter((path) => !isRun(path))).toEqual([])

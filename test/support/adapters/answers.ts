@@ -29,7 +29,7 @@ export const change = (path: string, session: object): void => {
  * writes more than a session holds
  */
 export const describeAnswers = (name: string, start: StartApp, answers: Record<string, number>): void => {
-  describe(`${name}: the session is saved before the response is sent`, () => {
+  describe(`${name}: the order of save and response`, () => {
     let regions: Awaited<ReturnType<typeof openRegions<'eu'>>>
     let app: Awaited<ReturnType<StartApp>>
 
@@ -42,16 +42,19 @@ export const describeAnswers = (name: string, start: StartApp, answers: Record<s
       await regions?.close()
     })
 
-    it.each(Object.entries({ '/login?name=ada': 200, ...answers }))('for a request to %s', async (path, status) => {
-      for (const method of path.startsWith('/login') ? ['HEAD', 'GET'] : ['GET']) {
-        const response = await fetch(app.url + path, { method, redirect: 'manual' })
-        const cookies = response.headers.getSetCookie()
-        expect([response.status, cookies.length]).toEqual([status, path.startsWith('/large') ? 0 : 1])
-        if (path.startsWith('/large')) return
-        const [cookie = ''] = cookies[0]!.split(';')
-        const next = (await (await fetch(app.url, { headers: { cookie } })).json()) as { before: object }
-        expect(next.before).toEqual({ user: 'ada' })
-      }
-    })
+    it.each(Object.entries({ '/login?name=ada': 200, ...answers }))(
+      'the session is saved before the response to %s is sent',
+      async (path, status) => {
+        for (const method of path.startsWith('/login') ? ['HEAD', 'GET'] : ['GET']) {
+          const response = await fetch(app.url + path, { method, redirect: 'manual' })
+          const cookies = response.headers.getSetCookie()
+          expect([response.status, cookies.length]).toEqual([status, path.startsWith('/large') ? 0 : 1])
+          if (path.startsWith('/large')) return
+          const [cookie = ''] = cookies[0]!.split(';')
+          const next = (await (await fetch(app.url, { headers: { cookie } })).json()) as { before: object }
+          expect(next.before).toEqual({ user: 'ada' })
+        }
+      },
+    )
   })
 }

@@ -6,7 +6,7 @@ import { buildProject, startProject, type Versions } from './project.js'
 export const describeExample = async (folder: string, versions: Versions): Promise<void> => {
   const project = await buildProject(`examples/${folder}`, versions)
   describe.skipIf(!project)(`[EXAMPLE-1] examples/${folder}`, () => {
-    it('shows on the next page what the form added', async () => {
+    it('the example shows on the next page what its form added', async () => {
       const { url, stop } = await startProject(project!)
       try {
         const page = await (await fetch(url)).text()

@@ -161,7 +161,8 @@ export const describeProject = async (
   files?: Files,
 ): Promise<void> => {
   const project = await buildProject(`test/frameworks/${folder}`, versions, files)
-  if (project === undefined) describe.skip(name, () => it('keeps the contract', () => {}))
+  if (project === undefined)
+    describe.skip(name, () => it('the framework passes the contract tests of session middleware', () => {}))
   else
     describeFramework(name, async (sessions) => {
       const listener = await listenForClients({ replica: sessions as Replica, tokens: ANYBODY, listen: { port: 0 } })

@@ -51,7 +51,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     )
   })
 
-  it('[ARCHIVE-1] the archive stores ended states that follow a gap, and a full end event even after one without details', async () => {
+  it('[ARCHIVE-1] the archive stores the states of ended sessions after a gap, and a full end event after one without details', async () => {
     const { sink, days } = await start()
     const type = 'sojourn.session.state'
     await sink.send([endOn(1, {}, { type: 'sojourn.session.gap' }), endOn(2, { state: 'live' }, { type })])
