@@ -4,14 +4,15 @@ import { expect, it } from 'vitest'
 
 it('[DEMO-8] ten thousand random clicks lose no write in Sojourn, but many in the last-write-wins store', async () => {
   const world = await ShopWorld.open(4711)
-  const { sojourn, blob, writes } = world
+  const { sojourn, blob } = world
   for (let click = 0; click < 10_000; click++) {
     await world.clickAtRandom()
     expect(sojourn.lost).toBe(0)
   }
   await world.play([...REPAIRS, QUIET_MS])
-  expect(new Set(writes.map((write) => sojourn.verdictOn(write)))).toEqual(new Set(['kept', 'logout won']))
+  const acknowledged = [...sojourn.fates.keys()]
+  expect(new Set(acknowledged.map((write) => sojourn.verdictOn(write)))).toEqual(new Set(['kept', 'logout won']))
   expect([sojourn.agrees, blob.agrees]).toEqual([true, true])
-  expect(writes.length).toBeGreaterThan(5_000)
+  expect(acknowledged.length).toBeGreaterThan(5_000)
   expect(blob.lost).toBeGreaterThan(500)
 }, 900_000)

@@ -68,6 +68,12 @@ describe('the simulation behind the demo page', () => {
     ])
   })
 
+  it('[DEMO-8] a restarted shop refuses a second login, and shows the one that it has missed', async () => {
+    const { sojourn, writes } = await played(['us.stop', 'ap.login', 500, 'us.start', 'us.login'])
+    expect(sojourn.verdictOn(writes.at(-1)!)).toBe('refused')
+    expect([sojourn.lost, sojourn.shownIn('us').cart]).toEqual([0, []])
+  })
+
   it('[DEMO-8] the demo merges a full cart over the slowest links before its simulation pauses', async () => {
     const apart = LINKS.flatMap((link): Click[] => [`${link}.400`, `${link}.cut`])
     const orders = Array<Click>(MAX_CART_LINES + 5).fill('eu.tea')

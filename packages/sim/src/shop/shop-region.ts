@@ -2,6 +2,7 @@
  * One region of the demo page's shop: a real replica on a simulated machine. It reads each session after every commit,
  * and reports the result to the ledger, which counts lost writes.
  */
+import { isSojournError } from '@sojourn/core'
 import { openReplica, type Replica, sessionKey } from '@sojourn/replica'
 import { Disk } from '../machine/disk.js'
 import { type HostMachine, SimulatedProcess } from '../machine/host.js'
@@ -88,11 +89,16 @@ export class ShopRegion {
     const { replica } = this.#running!
     const app = createShop(replica, this.#cookies.idOf(write.session))
     this.#sessionBeingWritten = write.session
-    if (write.action === 'login') await app.logIn()
-    else if (write.action === 'logout') await app.logOut()
-    else await app.add({ order: write.number, product: write.action })
+    try {
+      if (write.action === 'login') await app.logIn()
+      else if (write.action === 'logout') await app.logOut()
+      else await app.add({ order: write.number, product: write.action })
+      this.#ledger.recordAcknowledgement(write)
+    } catch (error) {
+      // A region that has just started asks its peers first, and may learn of a login or logout that the shop missed.
+      if (!isSojournError(error, 'SESSION_EXISTS') && !isSojournError(error, 'SESSION_NOT_FOUND')) throw error
+    }
     this.#sessionBeingWritten = undefined
-    this.#ledger.recordAcknowledgement(write)
     await this.#read(replica, write.session)
   }
 
