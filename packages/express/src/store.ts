@@ -36,7 +36,6 @@ import session, { type Session, type SessionData } from 'express-session'
 import { type CallbackOptions, pollForChange, ResultDelivery, type StoreCallback } from './answers.js'
 import { capKoaCookie, isCookieExpired, toStoredCookie } from './cookie.js'
 import { useDictionaryMode } from './dictionary-mode.js'
-import { findKoaContext, type KoaCall } from './koa-call.js'
 import { CookieLifetimes } from './lifetimes.js'
 import { StoreLocks } from './locks.js'
 import {
@@ -439,3 +438,17 @@ export class SojournStore extends session.Store {
 }
 
 const noop = () => {}
+
+/** The argument that koa-session passes in place of a callback: options with the request's context. */
+interface KoaCall {
+  readonly ctx?: object
+}
+
+/** Returns the Koa context in the arguments of a store call, or undefined for other middleware. */
+const findKoaContext = (...args: readonly unknown[]): object | undefined => {
+  for (const arg of args) {
+    const ctx = typeof arg === 'object' && arg !== null ? (arg as KoaCall).ctx : undefined
+    if (typeof ctx === 'object' && ctx !== null) return ctx
+  }
+  return undefined
+}

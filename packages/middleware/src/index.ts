@@ -18,7 +18,7 @@ export { formerSessions } from './former-sessions.js'
 export { addCookies, answerFailure, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
 export { type Lockable, runLocked, sessionEnded } from './lockable.js'
-export { SessionMiddleware, withStatus } from './middleware.js'
+export { isUpgrade, SessionMiddleware, withStatus } from './middleware.js'
 export { openOnce, SESSIONS_RULE, type SessionsOption } from './opening.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {
@@ -68,4 +68,3 @@ export {
   type Tracked,
   writeTracked,
 } from './tracking.js'
-export { isUpgrade } from './upgrade.js'

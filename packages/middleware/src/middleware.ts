@@ -6,6 +6,7 @@ import { types } from 'node:util'
 import {
   andThen,
   type Data,
+  headerOf,
   httpStatusOf,
   isPositionToken,
   isSojournError,
@@ -27,7 +28,6 @@ import { RequestLock } from './request-lock.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
 import { type RequestSessionState, VISITOR } from './request-session-state.js'
 import { getSession, type ResilientSessions } from './sessions.js'
-import { isUpgrade } from './upgrade.js'
 
 /** The request property that holds the cookie name of the middleware that has handled the request. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
@@ -180,3 +180,10 @@ export const withStatus = (error: unknown): unknown => {
   const status = { value: httpStatusOf(error.code), configurable: true, writable: true }
   return Object.defineProperties(error, { status, statusCode: status, expose: { ...status, value: false } })
 }
+
+/**
+ * Recognizes a WebSocket handshake. Its connection stays open and no response ends it, so it must not take a lock.
+ * Node.js sets `upgrade` to false if it serves the request normally, whatever its headers ask for.
+ */
+export const isUpgrade = (request: IncomingRequest & { readonly upgrade?: boolean }): boolean =>
+  request.method === 'GET' && (request.upgrade ?? /^websocket$/i.test(headerOf(request.headers, 'upgrade') ?? ''))

@@ -9,6 +9,7 @@ import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
 import { describeLosses, Healing } from './agreement/healing.js'
 import { QuorumReads } from './agreement/quorum-reads.js'
+import type { RepairCause } from './agreement/record-repair.js'
 import { RecordRepair } from './agreement/record-repair.js'
 import { WriteQuorum } from './agreement/write-quorum.js'
 import { Conflicts } from './conflicts.js'
@@ -27,7 +28,6 @@ import { Reaper } from './reaper.js'
 import { AutomaticEnds } from './subjects/automatic-ends.js'
 import { Logins } from './subjects/logins.js'
 import { Subjects } from './subjects/subjects.js'
-import { newTotals } from './totals.js'
 
 export class Runtime {
   readonly settings: ReplicaSettings
@@ -412,3 +412,14 @@ export class Runtime {
     await this.store.close()
   }
 }
+
+/** The counters that a replica reports as `status().totals`. */
+const newTotals = () => ({
+  commits: 0,
+  refused: {} as Record<string, number>,
+  repaired: { read: 0, digest: 0, corrupt: 0 } as Record<RepairCause, number>,
+  refusedItems: 0,
+  catchUps: 0,
+  fullCatchUps: 0,
+  corrupt: 0,
+})

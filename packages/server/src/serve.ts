@@ -2,11 +2,14 @@
  * Runs a region as a server, for `sojourn serve`. This is the composition root: it creates the server's components
  * ("parts": the region, membership, listeners, reloader and logs), connects them, and defines their start order.
  */
+
+import type { Transport } from '@sojourn/core/internal'
 import { type Clock, sleep, systemClock, VERSION } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { forgetRestored, isRestored } from '@sojourn/region'
 import { reportOf } from '@sojourn/region/admin'
 import { type ClientListener, listenForClients, Tokens } from '@sojourn/region/clients'
+import { webSocketTransport } from '@sojourn/replica'
 import { IN_MEMORY, makePrivateDirectory } from '@sojourn/store'
 import type { AdminStatus } from '@sojourn/wire'
 import { ActivityPart } from './activity/part.js'
@@ -14,10 +17,10 @@ import { listenForAdmin } from './admin/listener.js'
 import { type ListenerName, loadAllCertificates, logCertificates, regionHostResolver } from './certificates.js'
 import { acceptedTokens, ClientGate, drainMsOf } from './client-gate.js'
 import type { Config } from './config/load.js'
+import type { ServerSettings } from './config/schema.js'
 import { type DataPaths, dataPathsIn } from './data-paths.js'
 import type { HttpListener } from './http-listener.js'
 import { IdentityPart } from './identity/part.js'
-import { linkTransport } from './link-transport.js'
 import type { Logger } from './log.js'
 import { LogThrottle } from './log-throttle.js'
 import { MembershipPart } from './members/membership.js'
@@ -402,3 +405,20 @@ class Server {
     }
   }
 }
+
+/**
+ * Creates the WebSocket transport for the links between regions. The same port also serves the HTTP requests with which
+ * regions exchange their member lists.
+ */
+const linkTransport = (settings: ServerSettings, tls: TlsFiles, membership: MembershipPart, clock: Clock): Transport =>
+  webSocketTransport(clock, {
+    name: 'links',
+    option: 'links.port',
+    allowedOrigins: settings.links.allowedOrigins,
+    createServer: (options, handler) =>
+      tls.createServer(options, (request, response) => {
+        if (!membership.handle(request, response)) handler(request, response)
+      }),
+    tls,
+    hostOf: regionHostResolver(settings),
+  })

@@ -4,7 +4,6 @@ import type { RunningServer } from '@sojourn/server'
 import { type ConfigInput, loadConfig, openLog, unknownVariables } from '@sojourn/server/parts'
 import { EXIT, exitCodeOfError, exitCodeOfSignal } from '../exit-codes.js'
 import { ENDS_WITH_PARENT, NON_SETTING_VARIABLES, type ParentMessage } from '../flags/settings-flags.js'
-import { logWarnings } from './process-warnings.js'
 
 /** Starts the server, and resolves once its store is open. A signal stops it later. @throws the errors of `serve` */
 export const runServer = async (input: ConfigInput): Promise<void> => {
@@ -68,4 +67,21 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
   runningServer = server
   // A signal arrived while the store was opening.
   if (isStopRequested) stop()
+}
+
+/** Returns the codes and types that `--disable-warning` options name. */
+const parseDisabledWarnings = (options: string): string[] =>
+  [...options.matchAll(/--disable-warning[= ]"?([^\s"]+)/g)].map(([, name]) => name!)
+
+/** Sends Node.js process warnings to the server's log, so that no plain text appears among its JSON lines. */
+const logWarnings = (log: ReturnType<typeof openLog>, env: NodeJS.ProcessEnv): void => {
+  // Find the default listener of Node.js, which prints warnings. With `--no-warnings` there is none.
+  const defaultListener = process.listeners('warning').find(({ name }) => name === 'onWarning')
+  if (defaultListener === undefined) return
+  process.off('warning', defaultListener)
+  const disabled = parseDisabledWarnings([env.NODE_OPTIONS, ...process.execArgv].join(' '))
+  process.on('warning', ({ name, code = '', message }: Error & { readonly code?: string }) => {
+    if (!disabled.includes(name) && !disabled.includes(code))
+      log.warn({ type: name, ...(code && { code }) }, '%s', message)
+  })
 }

@@ -14,7 +14,6 @@ import { isAtConnectionLimit, isTransient } from './failure.js'
 import { PostgresLeases } from './leases.js'
 import { describeServers, type PostgresLocation } from './location.js'
 import type { PostgresSettings } from './options.js'
-import { packByteStrings } from './packed.js'
 import { findRegion, prepareTables } from './schema.js'
 import { PostgresSession } from './session.js'
 import { JOURNAL_PART, ROWS_PART, type Statement, type Statements, statementsFor } from './statements.js'
@@ -217,4 +216,25 @@ const toColumnParameters = (rows: readonly unknown[][], appends: readonly Append
   const { bytes, starts, sizes } = packByteStrings(appends.map((append) => append.bytes))
   const columns = rows[0]!.map((_, column) => rows.map((row) => row[column]))
   return [...columns, starts, sizes, bytes]
+}
+
+interface PackedBytes {
+  readonly bytes: Uint8Array
+  /** The offset of each byte string, counted from 1 as in SQL. */
+  readonly starts: readonly number[]
+  readonly sizes: readonly number[]
+}
+
+/**
+ * Packs many byte strings into one query parameter, which the SQL splits again with `substring`. A `bytea[]` parameter
+ * would be sent as text, which takes the server twice as long.
+ */
+const packByteStrings = (byteStrings: readonly Uint8Array[]): PackedBytes => {
+  let end = 1
+  const sizes = byteStrings.map(({ length }) => length)
+  const starts = sizes.map((size) => {
+    end += size
+    return end - size
+  })
+  return { bytes: Buffer.concat(byteStrings), starts, sizes }
 }

@@ -53,7 +53,7 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
       returning head.shard, head.number, head.ctid as hint, given.start, given.size),
     entry as (insert into ${journal} select shard, number, substring($8::bytea from start for size) from step)
     select shard, hint from step`,
-  /** Deletes the rows with the keys $5, and upserts the keys and values that are packed into $6 (see `packed.ts`). */
+  /** Deletes the rows with the keys $5, and upserts the keys and values that are packed into $6 (see `database.ts`). */
   write: `with step as (
       update ${heads} set number = number + 1, last = $4
       where shard = $1 and part = ${ROWS_PART} and run = $2 and number = $3 returning shard),

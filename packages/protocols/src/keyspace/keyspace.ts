@@ -2,12 +2,13 @@
  * Presents a region's sessions as the keys of a Redis or Memcached server (ADR 33). A server has one `Keyspace`, which
  * holds the state that all its connections share, whatever their protocol.
  */
+
+import type { MaybePromise } from '@sojourn/core/internal'
 import { type Clock, type Random, readOptions, systemClock, systemRandom } from '@sojourn/core/internal'
 import { KEYSPACE_OPTIONS, type KeyspaceSettings } from '../options.js'
-import type { EntryStore } from './entry.js'
+import type { EntryStore, Key } from './entry.js'
 import { Generations, type KeySessions } from './generations.js'
 import { type Matcher, matchAnyOf } from './glob.js'
-import { KeyOrder } from './key-order.js'
 import { Listing } from './listing.js'
 import { createLockStore } from './locks.js'
 import type { AskKeyOwner } from './owners.js'
@@ -80,5 +81,23 @@ export class Keyspace {
   /** Returns the time on the clock by which sessions expire. */
   now(): number {
     return this.sessions.now?.() ?? this.clock.now()
+  }
+}
+
+/** Serializes the commands for each key across all connections of a server. Different keys run concurrently. */
+class KeyOrder {
+  /** The last unfinished command of each key. A command queues for all its keys at once, so it cannot deadlock. */
+  readonly #lastCommands = new Map<string, Promise<void>>()
+
+  run<T>(keys: readonly Key[], command: () => MaybePromise<T>): MaybePromise<T> {
+    const isBusy = this.#lastCommands.size > 0 && keys.some(({ id }) => this.#lastCommands.has(id))
+    const result = isBusy ? Promise.all(keys.map(({ id }) => this.#lastCommands.get(id))).then(command) : command()
+    if (!(result instanceof Promise)) return result
+    const release = () => {
+      for (const { id } of keys) if (this.#lastCommands.get(id) === done) this.#lastCommands.delete(id)
+    }
+    const done = result.then(release, release)
+    for (const { id } of keys) this.#lastCommands.set(id, done)
+    return result
   }
 }

@@ -15,10 +15,10 @@ import { hostRegion, type Region } from '@sojourn/region'
 import { Meter, type ProcessState, WholeRegion } from '@sojourn/region/admin'
 import type { Config } from '../config/load.js'
 import { readLocation } from '../config/secrets.js'
+import { eventOptions } from '../config/sinks.js'
 import { dataPathsIn } from '../data-paths.js'
 import type { Logger } from '../log.js'
 import { createLoggingEngine } from '../replica-log.js'
-import { replicaOptions } from '../replica-options.js'
 import { SERVER_SHARD_CALLS, type ServerCalls, type ServerRegion } from './server-calls.js'
 
 export interface OpenedRegion {
@@ -102,4 +102,35 @@ export const openServerRegion = async ({
     now: () => region.now(),
   })
   return { region, meter, wholeRegion, sessions }
+}
+
+/**
+ * Converts a server's settings to the options of its region, except location, peers and ports.
+ * @throws INVALID_OPTION if the key ring cannot be read
+ */
+const replicaOptions = ({ settings, from, secret, acceptedSecret, subjectKey, readKeys }: Config) => {
+  const encryption = readKeys()
+  const { region, links, reuse, consistency, fsync, erasureInterval, maxClockSkew, purgeGrace, limits } = settings
+  const { heartbeat, timeout, maxReconnectDelay, digestInterval, maxVersion } = links
+  // The config loader has already applied the profile's timeouts.
+  const { profile: _, ...session } = settings.session
+  return {
+    region,
+    ...(links.port !== undefined && { listen: { host: links.host, port: links.port } }),
+    ...(secret !== undefined && { secret }),
+    ...(acceptedSecret !== undefined && { acceptedSecret }),
+    ...(subjectKey !== undefined && { subjectKey }),
+    reuse,
+    ...(encryption !== undefined && { encryption }),
+    session,
+    consistency,
+    fsync,
+    maxFormat: settings.maxFormat,
+    erasureInterval,
+    maxClockSkew,
+    purgeGrace,
+    ...eventOptions(settings, from),
+    links: { heartbeat, timeout, maxReconnectDelay, digestInterval, maxVersion },
+    limits,
+  }
 }

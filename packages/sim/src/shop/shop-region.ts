@@ -2,6 +2,8 @@
  * One region of the demo page's shop: a real replica on a simulated machine. It reads each session after every commit,
  * and reports the result to the ledger, which counts lost writes.
  */
+
+import type { SessionApi } from '@sojourn/core'
 import { isSojournError } from '@sojourn/core'
 import { openReplica, type Replica, sessionKey } from '@sojourn/replica'
 import { Disk } from '../machine/disk.js'
@@ -9,8 +11,7 @@ import { type HostMachine, SimulatedProcess } from '../machine/host.js'
 import type { Prng } from '../machine/prng.js'
 import { linkOptions } from '../regions/region.js'
 import { REGIONS, type RegionName } from './clicks.js'
-import type { Ledger, ShopWrite } from './ledger.js'
-import { createShop } from './shop-app.js'
+import type { CartLine, Ledger, ShopWrite } from './ledger.js'
 
 /** The session ids, which the shops share as a browser's cookie would. */
 export class Cookies {
@@ -108,3 +109,19 @@ export class ShopRegion {
     this.#ledger.recordRead(this.#machine.name, session, found && (found.data.cart ?? []), this.#machine.time.now)
   }
 }
+
+/** The calls that a shop of the demo makes on its region, for one session. */
+const createShop = (sessions: SessionApi, id: string) => ({
+  logIn: () => sessions.create({}, { id }),
+  add: (line: CartLine) =>
+    sessions.update(
+      id,
+      (data) => {
+        data.cart ??= []
+        data.cart.push(line)
+      },
+      { merge: ['/cart'] },
+    ),
+  show: () => sessions.get<{ cart?: CartLine[] }>(id),
+  logOut: () => sessions.end(id, { reason: 'logout' }),
+})
