@@ -86,7 +86,10 @@ it('[CLI-10] `sojourn import` reports a missing target and an unreachable source
   })
 
   const strange = await sojourn(['import', 'mongodb', '-', '--dry-run'], {}, 'shop:hidden@db\n')
-  expect(strange).toMatchObject({ code: 2, stderr: expect.stringContaining('the address is none of this database') })
+  expect(strange).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('the address is not a URL for this type of database'),
+  })
   expect(strange.stderr).not.toContain('hidden')
 
   const away = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')

@@ -12,17 +12,17 @@ import { createProcessOutput, exitOnClosedPipe } from './terminal/output.js'
 
 const HELP_FOOTER = `
 Exit codes:
-  0    The command is done.
-  1    The command is done, and the answer is no: no such session or region, regions that differ or do not hold an end yet, sessions that cannot be imported.
-  2    Settings or arguments are wrong.
+  0    Success.
+  1    Negative result: no such session or region, regions differ or have not confirmed a logout, or sessions cannot be imported.
+  2    Invalid settings or arguments.
   3    A store could not be opened, a file could not be written, or a backup is damaged or needs a key that was not given.
   4    The server cannot listen on an address.
   5    A region or another store could not be reached, refused the token, or answered with an error.
-  7    The regions of \`sojourn dev\` ended by themselves.
-  70   Sojourn has a bug.
+  7    The regions of \`sojourn dev\` stopped unexpectedly.
+  70   Internal error (a bug in Sojourn).
 
-Commands take tokens from SOJOURN_TOKEN or --token-file, never from a flag. NO_COLOR and FORCE_COLOR decide about colours.
-\`sojourn <command> --help\` shows the rest.
+Tokens are read from SOJOURN_TOKEN or --token-file, never from a flag. NO_COLOR and FORCE_COLOR control coloured output.
+Run \`sojourn <command> --help\` for details on a command.
 `
 
 /** Matches a session id that starts with a dash, as one in 64 does, in the current or the former format. */

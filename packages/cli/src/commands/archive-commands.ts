@@ -16,13 +16,13 @@ import { readSubject } from './session-commands.js'
 
 const FLAGS = {
   ...CONFIG_FLAG,
-  archive: textFlag({ about: 'The archive, if it is not `archive.to` of the settings [SOJOURN_ARCHIVE_TO]' }, '<url>'),
-  subject: secretFlag({ about: 'The user. Without a value, it is read from standard input' }, 'subject'),
+  archive: textFlag({ about: 'The archive URL, overriding the `archive.to` setting [SOJOURN_ARCHIVE_TO]' }, '<url>'),
+  subject: secretFlag({ about: 'The user. Omit the value to read it from standard input' }, 'subject'),
   ...JSON_FLAG,
 }
 
 const timeFlag = (about: string): Flag<Date | undefined> => ({
-  about: `${about}: a date, a time in RFC 3339, or an age such as 7d`,
+  about: `${about}: a date, an RFC 3339 time, or an age such as 7d`,
   placeholder: '<time>',
   read(text, name) {
     if (typeof text !== 'string') return undefined
@@ -46,17 +46,17 @@ const toTableRow = ({ time, type, reason, subject, handle, region, device }: Arc
 
 const find = command({
   name: 'find',
-  about: 'List archived sessions, the latest first',
+  about: 'List archived sessions, newest first',
   flags: {
     ...FLAGS,
     handle: handleFlag({ about: 'Only this session' }),
-    since: timeFlag('Only sessions that ended at or after this'),
-    until: timeFlag('Only sessions that ended before this'),
-    limit: countFlag({ about: 'The most entries to list', default: '100' }, 50_000),
+    since: timeFlag('Only sessions that ended at or after this time'),
+    until: timeFlag('Only sessions that ended before this time'),
+    limit: countFlag({ about: 'The maximum number of entries to list', default: '100' }, 50_000),
   },
   example: {
     line: 'sojourn archive find --subject ada --since 30d -c sojourn.yaml',
-    does: 'The command lists when and why her sessions ended',
+    does: 'Show when and why the sessions of user ada ended in the last 30 days',
   },
   async run(invocation) {
     const { flags, input, out } = invocation
@@ -88,7 +88,7 @@ const forget = command({
   flags: FLAGS,
   example: {
     line: 'sojourn archive forget --subject ada -c sojourn.yaml',
-    does: 'Her entries are deleted, and her logins up to now will not be archived',
+    does: 'Delete the entries of user ada, and keep her earlier logins from being archived later',
   },
   async run(invocation) {
     const { flags, input, out } = invocation

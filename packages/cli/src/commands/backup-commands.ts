@@ -15,15 +15,17 @@ export const backup = adminCommand({
   flags: {
     ...QUIET_FLAG,
     ageRecipient: repeatedTextFlag(
-      { about: 'A public key of age: only its identity opens the backup. The flag can be given several times' },
+      {
+        about: 'Encrypt the backup to this age public key. Only the matching identity can decrypt it. Can be repeated',
+      },
       '<age1…>',
     ),
-    ageRecipientsFile: repeatedTextFlag({ about: 'A file of such keys, one a line', files: 'file' }, '<file>'),
-    skipCorrupt: switchFlag('Leave out corrupt records, instead of failing. If one is a logout, a restore may undo it'),
+    ageRecipientsFile: repeatedTextFlag({ about: 'A file of age public keys, one per line', files: 'file' }, '<file>'),
+    skipCorrupt: switchFlag('Skip corrupt records instead of failing. A restore may then undo a skipped logout'),
   },
   example: {
     line: 'sojourn backup eu.backup',
-    does: 'The command copies the region, reads the file back, and then gives it its name',
+    does: 'Copy the region to a temporary file, verify it, and rename it to eu.backup',
   },
   async run({ args, flags, out }, [client]) {
     const recipients = await AgeRecipients.load(flags.ageRecipient, flags.ageRecipientsFile)
@@ -41,16 +43,19 @@ export const backup = adminCommand({
 export const restoreCommand = command({
   name: 'restore',
   about: 'Restore a stopped region from a backup, or from a Kafka topic',
-  arguments: [{ name: 'file', about: 'A backup that `sojourn backup` wrote', files: 'file', isOptional: true }],
+  arguments: [{ name: 'file', about: 'A file written by `sojourn backup`', files: 'file', isOptional: true }],
   flags: {
     ...CONFIG_FLAG,
-    from: textFlag({ about: 'A Kafka topic with records, instead of a file: kafka://broker:9092/sessions' }, '<url>'),
+    from: textFlag(
+      { about: 'Read records from a Kafka topic instead of a file: kafka://broker:9092/sessions' },
+      '<url>',
+    ),
     shards: textFlag(
-      { about: 'The number of shards, as in the other regions. Default: that of the backup [SOJOURN_SHARDS]' },
+      { about: 'The number of shards, which must match the other regions. Default: as in the backup [SOJOURN_SHARDS]' },
       '<number>',
     ),
     region: textFlag(
-      { about: 'The region to restore, if it is not the region of the backup [SOJOURN_REGION]' },
+      { about: 'The region to restore. Default: the region that was backed up [SOJOURN_REGION]' },
       '<name>',
     ),
     data: SETTING_FLAGS.data!,
@@ -63,13 +68,13 @@ export const restoreCommand = command({
     ),
     locationFile: SETTING_FLAGS.locationFile!,
     dangerouslyServeAtOnce: switchFlag(
-      'For a region without peers: let it open at once, although sessions that ended since the backup are live again',
+      'Let a region without peers open immediately, even though this revives sessions that ended after the backup',
     ),
     encryptionKeysFile: SETTING_FLAGS.encryptionKeysFile!,
     encryptionActive: SETTING_FLAGS.encryptionActive!,
-    fromRegion: textFlag({ about: 'The region of the backup, if it is not the region of the settings' }, '<name>'),
+    fromRegion: textFlag({ about: 'The region that was backed up, if it differs from the configured one' }, '<name>'),
     ageIdentity: repeatedTextFlag(
-      { about: 'A file of age identities, for a backup that is encrypted to one of their recipients', files: 'file' },
+      { about: 'A file of age identities (private keys) to decrypt the backup with', files: 'file' },
       '<file>',
     ),
     ...JSON_FLAG,
@@ -77,7 +82,7 @@ export const restoreCommand = command({
   },
   example: {
     line: 'sojourn restore eu.backup --data ./sojourn-data',
-    does: 'The region has the sessions of the backup at its next start',
+    does: 'Restore the backup into ./sojourn-data, ready for the next start of the region',
   },
   async run({ args, flags, env, out }) {
     const { nextStepText, readBackupRegion, restore } = await import('../backup/restore.js')

@@ -17,10 +17,10 @@ const FIRST_SAMPLES_WAIT_MS = 3_500
 
 export const activity = adminCommand({
   name: 'activity',
-  about: 'Show rate and latency by call, memory and disk',
+  about: 'Show call rates, latencies, memory and disk usage',
   flags: {},
-  example: { line: 'sojourn activity', does: 'A table shows each call that the region answered in the last minute' },
-  helpFooter: '\nAn app measures its calls from the first question on, so the first table covers three seconds.',
+  example: { line: 'sojourn activity', does: 'List each type of call that the region answered in the last minute' },
+  helpFooter: '\nAn app only starts measuring when it is first queried, so the first table covers three seconds.',
   async run({ flags, out }, [client]) {
     let answer = await client.ask('activity', {})
     if (answer.samples.length === 0 && (flags.location || flags.locationFile))
@@ -33,9 +33,9 @@ export const activity = adminCommand({
 
 export const history = command({
   name: 'history',
-  about: 'Compare a day of sessions with last week',
+  about: 'Compare a day of session counts with last week',
   flags: ADMIN_FLAGS,
-  example: { line: 'sojourn history', does: 'A table shows live, created, ended and expired sessions of 24 hours' },
+  example: { line: 'sojourn history', does: 'Show live, created, ended and expired sessions over the last 24 hours' },
   async run({ flags, env, out }) {
     const answer = await adminClientsOf({ flags, env })[0].ask('history', {})
     if (flags.json) out.json(answer)
@@ -51,7 +51,7 @@ export const webConsole = command({
   about: 'Serve the console for a region inside an app',
   flags: {
     ...LOCATION_FLAGS,
-    port: countFlag({ about: 'The port on 127.0.0.1 (default: a free one)' }, 65_535),
+    port: countFlag({ about: 'The port to listen on at 127.0.0.1 (default: any free port)' }, 65_535),
     showData: textFlag({ about: 'The fields of session data to show, such as /cart,/locale' }, '<pointers>'),
     caFile,
     certFile,
@@ -59,7 +59,7 @@ export const webConsole = command({
   },
   example: {
     line: 'sojourn console --location ./data/eu',
-    does: 'The command prints a link that signs in once, and serves the console until Ctrl-C',
+    does: 'Print a one-time sign-in link, and serve the console until Ctrl-C',
   },
   run: (invocation) =>
     withLocationClients(invocation, async (clients) => {
@@ -86,6 +86,6 @@ export const inspect = adminCommand({
   about: 'Show a session by its handle, or why it ended',
   arguments: [{ name: 'handle', about: 'The handle of the session, from `sojourn sessions` or an event' }],
   flags: {},
-  example: { line: 'sojourn inspect "$HANDLE"', does: 'The command says when and why the session ended or expired' },
+  example: { line: 'sojourn inspect "$HANDLE"', does: 'Show when and why the session ended or expired' },
   run: ({ args, flags, out }, [client]) => inspectSession(client, args[0]!.trim().toLowerCase(), flags.json, out),
 })

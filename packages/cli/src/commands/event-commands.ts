@@ -4,7 +4,7 @@ import { adminCommand } from './admin-command.js'
 import type { CommandGroup } from './command.js'
 import { snapshot } from './snapshot-command.js'
 
-const FROM_HELP = 'The position of an event, a time such as 2026-12-24T18:00:00Z, a duration ago such as 15m, or start'
+const FROM_HELP = 'Where to begin: an event position, a time such as 2026-12-24T18:00:00Z, an age such as 15m, or start'
 const TYPES_FLAG = {
   types: textFlag({ about: 'Only these types, separated by commas, such as ended,expired' }, '<types>'),
 }
@@ -13,7 +13,10 @@ const tail = adminCommand({
   name: 'tail',
   about: 'Show events as they happen',
   flags: { from: textFlag({ about: FROM_HELP, default: 'now' }, '<position|time>'), ...TYPES_FLAG },
-  example: { line: 'sojourn events tail --types elevated,ended', does: 'A line appears for each login and each end' },
+  example: {
+    line: 'sojourn events tail --types elevated,ended',
+    does: 'Print a line for each login and each ended session',
+  },
   async run({ flags, out }, [client]) {
     const { tailEvents } = await import('../operations/events.js')
     return tailEvents(client, flags, out)
@@ -26,14 +29,14 @@ const replay = adminCommand({
   flags: {
     from: textFlag({ about: FROM_HELP }, '<position|time>'),
     sink: textFlag(
-      { about: "The name of one of the server's sinks, or the URL of another (default: standard output)" },
+      { about: "The name of one of the server's sinks, or a sink URL (default: standard output)" },
       '<name|url>',
     ),
     ...TYPES_FLAG,
   },
   example: {
     line: 'sojourn events replay --from 2h --sink kafka',
-    does: 'The sink named kafka gets the events of the last two hours again, with the same ids',
+    does: 'Resend the last two hours of events, with their original ids, to the sink named kafka',
   },
   async run({ flags, out }, [client]) {
     const { replayEvents } = await import('../operations/events.js')
@@ -43,6 +46,6 @@ const replay = adminCommand({
 
 export const events: CommandGroup = {
   name: 'events',
-  about: 'Watch and replay the events of sessions',
+  about: 'Watch and replay session events',
   commands: [tail, replay, snapshot],
 }

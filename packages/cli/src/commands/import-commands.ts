@@ -12,7 +12,9 @@ import { argumentOrStdin } from '../terminal/standard-input.js'
 import { command, type Invocation } from './command.js'
 
 const SUBJECT_FLAG = textFlag(
-  { about: 'A JSON pointer to the id of the user in the data, such as /passport/user, for logging out everywhere' },
+  {
+    about: 'A JSON pointer to the user id in the session data, such as /passport/user. Enables logging out everywhere',
+  },
   '<pointer>',
 )
 
@@ -28,23 +30,23 @@ const FLAGS = {
     },
   },
   idleTimeout: durationFlag({
-    about: 'How long a session without an expiry lives until its next use. Default: session.idleTimeout',
+    about: 'The idle timeout for sessions that have no expiry. Default: session.idleTimeout',
   }),
-  dryRun: switchFlag('Read, check and count the sessions, and write nothing'),
+  dryRun: switchFlag('Read, check and count the sessions without writing anything'),
   ...JSON_FLAG,
   ...QUIET_FLAG,
 }
 
 const HELP_FOOTER = `
-With --subject and --location, set SOJOURN_SUBJECT_KEY to the subjectKey of the app.
-Each session keeps its id, so that its cookie stays valid, its data, and its remaining lifetime.
-Sessions that Sojourn has already are not overwritten, and those that have ended there stay ended. So the command can run again.
-It ends with 1 if some sessions cannot be imported.`
+With --subject and --location, set SOJOURN_SUBJECT_KEY to the app's subjectKey.
+Sessions keep their ids, data and remaining lifetimes, so existing cookies stay valid.
+The import is safe to rerun: it does not overwrite sessions that are already in Sojourn, or revive those that ended there.
+Exits with 1 if any session cannot be imported.`
 
 const MAX_ADDRESS_CHARS = 4_096
 const ADDRESS_ARGUMENT = {
   name: 'address',
-  about: 'The address of the database, or - to read it from standard input, because other users can read arguments',
+  about: 'The database URL, or - to read it from standard input, which hides it from other users',
 }
 
 /**
@@ -55,9 +57,13 @@ const readAddress = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, 
   const expected = { description: 'address', option: 'address', maxChars: MAX_ADDRESS_CHARS }
   const address = await argumentOrStdin(args[0]!, input, expected)
   if (protocol.test(address)) return address
-  throw new SojournError('INVALID_OPTION', 'the address is none of this database. `--help` shows an example', {
-    option: 'address',
-  })
+  throw new SojournError(
+    'INVALID_OPTION',
+    'the address is not a URL for this type of database. `--help` shows an example',
+    {
+      option: 'address',
+    },
+  )
 }
 
 /** Imports from a source into the target that the flags name, and closes both. */
@@ -85,12 +91,12 @@ const runImport = async (
 
 const redis = command({
   name: 'redis',
-  about: 'Import the sessions of connect-redis, or of another store with a key for each session',
+  about: 'Import sessions from connect-redis, or another store with one key per session',
   arguments: [ADDRESS_ARGUMENT],
-  flags: { prefix: textFlag({ about: 'What the keys begin with, before the id', default: 'sess:' }), ...FLAGS },
+  flags: { prefix: textFlag({ about: 'The key prefix before the session id', default: 'sess:' }), ...FLAGS },
   example: {
     line: 'sojourn import redis redis://127.0.0.1:6379 --url ws://127.0.0.1:7401',
-    does: 'The server has all sessions of Redis, which keeps its own',
+    does: 'Copy all sessions from Redis to the server, leaving Redis unchanged',
   },
   helpFooter: HELP_FOOTER,
   run: async (invocation) =>
@@ -102,12 +108,12 @@ const redis = command({
 
 const postgres = command({
   name: 'postgres',
-  about: 'Import the sessions of connect-pg-simple',
+  about: 'Import sessions from connect-pg-simple',
   arguments: [ADDRESS_ARGUMENT],
-  flags: { table: textFlag({ about: 'The table, if need be with its schema', default: 'session' }), ...FLAGS },
+  flags: { table: textFlag({ about: 'The table name, optionally with its schema', default: 'session' }), ...FLAGS },
   example: {
     line: 'sojourn import postgres postgres://127.0.0.1/shop --dry-run',
-    does: 'The command says how many sessions it can import, and what is wrong with the others',
+    does: 'Report how many sessions can be imported, and why the rest cannot',
   },
   helpFooter: HELP_FOOTER,
   run: async (invocation) =>
@@ -116,12 +122,12 @@ const postgres = command({
 
 const mongodb = command({
   name: 'mongodb',
-  about: 'Import the sessions of connect-mongo',
+  about: 'Import sessions from connect-mongo',
   arguments: [ADDRESS_ARGUMENT],
   flags: { collection: textFlag({ about: 'The collection', default: 'sessions' }), ...FLAGS },
   example: {
     line: 'sojourn import mongodb mongodb://127.0.0.1/shop --location ./data/eu --region eu',
-    does: 'The app that opens this directory has all sessions of the database',
+    does: 'Copy all sessions from MongoDB to the data directory of an app',
   },
   helpFooter: HELP_FOOTER,
   run: async (invocation) =>
@@ -133,21 +139,21 @@ const mongodb = command({
 
 const jsonl = command({
   name: 'jsonl',
-  about: 'Import sessions from a file with a JSON object in each line',
-  arguments: [{ name: 'file', about: 'The file, also with gzip, or - for standard input', files: 'file' }],
+  about: 'Import sessions from a file with one JSON object per line',
+  arguments: [{ name: 'file', about: 'The file to read (plain or gzipped), or - for standard input', files: 'file' }],
   flags: FLAGS,
   example: {
     line: 'sojourn import jsonl sessions.jsonl --url ws://127.0.0.1:7401 --subject /user',
-    does: 'The server has the sessions of the file, and can log out each user everywhere',
+    does: 'Copy the sessions to the server, indexed by user so that each can be logged out everywhere',
   },
   helpFooter: `
-A line: {"id":"…","data":{"user":"ada"},"expiresAt":1798070400000}. The time is in seconds, milliseconds, or a text such as 2026-12-24T00:00:00Z.
+Example line: {"id":"…","data":{"user":"ada"},"expiresAt":1798070400000}. expiresAt is Unix time in seconds or milliseconds, or a string such as 2026-12-24T00:00:00Z.
 ${HELP_FOOTER.trimStart()}`,
   run: (invocation) => runImport(invocation, openJsonLines(invocation.args[0]!, invocation.input)),
 })
 
 export const importCommand = {
   name: 'import',
-  about: 'Import the sessions of another store',
+  about: 'Import sessions from another store',
   commands: [redis, postgres, mongodb, jsonl],
 }

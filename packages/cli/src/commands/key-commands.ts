@@ -10,14 +10,14 @@ export const keygen = command({
   name: 'keygen',
   about: 'Generate a key for encryption at rest',
   flags: {
-    id: textFlag({ about: 'The id of the key, which no output hides (default: the day, and four digits)' }, '<id>'),
+    id: textFlag({ about: 'The key id, which is not secret (default: the date and four hex digits)' }, '<id>'),
   },
   example: {
     line: '(umask 077; sojourn keygen >> sojourn.keys)',
-    does: 'The last line of the file has the key that the server uses from its next start, or rekey, on',
+    does: 'Append a new key to the file. The server uses it after the next restart or rekey',
   },
   helpFooter: `
-The line is secret, but for the id. Keep each key for as long as a backup needs it: without its key, nobody can read a backup or a store.`,
+The output is secret, except for the id. Keep each key as long as any backup needs it: a backup or store cannot be read without its key.`,
   async run({ flags, out }) {
     out.text(newKeyLine(flags.id, systemClock.now(), systemRandom))
     return EXIT.ok
@@ -26,15 +26,15 @@ The line is secret, but for the id. Keep each key for as long as a backup needs 
 
 export const rekeyCommand = command({
   name: 'rekey',
-  about: 'Encrypt a running region with the active key',
+  about: 'Re-encrypt a running region with the active key',
   flags: { ...ADMIN_FLAGS, ...QUIET_FLAG },
   example: {
     line: 'sojourn rekey',
-    does: 'The server reads its file of keys anew, encrypts everything with the active one, and needs no other afterwards',
+    does: 'Reload the key file and re-encrypt everything with the active key, so that the server needs no other key',
   },
   helpFooter: `
-The server does the work, also after Ctrl-C. Where it ends in between, nothing is lost, and the next rekey does the rest.
-Backups that were taken before still need the key that they were encrypted with.`,
+The work runs on the server and continues after Ctrl-C. If the server stops midway, nothing is lost, and the next rekey finishes the job.
+Earlier backups still need the key that they were encrypted with.`,
   run: ({ flags, env, out }) =>
     rekey(adminClientsOf({ flags, env })[0], { isJson: flags.json, isQuiet: flags.quiet, pause: REAL_TIME.pause }, out),
 })

@@ -42,7 +42,7 @@ const release = command({
   name: 'release',
   about: 'Let a region erase its old location now, instead of an hour after the switch',
   flags: CURRENT_LOCATION_FLAGS,
-  example: { line: 'sojourn move release --location-file new.url', does: 'The move is done, and cannot be undone' },
+  example: { line: 'sojourn move release --location-file new.url', does: 'Finish the move. This cannot be undone' },
   async run(invocation) {
     await releaseOrUndo(invocation, 'release')
     invocation.out.text(
@@ -62,7 +62,7 @@ const undo = command({
   },
   example: {
     line: 'sojourn move undo --location-file new.url --moved-from ./data/eu --dangerously-drop-changes',
-    does: 'The old location opens again, with the sessions of the switch',
+    does: 'Reactivate the old location, with the sessions that it had at the switch',
   },
   async run(invocation) {
     if (!invocation.flags.dangerouslyDropChanges)

@@ -10,13 +10,13 @@ import { command } from './command.js'
 
 export const status = adminCommand({
   name: 'status',
-  about: 'Show the regions, their links and lags',
+  about: 'Show regions, their links and replication lag',
   flags: {
     watch: switchFlag('Refresh the status until Ctrl-C'),
     interval: durationFlag({ about: 'With --watch, how often to refresh', default: '2s' }),
     times: countFlag({ about: 'With --watch, how many times to refresh (default: until Ctrl-C)' }),
   },
-  example: { line: 'sojourn status --watch', does: 'A live table shows each region, and each link with its lag' },
+  example: { line: 'sojourn status --watch', does: 'Show a live table of the regions, and the lag of each link' },
   run: ({ flags, out }, clients) => {
     if (flags.times !== undefined && !flags.watch)
       throw new SojournError('INVALID_OPTION', '--times needs --watch. Give both, or neither', {
@@ -32,10 +32,13 @@ export const top = adminCommand({
   name: 'top',
   about: 'Show calls, errors and traffic per second',
   flags: {
-    interval: durationFlag({ about: 'How often', default: '1s' }),
+    interval: durationFlag({ about: 'How often to refresh', default: '1s' }),
     times: countFlag({ about: 'How many times to refresh (default: until Ctrl-C)' }),
   },
-  example: { line: 'sojourn top --times 1', does: 'One table shows calls, errors and bytes of the next second' },
+  example: {
+    line: 'sojourn top --times 1',
+    does: 'Measure calls, errors and bytes for one second, and print one table',
+  },
   run: ({ flags, out }, clients) =>
     showTop(clients, { isJson: flags.json, intervalMs: flags.interval, times: flags.times, ...REAL_TIME }, out),
 })
@@ -45,12 +48,15 @@ export const verifyCommand = adminCommand({
   about: 'Compare the records of all regions',
   flags: {
     ...QUIET_FLAG,
-    wait: durationFlag({ about: 'How long to wait for commits in flight before a difference counts', default: '10s' }),
+    wait: durationFlag({
+      about: 'How long to wait for in-flight commits before reporting a difference',
+      default: '10s',
+    }),
     repair: switchFlag('First make every region compare all keys with its peers and repair the records that differ'),
   },
   example: {
     line: 'sojourn verify --repair',
-    does: 'The regions repair records that differ. The command exits with 0 once all hold the same',
+    does: 'Repair records that differ, and exit with 0 once all regions match',
   },
   run: ({ flags, out }, clients) => {
     const { wait, repair, json, quiet } = flags
@@ -63,17 +69,17 @@ const regionAdd = command({
   name: 'add',
   about: 'Add a region to the cluster',
   arguments: [
-    { name: 'region', about: 'Its name' },
-    { name: 'url', about: 'The address of its peer listener (ws:// or wss://), or null: it dials the others' },
+    { name: 'region', about: 'The name of the region' },
+    { name: 'url', about: 'The address of its peer listener (ws:// or wss://), or null if it only connects outward' },
   ],
   flags: {
     ...ADMIN_FLAGS,
     adminUrl: textFlag({ about: 'The address of its admin listener, for status and verify' }, '<url>'),
-    force: switchFlag('Add the region although nobody answers at its address'),
+    force: switchFlag('Add the region even if its address is unreachable'),
   },
   example: {
     line: 'sojourn region add sa wss://sessions.sa.example.net:7400',
-    does: 'The region dials sa, counts it in majorities, and informs the others',
+    does: 'Connect to sa, count it in majorities, and tell the other regions',
   },
   run: ({ args: [region, url], flags, env, out }) => {
     const { adminUrl: admin, force, json } = flags
@@ -91,11 +97,11 @@ const regionAdd = command({
 const regionRemove = command({
   name: 'remove',
   about: 'Remove a region from the cluster',
-  arguments: [{ name: 'region', about: 'Its name' }],
+  arguments: [{ name: 'region', about: 'The name of the region' }],
   flags: ADMIN_FLAGS,
   example: {
     line: 'sojourn region remove sa',
-    does: 'The other regions stop counting sa in majorities and close their links to it',
+    does: 'Disconnect the other regions from sa, and stop counting it in majorities',
   },
   run: ({ args, flags, env, out }) =>
     changeRegions(adminClientsOf({ flags, env })[0], { call: 'remove', region: args[0]! }, flags.json, out),
@@ -103,6 +109,6 @@ const regionRemove = command({
 
 export const region = {
   name: 'region',
-  about: 'Add and remove regions while the others run, one at a time',
+  about: 'Add or remove regions in a running cluster, one at a time',
   commands: [regionAdd, regionRemove],
 }

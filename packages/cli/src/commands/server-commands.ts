@@ -9,25 +9,25 @@ import { checkConfig } from '../serve/config-check.js'
 import { command } from './command.js'
 
 const SERVE_FOOTER = `
-Every setting is, in this order of precedence, a flag, an environment variable (in brackets), or an entry of sojourn.yaml (--clients-port
-is port below clients).
+Each setting comes from a flag, an environment variable (in brackets), or sojourn.yaml, in that order of precedence (--clients-port
+is clients.port in the file).
 
-Secrets come from the environment, or from the files that settings name; never from flags, which every user of a machine can read:
+Secrets come from the environment or from files named in the settings, never from flags, which any user of the machine can see:
 ${SECRETS_HELP}
 
 Signals:
-  SIGTERM, SIGINT   The server accepts no connections, answers requests in flight, sends its last commits to the peers, and stops.
-                    A second signal stops it at once.
-  SIGHUP            The server reads the files of certificates, tokens and identity keys anew.
+  SIGTERM, SIGINT   Stop accepting connections, finish in-flight requests, send the last commits to the peers, and exit.
+                    A second signal exits immediately.
+  SIGHUP            Reload the certificate, token and identity key files.
 
 Exit codes:
-  0    The server stopped as asked.
-  2    Settings or arguments are wrong.
-  3    The store could not be opened: it is in use, damaged, or of another version. Or it could not be closed: its disk is full.
+  0    The server shut down normally.
+  2    Invalid settings or arguments.
+  3    The store could not be opened (in use, damaged, or from another version) or closed (disk full).
   4    The server cannot listen on an address.
-  6    The stop took longer than shutdownTimeout, and what was in flight was cut.
-  70   Sojourn has a bug. The log has the error.
-  130, 143   The server stopped at once on a second SIGINT, SIGTERM.`
+  6    Shutdown took longer than shutdownTimeout, and in-flight work was aborted.
+  70   Internal error (a bug in Sojourn). See the log.
+  130, 143   A second SIGINT (130) or SIGTERM (143) stopped the server immediately.`
 
 export const serve = command({
   name: 'serve',
@@ -35,7 +35,7 @@ export const serve = command({
   flags: { ...CONFIG_FLAG, ...SETTING_FLAGS },
   example: {
     line: 'sojourn serve --config sojourn.yaml',
-    does: 'The server runs in the foreground until a signal ends it',
+    does: 'Run the server in the foreground until a signal stops it',
   },
   helpFooter: SERVE_FOOTER,
   async run({ flags, env, out }) {
@@ -55,22 +55,22 @@ export const dev = command({
       read: (text, name) => parseRegions(text as string, name),
     },
     data: directoryFlag({
-      about: 'The directory of data, ports and tokens (default: a temporary one, removed at the end)',
+      about: 'The directory for data, ports and tokens (default: a temporary one, removed on exit)',
     }),
-    port: countFlag({ about: 'The first of three ports for each region (default: the system chooses)' }, 65_535),
-    idle: switchFlag('Run no sample visitors, which is the default with --json'),
+    port: countFlag({ about: 'The first port to use; each region takes three (default: any free ports)' }, 65_535),
+    idle: switchFlag('Do not run sample visitors (the default with --json)'),
     visitors: switchFlag('Run sample visitors even with --json'),
-    verbose: switchFlag('Show the whole log of the regions instead of warnings only'),
+    verbose: switchFlag('Show the full logs of the regions, not just warnings'),
     ...JSON_FLAG,
   },
   example: {
     line: 'sojourn dev --regions 3',
-    does: 'Three regions start; the command prints how an app connects to each',
+    does: 'Start three regions, and print how to connect an app to each',
   },
   helpFooter: `
-Secrets and tokens are made anew and stand in the directory, for its owner alone. The first line of --json says how to reach each region.
-Type cut, heal, stop, kill, start or restart with the name of a region, or write such lines to standard input.
-When a region cannot start, or all have ended by themselves, the command ends with 7, or with the region's own 2, 3 or 4.`,
+New secrets and tokens are written to the directory, readable only by its owner. The first line of --json says how to reach each region.
+Type cut, heal, stop, kill, start or restart followed by a region name, or pipe these commands to standard input.
+If a region cannot start, or all stop unexpectedly, the exit code is 7, or the region's own code (2, 3 or 4).`,
   async run({ flags, env, out }) {
     const { runCluster } = await import('../dev/cluster.js')
     const { regions, data, port, idle, visitors, verbose, json } = flags
@@ -87,7 +87,7 @@ export const settings = command({
   flags: {},
   example: {
     line: 'sojourn settings',
-    does: 'The table has each setting, its variable, its default and what it allows',
+    does: 'List each setting with its environment variable, default and allowed values',
   },
   async run({ out }) {
     out.text(settingsTable())
@@ -98,20 +98,20 @@ export const settings = command({
 export const configCheck = command({
   name: 'check',
   about: 'Check settings, and show where each comes from',
-  arguments: [{ name: 'file', isOptional: true, about: 'The file of settings, as --config names it', files: 'file' }],
+  arguments: [{ name: 'file', isOptional: true, about: 'The configuration file (same as --config)', files: 'file' }],
   flags: {
     ...JSON_FLAG,
-    given: switchFlag('Hide settings that nobody set'),
+    given: switchFlag('Show only settings that were set explicitly'),
     ...CONFIG_FLAG,
     ...SETTING_FLAGS,
   },
   example: {
     line: 'sojourn config check --config sojourn.yaml',
-    does: 'A table shows each setting, its value, and where that comes from',
+    does: 'List each setting with its value and source',
   },
   helpFooter: `
-The command reads the file, the environment and the flags, and the files of secrets, tokens and certificates, and opens nothing else.
-It ends with 2 where something is wrong, and never shows a secret.`,
+Reads only the configuration file, the environment, the flags, and the secret, token and certificate files.
+Exits with 2 if anything is invalid. Secrets are never printed.`,
   run: async ({ args, flags, env, out }) =>
     checkConfig(
       configInput({ ...flags, config: args[0] ?? flags.config }, env),

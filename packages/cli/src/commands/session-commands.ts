@@ -25,18 +25,18 @@ import { adminCommand } from './admin-command.js'
 import { type CliCommand, flagName, type Invocation } from './command.js'
 
 const ID_FOOTER = `
-The id is a bearer secret, and every user of this machine can read the arguments of a process: give - and the id on standard input.
-No log repeats it, here or at the server.`
+The id is a bearer secret, and any user of this machine can see command arguments: pass - and send the id on standard input.
+The id is never logged, here or on the server.`
 
 const SUBJECT_FOOTER = `
-Every user of this machine can read the arguments of a process, and a shell keeps them: leave the subject out, or give -, and it is read
-from standard input. No log and no metric repeats it, here or at the server.`
+Command arguments are visible to any user of this machine, and stay in the shell history: omit the subject, or pass -, to read it
+from standard input. The subject never appears in logs or metrics, here or on the server.`
 
 const ID_ARGUMENT = { name: 'id', about: 'The id of the session, or - to read it from standard input' } as const
 
 const SUBJECT_FLAG = {
   subject: secretFlag(
-    { about: 'Whose sessions: the subject as the app gives it; without one, or with -, it comes from standard input' },
+    { about: 'The subject (user) as the app names it. Omit the value, or pass -, to read it from standard input' },
     'subject',
   ),
 } as const
@@ -54,7 +54,7 @@ export const get = adminCommand({
   about: 'Show a session',
   arguments: [ID_ARGUMENT],
   flags: { read: levelFlag({ about: 'How many regions to ask: local, majority, all, or a number' }) },
-  example: pipedIdExample('get', 'The command shows the data of the session, whose it is, and when it expires'),
+  example: pipedIdExample('get', 'Show the data, subject and expiry of the session'),
   helpFooter: ID_FOOTER,
   run: async ({ args, flags, input, out }, [client]) => {
     const id = await readId(args[0]!, input)
@@ -71,7 +71,7 @@ export const touch = adminCommand({
   about: 'Renew the idle deadline of a session',
   arguments: [ID_ARGUMENT],
   flags: { ...WRITE_FLAG },
-  example: pipedIdExample('touch', 'The session lives for another idle timeout'),
+  example: pipedIdExample('touch', 'Keep the session alive for another idle timeout'),
   helpFooter: ID_FOOTER,
   run: async ({ args, flags, input, out }, [client]) => {
     const id = await readId(args[0]!, input)
@@ -84,16 +84,16 @@ export const sessions = adminCommand({
   about: 'List the sessions of a subject, or the recent ones',
   flags: {
     ...SUBJECT_FLAG,
-    recent: switchFlag('List a page of the sessions that were written last'),
+    recent: switchFlag('List one page of the most recently written sessions'),
     limit: countFlag(
-      { about: `With --recent, the sessions in a page (default: ${RECENT_SESSIONS.usual})` },
+      { about: `With --recent, the page size (default: ${RECENT_SESSIONS.usual})` },
       RECENT_SESSIONS.max,
     ),
-    before: textFlag({ about: 'With --recent, the position that the previous page has given' }, '<position>'),
+    before: textFlag({ about: 'With --recent, the position returned by the previous page' }, '<position>'),
   },
   example: {
     line: `printf %s "$USER_NAME" | sojourn sessions --subject`,
-    does: 'A table shows handle, device, times and region of each session of the user',
+    does: 'List the sessions of the user, with handle, device, times and region',
   },
   helpFooter: SUBJECT_FOOTER,
   run: async ({ flags, input, out }, [client]) => {
@@ -109,12 +109,12 @@ export const sessions = adminCommand({
 
 const END_FLAGS = {
   ...SUBJECT_FLAG,
-  except: handleListFlag({ about: 'With --subject, handles of sessions that live on, separated by commas' }),
-  handle: handleFlag({ about: 'The handle of the session, which `sojourn sessions` lists' }),
-  all: switchFlag('Every session that the region holds'),
+  except: handleListFlag({ about: 'With --subject, the handles of sessions to keep, separated by commas' }),
+  handle: handleFlag({ about: 'The handle of the session, as listed by `sojourn sessions`' }),
+  all: switchFlag('End every session in the region'),
   ...WRITE_FLAG,
   reason: choiceFlag(END_REASONS, { about: `One of ${END_REASONS.join(', ')}`, default: ADMIN_END_REASON }, '<reason>'),
-  wait: durationFlag({ about: 'How long to wait until pending regions hold the end, at most 1h' }),
+  wait: durationFlag({ about: 'How long to wait for the remaining regions to confirm the logout, at most 1h' }),
   ...QUIET_FLAG,
 } as const
 
@@ -142,11 +142,11 @@ export const end: CliCommand = adminCommand({
   flags: END_FLAGS,
   example: {
     line: `printf %s "$USER_NAME" | sojourn end --subject`,
-    does: 'No region shows a session of the user that began before',
+    does: 'End all existing sessions of the user, in every region',
   },
   helpFooter: `
-The end of a subject, a handle or all gives a receipt: how many sessions ended in this region, and which regions hold that.
-The command ends with 1 where a region does not hold it yet, or where no session has the id or the handle.
+With --subject, --handle or --all, prints a receipt: how many sessions ended in this region, and which regions have confirmed the logout.
+Exits with 1 if a region has not confirmed it yet, or if no session has the given id or handle.
 ${ID_FOOTER.trimStart()}
 ${SUBJECT_FOOTER.trimStart()}`,
   run: async (invocation, [client]) => {

@@ -23,7 +23,7 @@ const completion = command({
   flags: {},
   example: {
     line: 'source <(sojourn completion bash)',
-    does: 'This bash completes sojourn; put the line into ~/.bashrc to keep it',
+    does: 'Enable completion in the current shell. Add the line to ~/.bashrc to make it permanent',
   },
   helpFooter: `
   zsh:   put \`source <(sojourn completion zsh)\` after compinit in ~/.zshrc
@@ -58,7 +58,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   rekeyCommand,
   region,
   move,
-  { name: 'config', about: 'Look at the settings of a server without starting it', commands: [configCheck] },
+  { name: 'config', about: 'Inspect the settings of a server without starting it', commands: [configCheck] },
   settings,
   completion,
 ]
