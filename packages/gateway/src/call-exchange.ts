@@ -1,6 +1,7 @@
 /**
  * Serves one `POST /calls` request (an "exchange"). It runs the calls in the body concurrently, and streams each answer
  * back as a line of JSON as soon as it is ready. The listener counts and limits an exchange like a connection.
+ * Answers to writes go into the *reply cache* (`host.requestReplies`), so that a retry does not apply them twice.
  */
 import type { ServerResponse } from 'node:http'
 import type { Call, Clock, SessionApi } from '@sojourn/core/internal'
@@ -25,7 +26,7 @@ export type CallsBody = JsonOf<typeof CALLS_BODY>
 
 interface ReplyCacheEntry {
   readonly key: string
-  /** The cached answers to the request's writes. */
+  /** The reply cache's answers to this request's writes. */
   readonly memory: ClientReplies
   /** True if the server has received this request before, so it is a retry. */
   readonly isKnown: boolean
@@ -40,7 +41,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #token: string
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
-  /** Set for a request with writes and a `name`, by which the client's retries are recognized. */
+  /** Set if the request has writes and an id (`body.name`), which the client sends again with each retry. */
   #replyCacheEntry: ReplyCacheEntry | undefined
   #inFlight = 0
   /** The monotonic time at which the client last read output, or at which unread output began to wait. */
@@ -66,12 +67,12 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     return this.#inFlight
   }
 
-  /** Infinite while the client has read everything, so that waiting for answers never counts as silence. */
+  /** The listener's idle timeout uses this. Infinity if no output is unread, so a waiting client never times out. */
   get lastActiveAt(): number {
     return this.#response.writableLength === 0 ? Number.POSITIVE_INFINITY : this.#lastReadAt
   }
 
-  /** Charges the memory of a body that is still being received to the budgets. */
+  /** Counts the part of the request body that has arrived so far against the server's memory limits. */
   setReceivedBytes(bytes: number): void {
     this.#quota.setFrameBytes(bytes)
   }
@@ -87,13 +88,13 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       toJsonLine({ server: serverId, region, now: now(), maxBytes, hasLists: true, ...this.#sessions.lifetimes() }),
     )
     if (calls.length === 0) this.#response.end()
-    for (const [number, call] of calls.entries()) void this.#runCall(call, number, body, bytes / calls.length)
+    for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, body, bytes / calls.length)
   }
 
   /** Opens the request's entry in the reply cache, which stores the answers to its writes for a retry. */
-  #openReplyCacheEntry(name: string | undefined): ReplyCacheEntry | undefined {
-    if (this.#replyCacheEntry || name === undefined) return this.#replyCacheEntry
-    const key = `${name} ${this.#principal.name}`
+  #openReplyCacheEntry(requestId: string | undefined): ReplyCacheEntry | undefined {
+    if (this.#replyCacheEntry || requestId === undefined) return this.#replyCacheEntry
+    const key = `${requestId} ${this.#principal.name}`
     this.#replyCacheEntry = { key, ...this.#host.requestReplies.connect(key, this.#principal.name) }
     return this.#replyCacheEntry
   }
@@ -106,33 +107,33 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   }
 
   /** Runs one call, and sends its answer. @param bytes the call's share of the body, for memory accounting */
-  async #runCall(json: unknown, number: number, body: CallsBody, bytes: number): Promise<void> {
+  async #runCall(json: unknown, callIndex: number, body: CallsBody, bytes: number): Promise<void> {
     const { totals, onUnexpectedError } = this.#host
-    let clientReplies: ClientReplies | undefined
+    let cachedReplies: ClientReplies | undefined
     let answer: Omit<JsonAnswer, 'call'>
     totals.requests++
     try {
       const call = callFromJson(json)
-      // `repeat` says where a client may retry the call. These two kinds are writes, whose answers must be cached.
-      const { repeat } = call.declaration
-      if (repeat === 'same server' || repeat === 'anywhere')
-        clientReplies = this.#openReplyCacheEntry(body.name)?.memory
-      if (clientReplies && this.#replyCacheEntry?.isKnown) {
-        if (!clientReplies.answerRetry(number, this))
+      // Only writes have these two retry policies, and only their answers go into the reply cache.
+      const { repeat: retryPolicy } = call.declaration
+      if (retryPolicy === 'same server' || retryPolicy === 'anywhere')
+        cachedReplies = this.#openReplyCacheEntry(body.name)?.memory
+      if (cachedReplies && this.#replyCacheEntry?.isKnown) {
+        if (!cachedReplies.answerRetry(callIndex, this))
           throw connectionLostError(call, 'and the server no longer has its answer')
         totals.answeredFromMemory++
         return
       }
-      clientReplies?.beginWrite(number, this)
-      if (repeat === 'same server' && !this.#isFirstDelivery(body))
+      cachedReplies?.beginWrite(callIndex, this)
+      if (retryPolicy === 'same server' && !this.#isFirstDelivery(body))
         throw connectionLostError(call, 'and another server may have received it')
-      answer = { result: await this.#perform(call, number, bytes, clientReplies ?? this) }
+      answer = { result: await this.#perform(call, callIndex, bytes, cachedReplies ?? this) }
     } catch (error) {
       if (!isSojournError(error)) onUnexpectedError(error)
       answer = { error: errorToJson(toClientError(error)) }
     }
-    const line = toJsonLine({ call: number, ...answer })
-    if (clientReplies) clientReplies.finishWrite(number, this, line)
+    const line = toJsonLine({ call: callIndex, ...answer })
+    if (cachedReplies) cachedReplies.finishWrite(callIndex, this, line)
     else this.answer(line)
   }
 
@@ -141,13 +142,13 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
    * @param caller identifies the call while it waits for other regions, so that it can be abandoned
    * @throws SCOPE_REFUSED, OVERLOADED, and the errors of the session API
    */
-  async #perform(call: Call, number: number, bytes: number, caller: object): Promise<unknown> {
+  async #perform(call: Call, callIndex: number, bytes: number, caller: object): Promise<unknown> {
     const { declaration, options = {} } = call
     const reservation = this.#quota.admit(this.#principal, declaration, options, bytes)
     try {
       const result = call.with({ [CALLER]: caller }).on(this.#sessions)
       if (declaration.returns !== 'list') return resultToJson(declaration, await result)
-      await this.#streamList(result as AsyncIterable<object>, number)
+      await this.#streamList(result as AsyncIterable<object>, callIndex)
       return null
     } finally {
       this.#quota.releaseRequest(reservation)
@@ -155,11 +156,11 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   }
 
   /** Streams a list no faster than the client reads it. */
-  async #streamList(items: AsyncIterable<object>, number: number): Promise<void> {
+  async #streamList(items: AsyncIterable<object>, callIndex: number): Promise<void> {
     this.#quota.reserveScan()
     try {
       for await (const item of items) {
-        this.#write(toJsonLine({ call: number, item: itemToJson(item) }))
+        this.#write(toJsonLine({ call: callIndex, item: itemToJson(item) }))
         if (this.#response.writableNeedDrain) await new Promise<void>((resolve) => this.#pausedLists.push(resolve))
         if (this.#isEnded) return
       }
@@ -193,7 +194,6 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     })
   }
 
-  /** Called when a line has been flushed to the client. */
   #onFlushed(): void {
     this.#lastReadAt = this.#host.clock.monotonic()
     this.#quota.setUnreadBytes(this.#response.writableLength)

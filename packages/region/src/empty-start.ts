@@ -1,8 +1,8 @@
 /**
  * Warns the operator if a region starts empty and users then arrive with unknown cookies: its location may be wrong.
  *
- * Until its first session expires, a region has a record of every id that it has issued. A *note*, a small text in the
- * storage, marks that period for all processes. During it, a cookie without a record must come from another store.
+ * An unknown cookie is normally just an expired session. But while no session of a new region has expired yet, it must
+ * come from another store. A *note* (a small text in the storage) tells all processes that the region is still new.
  */
 import { quoted, type SharedStorage, sessionKey, sleep } from '@sojourn/core/internal'
 import { NOTE } from './moving/move-notes.js'
@@ -18,7 +18,7 @@ const CREATE_DELAY_MS = 1_000
 
 /** Matches the ids that Sojourn generates. */
 const SOJOURN_ID = /^[\w-]{22}\.[\w-]{22}$/
-/** Matches the ids that other libraries generate for cookies. Other keys have a prefix. */
+/** Matches the session ids of other libraries, but not keys with a prefix such as `cache:`, which are not cookies. */
 const FOREIGN_ID = /^[\w-]{20,64}$/
 
 const ADVICE = 'If its location has changed, open an empty one with movedFrom set to the previous location'
@@ -29,7 +29,7 @@ export const isEmptyStartExpected = (options: RegionOptions): boolean =>
 
 export class EmptyStart {
   readonly #settings: RegionSettings
-  readonly #notice: (text: string) => void
+  readonly #printNotice: (text: string) => void
   readonly #openedAt: number
   /** Undefined while the region opens, and once nothing is left to report. */
   #region: Region | undefined
@@ -37,9 +37,9 @@ export class EmptyStart {
   /** True if the app has created a session under an id that it did not find, so that such misses are normal. */
   #appCreatesMissingIds = false
 
-  constructor(settings: RegionSettings, notice = (text: string) => console.error(`sojourn: ${text}`)) {
+  constructor(settings: RegionSettings, print = (text: string) => console.error(`sojourn: ${text}`)) {
     this.#settings = settings
-    this.#notice = notice
+    this.#printNotice = print
     this.#openedAt = settings.clock.monotonic()
   }
 
@@ -48,7 +48,7 @@ export class EmptyStart {
     const { region, location, replica, clock } = this.#settings
     if (Object.keys(replica.peers ?? {}).length > 0) return
     // A database's address is not printed, because it contains a password.
-    this.#notice(
+    this.#printNotice(
       `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : location.pathOrUrl}`,
     )
     await notes?.write(NOTE.createdEmpty, String(clock.now()))
@@ -85,16 +85,16 @@ export class EmptyStart {
       })
   }
 
-  /** Warns if the region is young and has no peers. @param handle set for a foreign id, which the app may yet create */
-  async #check(region: Region, handle: string | undefined): Promise<void> {
+  /** Warns if the region is young and has no peers, unless the app soon creates the session `foreignHandle` itself. */
+  async #check(region: Region, foreignHandle: string | undefined): Promise<void> {
     const { clock, lifetimes } = this.#settings
-    const createdAtNote = await region.storage.notes?.read(NOTE.createdEmpty)
-    if (createdAtNote === undefined && clock.monotonic() < this.#openedAt + NOTE_DELAY_MS) return
-    const isRegionYoung = clock.now() - Number(createdAtNote) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
+    const createdAtText = await region.storage.notes?.read(NOTE.createdEmpty)
+    if (createdAtText === undefined && clock.monotonic() < this.#openedAt + NOTE_DELAY_MS) return
+    const isRegionYoung = clock.now() - Number(createdAtText) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
     const hasNoPeers = Object.keys(region.peers).length === 0
-    if (isRegionYoung && hasNoPeers && handle !== undefined) {
+    if (isRegionYoung && hasNoPeers && foreignHandle !== undefined) {
       await sleep(clock, CREATE_DELAY_MS)
-      this.#appCreatesMissingIds = await region.isLive(handle)
+      this.#appCreatesMissingIds = await region.isLive(foreignHandle)
       if (this.#appCreatesMissingIds) return
     }
     if (!(await this.#stopWatching()) || !isRegionYoung || !hasNoPeers) return

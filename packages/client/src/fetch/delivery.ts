@@ -26,9 +26,10 @@ export interface PendingCall {
 
 const REQUEST_NAME_BYTES = 16
 const MAX_ATTEMPTS_PER_ADDRESS = 3
+/** The pause between rounds. Jitter shortens each pause to no less than `leastShare` of its full length. */
 const BACKOFF = { minMs: 50, maxMs: 1_000, leastShare: 0.5 }
 
-/** Refusals that a retry would not change. */
+/** Errors that a retry would not change. */
 const FINAL_CODES = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
 
 export interface BatchSenderOptions {
@@ -61,7 +62,7 @@ export class BatchSender {
   /** The first attempt that ended without a complete answer, and so may have been applied. */
   #firstUncertain: Attempt | undefined
   /** The error of each address in the last complete round of attempts. */
-  #refusals: readonly SojournError[] = []
+  #roundErrors: readonly SojournError[] = []
   #isRequestInFlight = false
 
   constructor(options: BatchSenderOptions, calls: readonly PendingCall[]) {
@@ -71,12 +72,10 @@ export class BatchSender {
     this.#requestName = Array.from(options.settings.random.bytes(REQUEST_NAME_BYTES), toHex).join('')
   }
 
-  /** The number of unanswered calls. */
   get size(): number {
     return this.#pending.size
   }
 
-  /** True if all calls are past their deadlines. */
   isPastDeadline(now: number): boolean {
     return [...this.#pending.values()].every(({ deadline }) => deadline < now)
   }
@@ -87,12 +86,12 @@ export class BatchSender {
     const timers = this.#startTimers()
     const backoff = new Backoff({ random: settings.random, ...BACKOFF })
     for (;;) {
-      const refusals: SojournError[] = []
+      const failures: SojournError[] = []
       for (const address of addresses) {
-        const refusal = await this.#tryAddress(address)
-        if (refusal) refusals.push(refusal)
+        const failure = await this.#tryAddress(address)
+        if (failure) failures.push(failure)
       }
-      this.#refusals = refusals
+      this.#roundErrors = failures
       this.#failAfterRound()
       if (this.#pending.size === 0) break
       await new Promise<void>((resolve) => settings.clock.after(backoff.next(), resolve))
@@ -105,6 +104,7 @@ export class BatchSender {
     return [...this.#pending].flatMap(([index, { call, deadline }]) => {
       if (call.ignoresTimeout) return []
       const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#failOverdueCall(index))
+      // Keep the process alive while the call is pending.
       timer.hold()
       return timer
     })
@@ -112,12 +112,12 @@ export class BatchSender {
 
   /** Tries one address, and retries if the runtime reused a dead connection. Returns the error if calls remain. */
   async #tryAddress(address: ServerAddress): Promise<SojournError | undefined> {
-    let refusal: SojournError | undefined
+    let failure: SojournError | undefined
     for (let attempt = 0; attempt < MAX_ATTEMPTS_PER_ADDRESS && this.#pending.size > 0; attempt++) {
-      refusal = await this.#attempt(address)
-      if (refusal?.code !== 'CONNECTION_LOST') break
+      failure = await this.#attempt(address)
+      if (failure?.code !== 'CONNECTION_LOST') break
     }
-    return refusal
+    return failure
   }
 
   async #attempt(address: ServerAddress): Promise<SojournError | undefined> {
@@ -126,6 +126,8 @@ export class BatchSender {
     if (firstUncertain) onRetry(this.#pending.size)
     const sentAt = settings.clock.monotonic()
     // Name the expected server, so that another one behind the address refuses the request and applies nothing.
+    // Normally that is the address's only server, if known. After an uncertain attempt, it is that attempt's server,
+    // which alone has the cached answers; at any other address, none is named.
     const server = firstUncertain
       ? firstUncertain.address === address
         ? firstUncertain.server
@@ -167,19 +169,22 @@ export class BatchSender {
     else pending.resolve(result)
   }
 
-  /** Fails the calls that should not wait after a failed round. Writes that may have been applied keep retrying. */
+  /**
+   * Runs after every address has been tried. Fails the pending calls if all errors are final, or if `whenUnavailable`
+   * is 'fail'. Writes that may have been applied keep retrying, to learn their outcome.
+   */
   #failAfterRound(): void {
     const { whenUnavailable } = this.#options.settings
-    const isFinal = this.#refusals.every(({ code }) => FINAL_CODES.includes(code))
+    const isFinal = this.#roundErrors.every(({ code }) => FINAL_CODES.includes(code))
     if (isFinal || whenUnavailable === 'fail')
       for (const [index, { call }] of this.#pending)
         if (!this.#firstUncertain || !call.changes)
-          this.#fail(index, isFinal ? this.#refusals[0]! : this.#unavailableError())
+          this.#fail(index, isFinal ? this.#roundErrors[0]! : this.#unavailableError())
   }
 
   #unavailableError(detail = ''): SojournError {
     const reasons = this.#options.addresses.map(
-      ({ url }, index) => `${url} (${this.#refusals[index]?.message ?? 'no answer yet'})`,
+      ({ url }, index) => `${url} (${this.#roundErrors[index]?.message ?? 'no answer yet'})`,
     )
     return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
@@ -190,7 +195,7 @@ export class BatchSender {
     const { name, changes } = pending.call
     const mayHaveApplied = changes && (this.#isRequestInFlight || this.#firstUncertain !== undefined)
     const details = mayHaveApplied ? { mayHaveApplied } : {}
-    if (this.#isRequestInFlight && this.#refusals.length === 0)
+    if (this.#isRequestInFlight && this.#roundErrors.length === 0)
       this.#fail(index, new SojournError('TIMEOUT', `${name}: the server did not answer in time`, details))
     else if (!mayHaveApplied) this.#fail(index, this.#unavailableError(` in time for ${name}`))
     else {

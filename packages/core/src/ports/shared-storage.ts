@@ -11,7 +11,7 @@ import type { Clock, Random, Storage } from './ports.js'
 export interface Member {
   /** Random, and new at each start. */
   readonly id: string
-  /** The address at which other processes reach it. Its query, of up to 300 characters, describes its settings. */
+  /** The URL at which other processes reach it. The query string (up to 300 characters) describes its settings. */
   readonly address: string
 }
 
@@ -33,7 +33,7 @@ export interface OpenedStorage extends Storage {
 
 /** An array of 32-bit version stamps in a file. All processes see a write as soon as it returns. No method throws. */
 export interface MarkFile {
-  /** Undefined if the file is shorter, or cannot be read. */
+  /** Returns undefined if `index` is past the end of the file, or if the file cannot be read. */
   read(index: number): number | undefined
   /** Writes a range of the array to the same indexes in the file. Returns false if that fails. */
   write(marks: Uint32Array, index: number, count: number): boolean
@@ -82,7 +82,7 @@ export interface SharedStorage {
   /**
    * Takes the lease of a free shard, and opens the shard. From then on, nobody else can write to it. Closing the
    * storage releases the lease.
-   * @returns undefined if another process holds the lease, or may hold one that a failover has lost
+   * @returns undefined if another process holds the lease, or might: a database failover can lose recent leases
    * @throws STORE_FAILED, STORE_CORRUPT, STORE_FORMAT
    */
   open(shard: number): Promise<OpenedStorage | undefined>
@@ -110,7 +110,7 @@ export interface SharedStorageOptions {
   readonly leaseMs: number
   readonly clock: Clock
   readonly random: Random
-  /** Reads the location again, for the user and password of each new connection. */
+  /** Returns the current database URL. It is called for each new connection, to pick up rotated credentials. */
   readonly currentLocation?: (() => string) | undefined
   /** Called when the storage turns out to lack writes that it had confirmed. */
   readonly lost?: ((error: Error) => void) | undefined

@@ -1,4 +1,4 @@
-/** What Memcached's text, meta and binary commands share: types, expiries, CAS values, storing and counters. */
+/** What Memcached's text, meta and binary commands share: types, expiries, CAS tokens, storing and counters. */
 import { hash } from 'node:crypto'
 import { type MaybePromise, SojournError, VERSION } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
@@ -11,10 +11,11 @@ export interface MemcachedCall {
   /** The arguments, without the command name and `noreply`. */
   readonly args: readonly ByteString[]
   readonly value: ByteString
-  /** `allKeys` has the keys among the arguments, and `key` is the first of them. */
+  /** Every key that the command names, as in `get a b c`. */
   readonly allKeys: readonly Key[]
+  /** The first of `allKeys`. */
   readonly key: Key
-  /** The connection's view of the keyspace. */
+  /** Not a list of keys: the connection's view of the keyspace, through which commands read and write. */
   readonly keys: KeyspaceView
   readonly caller: Caller
 }
@@ -36,7 +37,7 @@ export type MemcachedCommands = { readonly [name: string]: MemcachedCommand }
 
 /** The version that the server reports. Clients use it to decide which commands to send. */
 export const MEMCACHED_VERSION = '1.6.0'
-export const UNLIMITED = Number.POSITIVE_INFINITY
+export const UNLIMITED_ARGS = Number.POSITIVE_INFINITY
 /** Memcached treats larger expiries as Unix timestamps. */
 const MAX_RELATIVE_SECONDS = 30 * 86_400
 export const BAD_FORMAT = 'bad command line format'
@@ -60,38 +61,38 @@ export const parseTtlMs = ({ keyspace }: KeyspaceView, text: ByteString, errorTe
 export const stringOf = ({ value }: KeyEntry): ByteString =>
   typeof value === 'string' ? value : refuse('the key holds a Redis hash')
 
-/** The CAS value is a hash of the content, so it is the same in every region. It is positive, and fits a double. */
+/** Returns an item's compare-and-swap token: a hash, so all regions agree. `0x1` + 52 bits is a safe integer > 0. */
 export const casOf = (entry: KeyEntry): bigint =>
   BigInt(`0x1${hash('sha256', `${entry.handle} ${entry.flags ?? 0} ${stringOf(entry)}`).slice(0, 13)}`)
 
 export const retrieve = (
-  keys: KeyspaceView,
+  view: KeyspaceView,
   key: Key,
   ttlMs: number | undefined,
 ): MaybePromise<KeyEntry | undefined> =>
-  ttlMs === undefined ? keys.read(key, (entry) => entry) : keys.touchAndRead(key, ttlMs)
+  ttlMs === undefined ? view.read(key, (entry) => entry) : view.touchAndRead(key, ttlMs)
 
 /**
- * Changes a key, and also returns the written item, if any. That item has the command's own value even if another
- * server has changed the key since, because its CAS must not match a value that the client has never seen.
+ * Changes a key, and returns the reply and the written item, if any. The item has the value that this command wrote,
+ * not a later one from another server. Otherwise its CAS token would let the client overwrite a value it never saw.
  */
 export const writeItem = async <R>(
-  keys: KeyspaceView,
+  view: KeyspaceView,
   key: Key,
   decide: DecideKeyChange<R>,
 ): Promise<[R, KeyEntry | undefined]> => {
-  const [reply, change] = await keys.change(key, (entry) => {
+  const [reply, change] = await view.change(key, (entry) => {
     const decision = decide(entry)
     return [decision, decision[1]]
   })
   if (!(change && 'value' in change)) return [reply, undefined]
   // This writes nothing: it only looks up the session that the write went to.
-  const { handle = '', version = '', ttlMs = 0 } = (await keys.change(key, (entry) => [entry])) ?? {}
+  const { handle = '', version = '', ttlMs = 0 } = (await view.change(key, (entry) => [entry])) ?? {}
   return [reply, { value: change.value, flags: change.flags, handle, version, ttlMs }]
 }
 
-export const flush = (keys: KeyspaceView, isDelayed: boolean): Promise<void> =>
-  isDelayed ? refuse('flush_all takes no delay') : keys.flush(0)
+export const flush = (view: KeyspaceView, isDelayed: boolean): Promise<void> =>
+  isDelayed ? refuse('flush_all takes no delay') : view.flush(0)
 
 export const statsOf = async ({ server, keys: { keyspace } }: Caller): Promise<[name: string, value: string][]> =>
   Object.entries({
@@ -106,7 +107,10 @@ export const statsOf = async ({ server, keys: { keyspace } }: Caller): Promise<[
 export type StoreMode = 'set' | 'add' | 'replace' | 'append' | 'prepend'
 export type ItemOutcome = 'STORED' | 'NOT_STORED' | 'EXISTS' | 'NOT_FOUND'
 
-/** Returns the decision of a storage command, following Memcached's rules for its mode and CAS value. */
+/**
+ * Decides a storage command by Memcached's rules for its mode and CAS token. A `swap` applies only if the entry is
+ * unchanged since it was read. A `save` overwrites it, unless the session has been logged out.
+ */
 export const decideStore =
   (
     mode: StoreMode,

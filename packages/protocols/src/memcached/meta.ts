@@ -14,7 +14,7 @@ import {
   retrieve,
   type StoreMode,
   stringOf,
-  UNLIMITED,
+  UNLIMITED_ARGS,
   writeItem,
 } from './items.js'
 
@@ -123,14 +123,14 @@ const metaArithmetic = async (call: MemcachedCall) => {
 
 const metaCommand = (scope: MemcachedCommand['scope'], run: MemcachedCommand['run']): MemcachedCommand => ({
   scope,
-  arity: [1, UNLIMITED],
+  arity: [1, UNLIMITED_ARGS],
   keyRange: [0, 1],
   run,
 })
 
 export const META_COMMANDS: MemcachedCommands = {
   mg: metaCommand('read', metaGet),
-  ms: { ...metaCommand('write', metaSet), arity: [2, UNLIMITED], lengthAt: 1 },
+  ms: { ...metaCommand('write', metaSet), arity: [2, UNLIMITED_ARGS], lengthAt: 1 },
   md: metaCommand('write', metaDelete),
   ma: metaCommand('write', metaArithmetic),
   mn: { scope: undefined, arity: [0, 0], keyRange: [0, 0], run: () => 'MN' },

@@ -16,14 +16,14 @@ import {
   type StoreMode,
   statsOf,
   stringOf,
-  UNLIMITED,
+  UNLIMITED_ARGS,
 } from './items.js'
 
 const BAD_EXPIRY = 'invalid exptime argument'
 
 const retrievalCommand = ({ hasCas = false, renews = false }): MemcachedCommand => ({
   scope: renews ? 'write' : 'read',
-  arity: [renews ? 2 : 1, UNLIMITED],
+  arity: [renews ? 2 : 1, UNLIMITED_ARGS],
   keyRange: [renews ? 1 : 0],
   async run({ keys, allKeys, args, caller }) {
     const ttlMs = renews ? parseTtlMs(keys, args[0]!, BAD_EXPIRY) : undefined
@@ -107,6 +107,6 @@ export const TEXT_COMMANDS: MemcachedCommands = {
   ),
   verbosity: keylessCommand('read', 1, ({ args }) => (args.length > 0 ? 'OK' : 'ERROR')),
   // These two ignore further words, even `noreply`.
-  version: { ...keylessCommand(undefined, UNLIMITED, () => `VERSION ${MEMCACHED_VERSION}`), takesNoreply: false },
-  quit: keylessCommand(undefined, UNLIMITED, ({ caller }) => void caller.quit()),
+  version: { ...keylessCommand(undefined, UNLIMITED_ARGS, () => `VERSION ${MEMCACHED_VERSION}`), takesNoreply: false },
+  quit: keylessCommand(undefined, UNLIMITED_ARGS, ({ caller }) => void caller.quit()),
 }

@@ -26,12 +26,12 @@ const MAX_LISTED_RECORDS = 8
 const MAX_ENTRIES_PER_MESSAGE = 2_048
 /** The approximate size of a range with its sums. A key with its version is smaller. */
 const ENTRY_BYTES = 40
-/** The scrub reads one *slice* (the keys with the same first byte) every this many intervals. */
+/** The scrub's pause between two *slices* (all keys with the same first byte), as a multiple of `intervalMs`. */
 const INTERVALS_PER_SLICE = 5
 /** Differing records are checked again after this delay, because most are merely in flight. */
 const RECHECK_MS = 500
-/** A record that is due for its purge within this time may already be due at the peer. */
-const DUE_SOON_MS = 5_000
+/** A record that becomes purgeable within this time may already be purgeable by the peer's clock. */
+const PURGE_MARGIN_MS = 5_000
 const MAX_REPAIR_BACKOFF_MS = 60_000
 const MAX_REMEMBERED_REPAIRS = 4_096
 
@@ -92,7 +92,6 @@ export class Digests {
     }
   }
 
-  /** The sum over all records, sent in heartbeats. */
   get sum(): string {
     const { high, low } = this.#options.store.index.sum
     return hexOf(high, low)
@@ -108,8 +107,8 @@ export class Digests {
   }
 
   /**
-   * Handles the sum in the heartbeat of a peer that has caught up. Returns the first message of a comparison if one is
-   * due. Only the region whose name sorts first starts comparisons.
+   * Handles the sum in the heartbeat of a peer that has caught up. Returns the first message of a comparison if it is
+   * time for one. Only the region whose name sorts first starts comparisons.
    */
   receivedSum(peer: Peer, sum: string): Digest | undefined {
     const { region, clock, intervalMs } = this.#options
@@ -125,32 +124,32 @@ export class Digests {
     for (let slice = 0; slice < DIGEST_SLICES && !this.#isClosed; slice++) await this.#scrub(slice)
   }
 
-  /** Returns the sums of all top-level ranges. With `isSure`, the peer does not wait to see a difference twice. */
-  topLevelDigest(isSure: boolean): Digest {
+  /** Returns the sums of all top-level ranges. Normally the peer examines a range only if it differs twice. */
+  topLevelDigest(skipsConfirmation: boolean): Digest {
     const sums = encodeSums(this.#options.store.index.rangeSums)
-    return { type: 'digest', bits: RANGE_BITS, above: 0, ranges: [], sums, isSure }
+    return { type: 'digest', bits: RANGE_BITS, above: 0, ranges: [], sums, isSure: skipsConfirmation }
   }
 
   /**
-   * Compares a peer's sums with ours, and returns the next message for the ranges that differ. In the digest, `bits` is
-   * the prefix length of the summed ranges, and `above` that of their parents in `ranges` (0 at the top level).
+   * Compares a peer's sums with ours, and returns the next message for the ranges that differ. `bits` is the prefix
+   * length of the summed ranges, and `parentBits` that of their parents in `ranges` (0 at the top level).
    * @throws FRAME_INVALID
    */
   compareDigest(peer: Peer, digest: Digest): Digest | Versions | undefined {
     const { store } = this.#options
-    const { bits, above, ranges } = digest
+    const { bits, above: parentBits, ranges } = digest
     checkDigest(digest)
-    const ours = above === 0 ? store.index.rangeSums : store.index.sumsBelow(ranges, above, bits)
+    const ours = parentBits === 0 ? store.index.rangeSums : store.index.sumsBelow(ranges, parentBits, bits)
     const theirs = decodeSums(digest.sums)
-    const childCount = 2 ** (bits - above)
+    const childCount = 2 ** (bits - parentBits)
     const differing: number[] = []
     // The sums are those of each parent's children in order. A child's number is its parent's with more bits appended.
     for (let index = 0; index < ours.length; index++)
       if (ours[index] !== theirs[index])
         differing.push(
-          above === 0 ? index : ranges[Math.floor(index / childCount)]! * childCount + (index % childCount),
+          parentBits === 0 ? index : ranges[Math.floor(index / childCount)]! * childCount + (index % childCount),
         )
-    const isTopLevel = above === 0 && !digest.isSure
+    const isTopLevel = parentBits === 0 && !digest.isSure
     return this.#descend(isTopLevel ? this.#keepIfDifferingTwice(peer, differing) : differing, bits)
   }
 
@@ -212,7 +211,7 @@ export class Digests {
     const theirs = new Map(versions.map(({ key, version }) => [key, version]))
     const ours = this.#versionsOf(ranges, bits)
     const differing = [...new Set([...ours.keys(), ...theirs.keys()])].filter(
-      // Our clock may be a little ahead, so a record that is due here may only seem to differ.
+      // Our clock may be a little ahead, so a record that is due for its purge here may only seem to differ.
       (key) => ours.get(key) !== theirs.get(key) && !store.index.isDue(key),
     )
     if (differing.length === 0) return undefined
@@ -224,7 +223,7 @@ export class Digests {
     const keysToRepair: SessionKey[] = []
     for (const key of differing) {
       if (oursAfterDelay.get(key) !== ours.get(key) || (await this.#isTransient(key, ackedBefore, ackedAfter))) continue
-      if (this.#mayRepair(peer, key)) keysToRepair.push(key)
+      if (this.#tryClaimRepair(peer, key)) keysToRepair.push(key)
     }
     return keysToRepair.length > 0 ? repair(keysToRepair) : undefined
   }
@@ -239,13 +238,14 @@ export class Digests {
     const { store, clock } = this.#options
     if (store.index.isDue(key)) return true
     const reading = await store.journaled(key)
+    // `held` means that the record exists and is readable.
     if (reading.state !== 'held') return false
     const wasInFlight = reading.sequence > ackedBefore && reading.sequence <= ackedAfter
-    return wasInFlight || invisibleEverywhereAt(reading.record) <= clock.now() + DUE_SOON_MS
+    return wasInFlight || invisibleEverywhereAt(reading.record) <= clock.now() + PURGE_MARGIN_MS
   }
 
-  /** Applies the backoff between repairs of one key. If it returns true, it has recorded the repair. */
-  #mayRepair(peer: Peer, key: SessionKey): boolean {
+  /** Records a repair of the key and returns true, unless the backoff since its last repair is still running. */
+  #tryClaimRepair(peer: Peer, key: SessionKey): boolean {
     const { repairs } = this.#comparisonWith(peer)
     const now = this.#options.clock.monotonic()
     const last = repairs.get(key)
@@ -263,7 +263,7 @@ export class Digests {
 
   /**
    * Lists the versions in a slice, for tools that compare regions.
-   * @param asOf excludes records that are due by this time, because one side may have purged them already
+   * @param asOf excludes records that are purgeable by this time, because one side may have purged them already
    */
   async versions(slice: number, asOf: number): Promise<KeyVersion[]> {
     const versions: KeyVersion[] = []
@@ -273,6 +273,7 @@ export class Digests {
     return versions
   }
 
+  /** Returns one SHA-256 over the `versions` of a slice, for the same tools. It is not a `Digest` message. */
   async digestOf(slice: number, asOf: number): Promise<{ readonly records: number; readonly digest: string }> {
     const versions = await this.versions(slice, asOf)
     const sum = createHash('sha256')
@@ -311,11 +312,11 @@ const checkRanges = (bits: number, ranges: readonly number[]): void => {
   if (ranges.some((range) => range >= 2 ** bits)) throw invalidDigest('it names an unknown range')
 }
 
-const checkDigest = ({ bits, above, ranges, sums }: Digest): void => {
-  const isTopLevel = bits === RANGE_BITS && above === 0 && ranges.length === 0
+const checkDigest = ({ bits, above: parentBits, ranges, sums }: Digest): void => {
+  const isTopLevel = bits === RANGE_BITS && parentBits === 0 && ranges.length === 0
   if (!isTopLevel) {
-    checkRanges(above, ranges)
-    if (bits !== above + STEP_BITS || bits > MAX_BITS) throw invalidDigest('its ranges have another size')
+    checkRanges(parentBits, ranges)
+    if (bits !== parentBits + STEP_BITS || bits > MAX_BITS) throw invalidDigest('its ranges have another size')
   }
   const expected = isTopLevel ? 2 ** RANGE_BITS : ranges.length * 2 ** STEP_BITS
   if (sums.length !== 4 * expected) throw invalidDigest('its sums and ranges differ in number')

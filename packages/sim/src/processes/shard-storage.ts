@@ -40,9 +40,9 @@ const RETRY_MS = 50
 const FENCED = Symbol('another owner')
 
 /**
- * A write whose answer was lost may have been applied, or may still arrive. So the process replaces its lease token,
- * which invalidates every statement sent before, and retries the write. An entry that is already in the journal is
- * recognized by its id.
+ * A shard's storage that survives lost connections. If the answer to a write is lost, the write may have been applied,
+ * or may still be on its way. The storage then rotates its lease token, so that the database refuses the old statement,
+ * and sends the write again. Each journal entry has a random id, so that a retry does not append it twice.
  */
 export class SimulatedShardStorage implements Storage {
   readonly #options: ShardStorageOptions
@@ -50,9 +50,9 @@ export class SimulatedShardStorage implements Storage {
   readonly rows: Rows
   readonly place: string
   #token: string
-  /** The token that is replacing the current one, and may already have. No write may follow until that is known. */
+  /** The new token during a rotation. Writes wait until the database confirms that it has stored this token. */
   #nextToken: string | undefined
-  #renewingToken: Promise<void> | undefined
+  #tokenRotation: Promise<void> | undefined
   #isClosed = false
   #head: number
   #bytes: number
@@ -176,7 +176,7 @@ export class SimulatedShardStorage implements Storage {
       )
       if (result !== FENCED) return result
       // The process may have replaced the token itself, without having received the answer yet.
-      if (this.#nextToken !== undefined) await this.#renewToken()
+      if (this.#nextToken !== undefined) await this.#rotateToken()
       else if (token === this.#token) throw fencedError()
     }
   }
@@ -188,7 +188,7 @@ export class SimulatedShardStorage implements Storage {
   async #write<T>(change: (table: ShardTable) => T): Promise<T> {
     const { connection, shard, onWriteAccepted } = this.#options
     let mayHaveApplied = false
-    if (this.#nextToken !== undefined) await this.#renewToken()
+    if (this.#nextToken !== undefined) await this.#rotateToken()
     for (;;) {
       const token = this.#token
       const statement: SimulatedStatement<T | typeof FENCED> = ({ shards, timeline }) => {
@@ -203,17 +203,17 @@ export class SimulatedShardStorage implements Storage {
       } catch (error) {
         if (!(error instanceof ConnectionLost)) throw error
         mayHaveApplied = true
-        if (token === this.#token) await this.#renewToken()
+        if (token === this.#token) await this.#rotateToken()
       }
     }
   }
 
-  /** Replaces the lease token, so that earlier statements are refused if they still arrive. */
-  #renewToken(): Promise<void> {
-    this.#renewingToken ??= this.#replaceToken().finally(() => {
-      this.#renewingToken = undefined
+  /** Replaces the lease token, so that delayed statements are refused. Concurrent callers share one rotation. */
+  #rotateToken(): Promise<void> {
+    this.#tokenRotation ??= this.#replaceToken().finally(() => {
+      this.#tokenRotation = undefined
     })
-    return this.#renewingToken
+    return this.#tokenRotation
   }
 
   async #replaceToken(): Promise<void> {
@@ -265,6 +265,7 @@ export class SimulatedShardStorage implements Storage {
   }
 }
 
+/** `timeline` counts the database's failovers that may have lost writes. A lease from an earlier timeline is void. */
 const isHeldBy = ({ lease }: ShardTable, token: string, timeline: number): boolean =>
   lease?.token === token && lease.timeline === timeline
 

@@ -27,10 +27,10 @@ const REGION_NAMES = ['ap', 'eu', 'us', 'sa', 'af'] as const
 /** Faults that lose data. They are rare enough for most worlds to have none. */
 const LOSSY_FAULTS: ReadonlySet<FaultKind> = new Set(['power', 'wipe', 'restore', 'rot', 'old-row', 'membership'])
 
-/** Returns the plan of a world whose regions have one process each. Equal seeds give equal plans. */
+/** Returns the full plan for regions with one process each: the base plan plus array edits. Same seed, same plan. */
 export const planOf = (seed: number): Plan => withArrays(regionPlanOf(seed))
 
-/** Draws the base plan, which the other kinds of worlds extend. */
+/** Draws the base plan, which `planOf` and the plans with clients, processes or moves extend. */
 export const regionPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan ${seed}`)
   const regionCount = random.weighted({ 2: 1, 3: 8, 5: 1 })
@@ -55,7 +55,6 @@ export const regionPlanOf = (seed: number): Plan => {
   return withRestarts({ ...plan, steps: steps.sort((a, b) => a.at - b.at) })
 }
 
-/** Picks the kinds of faults that this plan uses. */
 const drawFaultKinds = (random: Prng): FaultKind[] => {
   if (random.chance(0.08)) return []
   const kindProbability = random.pick([0.1, 0.25, 0.4])
@@ -111,8 +110,8 @@ const drawWires = (random: Prng, regions: readonly string[]): Record<string, Wir
   const meanLatencyMs = random.pick([0.5, 5, 40])
   const meanJitterMs = random.pick([0, 1, 20])
   const wires: Record<string, Wire> = {}
-  for (const way of allWaysAmong(regions))
-    wires[way] = {
+  for (const direction of allDirectionsAmong(regions))
+    wires[direction] = {
       latencyMs: random.between(0.2, 2) * meanLatencyMs,
       jitterMs: random.between(0, 2) * meanJitterMs,
       bytesPerMs: random.pick([200, 12_000, 12_000]),
@@ -130,8 +129,8 @@ const drawDisk = (random: Prng): DiskSpeed =>
     { writeMs: 5, syncMs: 30, appendMs: 5 },
   ])
 
-/** Returns every way (one direction between two regions, written `from>to`). */
-const allWaysAmong = (regions: readonly string[]): string[] =>
+/** Returns both directions between every two regions, each written `from>to`. A fault step calls them `ways`. */
+const allDirectionsAmong = (regions: readonly string[]): string[] =>
   regions.flatMap((from) => regions.filter((to) => to !== from).map((to) => `${from}>${to}`))
 
 /**
@@ -164,6 +163,7 @@ const drawOperations = (
     drawnSteps.push({
       do: kind,
       at: at + random.between(0, 5),
+      // Written values contain this step number, which makes each of them unique.
       n: stepNumber,
       client: `c${user}`,
       region: regionByUser[user]!,
@@ -204,34 +204,37 @@ const drawFaultSteps = (random: Prng, { regions, faults, endsAt }: Plan): FaultS
   return drawnSteps
 }
 
-/** Draws the parameters that are specific to a kind of fault. The files in regions/ give `amount` its meaning. */
+/**
+ * Draws the parameters that are specific to a kind of fault. `ways` are the affected directions. The unit of `amount`
+ * depends on the fault, such as milliseconds (`spike`), a probability (`loss`) or calls (`crash-in-call`).
+ */
 const drawDetails = (
   random: Prng,
   fault: FaultKind,
   region: string,
   regions: readonly string[],
 ): Partial<FaultStep> => {
-  const ways = allWaysAmong(regions)
-  const waysOfRegion = ways.filter((way) => way.split('>').includes(region))
+  const directions = allDirectionsAmong(regions)
+  const directionsOfRegion = directions.filter((direction) => direction.split('>').includes(region))
   const reset = random.chance(0.5)
   switch (fault) {
     case 'partition':
       return { ways: drawPartition(random, region, regions), reset }
     case 'one-way':
-      return { ways: [random.pick(ways)] }
+      return { ways: [random.pick(directions)] }
     case 'flapping':
-      return { ways: waysOfRegion, reset, amount: random.pick([200, 1_000, 4_000]) }
+      return { ways: directionsOfRegion, reset, amount: random.pick([200, 1_000, 4_000]) }
     case 'swizzle':
-      return { ways }
+      return { ways: directions }
     case 'disconnect':
-      return { ways: [random.pick(waysOfRegion)], ms: 0 }
+      return { ways: [random.pick(directionsOfRegion)], ms: 0 }
     case 'slow-reader':
-      return { ways: [random.pick(ways)], amount: random.pick([0.2, 2, 20]) }
+      return { ways: [random.pick(directions)], amount: random.pick([0.2, 2, 20]) }
     case 'spike':
-      return { ways: random.chance(0.5) ? waysOfRegion : ways, amount: random.pick([50, 500, 3_000]) }
+      return { ways: random.chance(0.5) ? directionsOfRegion : directions, amount: random.pick([50, 500, 3_000]) }
     case 'loss':
     case 'duplication':
-      return { ways, amount: random.pick([0.01, 0.1, 0.5]) }
+      return { ways: directions, amount: random.pick([0.01, 0.1, 0.5]) }
     case 'crash-in-call':
       return { amount: random.int(1, 60) }
     case 'reconfigure':
@@ -269,23 +272,23 @@ const drawDetails = (
 const drawPartition = (random: Prng, region: string, regions: readonly string[]): string[] => {
   const shapes = ['alone', 'halves', 'pair', 'bridge'] as const
   const shape = random.pick(regions.length > 3 ? ([...shapes, 'ring'] as const) : shapes)
-  const ways = allWaysAmong(regions)
-  const waysWhere = (isBlocked: (a: string, b: string) => boolean) =>
-    ways.filter((way) => {
-      const [a, b] = way.split('>') as [string, string]
+  const directions = allDirectionsAmong(regions)
+  const directionsWhere = (isBlocked: (a: string, b: string) => boolean) =>
+    directions.filter((direction) => {
+      const [a, b] = direction.split('>') as [string, string]
       return isBlocked(a, b)
     })
-  if (shape === 'alone') return waysWhere((a, b) => a === region || b === region)
+  if (shape === 'alone') return directionsWhere((a, b) => a === region || b === region)
   if (shape === 'ring') {
     const ring = random.shuffled(regions)
     const distance = (a: string, b: string) => Math.abs(ring.indexOf(a) - ring.indexOf(b))
-    return waysWhere((a, b) => distance(a, b) !== 1 && distance(a, b) !== ring.length - 1)
+    return directionsWhere((a, b) => distance(a, b) !== 1 && distance(a, b) !== ring.length - 1)
   }
-  if (shape === 'bridge') return waysWhere((a, b) => a !== region && b !== region)
+  if (shape === 'bridge') return directionsWhere((a, b) => a !== region && b !== region)
   if (shape === 'pair') {
     const other = random.pick(regions.filter((name) => name !== region))
-    return waysWhere((a, b) => (a === region && b === other) || (a === other && b === region))
+    return directionsWhere((a, b) => (a === region && b === other) || (a === other && b === region))
   }
   const half = new Set(random.shuffled(regions).slice(0, Math.ceil(regions.length / 2)))
-  return waysWhere((a, b) => half.has(a) !== half.has(b))
+  return directionsWhere((a, b) => half.has(a) !== half.has(b))
 }

@@ -1,6 +1,6 @@
 /**
- * Wraps an engine's rows with encryption. Each value is bound to its key, so none can be swapped, moved or altered
- * unnoticed.
+ * Wraps an engine's rows with encryption. Each value is bound to its row key, so none can be swapped, moved or
+ * altered unnoticed.
  */
 import type { Row, RowWrite } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
@@ -30,13 +30,13 @@ const UNREADABLE = new Uint8Array(0)
 
 export class EncryptedRows implements Rows {
   readonly #rows: Rows
-  readonly #keys: DataKeys
+  readonly #dataKeys: DataKeys
   /** Resolves when all writes so far have ended. */
   #lastWrite: Promise<void> = Promise.resolve()
 
-  constructor(rows: Rows, keys: DataKeys) {
+  constructor(rows: Rows, dataKeys: DataKeys) {
     this.#rows = rows
-    this.#keys = keys
+    this.#dataKeys = dataKeys
   }
 
   get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
@@ -46,15 +46,16 @@ export class EncryptedRows implements Rows {
   }
 
   #decrypt(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
-    return value && (this.#keys.decrypt(associatedDataOf(key), value) ?? UNREADABLE)
+    return value && (this.#dataKeys.decrypt(associatedDataOf(key), value) ?? UNREADABLE)
   }
 
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     return this.#enqueue(async () => {
       const { length } = writes
-      // The journal draws on the same reservation, so check again until it suffices in the tick that encrypts.
-      for (let reservation = this.#keys.reserveUses(length); reservation; reservation = this.#keys.reserveUses(length))
-        await reservation
+      // A data key may encrypt only a limited number of values, so uses are reserved in advance. The journal may spend
+      // them while we wait, so check again after each wait.
+      for (let refill = this.#dataKeys.reserveUses(length); refill; refill = this.#dataKeys.reserveUses(length))
+        await refill
       await this.#rows.write(
         writes.map((write) => this.#encryptWrite(write)),
         sync,
@@ -75,7 +76,7 @@ export class EncryptedRows implements Rows {
   #encryptWrite(write: RowWrite): RowWrite {
     if (isDataKeyRow(write.key)) throw new SojournError('STORE_FAILED', 'the row of the data keys is not for others')
     if (write.type === 'del') return write
-    return { type: 'put', key: write.key, value: this.#keys.encrypt(associatedDataOf(write.key), write.value) }
+    return { type: 'put', key: write.key, value: this.#dataKeys.encrypt(associatedDataOf(write.key), write.value) }
   }
 
   async *scan(): AsyncIterable<readonly Row[]> {
@@ -91,21 +92,21 @@ export class EncryptedRows implements Rows {
    * Re-encrypts the rows that use an older data key. Rows that cannot be decrypted are left unchanged.
    * @throws STORE_FAILED
    */
-  reencrypt(keys: readonly Uint8Array[]): Promise<void> {
+  reencrypt(rowKeys: readonly Uint8Array[]): Promise<void> {
     return this.#enqueue(async () => {
       const outdated: Row[] = []
-      for (const key of keys) {
+      for (const key of rowKeys) {
         const value = await this.#rows.get(key)
-        const body = value && !this.#keys.isCurrent(value) && this.#keys.decrypt(associatedDataOf(key), value)
+        const body = value && !this.#dataKeys.isCurrent(value) && this.#dataKeys.decrypt(associatedDataOf(key), value)
         if (body) outdated.push([key, body])
       }
       if (outdated.length === 0) return
       for (
-        let reservation = this.#keys.reserveUses(outdated.length);
-        reservation;
-        reservation = this.#keys.reserveUses(outdated.length)
+        let refill = this.#dataKeys.reserveUses(outdated.length);
+        refill;
+        refill = this.#dataKeys.reserveUses(outdated.length)
       )
-        await reservation
+        await refill
       await this.#rows.write(
         outdated.map(([key, value]) => this.#encryptWrite({ type: 'put', key, value })),
         false,

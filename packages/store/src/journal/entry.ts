@@ -28,7 +28,7 @@ import {
 /** A commit in the journal. */
 export interface JournalCommit {
   readonly key: SessionKey
-  /** Its number in the store's *feed*, which peers replicate. A purge has none, and repeats the previous commit's. */
+  /** Its position in the *feed* that peers replicate. Purges are not in the feed, and reuse the latest position. */
   readonly sequence: number
   /** The sequence of the commit on which it builds; 0 if there was no readable record. Not stored for purges. */
   readonly base: number
@@ -57,7 +57,10 @@ const readNotes = (reader: ByteReader): Notes => {
   return { time: reader.f64(), sequence: reader.uint(), bytes: reader.bytes(reader.left) }
 }
 
-/** Returns an entry's notes. Undefined if it has commits without notes, so events are missing. @throws STORE_CORRUPT */
+/**
+ * Returns an entry's notes, or undefined if its commits were written without any. The caller then knows that the events
+ * of those commits are missing. @throws STORE_CORRUPT
+ */
 export const decodeNotes = (bytes: Uint8Array): Notes | undefined => {
   if (bytes[0] === WITH_NOTES) return readNotes(new ByteReader(bytes, 'STORE_CORRUPT'))
   return decodeCommits(bytes)?.length === 0 ? NO_NOTES : undefined
@@ -65,7 +68,7 @@ export const decodeNotes = (bytes: Uint8Array): Notes | undefined => {
 
 /** The content of one entry, in the order in which it is encoded. */
 export interface EntryContent {
-  /** The format of the store. Default: the first one that this version writes. */
+  /** The format of the store. Default: `FORMATS.first`, the oldest format that this version can write. */
   readonly format?: number
   /** Set in the first entry of each incarnation (each run of the store). */
   readonly incarnation: Incarnation | undefined
@@ -78,12 +81,12 @@ export interface EntryContent {
 
 const PART = { incarnation: 1, item: 2, itemOfPeer: 3, purge: 4, progress: 5 } as const
 
-/** The most writes between a caller's oldest unanswered one and its latest. The journal stores this in two bytes. */
+/** Caps `number - settled` of a write id, its distance from the caller's oldest unsettled write, to fit two bytes. */
 export const MAX_UNSETTLED_WRITES = 0xffff
 
 /**
  * Encodes a write id as a purge at sequence 0, with the id in place of the key. Versions without write ids then purge a
- * key that does not exist, and so can still take over the shard.
+ * key that does not exist, and so can still take over the shard. A *settled* write is one that will not be retried.
  */
 const writeWriteId = (output: ByteWriter, { caller, number, settled }: WriteId): void => {
   writeIdScratch.writeUIntBE(number, 0, WRITE_NUMBER_BYTES)

@@ -15,6 +15,6 @@ const stateText = ({ state, to, copied, total, keptUntil }: MoveStatus): string 
 export const moveText = (status: MoveStatus): string => {
   const { shards, to, reasons } = status
   const count = `${shards} ${shards === 1 ? 'shard' : 'shards'}`
-  const subject = to === undefined ? `the move to ${count}` : `the move to ${count} in ${to}`
-  return `${subject} ${stateText(status)}${reasons.length > 0 ? `: ${reasons.join('; ')}` : ''}`
+  const moveDescription = to === undefined ? `the move to ${count}` : `the move to ${count} in ${to}`
+  return `${moveDescription} ${stateText(status)}${reasons.length > 0 ? `: ${reasons.join('; ')}` : ''}`
 }
