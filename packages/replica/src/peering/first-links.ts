@@ -19,7 +19,8 @@ export class FirstLinks {
   readonly #options: FirstLinksOptions
   /** The monotonic time after which no more links are expected. */
   #expectedUntil: number
-  #waitingReads: (() => void)[] = []
+  /** The function that wakes each waiting read. */
+  readonly #waitingReads = new Set<() => void>()
 
   constructor(options: FirstLinksOptions) {
     this.#options = options
@@ -34,7 +35,7 @@ export class FirstLinks {
   /** Wakes the waiting reads after a region was linked. */
   onLinked(): void {
     this.#expectedUntil = Math.min(this.#expectedUntil, this.#options.clock.monotonic() + SETTLING_MS)
-    for (const resolve of this.#waitingReads.splice(0)) resolve()
+    for (const wake of this.#waitingReads) wake()
   }
 
   /**
@@ -45,17 +46,19 @@ export class FirstLinks {
   async waitForLinks(neededLinks: number, deadline: number): Promise<void> {
     const { clock, maxWaiting } = this.#options
     while (this.expectsMoreLinks(neededLinks) && clock.monotonic() < deadline) {
-      if (this.#waitingReads.length >= maxWaiting)
+      if (this.#waitingReads.size >= maxWaiting)
         throw new SojournError('OVERLOADED', `${maxWaiting} reads wait for links (limits.maxPendingQuorums)`, {
           limit: maxWaiting,
         })
       await new Promise<void>((resolve) => {
-        const timer = clock.after(Math.min(deadline, this.#expectedUntil) - clock.monotonic(), resolve)
-        timer.hold()
-        this.#waitingReads.push(() => {
+        const wake = () => {
+          this.#waitingReads.delete(wake)
           timer.cancel()
           resolve()
-        })
+        }
+        const timer = clock.after(Math.min(deadline, this.#expectedUntil) - clock.monotonic(), wake)
+        timer.hold()
+        this.#waitingReads.add(wake)
       })
     }
   }
