@@ -184,13 +184,17 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     this.#quota.setUnreadBytes(this.#response.writableLength)
   }
 
-  /** Corks the response, so that the answers of this tick and its microtasks are sent together. */
+  /**
+   * Corks the socket, so that the answers of this tick and its microtasks are sent together. The response itself must
+   * not be corked: Node.js 22 would send its end before the answers.
+   */
   #cork(clock: Clock): void {
     this.#isCorked = true
-    this.#response.cork()
+    const { socket } = this.#response
+    socket?.cork()
     clock.soon(() => {
       this.#isCorked = false
-      if (!this.#response.writableEnded) this.#response.uncork()
+      if (!this.#response.writableEnded) socket?.uncork()
     })
   }
 
