@@ -85,7 +85,8 @@ export class PendingLink implements ConnectionHandler {
   }
 
   received(frame: Uint8Array): void {
-    if (this.#state === 'refused') return
+    // A socket keeps delivering frames while it closes.
+    if (this.#state === 'refused' || this.#link?.isClosed) return
     try {
       if (this.#link) {
         this.#options.onFrame(this.#link.peer.region, frame.length)
