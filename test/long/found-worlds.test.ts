@@ -17,7 +17,7 @@ const worlds = filesBelow('test/long/found-worlds', '.json').map(
 )
 
 describe.each(worlds)('the stored simulation plan %s', (path, { found, breaks, bug, plan }) => {
-  it(`[SIM-1] the stored plan breaks no rule, although once ${found}`, async () => {
+  it(`[SIM-1] the stored plan breaks no rule with the fix for this bug: ${found}`, async () => {
     for (let schedule = 0; schedule < (EVERYTHING ? SCHEDULES : 1); schedule++)
       expectClean(await runPlan({ ...plan, seed: plan.seed + schedule }), `--plan ${path} --seeds ${SCHEDULES}`)
   })

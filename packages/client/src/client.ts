@@ -182,7 +182,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     return this.replaceNow<T>(id, next, options)
   }
 
-  /** @internal Like `replace`, but may throw synchronously. See `AtOnce`. */
+  /** @internal Like `replace`, but may throw synchronously. See `SyncSessionCalls`. */
   replaceNow<T extends object = AnyData>(
     id: string,
     next: T,
