@@ -64,6 +64,7 @@ export class Journey {
   #plan: Step[] = []
   /** The fault that is under way. */
   #fault: Promise<void> | undefined
+  #onDecided = () => {}
 
   constructor(run: Run, name: string, kind: Kind, tally: Tally) {
     this.#run = run
@@ -130,6 +131,7 @@ export class Journey {
 
   async #heard(told: Told, member: Member): Promise<void> {
     traceTold(this.#run, this.#name, told)
+    if ('step' in told && told.step === 'decided') this.#onDecided()
     if (!('step' in told) || this.#fault || member.isStopped || !this.#plan.includes(told.step)) return
     const { step } = told
     const spreadMs = SPREAD_MS[step]
@@ -194,11 +196,15 @@ export class Journey {
     this.#note(step, isDatabase(lost) ? 'PostgreSQL killed' : 'disk full')
     if (disk) disk.fill(oneOf([0, 4_096, 65_536], random))
     else await postgres.run('crash')
+    const decided = new Promise<void>((resolve) => {
+      this.#onDecided = resolve
+    })
     begun()
     await pause(oneOf(OUTAGE_MS, random))
-    // Until the successors are complete, the region does not need them.
+    // The region does not need the new place until it has moved there. It may still do so on a full disk, if its last
+    // writes fit into blocks that it already has.
     const isNeeded = lost !== location || movedFrom === undefined || !['copying', 'draining'].includes(step)
-    if (!isNeeded) await this.#visitors.recovered(RECOVERY_MS)
+    if (!isNeeded) await Promise.race([this.#visitors.recovered(RECOVERY_MS), decided])
     if (disk) disk.free()
     else await postgres.run('start')
   }
