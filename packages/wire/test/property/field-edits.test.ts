@@ -74,9 +74,9 @@ it("[REC-2] the session that a client derives from a write's reply equals the se
       let base: object = (await client.get(id))!.data
       for (const { changes, by } of steps) {
         const writer = by === 'client' ? client : by === 'earlier' ? earlier : replica
-        // A counter that another writer has overwritten with a different type refuses increments.
+        // A counter that another writer has overwritten with a different type refuses increments. -0 is a float.
         const { n = 0 } = (await replica.get<Plain>(id))!.data
-        const counters = Number.isInteger(n) ? ['/n'] : []
+        const counters = Number.isInteger(n) && !Object.is(n, -0) ? ['/n'] : []
         const made = await writer.replace(id, changed(base, changes), { base, counters })
         const held = (await replica.get(id))!
         expect([shown(made), made.written]).toEqual([shown(held), held.written])
