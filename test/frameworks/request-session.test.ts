@@ -195,7 +195,10 @@ describe('[WEB-11] cookie renewals', () => {
   it('the middleware skips cookie renewals, with a warning, if all responses are publicly cacheable', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warned.mockRestore())
-    const { url, clock } = await sessionApp({ '/page': cached })
+    // The warning comes once, and another file in this process may have caused it.
+    vi.resetModules()
+    const fresh = await import('../support/adapters/session-app.js')
+    const { url, clock } = await fresh.sessionApp({ '/page': cached })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
     const counts = []

@@ -262,8 +262,8 @@ Promise.all(${JSON.stringify(doors)}.map(check)).then(() => process.exit())
   })
 
   it('[PACK-4] the packages load with the same exports where ES modules cannot be required, as in Jest', async () => {
-    // Nest and Hono 5 are ES modules only, so no such app can load them. The lockfile has Hono 4.
-    const leftOut = registry ? /nest|hono|package/ : /nest|package/
+    // Nest, and the newest Hono and React Router, are ES modules only. The lockfile has earlier versions of those two.
+    const leftOut = registry ? /nest|hono|react-router|package/ : /nest|package/
     const doors = Object.keys(packed('sojourn').manifest.exports).filter((door) => !leftOut.test(door))
     const code = `const check = async (door) => {
   const [required, imported] = [require(door), await import(door)]
