@@ -6,7 +6,7 @@ import { decodeChange, decodeItem, type Item } from '@sojourn/core/internal'
 import { decodeMessage } from '@sojourn/wire'
 import { PRODUCTS, type Product } from './clicks.js'
 
-/** What a frame carries: a cart line, a logout, or a whole `session`, which is sent after a login or in a catch-up. */
+/** The content of a frame: a cart line, a logout, or a whole `session`, sent after a login or in a catch-up. */
 export type Cargo = Product | 'logout' | 'session'
 
 /** Limits for decoding a change. They are enough for the change of one click. */
