@@ -154,7 +154,7 @@ export class Membership {
     })
   }
 
-  #openReplica(shard: number, shardStorage: Storage, isOwner: () => boolean, index: ReservedShard['index']) {
+  #openReplica(shard: number, shardStorage: Storage, isOwner: () => boolean, reserved?: ReservedShard) {
     const [settings, host, hooks] = [this.#settings, this.#host, this.#hooks]
     const { located, links, nonOwners } = this
     const { around = (engine) => engine } = host
@@ -169,6 +169,7 @@ export class Membership {
     }
     const { isSplitting, heard, checkFilled } = hooks
     const otherShards = this.shards.all.filter(({ isOpen }) => isOpen)
+    const isCutOff = otherShards.length > 0 && otherShards.every(({ replica }) => replica.states.catchUp.isCutOff)
     return openShard(
       {
         ...hooks.replicaOptions(),
@@ -184,11 +185,11 @@ export class Membership {
       },
       {
         ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: nonOwners },
-        isCutOff: otherShards.length > 0 && otherShards.every(({ replica }) => replica.states.catchUp.isCutOff),
+        skipsLinkWait: isCutOff || reserved?.isStarting === false,
         copiesEnded: () => this.#grants.allRevoked(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, hooks.failed),
-        move: { moves: located.arrival?.moves ?? 0, index, checkStayed, checkFilled, isSplitting, heard },
+        move: { moves: located.arrival?.moves ?? 0, index: reserved?.index, checkStayed, checkFilled, isSplitting, heard },
       },
     )
   }

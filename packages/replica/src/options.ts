@@ -162,8 +162,8 @@ export interface ShardRole extends LinkShard {
   readonly newId: (random: Random) => string
   /** Returns false if another process may have taken over the shard. The replica then stops answering peers. */
   readonly isOwner: () => boolean
-  /** True if the other shards of the process reach no peer, so that calls need not wait for a first link. */
-  readonly isCutOff?: boolean
+  /** True if calls need not wait for a first link: the other shards reach no peer, or a move has just ended. */
+  readonly skipsLinkWait?: boolean
   /** Resolves when no other process caches a state older than the commits so far. Undefined if none does. */
   readonly copiesEnded?: () => Promise<unknown> | undefined
   /** The sink of the option `archive`, which the shards of a process share. */
@@ -184,7 +184,7 @@ const MAX_OFFSETS = 1_000
 
 /** Validates the options, and fills in the defaults. @throws INVALID_OPTION, which names the option */
 export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
-  const { shard, shards, newId, isOwner, isCutOff, copiesEnded, formatHost, host, move } = role
+  const { shard, shards, newId, isOwner, skipsLinkWait, copiesEnded, formatHost, host, move } = role
   const settings = readSettings(options)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...rest } = settings
   printShortWarning(shortTimeoutWarning(options.session ?? {}) ?? shortPeriodWarning(options))
@@ -238,7 +238,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     purgeGraceMs: rest.purgeGrace,
     ...linkSettings(links),
     maxFormat: rest.maxFormat,
-    ...{ isOwner, isCutOff, copiesEnded, formatHost, host, move },
+    ...{ isOwner, skipsLinkWait, copiesEnded, formatHost, host, move },
     limits,
     ports: {
       clock: new TrustedClock({ clock, maxSkewMs: maxClockSkew, ...peerQueries }),

@@ -172,9 +172,11 @@ export class Copies {
   /** Stops copying, and returns the successors with their leases and indexes. Call it inside {@link betweenRounds}. */
   handOver(): Map<number, ReservedShard> {
     const reservedShards = new Map<number, ReservedShard>()
-    for (const { copier, successors } of this.#copies.values())
-      for (const [index, [number, shardStorage]] of [...successors].entries())
-        reservedShards.set(number, { storage: withoutOpenFlags(shardStorage), index: copier.successors[index]!.index })
+    for (const { source, copier, successors } of this.#copies.values())
+      for (const [position, [number, shardStorage]] of [...successors].entries()) {
+        const { index } = copier.successors[position]!
+        reservedShards.set(number, { storage: withoutOpenFlags(shardStorage), index, isStarting: source.isStarting })
+      }
     this.#copies.clear()
     void this.#task.close()
     return reservedShards

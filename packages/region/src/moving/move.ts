@@ -18,6 +18,7 @@ import { Copies, closeAll, eraseAbandonedSplit } from './copies.js'
 import { RetryState } from './failures.js'
 import {
   type Departure,
+  hasDepartedBy,
   movedAwayError,
   noteArrived,
   noteDeparture,
@@ -194,8 +195,9 @@ export class Move {
   async answer(request: MoveRequest): Promise<unknown> {
     if (request.move === 'seal') return this.#freeze(request.attempt)
     if (request.move === 'decided') {
-      if (request.departure) this.onDeparture(request.departure)
-      else if (this.#attempt?.id === request.attempt) await this.#attempt.rollBack()
+      const { departure, attempt } = request
+      if (departure && (await this.#isOwnDeparture(departure))) this.onDeparture(departure)
+      else if (this.#attempt?.id === attempt) await this.#attempt.rollBack()
       return null
     }
     this.#summary = request.summary
@@ -203,6 +205,11 @@ export class Move {
       this.#joinFailures.lastMessage ?? this.#stepFailures.lastMessage ?? this.#copies?.failures.lastMessage
     const shards = this.#copies?.progress ?? []
     return { target: this.#target?.id, shards, failure, isBehind: this.#hasSplitPeer } satisfies ProgressReport
+  }
+
+  /** A copy of the region, as in a rehearsal, has the same roster at first, and so tells this process of its own move. */
+  async #isOwnDeparture(departure: Departure): Promise<boolean> {
+    return departure.to === this.#target?.id || hasDepartedBy(this.#options.current.shards.storage, departure)
   }
 
   #freeze(id: string): Promise<number[]> {

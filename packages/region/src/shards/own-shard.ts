@@ -36,6 +36,11 @@ export class OwnShard {
     return sessions + expired + tombstones
   }
 
+  /** True in the shard's first seconds here, until it has caught up with the other regions. */
+  get isStarting(): boolean {
+    return this.replica.states.catchUp.isStarting
+  }
+
   /** True once the shard will never take calls here again. */
   get isLeaving(): boolean {
     return (this.#states.stateOf(this) ?? 'leaving') === 'leaving'

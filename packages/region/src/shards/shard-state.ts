@@ -17,6 +17,8 @@ import type { MoveHost } from '@sojourn/replica'
 export interface ReservedShard {
   readonly storage: OpenedStorage
   readonly index: MoveHost['index']
+  /** True if the shard that it replaces had only just started. Otherwise its calls need not wait for a link. */
+  readonly isStarting: boolean
 }
 
 /** The number of consecutive failed attempts, and the last error. */

@@ -50,7 +50,7 @@ export interface ShardsOptions {
     shard: number,
     storage: Storage,
     isOwner: () => boolean,
-    index: ReservedShard['index'],
+    reserved: ReservedShard | undefined,
   ) => Promise<Replica>
   /** Called before the shard takes its first call. If it throws, the shard is released. */
   readonly onOpened: (shard: OwnShard) => void
@@ -269,7 +269,9 @@ export class Shards implements ShardStates {
   #rebalance(): void {
     const now = this.#options.clock.monotonic()
     const { eligible, isNonOwner } = this.#roles
-    const mayGive = this.areLeasesValid() && !this.#handoverBackoff.isPaused(now)
+    // The calls of a shard that is starting would wait for its links twice: here, and at the next owner.
+    const isStarting = this.all.some((ownShard) => ownShard.isStarting)
+    const mayGive = this.areLeasesValid() && !this.#handoverBackoff.isPaused(now) && !isStarting
     const wants = isNonOwner || this.#phase === 'closing' ? 'none' : mayGive ? 'share' : 'keep'
     const { take, give } = planHandovers(this.#states, {
       id: this.member.id,
@@ -318,7 +320,7 @@ export class Shards implements ShardStates {
     shardStorage.close = () => (closing ??= close())
     let replica: Replica | undefined
     try {
-      replica = await openReplica(shard, shardStorage, () => this.isOwner(shard), reserved?.index)
+      replica = await openReplica(shard, shardStorage, () => this.isOwner(shard), reserved)
       const own = new OwnShard(shard, replica, this, grants)
       grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCopies)
       replica.on('fenced', () => this.dispatch(own, 'lose'))

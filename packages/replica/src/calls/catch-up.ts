@@ -67,6 +67,11 @@ export class CatchUp {
     return this.#ageMs >= MAX_WAIT_MS && [...this.#runtime.links].length === 0
   }
 
+  /** True in the first seconds, until the replica has caught up. Its calls may then wait for other regions. */
+  get isStarting(): boolean {
+    return !this.isComplete && this.#ageMs < 2 * MAX_WAIT_MS
+  }
+
   /** The longest that a call can be delayed: it waits for a link, then the session, then its cutoffs. */
   get maxDelayMs(): number {
     return this.isComplete ? 0 : MAX_WAIT_MS + 2 * this.#askTimeoutMs
@@ -90,7 +95,7 @@ export class CatchUp {
   /** True if calls should wait for a link, because no peer that is likely to be up to date has connected yet. */
   get #isAwaitingLink(): boolean {
     const { links, settings } = this.#runtime
-    if (this.isComplete || this.#ageMs >= MAX_WAIT_MS || links.isIsolated || settings.isCutOff) return false
+    if (this.isComplete || this.#ageMs >= MAX_WAIT_MS || links.isIsolated || settings.skipsLinkWait) return false
     const linked = [...this.#latestLinks.values()].filter((link) => link.hasCaughtUp || !link.isClosed)
     return (
       linked.length < settings.peers.size &&
@@ -168,7 +173,7 @@ export class CatchUp {
 
   /** For calls on many sessions, which cannot look up each one: waits for the catch-up in the first seconds only. */
   whenCaughtUp(): Promise<void> | undefined {
-    if (this.#hasNobodyToAsk || this.#ageMs >= 2 * MAX_WAIT_MS) return undefined
+    if (this.#hasNobodyToAsk || !this.isStarting) return undefined
     return sleep(this.#clock, POLL_MS, true).then(() => this.whenCaughtUp())
   }
 
