@@ -227,6 +227,7 @@ export {
 export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule } from './options/sink-options.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './ports/event-sink.js'
 export { base64, isBytes, isDate, node, sha256Of } from './ports/platform.js'
+export { CONNECTION_FAULTS } from './ports/ports.js'
 export type { MarkFile, MarkFiles } from './ports/shared-storage.js'
 export { systemPause } from './ports/system.js'
 export {

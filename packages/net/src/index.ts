@@ -26,7 +26,13 @@ export { isPublicAddress } from './public-address.js'
 export { isLocalAddress, sourceAddress } from './source-address.js'
 export { encodingOf, readText } from './text-file.js'
 export { type CreateServer, type PemContents, TlsFiles, type TlsOptions, type TlsSettings } from './tls.js'
-export { dialWebSocket, type SocketConnection, type SocketHandler, type WebSocketDialOptions } from './websocket.js'
+export {
+  dialWebSocket,
+  interceptClose,
+  type SocketConnection,
+  type SocketHandler,
+  type WebSocketDialOptions,
+} from './websocket.js'
 export { tlsFault } from './websocket-faults.js'
 export {
   listenForWebSockets,

@@ -36,6 +36,15 @@ export interface SocketHandler extends Omit<ConnectionHandler, 'opened'> {
   receiving?(bytes: number): void
 }
 
+/** Returns a handler that passes every event on, except `closed`, which it leaves to the given function. */
+export const interceptClose = (handler: SocketHandler, closed: SocketHandler['closed']): Required<SocketHandler> => ({
+  opened: () => handler.opened?.(),
+  received: (frame) => handler.received(frame),
+  receiving: (bytes) => handler.receiving?.(bytes),
+  drained: () => handler.drained(),
+  closed,
+})
+
 interface Failure {
   readonly why: string
   readonly code?: ErrorCode | undefined

@@ -2,12 +2,12 @@
  * Attaches a command, such as `sojourn status --location`, to a region (ADR 55). While an app runs, the command only
  * makes calls. Otherwise it runs the shards itself, with the app's stored settings, and changes as little as possible.
  */
-import { refuseOption, type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
+import { refuseOption, systemClock, systemRandom } from '@sojourn/core/internal'
 import { type AppNotes, readAppNotes } from './app-notes.js'
 import { notesIn, regionInDirectory, splitDirectory } from './directory.js'
 import { databaseEngine } from './engines.js'
 import type { RegionHost } from './host.js'
-import { readDeparture } from './moving/move-notes.js'
+import { MoveNotes } from './moving/move-notes.js'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
 import type { Region } from './region.js'
@@ -43,18 +43,17 @@ const latestAppNotes = async (root: Location, region: string | undefined): Promi
   const database = await databaseEngine(root)
   if (database && region === undefined) return {}
   const splitLocationOf = database ? database.splitLocation : splitDirectory
-  const read = async (storage: Pick<SharedStorage, 'notes'>) => ({
-    notes: await readAppNotes(storage.notes),
-    departure: await readDeparture(storage),
-  })
-  const followSplits = async (location: string, shards: number): Promise<AppNotes> => {
+  let latest: AppNotes | undefined
+  for (let location = String(root), shards = 0; ; ) {
     const storage = await database?.connect(location, { ...READ_NOTES_OPTIONS, region: region! })
-    const { notes, departure } = await read(storage ?? { notes: notesIn(location) }).finally(() => storage?.close())
-    if (!splitLocationOf || !departure?.isSplit || departure.shards <= shards) return notes
-    const laterNotes = await followSplits(splitLocationOf(String(root), departure.shards), departure.shards)
-    return laterNotes.session ? laterNotes : notes
+    const notes = storage ? storage.notes : notesIn(location)
+    const reading = Promise.all([readAppNotes(notes), new MoveNotes({ notes }).departure()])
+    const [appNotes, departure] = await reading.finally(() => storage?.close())
+    if (latest === undefined || appNotes.session) latest = appNotes
+    if (!splitLocationOf || !departure?.isSplit || departure.shards <= shards) return latest
+    shards = departure.shards
+    location = splitLocationOf(String(root), shards)
   }
-  return followSplits(String(root), 0)
 }
 
 /**

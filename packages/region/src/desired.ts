@@ -13,10 +13,13 @@ export class DesiredSettings {
   /** The replica options for the next shard that opens. */
   replicaOptions: RegionSettings['replica']
   readonly #settings: RegionSettings
+  readonly #onError: (error: unknown) => void
   /** Each shard's re-encryption (*rekey*) since the last call of `Region.rekey`. Undefined before the first call. */
   #rekeys: WeakMap<OwnShard, Promise<boolean>> | undefined
 
-  constructor(settings: RegionSettings) {
+  /** @param onError receives the error of a rekey that a newly opened shard continues */
+  constructor(settings: RegionSettings, onError: (error: unknown) => void) {
+    this.#onError = onError
     this.#settings = settings
     this.replicaOptions = settings.replica
   }
@@ -38,8 +41,8 @@ export class DesiredSettings {
     return true
   }
 
-  /** Gives a shard the desired peers and keys. @param onError receives the error of a rekey that this call starts */
-  apply(ownShard: OwnShard, onError: (error: unknown) => void): void {
+  /** Gives a shard the desired peers and keys. */
+  apply(ownShard: OwnShard): void {
     const { replica } = ownShard
     const { peers = {} } = this.replicaOptions
     const { links, encryption } = replica.status()
@@ -47,7 +50,7 @@ export class DesiredSettings {
     for (const peer of Object.keys(links)) if (!Object.hasOwn(peers, peer)) replica.removePeer(peer)
     // The shard's previous owner has not finished a rekey, or never started one.
     const hasOldKeys = encryption && (encryption.dataKeys > 1 || encryption.ringKeys[0] !== encryption.active)
-    if (hasOldKeys && this.#rekeys && !this.#rekeys.has(ownShard)) this.#rekey(ownShard).catch(onError)
+    if (hasOldKeys && this.#rekeys && !this.#rekeys.has(ownShard)) this.#rekey(ownShard).catch(this.#onError)
   }
 
   /** @throws INVALID_OPTION */
@@ -104,11 +107,7 @@ export class DesiredSettings {
   }
 }
 
+const INCOMPLETE = 'the rekey is incomplete. Keep the old keys, and repeat it in every process'
+
 const incompleteRekeyError = (cause: unknown): unknown =>
-  isSojournError(cause)
-    ? new SojournError(
-        cause.code,
-        `the rekey is incomplete. Keep the old keys, and repeat it in every process: ${cause.message}`,
-        { cause },
-      )
-    : cause
+  isSojournError(cause) ? new SojournError(cause.code, `${INCOMPLETE}: ${cause.message}`, { cause }) : cause

@@ -38,12 +38,15 @@ import {
   writeWhole,
 } from '@sojourn/store'
 import { RESTORED_NOTE } from './restored-region.js'
-import { STAMP_FILE, stampFilesIn } from './stamp-files.js'
+import { stampFilesIn } from './stamp-files.js'
 
 /** Holds `<id>.sock`, `<id>.address` and `<id>.marks` (`stamp-files.ts`) for each process, and `owner-of-<shard>`. */
 const PROCESSES_FOLDER = 'processes'
-const ADDRESS_FILE = /^([0-9a-f]+)\.address$/
-const SOCKET_FILE = /^([0-9a-f]+)\.sock$/
+type FileKind = 'sock' | 'address' | 'marks'
+
+/** Returns the ids of the processes that have a file of one kind. */
+const idsWith = (kind: FileKind, files: readonly string[]): string[] =>
+  files.flatMap((name) => new RegExp(`^([0-9a-f]+)\\.${kind}$`).exec(name)?.[1] ?? [])
 
 /** Opening or closing a shard takes less than this. A lock that is held longer belongs to another program. */
 const MAX_LOCKED_MS = 10_000
@@ -206,7 +209,7 @@ class SharedDirectory implements SharedStorage {
     await this.#options.restoreSocket?.(this.#member.id)
     this.#restoreOwnFiles()
     const files = readdirSync(folder)
-    const socketIds = files.flatMap((name) => SOCKET_FILE.exec(name)?.[1] ?? [])
+    const socketIds = idsWith('sock', files)
     for (const id of this.#knownMembers.keys()) if (!socketIds.includes(id)) this.#knownMembers.delete(id)
     const members = await Promise.all(socketIds.sort().map((id) => this.#memberIfAlive(id)))
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
@@ -220,12 +223,11 @@ class SharedDirectory implements SharedStorage {
 
   /** @param owners the ids in the owner files. Their version stamps stay, for the next owner to invalidate caches */
   #removeStaleFiles(files: readonly string[], byId: ReadonlyMap<string, Member>, owners: readonly string[]): void {
-    const idsOf = (pattern: RegExp) => files.flatMap((name) => pattern.exec(name)?.[1] ?? [])
     const isGone = (id: string) => !existsSync(this.#fileOf(id, 'sock'))
-    for (const id of idsOf(SOCKET_FILE))
+    for (const id of idsWith('sock', files))
       if (!byId.has(id) && this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(this.#fileOf(id, 'sock'), { force: true })
-    for (const id of idsOf(ADDRESS_FILE)) if (isGone(id)) rmSync(this.#fileOf(id, 'address'), { force: true })
-    for (const id of idsOf(STAMP_FILE)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
+    for (const id of idsWith('address', files)) if (isGone(id)) rmSync(this.#fileOf(id, 'address'), { force: true })
+    for (const id of idsWith('marks', files)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
   }
 
   /** True until a new process has published its settings. They may bar it from running shards, so none moves to it. */
@@ -253,7 +255,7 @@ class SharedDirectory implements SharedStorage {
     return { id, address }
   }
 
-  #fileOf(id: string, kind: 'sock' | 'address'): string {
+  #fileOf(id: string, kind: FileKind): string {
     return join(processesIn(this.#location), `${id}.${kind}`)
   }
 

@@ -13,8 +13,8 @@ import { copiesIn, type FillOptions, fillStore, levelEngine, reshard } from '@so
 import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
-import { keepLeases } from './moving/locate.js'
-import { readArrival } from './moving/move-notes.js'
+import { useAndClose } from './moving/locate.js'
+import { MoveNotes } from './moving/move-notes.js'
 import { forgetRestored, isRestored, noteRestored } from './restored-region.js'
 import { refuseMistypedAddress } from './storage-location.js'
 
@@ -26,9 +26,7 @@ export interface FillRegionOptions extends FillOptions {
   readonly newShards?: number | undefined
   /** Wraps the storage of each shard, for example to encrypt it. */
   readonly around: (engine: StorageEngine) => StorageEngine
-  /**
-   * The time of the backup, in milliseconds since the epoch. A note in the storage flags the restore with it.
-   */
+  /** The time of the backup, in milliseconds since the epoch. A note in the storage flags the restore with it. */
   readonly takenAt: number
   /** True to write that note in a directory, too. A database always gets it. */
   readonly isNoted?: boolean | undefined
@@ -53,24 +51,8 @@ const refuseUsedLocation = async (storage: SharedStorage): Promise<void> => {
   if (firstShard === undefined)
     return refuseOption('location', 'the region is running, or has crashed. Stop it, and give an empty location')
   const isUsed = await hasData(firstShard).finally(() => firstShard.close())
-  if ((await isRestored(storage)) || isUsed || (await readArrival(storage)))
+  if ((await isRestored(storage)) || isUsed || (await new MoveNotes(storage).arrival()))
     refuseOption('location', 'the database contains a region already')
-}
-
-const fillShards = async (
-  rows: AsyncIterable<readonly Row[]>,
-  shards: number,
-  engineOf: (shard: number) => Promise<StorageEngine>,
-  name: string,
-  options: FillOptions,
-): Promise<number> => {
-  let [rowCount, shard] = [0, 0]
-  for await (const copy of copiesIn(rows)) {
-    if (shard++ === shards) break
-    rowCount += await fillStore(await engineOf(shard - 1), name, copy, options)
-  }
-  if (shard !== shards) throw new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${shards}`)
-  return rowCount
 }
 
 /**
@@ -99,8 +81,7 @@ export const fillRegion = async (
     clock: systemClock,
     random: systemRandom,
   })
-  const renewal = keepLeases(storage, { clock: systemClock })
-  try {
+  return useAndClose(storage, systemClock, async () => {
     if (isFlagged) {
       await refuseUsedLocation(storage)
       await noteRestored(storage)
@@ -111,18 +92,21 @@ export const fillRegion = async (
       const shardStorage = await storage.open(shard)
       return shardStorage ? around({ open: async () => shardStorage }) : refuseOption('location', `${name} is in use`)
     }
-    const rowCount =
-      newShards === shards
-        ? await fillShards(rows, shards, engineOf, name, options)
-        : await reshard(rows, {
-            ...{ from: shards, to: newShards, name, isForeign: options.isForeign === true },
-            shardOf: (key) => shardOf(key, newShards),
-            open: async (shard) => (await engineOf(shard)).open(name, options.region),
-          })
+    let [rowCount, filled] = [0, 0]
+    if (newShards === shards) {
+      for await (const copy of copiesIn(rows)) {
+        if (filled++ === shards) break
+        rowCount += await fillStore(await engineOf(filled - 1), name, copy, options)
+      }
+      if (filled !== shards)
+        throw new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${shards}`)
+    } else
+      rowCount = await reshard(rows, {
+        ...{ from: shards, to: newShards, name, isForeign: options.isForeign === true },
+        shardOf: (key) => shardOf(key, newShards),
+        open: async (shard) => (await engineOf(shard)).open(name, options.region),
+      })
     if (isFlagged) await (servesAtOnce ? forgetRestored(storage) : noteRestored(storage, takenAt))
     return rowCount
-  } finally {
-    await renewal.close()
-    await storage.close()
-  }
+  })
 }

@@ -16,13 +16,13 @@ import type { RegionHost } from './host.js'
 import type { PortRequest } from './links/link-port.js'
 import { type LinkHooks, RegionLinks } from './links/region-links.js'
 import type { FoundLocation } from './moving/locate.js'
-import { type Departure, decideOutcome, movedAwayError, noteDeparture, randomId } from './moving/move-notes.js'
+import { type Departure, MoveNotes, movedAwayError, NOTE, randomId } from './moving/move-notes.js'
 import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
 import { Grants } from './routing/grants.js'
 import { adaptToSplit, idOfShard } from './routing/open-writes.js'
-import type { AnswerRequest } from './routing/process-requests.js'
+import { type AnswerRequest, encodeJson } from './routing/process-requests.js'
 import { Processes } from './routing/processes.js'
 import { Router } from './routing/router.js'
 import { ServedShards } from './routing/served-shards.js'
@@ -34,9 +34,17 @@ import type { ReservedShard } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
 import { limitsOfShard, successorsOf } from './shards/shares.js'
 
-export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
+/** What all memberships and moves of a process share. */
+export interface RegionContext {
+  readonly settings: RegionSettings
+  readonly host: RegionHost
+  /** Returns the options for the next shard that opens. */
   readonly replicaOptions: () => RegionSettings['replica']
   readonly onShardOpened: (shard: OwnShard) => void
+  readonly onError: (error: unknown) => void
+}
+
+interface MemberContext extends RegionContext, LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
   /** Called when the roster (the list of live processes and shard owners) was read, or a shard opened or closed. */
   readonly onChange: () => void
   /** True while a move needs frequent calls of `onChange`. */
@@ -45,7 +53,6 @@ export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | '
   readonly answer: AnswerRequest
   /** Called if a shard turns out, as it opens, to be frozen by a move that has succeeded. */
   readonly onDeparture: (departure: Departure) => void
-  readonly failed: (error: unknown) => void
 }
 
 /** A crashed process stays in a database's roster for up to this many lease periods. */
@@ -53,55 +60,48 @@ const CRASH_LISTED_LEASES = 2
 
 export class Membership {
   readonly located: FoundLocation
-  /** This field and the next four are set by {@link connect}. */
+  /** This field and the next five are set by {@link connect}. */
   shards!: Shards
   router!: Router
   processes!: Processes
   links!: RegionLinks
+  notes!: MoveNotes
   #grants!: Grants
   readonly nonOwners: NonOwners
   /** The session API that the other processes call. */
   readonly served: ServedShards
-  readonly #settings: RegionSettings
-  readonly #host: RegionHost
-  readonly #hooks: MemberHooks
+  readonly #context: MemberContext
   #allShards: AllShards | undefined
   /** Undefined without `session.maxPerSubject`, or if the only replica enforces it. */
   #subjectLimit: SubjectLimit | undefined
   #closing: Promise<void> | undefined
 
-  constructor(settings: RegionSettings, located: FoundLocation, host: RegionHost, hooks: MemberHooks) {
+  constructor(located: FoundLocation, context: MemberContext) {
+    const { settings, host, onError } = context
     this.located = located
-    this.#settings = settings
-    this.#host = host
-    this.#hooks = hooks
+    this.#context = context
     this.served = new ServedShards(settings, () => this.shards)
-    this.nonOwners = new NonOwners(settings, host, located.location.secret !== '', hooks.failed)
+    this.nonOwners = new NonOwners(settings, host, located.location.secret !== '', onError)
   }
 
   /** Listens for the other members, and connects to the storage. Shards are opened later, by {@link waitUntilReady}. */
   async connect(): Promise<void> {
-    const [settings, hooks, served] = [this.#settings, this.#hooks, this.served]
+    const [context, served] = [this.#context, this.served]
     const { location, arrival, target } = this.located
-    const { failed } = hooks
+    const { settings, host, onError: failed } = context
     // The id is the host name of a local socket's URL, where digits alone would be parsed as an IP address.
     const id = randomId(settings.random).replace(/^\d(?=\d*$)/, 'a')
     // The old and the new location of a move may share a port, so the new one gets a URL path.
     const path = (location.sockets?.hasPaths && arrival?.id) || ''
-    const memberSettings = {
-      ...settings,
-      ...location,
-      sockets: location.sockets?.at(path),
-      hasMoved: arrival !== undefined,
-    }
-    this.links = new RegionLinks(memberSettings, () => this.shards, hooks)
+    const memberSettings = { ...settings, ...location, sockets: location.sockets?.at(path), hasMoved: !!arrival }
+    this.links = new RegionLinks(memberSettings, () => this.shards, context)
     this.processes = new Processes({
       ...memberSettings,
-      sockets: this.links.sockets,
+      acceptRelayed: (connection, frame) => this.links.acceptRelayed(connection, frame),
       host: location.host(id),
       async *answer(request) {
-        if (Object(request).linkPort === undefined) yield* hooks.answer(request)
-        else yield Buffer.from(JSON.stringify(hooks.port.ownsPort(request as PortRequest)))
+        if (Object(request).linkPort === undefined) yield* context.answer(request)
+        else yield encodeJson(context.port.ownsPort(request as PortRequest))
       },
       changed: () => this.shards?.requestStep(),
       failed,
@@ -114,65 +114,64 @@ export class Membership {
     const listenerUrl = await this.processes.listen(served, { watches, versionStamps, mayGrant })
     const member = { id, address: advertisedUrl(listenerUrl, location.advertise) + (path && `/${path}`) }
     // Commands start no move, and a region without sockets (one process, one shard) cannot move.
-    const mayMove = !this.#host.isCommand && location.sockets !== undefined
+    const mayMove = !host.isCommand && location.sockets !== undefined
     const layout = { shards: (mayMove && settings.shards) || 0, isLeaving: mayMove && target !== undefined }
     const publishedMember = withFingerprints(member, this.nonOwners.fingerprints, settings.maxFormat, layout)
     const storage = await location.engine
       .connect(String(location.pathOrUrl), { ...memberSettings, member: publishedMember, lost: failed })
       .catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
+    this.notes = new MoveNotes(storage)
     versionStamps.use(storage.marks)
     this.shards = this.#makeShards(storage, member)
     this.router = new Router(settings, this.shards, this.processes)
     if (storage.shards === 1) return
-    if (settings.maxPerSubject !== undefined)
+    if (settings.session.maxPerSubject !== undefined)
       this.#subjectLimit = new SubjectLimit(settings, (call) => this.perform(call), failed)
     this.#allShards = new AllShards(this.shards, this.router, this.#subjectLimit)
   }
 
   #makeShards(storage: SharedStorage, member: Member): Shards {
-    const hooks = this.#hooks
+    const { settings, host, isMoving, onShardOpened, onChange, onError } = this.#context
     return new Shards({
       storage,
       member,
-      clock: this.#settings.clock,
+      clock: settings.clock,
       grants: this.#grants,
-      isMoving: hooks.isMoving,
+      isMoving,
       rolesIn: (roster) => this.nonOwners.rolesIn(roster),
       openReplica: (...shardStorage) => this.#openReplica(...shardStorage),
       onOpened: (ownShard) => {
-        ownShard.replica.on('committed', (keys) => this.served.emitChange('committed', keys))
-        ownShard.replica.on('refused', (keys) => this.served.emitChange('refused', keys))
-        hooks.onShardOpened(ownShard)
+        this.served.watch(ownShard.replica)
+        onShardOpened(ownShard)
         this.#subjectLimit?.watch(ownShard.replica)
       },
-      onLeaving: () => this.router.isForwarding || this.#host.leaving?.(),
+      onLeaving: () => this.router.isForwarding || host.leaving?.(),
       onChange: ({ members }) => {
         this.processes.retainClients(this.router.isForwarding ? [] : members)
-        hooks.onChange()
+        onChange()
       },
-      onError: (error) => isSojournError(error, 'STORE_MOVED') || hooks.failed(error),
+      onError: (error) => isSojournError(error, 'STORE_MOVED') || onError(error),
     })
   }
 
   #openReplica(shard: number, shardStorage: Storage, isOwner: () => boolean, reserved?: ReservedShard) {
-    const [settings, host, hooks] = [this.#settings, this.#host, this.#hooks]
+    const { settings, host, replicaOptions, isSplitting, heard, checkFilled, onDeparture, onError } = this.#context
     const { located, links, nonOwners } = this
     const { around = (engine) => engine } = host
     const { count, fairShare, storage } = this.shards
     // Called for a shard that was frozen for a move. Aborts that attempt if it is undecided, and throws if it won.
     const checkStayed = async (attempt: string) => {
-      const departure = await decideOutcome(storage, attempt)
+      const departure = await this.notes.decideOutcome(attempt)
       if (departure === undefined) return
-      await noteDeparture(storage, departure).catch(() => {})
-      hooks.onDeparture(departure)
+      await this.notes.put(NOTE.departure, departure).catch(() => {})
+      onDeparture(departure)
       throw movedAwayError(departure)
     }
-    const { isSplitting, heard, checkFilled } = hooks
     const otherShards = this.shards.all.filter(({ isOpen }) => isOpen)
     const isCutOff = otherShards.length > 0 && otherShards.every(({ replica }) => replica.states.catchUp.isCutOff)
     return openShard(
       {
-        ...hooks.replicaOptions(),
+        ...replicaOptions(),
         ...links.optionsOf(shard),
         region: settings.region,
         location: `${located.location.pathOrUrl}`,
@@ -188,8 +187,15 @@ export class Membership {
         skipsLinkWait: isCutOff || reserved?.isStarting === false,
         copiesEnded: () => this.#grants.allRevoked(),
         newId: (entropy) => idOfShard(shard, count, entropy),
-        host: host.shardHost?.(shard, storage, hooks.failed),
-        move: { moves: located.arrival?.moves ?? 0, index: reserved?.index, checkStayed, checkFilled, isSplitting, heard },
+        host: host.shardHost?.(shard, storage, onError),
+        move: {
+          moves: located.arrival?.moves ?? 0,
+          index: reserved?.index,
+          checkStayed,
+          checkFilled,
+          isSplitting,
+          heard,
+        },
       },
     )
   }
@@ -197,7 +203,7 @@ export class Membership {
   /** Resolves when all shards have owners. @throws INVALID_OPTION if the settings conflict with a live process */
   async waitUntilReady(deadline: number): Promise<void> {
     const { shards, nonOwners } = this
-    const { clock } = this.#settings
+    const { clock } = this.#context.settings
     const crashExpiryMs = CRASH_LISTED_LEASES * (shards.storage.leaseMs ?? 0)
     const refuseAt = clock.monotonic() + crashExpiryMs
     await shards.waitUntilServed(deadline)
@@ -218,10 +224,11 @@ export class Membership {
   /** Forwards waiting and later calls after the region has moved. @param next an error if it cannot be followed */
   forwardTo(next: Membership | SojournError): void {
     const { count } = this.shards
+    const { random } = this.#context.settings
     this.router.forward((shard, call) => {
       if (next instanceof SojournError) throw next
       const { shards, router } = next
-      if (call.declaration.about === 'one') return next.perform(adaptToSplit(call, shards.count, this.#settings.random))
+      if (call.declaration.about === 'one') return next.perform(adaptToSplit(call, shards.count, random))
       if (count === 1) return next.perform(call)
       return new AllShards(shards, router, undefined, successorsOf(shard, count, shards.count)).perform(call)
     })

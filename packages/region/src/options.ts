@@ -11,18 +11,9 @@ import {
   settingsReader,
   systemClock,
   systemRandom,
-  type Transport,
-  type TransportOptions,
 } from '@sojourn/core/internal'
 import { archiveSink } from '@sojourn/events'
-import {
-  type Certificates,
-  certificatesOf,
-  eventSettings,
-  type Ports,
-  type ReplicaOptions,
-  webSocketTransport,
-} from '@sojourn/replica'
+import { certificatesOf, eventSettings, type Ports, type ReplicaOptions, webSocketTransport } from '@sojourn/replica'
 import { withinLifetime } from '@sojourn/replica/options'
 import { IN_MEMORY } from '@sojourn/store'
 import { LINK_DIALECT } from '@sojourn/wire'
@@ -49,7 +40,7 @@ export interface RegionSettings {
   readonly processes: ParsedOptions['processes']
   readonly leaseMs: number
   readonly timeoutMs: number
-  readonly links: LinkSettings
+  readonly links: ReturnType<typeof linkSettings>
   /** The sink of the option `archive`, which all shards share. */
   readonly archive: EventSink | undefined
   /** The session data that any sink receives. Undefined if no events are recorded. */
@@ -58,8 +49,7 @@ export interface RegionSettings {
   /** The latest data format that this process's options allow. */
   readonly maxFormat: number
   readonly lifetimes: Lifetimes
-  readonly maxPerSubject: number | undefined
-  readonly atLimit: 'endOldest' | 'refuse'
+  readonly session: ParsedOptions['session']
   readonly levels: { readonly read: Level; readonly write: Level }
   readonly limits: Limits
   readonly clock: Clock
@@ -104,8 +94,7 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
       maxLifetimeMs: session.maxLifetime,
       ...(session.atomic.length > 0 && { atomic: session.atomic }),
     },
-    maxPerSubject: session.maxPerSubject,
-    atLimit: session.atLimit,
+    session,
     levels: { read: consistency.read, write: consistency.write },
     limits,
     clock,
@@ -135,29 +124,13 @@ const locationsOf = async (
   if (movedFrom === undefined) return { location, movedFrom }
   if (movedFrom === IN_MEMORY || location.sockets === undefined)
     refuseOption('movedFrom', 'only regions in a directory or a database can move, and only to one of these')
+  const resolve = () => storageLocationOf(movedFrom, { ...options, shared: ports.movedFrom }, directory)
   let origin: Promise<StorageLocation> | undefined
-  const resolve = () => {
-    origin ??= storageLocationOf(movedFrom, { ...options, shared: ports.movedFrom }, directory).catch(
-      rethrowForMovedFrom,
-    )
-    return origin
-  }
-  return { location, movedFrom: resolve }
-}
-
-interface LinkSettings {
-  /** Undefined if this process accepts no links. */
-  readonly listen: { readonly host: string; readonly port: number } | undefined
-  /** The secret of the region. Undefined without links. */
-  readonly secret: string | undefined
-  readonly certificates: Certificates | undefined
-  /** Carries the links to other regions. All shards of the process share it. */
-  readonly transport: Transport
-  readonly transportOptions: TransportOptions
+  return { location, movedFrom: () => (origin ??= resolve().catch(rethrowForMovedFrom)) }
 }
 
 /** @throws INVALID_OPTION */
-const linkSettings = (options: ParsedOptions, clock: Clock): LinkSettings => {
+const linkSettings = (options: ParsedOptions, clock: Clock) => {
   const { region, listen, peers, secret, tls, ports, links, limits } = options
   if (tls && ports.transport) refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
   if (listen && secret === undefined)
@@ -165,9 +138,12 @@ const linkSettings = (options: ParsedOptions, clock: Clock): LinkSettings => {
   const { maxFrameBytes, maxHandshakes, maxHandshakesPerAddress } = limits
   const certificates = tls && certificatesOf(tls, region, Object.keys(peers))
   return {
+    /** Undefined if this process accepts no links. */
     listen,
+    /** The secret of the region. Undefined without links. */
     secret,
     certificates,
+    /** Carries the links to other regions. All shards of the process share it. */
     transport: ports.transport ?? webSocketTransport(clock, certificates?.transport),
     transportOptions: { maxFrameBytes, connectTimeoutMs: links.timeout, maxHandshakes, maxHandshakesPerAddress },
   }

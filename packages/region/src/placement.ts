@@ -3,27 +3,18 @@
  * and joins it as a `Membership`. When a move *switches* the region to a new location, it replaces that membership, and
  * erases the old location. `Region` sends every call through it.
  */
-import {
-  backoffMs,
-  type Call,
-  isSojournError,
-  refuseOption,
-  SojournError,
-  Task,
-  WorkCounter,
-} from '@sojourn/core/internal'
+import { type Call, isSojournError, refuseOption, SojournError, Task, WorkCounter } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
-import type { RegionHost } from './host.js'
 import { LinkPort } from './links/link-port.js'
-import { type MemberHooks, Membership } from './membership.js'
+import { Membership, type RegionContext } from './membership.js'
 import type { MoveRequest } from './moving/coordinator.js'
 import { type FoundLocation, locate } from './moving/locate.js'
 import { Move } from './moving/move.js'
-import { type Departure, readArrival, readDeparture } from './moving/move-notes.js'
+import type { Departure } from './moving/move-notes.js'
 import { OldLocation } from './moving/old-location.js'
-import type { RegionSettings } from './options.js'
 import { checkRestored } from './restored-region.js'
-import type { ReservedShard } from './shards/shard-state.js'
+import { encodeJson } from './routing/process-requests.js'
+import type { ReservedShards } from './shards/shard-state.js'
 
 /** How long the shards may take to open at the start, and how long closing keeps the process alive. */
 export const OPEN_TIMEOUT_MS = 60_000
@@ -32,13 +23,6 @@ const SMALL_REGION_RECORDS = 10_000
 const MAX_START_ATTEMPTS = 4
 /** For this long after a split, linked regions may still have the previous number of shards. */
 const SPLIT_MS = 10_000
-const MIN_ERASE_RETRY_MS = 250
-const MAX_ERASE_RETRY_MS = 10_000
-
-export interface PlacementHooks extends Pick<MemberHooks, 'replicaOptions' | 'onShardOpened' | 'failed'> {
-  /** Called when the status of a move may have changed. */
-  readonly onMoveStatus: (status: MoveStatus | undefined) => void
-}
 
 export class Placement {
   readonly linkPort: LinkPort
@@ -48,29 +32,28 @@ export class Placement {
   movedAwayError: SojournError | undefined
   /** The move away from the current location, which is idle while no process wants one. */
   outgoingMove: Move | undefined
-  readonly #settings: RegionSettings
-  readonly #host: RegionHost
-  readonly #hooks: PlacementHooks
+  readonly #context: RegionContext
+  readonly #onMoveStatus: (status: MoveStatus | undefined) => void
   #previousMembership: Membership | undefined
   #oldLocation: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #closingMemberships = new WorkCounter()
   /** A start that waits for a move also sleeps in this task, and is woken when the move's status changes. */
   readonly #erasureTask: Task
-  /** The number of attempts to erase the old location, and the monotonic time of the next one. */
-  #erasure = { count: 0, at: Number.POSITIVE_INFINITY }
+  #isOpen = false
 
-  constructor(settings: RegionSettings, host: RegionHost, hooks: PlacementHooks) {
-    this.#settings = settings
-    this.#host = host
-    this.#hooks = hooks
+  /** @param onMoveStatus called when the status of a move may have changed */
+  constructor(context: RegionContext, onMoveStatus: (status: MoveStatus | undefined) => void) {
+    const { settings, onError } = context
+    this.#context = context
+    this.#onMoveStatus = onMoveStatus
     this.#erasureTask = new Task(settings.clock)
-    this.linkPort = new LinkPort(settings, (connection) => this.current.links.acceptLink(connection), hooks.failed)
+    this.linkPort = new LinkPort(settings, (connection) => this.current.links.acceptLink(connection), onError)
   }
 
   /** Joins the region wherever it is now. Call {@link close} even if this fails. @throws the errors of `openRegion` */
   async open(): Promise<void> {
-    const settings = this.#settings
+    const { settings } = this.#context
     let located: FoundLocation = settings.movedFrom ? await locate(settings) : { location: settings.location }
     for (let attempts = 1; !(await this.#tryStartIn(located)); attempts++) {
       await this.outgoingMove?.close()
@@ -93,17 +76,18 @@ export class Placement {
 
   /** Joins a location, and waits for its shards. Returns false if the region turns out to be elsewhere. */
   async #tryStartIn(located: FoundLocation): Promise<boolean> {
-    const { shards: wantedShards, clock } = this.#settings
+    const { settings, host } = this.#context
+    const { shards: wantedShards, clock } = settings
     // The switch may have happened just before this start.
     if (located.arrival) this.#switchedAt = clock.monotonic()
     const membership = await this.#connectMembership(located)
     const { storage, count } = membership.shards
     this.current = membership
-    this.#oldLocation = new OldLocation(this.#settings, membership, this.#host, located)
-    const [departure, arrival] = await Promise.all([readDeparture(storage), readArrival(storage)])
+    this.#oldLocation = new OldLocation(this.#context, membership, located)
+    const [departure, arrival] = await Promise.all([membership.notes.departure(), membership.notes.arrival()])
     if (departure || (arrival && !located.arrival)) return false
-    await checkRestored(storage, String(located.location.pathOrUrl), this.#host.awaitsRestored)
-    if (wantedShards !== undefined && wantedShards < count && !this.#host.isCommand)
+    await checkRestored(storage, String(located.location.pathOrUrl), host.awaitsRestored)
+    if (wantedShards !== undefined && wantedShards < count && !host.isCommand)
       refuseOption(
         'shards',
         `is ${wantedShards}, but the region has ${count}, and shards can only be split. Set ${count}, or take a backup and run \`sojourn restore --shards ${wantedShards}\` in every region, for an app with --location`,
@@ -121,12 +105,11 @@ export class Placement {
   }
 
   async #connectMembership(located: FoundLocation): Promise<Membership> {
-    const { clock } = this.#settings
-    const host = this.#host
+    const { settings, host } = this.#context
     // A process also joins the target of a move. Only the membership in the current location drives the move.
     const currentMove = () => (membership === this.current ? this.outgoingMove : undefined)
-    const membership: Membership = new Membership(this.#settings, located, host, {
-      ...this.#hooks,
+    const membership: Membership = new Membership(located, {
+      ...this.#context,
       checkFilled: (marker) => this.#oldLocation!.checkFilled(marker),
       isMoving: () => currentMove()?.isActive === true || this.#isMoveProgressing,
       port: this.linkPort,
@@ -140,14 +123,14 @@ export class Placement {
         if (currentMove() === undefined)
           throw new SojournError('SHARD_MOVED', 'the process is starting, or has moved on')
         const isMoveRequest = typeof (request as Partial<MoveRequest> | undefined)?.move === 'string'
-        if (isMoveRequest) yield Buffer.from(JSON.stringify(await currentMove()!.answer(request as MoveRequest)))
+        if (isMoveRequest) yield encodeJson(await currentMove()!.answer(request as MoveRequest))
         else if (host.answer) yield* host.answer(request)
         else throw new SojournError('UNAVAILABLE', 'this process of the region answers no requests')
       },
       onDeparture: (departure) => currentMove()?.onDeparture(departure),
       onOtherShardCount: (shards) => currentMove()?.onOtherShardCount(shards),
       heard: () => currentMove()?.requestStep(),
-      isSplitting: () => this.outgoingMove?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
+      isSplitting: () => this.outgoingMove?.isSplitting || settings.clock.monotonic() < this.#switchedAt + SPLIT_MS,
     })
     await membership.connect()
     return membership
@@ -155,14 +138,11 @@ export class Placement {
 
   #createMove(membership: Membership): Move {
     return new Move({
-      settings: this.#settings,
+      ...this.#context,
       current: membership,
       join: (located) => this.#connectMembership(located),
-      host: this.#host,
-      encryption: () => this.#hooks.replicaOptions().encryption,
       onStatusChange: () => this.#reportMove(),
       onSwitched: (...result) => this.#switchTo(...result),
-      onError: this.#hooks.failed,
     })
   }
 
@@ -184,31 +164,28 @@ export class Placement {
   }
 
   #reportMove(): void {
-    this.#hooks.onMoveStatus(this.move)
+    this.#onMoveStatus(this.move)
     this.#erasureTask.wake()
   }
 
-  #switchTo(next: Membership | SojournError, reservedShards: Map<number, ReservedShard>, arrived: Departure): void {
+  #switchTo(next: Membership | SojournError, reservedShards: ReservedShards, arrived: Departure): void {
     const [previous, move, lastStatus] = [this.current, this.outgoingMove, this.move]
+    const { settings, host, onError } = this.#context
     previous.forwardTo(next)
-    this.#host.leaving?.()
+    host.leaving?.()
     this.outgoingMove = undefined
-    const closing = Promise.all([move?.close(), previous.close()]).catch(this.#hooks.failed)
+    const closing = Promise.all([move?.close(), previous.close()]).catch(onError)
     void this.#closingMemberships.track(closing).then(() => this.#eraseIfDue())
     if (next instanceof SojournError) {
       this.movedAwayError = next
-      this.#hooks.failed(next)
+      onError(next)
       this.#reportMove()
       return
     }
     this.#previousMembership = previous
     this.current = next
-    this.#switchedAt = this.#settings.clock.monotonic()
-    this.#oldLocation = new OldLocation(this.#settings, next, this.#host, {
-      arrived,
-      mustErase: true,
-      total: lastStatus?.total,
-    })
+    this.#switchedAt = settings.clock.monotonic()
+    this.#oldLocation = new OldLocation(this.#context, next, { arrived, mustErase: true }, lastStatus?.total)
     next.shards.start(reservedShards)
     if (this.#erasureTask.isClosed) return
     this.outgoingMove = this.#createMove(next)
@@ -217,21 +194,17 @@ export class Placement {
   }
 
   #startErasure(): void {
-    this.#erasure = { count: 0, at: 0 }
+    this.#isOpen = true
     this.#reportMove()
     this.#eraseIfDue()
   }
 
   /** Tries to erase the old location, if an attempt is due and this process has closed its shards there. */
   #eraseIfDue(): void {
-    const [task, oldLocation, erasure] = [this.#erasureTask, this.#oldLocation!, this.#erasure]
-    const now = this.#settings.clock.monotonic()
+    const task = this.#erasureTask
     const isBusy = task.isBusy || task.isClosed || this.#closingMemberships.isBusy || this.movedAwayError
-    if (!oldLocation.isPending || isBusy || now < erasure.at || this.current.shards.firstUnserved >= 0) return
-    erasure.at = now + backoffMs(++erasure.count, MIN_ERASE_RETRY_MS, MAX_ERASE_RETRY_MS)
-    void task
-      .track(oldLocation.step(task.signal).catch(this.#hooks.failed))
-      .then(() => task.isClosed || this.#reportMove())
+    if (!this.#isOpen || isBusy || !this.#oldLocation!.isDue || this.current.shards.firstUnserved >= 0) return
+    void task.track(this.#oldLocation!.step(task.signal)).then(() => task.isClosed || this.#reportMove())
   }
 
   /** Answers the open calls, which may still follow a move, and leaves the region. */

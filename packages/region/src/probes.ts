@@ -1,6 +1,6 @@
 /** The hooks through which `admin/meter.ts` measures a region's calls and writes. Unset hooks cost nothing. */
 import type { Call, Clock, StorageEngine } from '@sojourn/core/internal'
-import { type CompleteStorage, completeStorage } from '@sojourn/store'
+import { completeStorage, withOverrides } from '@sojourn/store'
 
 type DiskWork = 'append' | 'sync' | 'rows'
 
@@ -31,32 +31,12 @@ export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Pr
     }
   }
   return {
-    async open(location, region): Promise<CompleteStorage> {
+    async open(location, region) {
       const storage = completeStorage(await engine.open(location, region))
       const { journal, rows } = storage
-      return {
-        ...storage,
-        journal: {
-          get head() {
-            return journal.head
-          },
-          get bytes() {
-            return journal.bytes
-          },
-          append: (after, bytes) => timed('append', () => journal.append(after, bytes)),
-          sync: () => timed('sync', () => journal.sync()),
-          read: (after) => journal.read(after),
-          readsAnytime: journal.readsAnytime,
-          drop: (through) => journal.drop(through),
-        },
-        rows: {
-          get: (key) => rows.get(key),
-          scan: () => rows.scan(),
-          write: (writes, sync) => timed('rows', () => rows.write(writes, sync)),
-          compact: () => rows.compact(),
-          limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
-        },
-      }
+      const append: typeof journal.append = (after, bytes) => timed('append', () => journal.append(after, bytes))
+      const write: typeof rows.write = (writes, sync) => timed('rows', () => rows.write(writes, sync))
+      return withOverrides(storage, { append, sync: () => timed('sync', () => journal.sync()) }, { write })
     },
   }
 }

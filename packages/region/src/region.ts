@@ -21,7 +21,7 @@ import {
   type TouchOptions,
   traceCall,
 } from '@sojourn/core/internal'
-import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
+import { cookieKeysOf, type Encryption, type Replica } from '@sojourn/replica'
 import { DesiredSettings } from './desired.js'
 import type { RegionHost } from './host.js'
 import type { Membership } from './membership.js'
@@ -29,6 +29,7 @@ import type { RegionSettings } from './options.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
+import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { collectShardStatuses, type RegionStatus } from './status.js'
 
@@ -45,17 +46,18 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   private constructor(settings: RegionSettings, host: RegionHost) {
     super((call) => this.#perform(call))
     this.#settings = settings
-    this.#desired = new DesiredSettings(settings)
-    this.#events = new RegionEvents(settings.clock, () => this.replicas.values())
-    this.#placement = new Placement(settings, host, {
-      replicaOptions: () => this.#desired.replicaOptions,
-      onShardOpened: (ownShard) => {
-        this.#events.watch(ownShard.replica)
-        this.#desired.apply(ownShard, this.#events.emitFault)
-      },
-      onMoveStatus: (status) => this.#events.emitMove(settings.region, status, !host.reportsMoves && !host.isCommand),
-      failed: this.#events.emitFault,
-    })
+    const events = new RegionEvents(settings.clock, () => this.replicas.values())
+    const desired = new DesiredSettings(settings, events.emitFault)
+    const onShardOpened = (ownShard: OwnShard) => {
+      events.watch(ownShard.replica)
+      desired.apply(ownShard)
+    }
+    this.#events = events
+    this.#desired = desired
+    this.#placement = new Placement(
+      { settings, host, replicaOptions: () => desired.replicaOptions, onShardOpened, onError: events.emitFault },
+      (status) => events.emitMove(settings.region, status, !host.reportsMoves && !host.isCommand),
+    )
   }
 
   /** @internal Use `openRegion`. */
@@ -161,17 +163,12 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     return this.#placement.move
   }
 
-  /** Listens to the events of the shards that this process runs. Each is emitted in one process of the region. */
-  on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this
-  /** Listens to the progress of a move or split, in every process. */
-  on(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
+  /** Listens to this process's shards, whose events are emitted in one process each, or to `move`, which all emit. */
   on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
     this.#events.on(name, listener)
     return this
   }
 
-  off<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this
-  off(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
     this.#events.off(name, listener)
     return this
@@ -297,8 +294,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   }
 
   #applyDesired(): void {
-    for (const ownShard of this.#shards.all)
-      if (!ownShard.isLeaving) this.#desired.apply(ownShard, this.#events.emitFault)
+    for (const ownShard of this.#shards.all) if (!ownShard.isLeaving) this.#desired.apply(ownShard)
   }
 
   /**

@@ -1,5 +1,5 @@
 /** Flags a region that was restored from a backup. It must not serve yet, because its sessions may have ended since. */
-import { type SharedStorage, SojournError } from '@sojourn/core/internal'
+import { refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { refuseRestored } from '@sojourn/store'
 
 export const RESTORED_NOTE = 'restored'
@@ -7,8 +7,7 @@ const INCOMPLETE = 'incomplete'
 
 /** Records that a restore has begun or, given the time of the backup, that it is complete. */
 export const noteRestored = async ({ notes }: SharedStorage, takenAt?: number): Promise<void> => {
-  if (notes === undefined)
-    throw new SojournError('INVALID_OPTION', 'location: this database cannot take backups', { option: 'location' })
+  if (notes === undefined) return refuseOption('location', 'this database cannot take backups')
   await notes.write(RESTORED_NOTE, takenAt === undefined ? INCOMPLETE : `${takenAt}`)
 }
 

@@ -3,9 +3,9 @@
  * location a connection is for, so a call that names a shard never reaches a location with other shard numbers.
  */
 import type { ListenForSockets } from '@sojourn/gateway'
-import type { SocketConnection, SocketHandler } from '@sojourn/net'
+import { interceptClose, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import type { ProcessSockets, SharedSockets } from './process-sockets.js'
-import { NULL_HANDLER } from './routing/process-requests.js'
+import { refuse } from './routing/process-requests.js'
 
 type Listener = Awaited<ReturnType<ListenForSockets>>
 
@@ -24,27 +24,17 @@ interface SharedListener {
 const URL_PATH = /^\/?([^/?]*)/
 
 const routeConnection = (endpoints: SharedListener['endpoints'], connection: SocketConnection): SocketHandler => {
-  const endpoint = endpoints.get(URL_PATH.exec(connection.url ?? '')![1]!) ?? onlyEndpoint(endpoints, connection)
-  if (endpoint === undefined || endpoint.isStopped) {
-    connection.close('SHARD_MOVED: the region has moved')
-    return NULL_HANDLER
-  }
+  // Sockets that do not report the URL are served as long as there is only one endpoint.
+  const [onlyEndpoint] = connection.url === undefined && endpoints.size === 1 ? endpoints.values() : []
+  const endpoint = onlyEndpoint ?? endpoints.get(URL_PATH.exec(connection.url ?? '')![1]!)
+  if (endpoint === undefined || endpoint.isStopped) return refuse(connection, 'SHARD_MOVED: the region has moved')
   const handler = endpoint.accept(connection)
   endpoint.connections.add(connection)
-  return {
-    received: (frame) => handler.received(frame),
-    receiving: (bytes) => handler.receiving?.(bytes),
-    drained: () => handler.drained(),
-    closed(...reason) {
-      endpoint.connections.delete(connection)
-      handler.closed(...reason)
-    },
-  }
+  return interceptClose(handler, (...reason) => {
+    endpoint.connections.delete(connection)
+    handler.closed(...reason)
+  })
 }
-
-/** Serves sockets that do not report the URL, as long as there is only one endpoint. */
-const onlyEndpoint = (endpoints: SharedListener['endpoints'], { url }: SocketConnection): Endpoint | undefined =>
-  url === undefined && endpoints.size === 1 ? [...endpoints.values()][0] : undefined
 
 /** Wraps sockets so that calls of `listen` for one host and port share a listener, which closes with its last user. */
 export const shareListeners = (sockets: ProcessSockets): SharedSockets => {

@@ -11,9 +11,6 @@ import { STAMP_FILE_LENGTH } from '@sojourn/wire'
 const STAMP_BYTES = Uint32Array.BYTES_PER_ELEMENT
 const { O_RDWR, O_CREAT, O_TRUNC, O_NOATIME = 0 } = constants
 
-/** Matches the name of a stamp file, and captures the id of its process. */
-export const STAMP_FILE = /^([0-9a-f]+)\.marks$/
-
 /** Implements `MarkFiles` (a *mark* is a version stamp). Nothing is synced, as no cached copy survives a reboot. */
 export const stampFilesIn = (directory: string): MarkFiles => {
   const pathOf = (member: string) => join(directory, `${member}.marks`)

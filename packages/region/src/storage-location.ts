@@ -82,19 +82,9 @@ export const storageLocationOf = async (
   const { storage } = options.ports
   if (!storage) refuseMistypedAddress(location)
   if (location !== IN_MEMORY && !storage) return directoryLocation(directory, directory, options.engine)
-  const singleProcess = {
-    engine: singleProcessEngine(storage),
-    sockets: undefined,
-    host: (id: string) => id,
-    secret: '',
-  }
-  return {
-    pathOrUrl: location,
-    placeName: withoutPassword(location),
-    ...singleProcess,
-    exists: async () => false,
-    identity: () => '',
-  }
+  const singleProcess = { engine: singleProcessEngine(storage), sockets: undefined, host: String, secret: '' }
+  const placeName = withoutPassword(location)
+  return { ...singleProcess, pathOrUrl: location, placeName, exists: async () => false, identity: () => '' }
 }
 
 /** Rethrows an engine's error about `location` as one about `movedFrom`, which engines do not know. */

@@ -101,3 +101,4 @@ export { Replica } from './replica.js'
 export { cookieKeysOf, reportUnsafeLinks } from './secrets.js'
 /** @internal */
 export type { ShardHost, Visit } from './shard-host.js'
+export { emptyStatus } from './status.js'

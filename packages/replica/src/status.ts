@@ -14,6 +14,49 @@ const DOWN_LINK = {
   capabilities: [],
 } as const
 
+/** Returns the status of a process that runs no replica. */
+export const emptyStatus = (region: string): ReplicaStatus => ({
+  region,
+  replica: '',
+  isolated: false,
+  takenAt: [],
+  sessions: 0,
+  expired: 0,
+  tombstones: 0,
+  cutoffs: 0,
+  head: 0,
+  vector: {},
+  links: {},
+  clock: { isTrusted: true, offBy: 0 },
+  cache: { entries: 0, bytes: 0, hits: 0, misses: 0 },
+  recentBytes: 0,
+  store: {
+    indexBytes: 0,
+    journalBytes: 0,
+    uncheckpointed: { records: 0, bytes: 0 },
+    checkpoints: { checkpoints: 0, rows: 0, failed: 0 },
+  },
+  losses: undefined,
+  encryption: undefined,
+  unauthenticated: { connections: 0, evicted: 0 },
+  certificateExpiresAt: undefined,
+  pending: { commits: 0, writes: 0, reads: 0 },
+  turns: { held: 0, waiting: 0, refused: 0, expired: 0 },
+  totals: {
+    commits: 0,
+    refused: {},
+    repaired: { read: 0, digest: 0, corrupt: 0 },
+    refusedItems: 0,
+    catchUps: 0,
+    fullCatchUps: 0,
+    corrupt: 0,
+    rotten: 0,
+    conflicts: 0,
+    reused: 0,
+    expiredYoung: 0,
+  },
+})
+
 export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCaughtUp'> => {
   const { settings, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {

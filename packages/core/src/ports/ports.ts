@@ -128,16 +128,18 @@ export interface StorageEngine {
 }
 
 /** Classifies why a connection failed, for failures that have no error code. */
-export type ConnectionFault =
-  | 'refused'
-  | 'unknown-host'
-  | 'unreachable'
-  | 'reset'
-  | 'timeout'
-  | 'not-websocket'
-  | 'http-status'
-  | 'tls'
-  | 'other'
+export const CONNECTION_FAULTS = [
+  'refused',
+  'unknown-host',
+  'unreachable',
+  'reset',
+  'timeout',
+  'not-websocket',
+  'http-status',
+  'tls',
+  'other',
+] as const
+export type ConnectionFault = (typeof CONNECTION_FAULTS)[number]
 
 /** The events of a connection. `closed` is called exactly once, as the last one. */
 export interface ConnectionHandler {

@@ -14,16 +14,26 @@ const appProcesses = new WeakMap<Region, AppProcess>()
 
 export class AppProcess {
   readonly wholeRegion: WholeRegion<ProcessCalls>
+  readonly meter: Meter
   readonly #region: Region
   readonly #role: Role
-  #measurements: { readonly meter: Meter; readonly recorder: ActivityRecorder } | undefined
 
+  /** Starts timing the app's calls. */
   private constructor(region: Region, role: Role) {
     this.#region = region
     this.#role = role
+    this.meter = new Meter(region, () => this.#status())
+    const recorder = new ActivityRecorder(this.meter, { isOnDemand: true })
+    if (role === 'app') region.probes.meter = this.meter
+    region.probes.onClose.push(() => recorder.stop())
+    // A command counts as a process of the region only while it runs shards.
+    const ifCounted = <T>(answer: () => T): T => {
+      if (role === 'app' || region.replicas.size > 0) return answer()
+      throw new SojournError('UNAVAILABLE', 'this process may run no shard')
+    }
     this.wholeRegion = new WholeRegion(region, {
-      report: () => reportOf(region, this.#status(this.#measurementsOrThrow().meter)),
-      activity: (after) => this.#measurementsOrThrow().recorder.activitySince(after),
+      report: () => ifCounted(() => reportOf(region, this.#status())),
+      activity: (after) => ifCounted(() => recorder.activitySince(after)),
     })
   }
 
@@ -36,33 +46,13 @@ export class AppProcess {
 
   /** Refuses requests that only a server can answer, such as its list of clients. The caller skips this process. */
   answer(request: unknown): AsyncIterable<Uint8Array> {
-    if (this.wholeRegion.isForServers(request)) throw new SojournError('UNAVAILABLE', 'this process is no server')
+    const { server = 'report' } = request as { readonly server?: string }
+    if (server !== 'report' && server !== 'activity') throw new SojournError('UNAVAILABLE', 'this process is no server')
     return this.wholeRegion.answer(request)
   }
 
-  /** The first use starts timing the app's calls. */
-  get meter(): Meter {
-    return this.#startMeasuring().meter
-  }
-
-  #startMeasuring() {
-    if (this.#measurements) return this.#measurements
-    const { probes } = this.#region
-    const meter: Meter = new Meter(this.#region, () => this.#status(meter))
-    const recorder = new ActivityRecorder(meter, { isOnDemand: true })
-    if (this.#role === 'app') probes.meter = meter
-    probes.onClose.push(() => recorder.stop())
-    this.#measurements = { meter, recorder }
-    return this.#measurements
-  }
-
-  /** A command counts as a process of the region only while it runs shards. @throws UNAVAILABLE otherwise */
-  #measurementsOrThrow() {
-    if (this.#role === 'app' || this.#region.replicas.size > 0) return this.#startMeasuring()
-    throw new SojournError('UNAVAILABLE', 'this process may run no shard')
-  }
-
-  #status({ ownShards, totals }: Meter): AdminStatus {
+  #status(): AdminStatus {
+    const { ownShards, totals } = this.meter
     const { region, address, peers, isMember, move } = this.#region
     const regionStatus = this.#region.status()
     const replica = ownShards.status()

@@ -65,37 +65,32 @@ export class Meter {
   time(call: Call, perform: (call: Call) => unknown): unknown {
     if (!isTimed(call.name)) return perform(call)
     const startedAt = this.region.settings.clock.monotonic()
+    const onAnswer = (answer: unknown) => {
+      this.#record(call, startedAt, answer === undefined || answer === false ? 'absent' : 'ok')
+      return answer
+    }
+    const onError = (error: unknown) => {
+      this.#record(call, startedAt, isSojournError(error) ? error.code : 'BUG')
+      throw error
+    }
     try {
       const result = perform(call)
-      if (!(result instanceof Promise)) return this.#recordSuccess(call, startedAt, result)
-      return result.then(
-        (answer) => this.#recordSuccess(call, startedAt, answer),
-        (error: unknown) => this.#recordFailure(call, startedAt, error),
-      )
+      return result instanceof Promise ? result.then(onAnswer, onError) : onAnswer(result)
     } catch (error) {
-      return this.#recordFailure(call, startedAt, error)
+      return onError(error)
     }
   }
 
-  #recordSuccess(call: Call, startedAt: number, answer: unknown): unknown {
-    this.#recordCall(call, startedAt, answer === undefined || answer === false ? 'absent' : 'ok')
-    return answer
-  }
-
-  #recordFailure(call: Call, startedAt: number, error: unknown): never {
-    const code = isSojournError(error) ? error.code : 'BUG'
-    this.#recordCall(call, startedAt, code)
-    this.totals.errors++
-    this.#errors.inc({ operation: call.name, code })
-    if (code === 'QUORUM_UNMET') this.#quorumUnmet.inc({ kind: call.name === 'get' ? 'read' : 'write' })
-    throw error
-  }
-
-  #recordCall(call: Call, startedAt: number, outcome: string): void {
+  /** @param outcome `ok`, `absent`, or an error code */
+  #record(call: Call, startedAt: number, outcome: string): void {
     const seconds = (this.region.settings.clock.monotonic() - startedAt) / 1_000
     this.requests.observe({ operation: call.name, level: this.#levelOf(call), outcome }, seconds)
     this.totals.requests++
     this.totals.seconds += seconds
+    if (outcome === 'ok' || outcome === 'absent') return
+    this.totals.errors++
+    this.#errors.inc({ operation: call.name, code: outcome })
+    if (outcome === 'QUORUM_UNMET') this.#quorumUnmet.inc({ kind: call.name === 'get' ? 'read' : 'write' })
   }
 
   /** Returns the label for a call's consistency level. Invalid levels share one label, which bounds the series. */
@@ -123,15 +118,8 @@ const addStorageMetrics = (instruments: Instruments, region: Region): void => {
     code: FAULT_CODES,
   })
   region.on('fault', ({ code }) => faults.inc({ code }))
-  instruments.gauge(
-    'sojourn_disk_bytes',
-    'Size of the store on disk, in bytes',
-    () => {
-      const directory = directoryOf(region)
-      return directory === undefined ? 0 : directoryBytes(directory)
-    },
-    'max',
-  )
+  const diskBytes = (directory = directoryOf(region)) => (directory === undefined ? 0 : directoryBytes(directory))
+  instruments.gauge('sojourn_disk_bytes', 'Size of the store on disk, in bytes', () => diskBytes(), 'max')
 }
 
 /** Registers the metrics of the process and its listeners. */

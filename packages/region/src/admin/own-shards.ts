@@ -30,11 +30,6 @@ export class OwnShards {
     this.region = region
   }
 
-  /** The number of shards that this process runs. */
-  get count(): number {
-    return this.region.replicas.size
-  }
-
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
     this.region.on(name, listener)
   }
@@ -49,10 +44,7 @@ export class OwnShards {
     const links = Object.fromEntries(
       Object.entries(this.#retainedCounters.links).filter(([peer]) => peer in current.links),
     )
-    return addUp<Partial<ReplicaStatus>>([
-      current,
-      { ...this.#retainedCounters, links } as Partial<ReplicaStatus>,
-    ]) as ReplicaStatus
+    return addUp<object>([current, { ...this.#retainedCounters, links }]) as ReplicaStatus
   }
 
   /** Returns one cached status for all metrics of a scrape, which are read in the same tick. */
@@ -67,7 +59,6 @@ export class OwnShards {
 
   #retainCounters(replica: Replica): void {
     this.#knownReplicas.delete(replica)
-    const counters = countersOf(replica.status())
-    this.#retainedCounters = this.#retainedCounters ? addUp([this.#retainedCounters, counters]) : counters
+    this.#retainedCounters = addUp([this.#retainedCounters, countersOf(replica.status())])
   }
 }

@@ -1,7 +1,7 @@
 /** Samples this process's meter every second, so that the console can show recent activity without Prometheus. */
 import type { Timer } from '@sojourn/core/internal'
 import type { Activity, ActivitySample } from '@sojourn/wire'
-import { addUp } from './joined-status.js'
+import { addUp, max } from './joined-status.js'
 import type { Meter } from './meter.js'
 import { directoryOf, diskUsage, memoryLimits, processName } from './resources.js'
 
@@ -109,12 +109,7 @@ export class ActivityRecorder {
 export const joinActivities = (parts: readonly Activity[]): Activity => {
   const lastCommonSecond = Math.min(...parts.map(({ samples }) => samples.at(-1)?.at ?? 0))
   const joined = new Map<number, ActivitySample>()
-  for (const sample of parts.flatMap(({ samples }) => samples)) {
-    const { at } = sample
-    const sameSecond = joined.get(at)
-    const lag = { ...sameSecond?.lag }
-    for (const [peer, ms] of Object.entries(sample.lag)) lag[peer] = Math.max(ms, lag[peer] ?? 0)
-    if (at <= lastCommonSecond) joined.set(at, sameSecond ? { ...addUp([sameSecond, sample]), at, lag } : sample)
-  }
+  for (const sample of parts.flatMap(({ samples }) => samples).filter(({ at }) => at <= lastCommonSecond))
+    joined.set(sample.at, addUp([joined.get(sample.at), sample], { at: max, lag: { '*': max } })!)
   return { samples: [...joined.values()].sort((a, b) => a.at - b.at), servers: parts.flatMap(({ servers }) => servers) }
 }

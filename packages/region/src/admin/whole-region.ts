@@ -3,6 +3,7 @@ import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournE
 import { tryParseJson } from '@sojourn/net'
 import { endsCopy } from '@sojourn/store'
 import type { Region } from '../region.js'
+import { encodeJson } from '../routing/process-requests.js'
 import { type AskOwner, isOwnerGone, prefetchFirst } from '../routing/router.js'
 import { shardMovedError } from '../shards/own-shard.js'
 import { SHARD_CALLS } from './shard-calls.js'
@@ -37,8 +38,6 @@ interface ShardRequest {
   readonly args: readonly unknown[]
 }
 
-const encodeJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
-
 /** @throws LINK_VERSION */
 const findCall = (calls: Calls, name: string) => {
   if (Object.hasOwn(calls, name)) return calls[name] as (...args: readonly unknown[]) => unknown
@@ -67,12 +66,6 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   /** Taken from the storage, because the list of shard owners is empty just after a move. */
   get shardCount(): number {
     return this.#region.storage.shards
-  }
-
-  /** True for a request that only a server can answer, if this process is not a server. */
-  isForServers(request: unknown): boolean {
-    const received = request as Request
-    return 'server' in received && !Object.hasOwn(this.#processCalls, received.server)
   }
 
   async *answer(request: unknown): AsyncGenerator<Uint8Array> {

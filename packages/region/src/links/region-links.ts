@@ -4,6 +4,7 @@
  */
 import { createHmac } from 'node:crypto'
 import type { Connection, ConnectionHandler, Transport } from '@sojourn/core/internal'
+import { interceptClose } from '@sojourn/net'
 import type { ReplicaOptions } from '@sojourn/replica'
 import {
   type LinkShard,
@@ -14,14 +15,14 @@ import {
   shardUrl,
   splitProofIn,
 } from '@sojourn/wire'
-import { NO_CONNECTIONS, type ProcessSockets } from '../process-sockets.js'
-import { NULL_HANDLER } from '../routing/process-requests.js'
+import { NO_CONNECTIONS } from '../process-sockets.js'
+import { refuse } from '../routing/process-requests.js'
 import { type MemberSettings, type ProcessToken, processToken } from '../routing/processes.js'
 import { shardMovedError } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { IncomingLink, type IncomingLinkHost } from './incoming-link.js'
 import type { Accept, LinkPort } from './link-port.js'
-import { type RelayHeader, relayedConnection, withoutUrl, withRelayedLinks } from './relayed-links.js'
+import { AUTHENTICATED, decodeHeader, withoutUrl } from './relayed-links.js'
 
 export interface LinkHooks {
   readonly port: LinkPort
@@ -42,8 +43,6 @@ export class RegionLinks {
   readonly #acceptors = new Map<number, Accept>()
   readonly #token: ProcessToken
   readonly #relayHost: IncomingLinkHost
-  /** The sockets between processes, which also carry links. Undefined for a region of one process. */
-  readonly sockets: ProcessSockets | undefined
 
   constructor(settings: LinksSettings, shards: () => Shards, hooks: LinkHooks) {
     const { sockets } = settings
@@ -68,11 +67,6 @@ export class RegionLinks {
         return shards().nextChange()
       },
     }
-    this.sockets =
-      sockets &&
-      withRelayedLinks(sockets, transportOptions.maxFrameBytes, (header, connection) =>
-        this.#acceptRelayed(header, connection),
-      )
   }
 
   #linkShardOf(shard: number): LinkShard {
@@ -127,16 +121,11 @@ export class RegionLinks {
 
   /** Wraps the handler of a dialed connection, to learn from a refusal that the other region was split. */
   #watchForSplit(handler: ConnectionHandler): ConnectionHandler {
-    return {
-      opened: () => handler.opened(),
-      received: (frame) => handler.received(frame),
-      drained: () => handler.drained(),
-      closed: (reason, code, fault) => {
-        const shards = shardCountInRefusal(reason)
-        if (shards !== undefined) this.#hooks.onOtherShardCount(shards)
-        handler.closed(reason, code, fault)
-      },
-    }
+    return interceptClose(handler, (reason, code, fault) => {
+      const shards = shardCountInRefusal(reason)
+      if (shards !== undefined) this.#hooks.onOtherShardCount(shards)
+      handler.closed(reason, code, fault)
+    })
   }
 
   /** True if the URL has an HMAC for a split into `shards`. The dialer is not otherwise authenticated yet. */
@@ -164,18 +153,18 @@ export class RegionLinks {
     return this.#relayHost.accept(shard, link) ?? new IncomingLink(this.#relayHost, link, shard)
   }
 
-  /** Accepts a link that another process of this region relays. */
-  #acceptRelayed(header: RelayHeader, connection: Connection): ConnectionHandler {
-    const isAuthentic = this.#token.accepts(header.token)
-    if (isAuthentic) connection.authenticated?.()
-    const handler = isAuthentic
-      ? this.#relayHost.accept(header.shard, relayedConnection(connection, header))
-      : undefined
-    if (handler) return handler
-    connection.close(
-      isAuthentic ? shardMovedError(header.shard).message : 'TOKEN_REFUSED: this is no process of the region',
-    )
-    return NULL_HANDLER
+  /** Accepts a link that another process relays. Returns undefined if its first frame is no relay header. */
+  acceptRelayed(connection: Connection, frame: Uint8Array): ConnectionHandler | undefined {
+    const header = decodeHeader(frame)
+    if (header === undefined) return undefined
+    const { token, shard, refusal } = header
+    if (!this.#token.accepts(token)) return refuse(connection, 'TOKEN_REFUSED: this is no process of the region')
+    connection.authenticated?.()
+    const link = withoutUrl(connection, {
+      authenticated: () => connection.send(AUTHENTICATED),
+      refusalOf: () => refusal,
+    })
+    return this.#relayHost.accept(shard, link) ?? refuse(connection, shardMovedError(shard).message)
   }
 }
 

@@ -1,8 +1,6 @@
 /** Receives a link from another region when another process of this region relays it (see `incoming-link.ts`). */
 import type { Connection } from '@sojourn/core/internal'
-import { type SocketConnection, type SocketHandler, tryParseJson } from '@sojourn/net'
-import type { ProcessSockets } from '../process-sockets.js'
-import { dispatchByFirstFrame } from '../routing/process-requests.js'
+import { tryParseJson } from '@sojourn/net'
 
 /** Tells a relay header from the first frame of a client. */
 const MAGIC = Buffer.from('sojourn-relay ')
@@ -29,26 +27,7 @@ export const decodeHeader = (frame: Uint8Array): RelayHeader | undefined => {
 }
 
 /** The owner sends this empty frame when it has authenticated the other region. Links send no empty frames. */
-const AUTHENTICATED = new Uint8Array()
-
-/** Returns the handler for a link that another process relays. */
-type AcceptRelayed = (header: RelayHeader, connection: SocketConnection) => SocketHandler
-
-/** Makes the sockets between processes accept relayed links, too. @param maxFrameBytes the limit for link frames */
-export const withRelayedLinks = (
-  sockets: ProcessSockets,
-  maxFrameBytes: number,
-  acceptRelayed: AcceptRelayed,
-): ProcessSockets => ({
-  dial: sockets.dial,
-  listen: (options, accept) =>
-    sockets.listen({ ...options, maxFrameBytes: Math.max(options.maxFrameBytes, maxFrameBytes) }, (connection) =>
-      dispatchByFirstFrame(accept(connection), (frame) => {
-        const header = decodeHeader(frame)
-        return header && acceptRelayed(header, connection)
-      }),
-    ),
-})
+export const AUTHENTICATED = new Uint8Array()
 
 /** Wraps the connection of a link, without its URL, so that a replica does not check the shard again. */
 export const withoutUrl = (connection: Connection, overrides: Partial<Connection>): Connection => ({
@@ -59,7 +38,3 @@ export const withoutUrl = (connection: Connection, overrides: Partial<Connection
   close: (reason) => connection.close(reason),
   ...overrides,
 })
-
-/** Wraps a relayed connection for the owner's replica. */
-export const relayedConnection = (connection: Connection, { refusal }: RelayHeader): Connection =>
-  withoutUrl(connection, { authenticated: () => connection.send(AUTHENTICATED), refusalOf: () => refusal })

@@ -6,9 +6,10 @@
  *     freezing ──▶ over               without this process's vote, the attempt cannot succeed
  */
 import { deferred, isSojournError, pause, SojournError, sleep, Task } from '@sojourn/core/internal'
-import type { ReservedShard } from '../shards/shard-state.js'
+import type { ReservedShards } from '../shards/shard-state.js'
 import type { Copies, Copy } from './copies.js'
-import { type Departure, decideOutcome } from './move-notes.js'
+import type { Departure } from './move-notes.js'
+import { checkLeases } from './target.js'
 
 /** An attempt is abandoned after this time, before the waiting calls reach their default timeout. */
 export const ATTEMPT_MS = 3_000
@@ -70,7 +71,10 @@ export class SwitchAttempt {
       if (rejection) throw (rejection as PromiseRejectedResult).reason
       if (this.isOver) throw ATTEMPT_OVER_ERROR
     }
-    await target.checkLeases(copies.flatMap(({ successors }) => [...successors.keys()]))
+    await checkLeases(
+      target,
+      copies.flatMap(({ successors }) => [...successors.keys()]),
+    )
     await forEachCopy(({ copier }) => copier.step())
     if (!copies.every(({ source }) => source.isOpen))
       throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
@@ -101,8 +105,8 @@ export class SwitchAttempt {
   }
 
   async #resolveOutcome(): Promise<void> {
-    const { shards } = this.#copies.context.current
-    const departure = this.#state === 'frozen' ? await decideOutcome(shards.storage, this.id) : undefined
+    const { notes } = this.#copies.context.current
+    const departure = this.#state === 'frozen' ? await notes.decideOutcome(this.id) : undefined
     if (departure) {
       void this.#timeout.close()
       this.#onDeparture(departure)
@@ -126,7 +130,7 @@ export class SwitchAttempt {
    * Ends an attempt after which the region has moved, or may have. The shards never take calls again.
    * @returns the shards in the new location, if this attempt has moved the region
    */
-  commit(departure?: Departure): Map<number, ReservedShard> | undefined {
+  commit(departure?: Departure): ReservedShards | undefined {
     const isFrozen = this.#state === 'frozen'
     if (this.#markOver()) return undefined
     for (const { copier } of this.#pausedCopies) copier.retire()

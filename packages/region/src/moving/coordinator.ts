@@ -6,12 +6,12 @@
 import { type Member, pause, SojournError } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import { isRestored } from '../restored-region.js'
-import { desiredLayoutOf, fingerprintsIn, withoutFingerprints } from '../shards/fingerprints.js'
+import { type ListedProcess, membersOf } from '../shards/fingerprints.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import { ATTEMPT_MS } from './attempt.js'
 import type { Copies } from './copies.js'
 import { errorMessage, RetryState } from './failures.js'
-import { type Departure, decideOutcome, randomId } from './move-notes.js'
+import { type Departure, randomId } from './move-notes.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
 const REPORT_TIMEOUT_MS = 2_000
@@ -96,7 +96,7 @@ export class Coordinator {
       const { location, shards, isSplit } = destination
       const proposal = { attempt, to, placeName: location.placeName, shards, isSplit, keptUntil }
       isProposed = true
-      departure = await decideOutcome(current.shards.storage, attempt, proposal)
+      departure = await current.notes.decideOutcome(attempt, proposal)
       if (!departure) this.#fail(new SojournError('TIMEOUT', 'a process gave up before all had frozen their shards'))
     } catch (error) {
       this.#fail(error)
@@ -132,29 +132,24 @@ const reasonsToWaitFor = ({ id }: Member, report: ProgressReport | undefined, ta
 }
 
 /** Reads from the roster which processes want the region to move, and where they disagree. */
-export const readMoveIntents = ({ nonOwners: { members }, shards: { count } }: MoveContext['current']) => {
-  const intents = members.map((member) => {
-    const layout = desiredLayoutOf(member)
-    const shards = Math.max(count, layout?.shards ?? count)
-    const isMoving = layout?.isLeaving === true || shards > count
-    const isApp = fingerprintsIn(member)?.role !== 'command'
-    return { member: withoutFingerprints(member), layout, shards, isMoving, isApp }
-  })
-  const apps = intents.filter(({ isApp }) => isApp)
-  const firstMover = apps.find(({ isMoving }) => isMoving)
-  const disagreements = apps.flatMap(({ member: { id }, layout, shards, isMoving }) => {
-    if (layout === undefined) return `process ${id} runs an earlier version`
-    if (!isMoving) return `process ${id} has not been restarted with the new options`
-    const agreesWithFirst = shards === firstMover!.shards && layout.isLeaving === firstMover!.layout!.isLeaving
-    return agreesWithFirst ? [] : `processes ${firstMover!.member.id} and ${id} differ in shards or movedFrom`
+export const readMoveIntents = ({ nonOwners: { processes }, shards: { count } }: MoveContext['current']) => {
+  const shardsOf = ({ layout }: ListedProcess) => Math.max(count, layout?.shards ?? count)
+  const isMoving = (process: ListedProcess) => process.layout?.isLeaving === true || shardsOf(process) > count
+  const apps = processes.filter(({ isCommand }) => !isCommand)
+  const firstMover = apps.find(isMoving)
+  const disagreements = apps.flatMap((app) => {
+    if (app.layout === undefined) return `process ${app.member.id} runs an earlier version`
+    if (!isMoving(app)) return `process ${app.member.id} has not been restarted with the new options`
+    const agrees = shardsOf(app) === shardsOf(firstMover!) && app.layout.isLeaving === firstMover!.layout!.isLeaving
+    return agrees ? [] : `processes ${firstMover!.member.id} and ${app.member.id} differ in shards or movedFrom`
   })
   return {
     /** Commands count, too, because a process that connects only for a move (`withStorage`) is listed as a command. */
-    isAnyoneMoving: intents.some(({ isMoving }) => isMoving),
-    shards: firstMover?.shards,
+    isAnyoneMoving: processes.some(isMoving),
+    shards: firstMover && shardsOf(firstMover),
     disagreements,
-    apps: apps.map(({ member }) => member),
+    apps: membersOf(apps),
     /** The commands that can follow a move. They never delay it. */
-    commands: intents.flatMap(({ member, layout, isApp, isMoving }) => (layout && !isApp && !isMoving ? member : [])),
+    commands: membersOf(processes.filter((process) => process.isCommand && process.layout && !isMoving(process))),
   }
 }

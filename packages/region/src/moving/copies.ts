@@ -11,7 +11,7 @@ import type { ReservedShard } from '../shards/shard-state.js'
 import { successorsOf } from '../shards/shares.js'
 import { RetryState } from './failures.js'
 import { withStorage } from './locate.js'
-import { readMoveNotes } from './move-notes.js'
+import { MoveNotes } from './move-notes.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
 /** The pause between rounds once all copies have caught up. The switch must copy the changes of one such pause. */
@@ -120,7 +120,7 @@ export class Copies {
 
   /** Returns undefined while the shard's previous owner still holds the lease of a successor. */
   async #startCopy(source: OwnShard): Promise<Copy | undefined> {
-    const { current, encryption } = this.context
+    const { current, replicaOptions } = this.context
     const { storage, destination } = this.target
     await eraseAbandonedSplit(this.context, this.#task, source, destination.isSplit ? destination.shards : undefined)
     const numbers = successorsOf(source.number, current.shards.count, destination.shards)
@@ -129,16 +129,11 @@ export class Copies {
     try {
       // The successor's index. Cutoffs and providers' sessions are stored outside their hash range, hence the modulo.
       const placeOf = (key: string) => shardOf(key, destination.shards) % numbers.length
-      const throwIfCancelled = cancellationCheck(this.#task, source)
-      const options = { storages: [...successors.values()], placeOf, encryption: encryption(), check: throwIfCancelled }
-      const copy = {
-        source,
-        successors,
-        hasCaughtUp: false,
-        copier: await ShardCopy.begin(source.replica.runtime, options),
-      }
-      this.#copies.set(source, copy)
-      return copy
+      const check = cancellationCheck(this.#task, source)
+      const options = { storages: [...successors.values()], placeOf, encryption: replicaOptions().encryption, check }
+      const copier = await ShardCopy.begin(source.replica.runtime, options)
+      this.#copies.set(source, { source, successors, copier, hasCaughtUp: false })
+      return this.#copies.get(source)
     } finally {
       if (!this.#copies.has(source)) await closeAll(successors.values())
     }
@@ -241,7 +236,7 @@ export const eraseAbandonedSplit = async (
     if (successors === undefined) return false
     try {
       await proveOwnership(source.replica.runtime)
-      if ((await readMoveNotes(storage)).arrived) return false
+      if ((await new MoveNotes(storage).readAll()).arrived) return false
       for (const shardStorage of successors.values()) await eraseShard(shardStorage, cancellationCheck(task, source))
       return true
     } finally {

@@ -4,8 +4,8 @@ import { regionAt } from '../attach.js'
 import type { RegionOptions } from '../options.generated.js'
 import { type RegionSettings, resolveRegion } from '../options.js'
 import type { StorageLocation } from '../storage-location.js'
-import { type UsedLocation, withStorage } from './locate.js'
-import { movedAwayError, readMoveNotes, releaseOldLocation, undoMove } from './move-notes.js'
+import { type UsedLocation, withNotes, withStorage } from './locate.js'
+import { movedAwayError, releaseOldLocation } from './move-notes.js'
 
 /** No process is contacted, so any secret will do. */
 const PLACEHOLDER_SECRET = 'x'.repeat(32)
@@ -19,9 +19,9 @@ const readReachableHistory = async (
 ): Promise<UsedLocation[]> => {
   const history: UsedLocation[] = []
   for (let location = root; location && (await location.exists()); ) {
-    const notes = await withStorage(settings, location, readMoveNotes)
-    history.push({ location, ...notes })
-    location = notes.departure?.isSplit ? root!.split?.(notes.departure.shards) : undefined
+    const state = await withNotes(settings, location, (notes) => notes.readAll())
+    history.push({ location, ...state })
+    location = state.departure?.isSplit ? root!.split?.(state.departure.shards) : undefined
   }
   return history
 }
@@ -63,6 +63,6 @@ export const settleMove = async (
       'location',
       'the region is running. Stop its processes first. One that was killed counts for two leases',
     )
-  if (!(await withStorage(settings, oldLocation, (storage) => undoMove(storage, departure!))))
+  if (!(await withNotes(settings, oldLocation, (notes) => notes.undo(departure!))))
     refuseOption('location', 'the old place has been released, and its sessions are erased. Restore a backup instead')
 }

@@ -3,7 +3,15 @@
  * (`move-notes.ts`): a *departure* in the old location, and an *arrival* in the new one. A starting process follows
  * them, and refuses a location that holds an outdated copy. The *origin* is the location that `movedFrom` names.
  */
-import { isSojournError, pause, refuseOption, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
+import {
+  type Clock,
+  isSojournError,
+  pause,
+  refuseOption,
+  type SharedStorage,
+  SojournError,
+  Task,
+} from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'
 import { withFingerprints } from '../shards/fingerprints.js'
 import { RENEWALS_PER_LEASE } from '../shards/shards.js'
@@ -11,13 +19,11 @@ import { rethrowForMovedFrom, type StorageLocation } from '../storage-location.j
 import {
   type Arrival,
   type Departure,
-  hasDepartedBy,
-  hasNote,
-  type MoveNotes,
+  MoveNotes,
+  type MoveState,
   movedAwayError,
-  noteArrived,
+  NOTE,
   randomId,
-  readMoveNotes,
   UNDO_ADVICE,
 } from './move-notes.js'
 
@@ -35,7 +41,7 @@ export interface FoundLocation {
 }
 
 /** One of the locations that a region has used, with its notes. */
-export interface UsedLocation extends MoveNotes {
+export interface UsedLocation extends MoveState {
   readonly location: StorageLocation
 }
 
@@ -44,11 +50,26 @@ const NO_ADDRESS = 'ws://127.0.0.1:0'
 const ORIGIN_TIMEOUT_MS = 5_000
 
 /** Renews a storage's leases until the returned task is closed. A lost lease makes the next write fail. */
-export const keepLeases = (storage: SharedStorage, { clock }: Pick<RegionSettings, 'clock'>): Task => {
+export const keepLeases = (storage: SharedStorage, clock: Clock): Task => {
   const task = new Task(clock)
   const renew = () => task.isBusy || void task.track(storage.renew().catch(() => {}))
   if (storage.leaseMs !== undefined) task.every(storage.leaseMs / RENEWALS_PER_LEASE, renew)
   return task
+}
+
+/** Keeps a storage's leases while `use` runs, and closes it afterwards. */
+export const useAndClose = async <T>(
+  storage: SharedStorage,
+  clock: Clock,
+  use: (storage: SharedStorage) => Promise<T>,
+) => {
+  const renewal = keepLeases(storage, clock)
+  try {
+    return await use(storage)
+  } finally {
+    await renewal.close()
+    await storage.close()
+  }
 }
 
 /**
@@ -66,18 +87,19 @@ export const withStorage = async <T>(
   const member = withFingerprints(temporaryMember, { role: 'command' }, maxFormat, { shards: 0, isLeaving: true })
   const { pathOrUrl, engine, currentLocation } = storageLocation
   const storage = await engine.connect(String(pathOrUrl), { ...settings, member, shards, currentLocation })
-  const renewal = keepLeases(storage, settings)
-  try {
-    return await use(storage)
-  } finally {
-    await renewal.close()
-    await storage.close()
-  }
+  return useAndClose(storage, settings.clock, use)
 }
+
+/** Like {@link withStorage}, for work on the notes alone. */
+export const withNotes = <T>(
+  settings: RegionSettings,
+  location: StorageLocation,
+  use: (notes: MoveNotes) => Promise<T>,
+) => withStorage(settings, location, (storage) => use(new MoveNotes(storage)))
 
 /** Returns a location, followed by those of its splits. @throws STORE_CORRUPT if one is missing; STORE_FAILED */
 export const readHistory = async (settings: RegionSettings, root: StorageLocation): Promise<UsedLocation[]> => {
-  const history: UsedLocation[] = [{ location: root, ...(await withStorage(settings, root, readMoveNotes)) }]
+  const history: UsedLocation[] = [{ location: root, ...(await withNotes(settings, root, (notes) => notes.readAll())) }]
   for (let { departure } = history[0]!; departure?.isSplit; { departure } = history.at(-1)!) {
     const location = root.split?.(departure.shards)
     const notes =
@@ -94,12 +116,12 @@ export const readHistory = async (settings: RegionSettings, root: StorageLocatio
 
 /** Records a decided move in the new location, if a crash prevented that. Undefined if the move went elsewhere. */
 const completeArrival = (settings: RegionSettings, location: StorageLocation, departure: Departure) =>
-  withStorage(settings, location, async (storage): Promise<MoveNotes | undefined> => {
-    const notes = await readMoveNotes(storage)
-    if (notes.arrived ? notes.arrived.attempt !== departure.attempt : notes.arrival?.id !== departure.to)
-      return undefined
-    if (notes.arrived === undefined) await noteArrived(storage, departure)
-    return { ...notes, arrived: departure }
+  withNotes(settings, location, async (notes): Promise<MoveState | undefined> => {
+    const state = await notes.readAll()
+    const { arrived, arrival } = state
+    if (arrived ? arrived.attempt !== departure.attempt : arrival?.id !== departure.to) return undefined
+    if (arrived === undefined) await notes.put(NOTE.arrived, departure)
+    return { ...state, arrived: departure }
   })
 
 /** True if the region has moved here from another location, which is neither erased nor released by an operator. */
@@ -180,7 +202,7 @@ const isSameLocation = (settings: RegionSettings, first: StorageLocation, second
   withStorage(settings, first, async ({ notes }) => {
     const name = `probe-${randomId(settings.random)}`
     await notes?.write(name, name)
-    const lookup = withStorage(settings, second, (storage) => hasNote(storage, name))
+    const lookup = withNotes(settings, second, (notes) => notes.has(name))
     return lookup.finally(() => notes?.write(name, undefined))
   })
 
@@ -196,7 +218,7 @@ const checkOrigin = async (settings: RegionSettings, { arrived, arrival }: UsedL
   const originHasOtherCopy = async () => {
     if (!(await origin.exists())) return false
     const { location } = (await readHistory(settings, origin)).at(-1)!
-    const hasLeft = await withStorage(settings, location, (storage) => hasDepartedBy(storage, arrived!))
+    const hasLeft = await withNotes(settings, location, (notes) => notes.hasDecided(arrived!))
     return !hasLeft && !(await isSameLocation(settings, origin, settings.location))
   }
   const timeout = pause(settings.clock, ORIGIN_TIMEOUT_MS)

@@ -5,8 +5,6 @@
 import { type Random, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 
-type Notes = Pick<SharedStorage, 'notes'>
-
 /** The decision to move, which is stored in the old location. `attempt` is the id of the switch that succeeded. */
 export interface Departure {
   readonly attempt: string
@@ -55,13 +53,6 @@ const outcomeNoteName = (attempt: string): string => `outcome-${attempt}`
 
 export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
 
-/** Returns the text that the note has afterwards. @throws INVALID_OPTION if the engine cannot do this; STORE_FAILED */
-export const putIfAbsent = async ({ notes }: Notes, name: string, text = ''): Promise<string> =>
-  notes?.claim ? notes.claim(name, text) : refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
-
-export const hasNote = async ({ notes }: Notes, name: string): Promise<boolean> =>
-  (await notes?.read(name)) !== undefined
-
 /** Parses a note, which must have the string `field`. @throws STORE_CORRUPT */
 const parseNote = <T>(text: string | undefined, field: keyof T): T | undefined => {
   if (text === undefined) return undefined
@@ -70,82 +61,91 @@ const parseNote = <T>(text: string | undefined, field: keyof T): T | undefined =
   return value
 }
 
-export const readDeparture = async ({ notes }: Notes): Promise<Departure | undefined> =>
-  parseNote<Departure>(await notes?.read(NOTE.departure), 'to')
+const parseOutcome = (text: string | undefined) => parseNote<Departure>(text === STAYED ? undefined : text, 'to')
 
-export const readArrival = async ({ notes }: Notes): Promise<Arrival | undefined> =>
-  parseNote<Arrival>(await notes?.read(NOTE.arrival), 'id')
+/** All that a location has noted about moves. See {@link NOTE} for the meanings. */
+export type MoveState = Awaited<ReturnType<MoveNotes['readAll']>>
 
-export type MoveNotes = Awaited<ReturnType<typeof readMoveNotes>>
+/** The notes of one location. Every method may throw STORE_FAILED. */
+export class MoveNotes {
+  readonly #notes: SharedStorage['notes']
 
-/** Reads all notes of a location about moves. See {@link NOTE} for their meanings. */
-export const readMoveNotes = async (storage: Notes) => {
-  const [id, isLeaving, departure, arrival, arrived, isReleased, isCleared] = await Promise.all([
-    storage.notes?.read(NOTE.id),
-    hasNote(storage, NOTE.leaving),
-    readDeparture(storage),
-    readArrival(storage),
-    storage.notes?.read(NOTE.arrived),
-    hasNote(storage, NOTE.released),
-    hasNote(storage, NOTE.cleared),
-  ])
-  return { id, isLeaving, departure, arrival, arrived: parseNote<Departure>(arrived, 'to'), isReleased, isCleared }
+  constructor({ notes }: Pick<SharedStorage, 'notes'>) {
+    this.#notes = notes
+  }
+
+  /** Writes a note unless it exists, and returns its text. @throws INVALID_OPTION if the engine cannot do this */
+  async put(name: string, value: string | Departure | Arrival = ''): Promise<string> {
+    if (!this.#notes?.claim) return refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
+    return this.#notes.claim(name, typeof value === 'string' ? value : JSON.stringify(value))
+  }
+
+  async has(name: string): Promise<boolean> {
+    return (await this.#notes?.read(name)) !== undefined
+  }
+
+  async departure(name: 'moved' | 'arrived' = NOTE.departure): Promise<Departure | undefined> {
+    return parseNote<Departure>(await this.#notes?.read(name), 'to')
+  }
+
+  /** @param proposal is stored first, unless the location is already reserved */
+  async arrival(proposal?: Arrival): Promise<Arrival | undefined> {
+    return parseNote<Arrival>(
+      await (proposal ? this.put(NOTE.arrival, proposal) : this.#notes?.read(NOTE.arrival)),
+      'id',
+    )
+  }
+
+  async readAll() {
+    const [id, isLeaving, departure, arrival, arrived, isReleased, isCleared] = await Promise.all([
+      this.#notes?.read(NOTE.id),
+      this.has(NOTE.leaving),
+      this.departure(),
+      this.arrival(),
+      this.departure(NOTE.arrived),
+      this.has(NOTE.released),
+      this.has(NOTE.cleared),
+    ])
+    return { id, isLeaving, departure, arrival, arrived, isReleased, isCleared }
+  }
+
+  /**
+   * The commit point of a move: proposes an outcome for an attempt, and returns the first one that was stored.
+   * @param proposal undefined to propose that the region stays
+   */
+  async decideOutcome(attempt: string, proposal?: Departure): Promise<Departure | undefined> {
+    return parseOutcome(await this.put(outcomeNoteName(attempt), proposal ?? STAYED))
+  }
+
+  /** True if the departure was decided in this very storage, and not in a copy of it. */
+  async hasDecided({ attempt }: Departure): Promise<boolean> {
+    return parseOutcome(await this.#notes?.read(outcomeNoteName(attempt))) !== undefined
+  }
+
+  /** Chooses between erasing this location and returning to it. Returns false if the opposite was chosen first. */
+  async decideFate({ attempt }: Departure, fate: 'erased' | 'undone'): Promise<boolean> {
+    return (await this.put(`fate-${attempt}`, fate)) === fate
+  }
+
+  /** Returns the region to this location, in the state of the switch. False if the location is not kept. */
+  async undo(departure: Departure): Promise<boolean> {
+    // Earlier versions erase without calling `decideFate`.
+    if (departure.keptUntil === undefined || (await this.has('erased-0'))) return false
+    if (!(await this.decideFate(departure, 'undone'))) return false
+    // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.
+    await this.#notes!.write(NOTE.createdEmpty, undefined)
+    await this.#notes!.write(outcomeNoteName(departure.attempt), STAYED)
+    await this.#notes!.write(NOTE.departure, undefined)
+    return true
+  }
 }
-
-export const ensureId = (storage: Notes, random: Random): Promise<string> =>
-  putIfAbsent(storage, NOTE.id, randomId(random))
-
-export const recordArrival = async (storage: Notes, arrival: Arrival): Promise<Arrival> =>
-  parseNote<Arrival>(await putIfAbsent(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
-
-export const noteDeparture = (storage: Notes, departure: Departure) =>
-  putIfAbsent(storage, NOTE.departure, JSON.stringify(departure))
-export const noteArrived = (storage: Notes, departure: Departure) =>
-  putIfAbsent(storage, NOTE.arrived, JSON.stringify(departure))
-
-const parseOutcome = (text: string | undefined): Departure | undefined =>
-  text === STAYED ? undefined : parseNote<Departure>(text, 'to')
-
-/**
- * The commit point of a move: proposes an outcome for an attempt, and returns the first one that was stored.
- * @param proposal undefined to propose that the region stays
- */
-export const decideOutcome = async (
-  storage: Notes,
-  attempt: string,
-  proposal?: Departure,
-): Promise<Departure | undefined> =>
-  parseOutcome(await putIfAbsent(storage, outcomeNoteName(attempt), proposal ? JSON.stringify(proposal) : STAYED))
-
-/** True if the departure was decided in this very storage, and not in a copy of it. */
-export const hasDepartedBy = async ({ notes }: Notes, { attempt }: Departure): Promise<boolean> =>
-  parseOutcome(await notes?.read(outcomeNoteName(attempt))) !== undefined
 
 /**
  * @internal Lets the processes erase the old location now. Pass the storage of the new location.
  * @example await releaseOldLocation(region.storage)
  */
-export const releaseOldLocation = async (storage: Notes): Promise<void> =>
-  void (await putIfAbsent(storage, NOTE.released))
-
-/** Chooses between erasing the old location and returning to it. Returns false if the opposite was chosen first. */
-export const decideEraseOrUndo = async (
-  storage: Notes,
-  { attempt }: Departure,
-  fate: 'erased' | 'undone',
-): Promise<boolean> => (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
-
-/** Returns the region to its old location, in the state of the switch. False if that location is not kept. */
-export const undoMove = async (storage: Notes, departure: Departure): Promise<boolean> => {
-  // Earlier versions erase without calling `decideEraseOrUndo`.
-  if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
-  if (!(await decideEraseOrUndo(storage, departure, 'undone'))) return false
-  // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.
-  await storage.notes!.write(NOTE.createdEmpty, undefined)
-  await storage.notes!.write(outcomeNoteName(departure.attempt), STAYED)
-  await storage.notes!.write(NOTE.departure, undefined)
-  return true
-}
+export const releaseOldLocation = async (storage: Pick<SharedStorage, 'notes'>): Promise<void> =>
+  void (await new MoveNotes(storage).put(NOTE.released))
 
 /** The remedy for errors in which the new location has lost the state of the switch. */
 export const UNDO_ADVICE =

@@ -10,22 +10,14 @@ import { isSojournError, refuseOption, SojournError, Task } from '@sojourn/core/
 import type { MoveStatus } from '@sojourn/wire'
 import type { Membership } from '../membership.js'
 import type { OwnShard } from '../shards/own-shard.js'
-import type { ReservedShard } from '../shards/shard-state.js'
+import type { ReservedShards } from '../shards/shard-state.js'
 import { MOVE_STEP_MS } from '../shards/shards.js'
 import { SwitchAttempt } from './attempt.js'
 import { Coordinator, type MoveRequest, type MoveSummary, type ProgressReport, readMoveIntents } from './coordinator.js'
 import { Copies, closeAll, eraseAbandonedSplit } from './copies.js'
 import { RetryState } from './failures.js'
-import {
-  type Departure,
-  hasDepartedBy,
-  movedAwayError,
-  noteArrived,
-  noteDeparture,
-  readDeparture,
-  readMoveNotes,
-} from './move-notes.js'
-import { type MoveContext, type MoveDestination, MoveTarget } from './target.js'
+import { type Departure, movedAwayError, NOTE } from './move-notes.js'
+import { isReserved, joinTarget, type MoveContext, type MoveDestination, type MoveTarget } from './target.js'
 
 /** The pause between attempts to reach the new location after the switch, while calls wait. */
 const FOLLOW_RETRY_MS = 100
@@ -35,11 +27,7 @@ const SWEEP_MS = 60_000
 export interface MoveOptions extends MoveContext {
   readonly onStatusChange: () => void
   /** Called when the region has moved. @param next an error if this process cannot follow */
-  readonly onSwitched: (
-    next: Membership | SojournError,
-    reserved: Map<number, ReservedShard>,
-    departure: Departure,
-  ) => void
+  readonly onSwitched: (next: Membership | SojournError, reserved: ReservedShards, departure: Departure) => void
 }
 
 /** Returns where the options ask the region to move. Undefined if it is already there. @throws INVALID_OPTION */
@@ -99,18 +87,19 @@ export class Move {
     if (shards === undefined) return undefined
     const to = this.#destination && !this.#destination.isSplit ? this.#destination.location.placeName : undefined
     const { state = 'copying', copied = 0, total = 0, reasons = [] } = this.#summary ?? {}
-    const localReasons = [
-      ...intents.disagreements,
-      ...[this.#joinFailures.lastMessage ?? this.#stepFailures.lastMessage ?? []].flat(),
-    ]
+    const localReasons = intents.disagreements.concat(this.#failure ?? [])
     if (localReasons.length > 0) return { state: 'waiting', shards, to, copied, total, reasons: localReasons }
     return { state: this.#followingMove ? 'switching' : state, shards, to, copied, total, reasons }
+  }
+
+  get #failure(): string | undefined {
+    return this.#joinFailures.lastMessage ?? this.#stepFailures.lastMessage
   }
 
   /** Joins the target at the start, so that a wrong location stops the first process. @throws INVALID_OPTION */
   async prepare(): Promise<void> {
     if (this.#destination === undefined) return
-    const { isLeaving } = await readMoveNotes(this.#options.current.shards.storage)
+    const { isLeaving } = await this.#options.current.notes.readAll()
     try {
       await this.#joinTarget(this.#destination)
     } catch (error) {
@@ -121,7 +110,7 @@ export class Move {
   }
 
   async #joinTarget(destination: MoveDestination): Promise<void> {
-    this.#target = await MoveTarget.join(this.#options, destination)
+    this.#target = await joinTarget(this.#options, destination)
     this.#joinFailures.lastMessage = undefined
     this.#copies = new Copies(this.#options, this.#target, () => this.requestStep())
   }
@@ -172,10 +161,10 @@ export class Move {
 
   async #step(): Promise<void> {
     const { current } = this.#options
-    const departure = await readDeparture(current.shards.storage)
+    const departure = await current.notes.departure()
     if (departure) return this.onDeparture(departure)
     if (this.#destination === undefined || this.#task.isClosed || this.#followingMove) return
-    const isEmptied = (await this.#target?.isReserved()) === false
+    const isEmptied = this.#target !== undefined && !(await isReserved(this.#target))
     if (this.#task.isClosed || this.#followingMove) return
     // Somebody has emptied the target. Unless a switch is under way, leave it, so that it is reserved again below.
     if (isEmptied && this.#attempt?.isOver !== false) await this.#leaveTarget()
@@ -201,15 +190,14 @@ export class Move {
       return null
     }
     this.#summary = request.summary
-    const failure =
-      this.#joinFailures.lastMessage ?? this.#stepFailures.lastMessage ?? this.#copies?.failures.lastMessage
+    const failure = this.#failure ?? this.#copies?.failures.lastMessage
     const shards = this.#copies?.progress ?? []
     return { target: this.#target?.id, shards, failure, isBehind: this.#hasSplitPeer } satisfies ProgressReport
   }
 
   /** A copy of the region, as in a rehearsal, has the same roster at first, and so tells this process of its own move. */
   async #isOwnDeparture(departure: Departure): Promise<boolean> {
-    return departure.to === this.#target?.id || hasDepartedBy(this.#options.current.shards.storage, departure)
+    return departure.to === this.#target?.id || this.#options.current.notes.hasDecided(departure)
   }
 
   #freeze(id: string): Promise<number[]> {
@@ -225,9 +213,9 @@ export class Move {
     if (this.#isStarted) this.#followingMove ??= this.#follow(departure, this.#attempt?.commit(departure) ?? new Map())
   }
 
-  async #follow(departure: Departure, reservedShards: Map<number, ReservedShard>): Promise<void> {
+  async #follow(departure: Departure, reservedShards: ReservedShards): Promise<void> {
     const { current, onSwitched } = this.#options
-    const recordDeparture = () => noteDeparture(current.shards.storage, departure)
+    const recordDeparture = () => current.notes.put(NOTE.departure, departure)
     // The old location may be gone, so this write may fail. A split is found only by it, so it is awaited below.
     if (!departure.isSplit) recordDeparture().catch(() => {})
     // A running step may be joining the target.
@@ -235,7 +223,10 @@ export class Move {
     for (;;)
       try {
         const target = await this.#joinDestination(departure)
-        await Promise.all([noteArrived(target.storage, departure), departure.isSplit && recordDeparture()])
+        await Promise.all([
+          target.membership.notes.put(NOTE.arrived, departure),
+          departure.isSplit && recordDeparture(),
+        ])
         this.#target = undefined
         void target.renewal.close()
         return onSwitched(target.membership, reservedShards, departure)
@@ -259,7 +250,7 @@ export class Move {
     // A split inside `movedFrom` leaves the move to the option `location` still to be done.
     const finalTarget = isSplit ? located.target : undefined
     if (location && (await location.exists()))
-      this.#target = await MoveTarget.join(this.#options, { location, shards, isSplit }, finalTarget)
+      this.#target = await joinTarget(this.#options, { location, shards, isSplit }, finalTarget)
     if (this.#target?.id !== to) throw movedAwayError(departure)
     return this.#target
   }

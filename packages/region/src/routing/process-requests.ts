@@ -24,8 +24,13 @@ const MAX_CHUNK_BYTES = 512 * 1024
 /** A request fails if the other process is silent for this long. */
 const SILENCE_TIMEOUT_MS = 30_000
 
-/** A handler that ignores everything, for a connection that was refused. */
-export const NULL_HANDLER: ConnectionHandler = { opened() {}, received() {}, drained() {}, closed() {} }
+const NULL_HANDLER: ConnectionHandler = { opened() {}, received() {}, drained() {}, closed() {} }
+
+/** Closes a connection, and returns a handler that ignores its remaining events. */
+export const refuse = (connection: Connection, reason: string): ConnectionHandler => {
+  connection.close(reason)
+  return NULL_HANDLER
+}
 
 /** Answers a request in parts. If it throws, the other process receives the error's code and message. */
 export type AnswerRequest = (request: unknown) => AsyncIterable<Uint8Array>
@@ -35,12 +40,9 @@ interface RequestFrame {
   readonly request: unknown
 }
 
-const encodeFrame = (kind: number, bytes: Uint8Array): Uint8Array => {
-  const frame = new Uint8Array(bytes.length + 1)
-  frame[0] = kind
-  frame.set(bytes, 1)
-  return frame
-}
+const encodeFrame = (kind: number, bytes: Uint8Array): Uint8Array => Buffer.concat([Uint8Array.of(kind), bytes])
+
+export const encodeJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
 
 const sendPart = (connection: Connection, part: Uint8Array): void => {
   let offset = 0
@@ -84,10 +86,8 @@ export const serveRequest = (
 ) => {
   if (frame[0] !== OPENING_BRACE) return undefined
   const { token, request } = (tryParseJson(Buffer.from(frame).toString()) ?? {}) as Partial<RequestFrame>
-  if (typeof token !== 'string' || !isMember(token)) {
-    socket.close('TOKEN_REFUSED: the process does not belong to the region')
-    return NULL_HANDLER
-  }
+  if (typeof token !== 'string' || !isMember(token))
+    return refuse(socket, 'TOKEN_REFUSED: the process does not belong to the region')
   socket.authenticated()
   const parts = answer(request)[Symbol.asyncIterator]()
   let isProducingPart = false
@@ -128,7 +128,7 @@ export const askProcess = async function* (
     inbox.push(typeof item === 'string' ? item : new Uint8Array(item))
     wake()
   }
-  const opened = () => connection.send(Buffer.from(JSON.stringify(requestFrame)))
+  const opened = () => connection.send(encodeJson(requestFrame))
   const connection = dial({ ...NULL_HANDLER, opened, received: receive, closed: receive }, MAX_CHUNK_BYTES + 1)
   const chunks: Uint8Array[] = []
   try {

@@ -1,7 +1,7 @@
 /** Connects a process with the others of its region: it serves its own shards, and keeps a client for each owner. */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
-import type { ConnectionHandler, Member } from '@sojourn/core/internal'
+import type { Connection, ConnectionHandler, Member } from '@sojourn/core/internal'
 import {
   type CacheGrantOptions,
   type ClientListener,
@@ -61,6 +61,7 @@ export interface ProcessesOptions extends MemberSettings {
   readonly host: string
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest
+  readonly acceptRelayed: (connection: Connection, firstFrame: Uint8Array) => ConnectionHandler | undefined
   /** Called when a connection to another process has opened or closed. */
   readonly changed: () => void
   readonly failed: (error: unknown) => void
@@ -80,7 +81,7 @@ export class Processes {
 
   /** Serves this process's shards to the others, and returns its address. @throws INVALID_OPTION */
   async listen(servedShards: ServedShards, grants: CacheGrantOptions): Promise<string> {
-    const { sockets, host, processes, clock, random, answer, failed } = this.#options
+    const { sockets, host, processes, limits, clock, random, answer, acceptRelayed, failed } = this.#options
     if (sockets === undefined) return ''
     this.#versionStamps = grants.versionStamps
     const tokens: TokenBook = {
@@ -97,9 +98,13 @@ export class Processes {
       tokens,
       listen: { host, port: processes.port },
       limits: { ...SCAN_LIMITS, maxTokenPercent: 100, maxWatchedBytesInAll: processes.maxGrantsInAll * WEIGHTS.watch },
+      // The port also takes links that other processes relay, whose frames may be larger.
       listenForSockets: (options, accept) =>
-        sockets.listen(options, (socket) =>
-          dispatchByFirstFrame(accept(socket), (frame) => serveRequest(socket, frame, isMember, answer, failed)),
+        sockets.listen({ ...options, maxFrameBytes: Math.max(options.maxFrameBytes, limits.maxFrameBytes) }, (socket) =>
+          dispatchByFirstFrame(
+            accept(socket),
+            (frame) => acceptRelayed(socket, frame) ?? serveRequest(socket, frame, isMember, answer, failed),
+          ),
         ),
       clock,
       random,

@@ -230,7 +230,7 @@ export class Router {
         await this.#waitForNextOwner(shard, changeCount, deadline, timeoutMs)
       }
     } catch (error) {
-      throw routed.mayHaveApplied ? markUncertain(error) : error
+      throw routed.mayHaveApplied && isSojournError(error) ? asUncertain(error) : error
     } finally {
       if (position) order.leave(position)
       this.#writesByShard[shard]!.markAnswered(routed.call)
@@ -238,9 +238,7 @@ export class Router {
     }
   }
 
-  /**
-   * Fails at the deadline, unless only calls to a confirmed owner are ahead. Those have their own timeouts.
-   */
+  /** Fails at the deadline, unless only calls to a confirmed owner are ahead. Those have their own timeouts. */
   async #waitForEarlierCalls(shard: number, position: CallPosition, deadline: number): Promise<void> {
     const { timeoutMs } = this.#settings
     const order = this.#orderByShard[shard]!
@@ -318,9 +316,6 @@ const toOrderedCall = (shard: number, call: Call): RoutedCall => ({
   position: { call },
   mayHaveApplied: false,
 })
-
-/** Marks the error of a write as uncertain, because an earlier attempt may have applied it. */
-const markUncertain = (error: unknown): unknown => (isSojournError(error) ? asUncertain(error) : error)
 
 const prefetchIfList = (call: Call, result: unknown): unknown =>
   call.declaration.returns === 'list' ? prefetchFirst(result as AsyncIterable<unknown>) : result

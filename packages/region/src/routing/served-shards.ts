@@ -8,6 +8,7 @@ import {
   shardOptionOf,
 } from '@sojourn/core/internal'
 import type { ServedSessions } from '@sojourn/gateway'
+import type { Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import { shardMovedError } from '../shards/own-shard.js'
@@ -86,7 +87,11 @@ export class ServedShards extends SessionCalls implements ServedSessions {
     this.#listeners[name].delete(listener)
   }
 
-  emitChange(name: 'committed' | 'refused', keys: readonly SessionKey[]): void {
-    for (const listener of this.#listeners[name]) listener(keys)
+  /** Passes the changes of a shard on to the listeners. */
+  watch(replica: Replica): void {
+    for (const name of ['committed', 'refused'] as const)
+      replica.on(name, (keys) => {
+        for (const listener of this.#listeners[name]) listener(keys)
+      })
   }
 }

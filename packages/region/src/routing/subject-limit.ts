@@ -20,8 +20,8 @@ export class SubjectLimit {
   #runningChecks = 0
 
   constructor(settings: RegionSettings, perform: (call: Call) => unknown, onError: (error: unknown) => void) {
-    this.isRefusing = settings.atLimit === 'refuse'
-    this.#maxSessions = settings.maxPerSubject!
+    this.isRefusing = settings.session.atLimit === 'refuse'
+    this.#maxSessions = settings.session.maxPerSubject!
     this.#perform = perform
     this.#reportError = onError
     this.#task = new Task(settings.clock)

@@ -81,29 +81,30 @@ export const withFingerprints = (
   ].join(SEPARATOR),
 })
 
-/** Returns undefined for a process whose version cannot move a region. */
-export const desiredLayoutOf = ({ address }: Member): DesiredLayout | undefined => {
-  const text = address.split(SEPARATOR)[3]
-  return text === undefined ? undefined : { shards: Number.parseInt(text, 10), isLeaving: text.endsWith(LEAVING_FLAG) }
+/** A process of the roster, with the settings that it has published. Those that its version lacks are undefined. */
+export interface ListedProcess {
+  /** The process, without the settings in its address. */
+  readonly member: Member
+  readonly fingerprints: Fingerprints | undefined
+  readonly isCommand: boolean
+  /** The latest data format that it allows. Undefined if its version predates format 5. */
+  readonly format: number | undefined
+  readonly layout: DesiredLayout | undefined
 }
 
-/** Returns the latest format that a process allows. Undefined if its version predates format 5. */
-export const formatOf = ({ address }: Member): number | undefined => Number(address.split(SEPARATOR)[2]) || undefined
-
-export const withoutFingerprints = ({ id, address }: Member): Member => ({ id, address: address.split(SEPARATOR)[0]! })
-
-/** A cache: every roster has the same few queries, and parsing them was most of the cost of reading it. */
-const parsedQueries = new Map<string, Fingerprints>()
-const MAX_PARSED_QUERIES = 256
-
-/** Returns undefined for a process of an earlier version. */
-export const fingerprintsIn = ({ address }: Member): Fingerprints | undefined => {
-  const [, query] = address.split(SEPARATOR)
-  if (query === undefined) return undefined
-  if (parsedQueries.size > MAX_PARSED_QUERIES) parsedQueries.clear()
-  if (!parsedQueries.has(query)) parsedQueries.set(query, Object.fromEntries(new URLSearchParams(query)))
-  return parsedQueries.get(query)
+export const parseMember = ({ id, address: published }: Member): ListedProcess => {
+  const [address = '', query, format, layout] = published.split(SEPARATOR)
+  const fingerprints = query === undefined ? undefined : Object.fromEntries(new URLSearchParams(query))
+  return {
+    member: { id, address },
+    fingerprints,
+    isCommand: fingerprints?.role === 'command',
+    format: Number(format) || undefined,
+    layout: layout ? { shards: Number.parseInt(layout, 10), isLeaving: layout.endsWith(LEAVING_FLAG) } : undefined,
+  }
 }
+
+export const membersOf = (processes: readonly ListedProcess[]): Member[] => processes.map(({ member }) => member)
 
 /** Returns the names of the options for which two processes would run a shard differently. */
 export const differingOptions = (a: Fingerprints, b: Fingerprints): string[] =>

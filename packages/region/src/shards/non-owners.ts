@@ -3,7 +3,7 @@
  * processes whose settings differ from the region's (ADR 44), and those that cannot read its format (ADR 48). Every
  * process computes the same answer from the roster, which lists the live processes and the owners of the shards.
  */
-import { type Clock, FORMATS, type Member, type Roster, SojournError } from '@sojourn/core/internal'
+import { type Clock, FORMATS, type Roster, SojournError } from '@sojourn/core/internal'
 import type { FormatHost } from '@sojourn/replica'
 import type { RegionHost } from '../host.js'
 import type { RegionSettings } from '../options.js'
@@ -11,10 +11,10 @@ import {
   conflictOf,
   differingOptions,
   type Fingerprints,
-  fingerprintsIn,
   fingerprintsOf,
-  formatOf,
-  withoutFingerprints,
+  type ListedProcess,
+  membersOf,
+  parseMember,
 } from './fingerprints.js'
 
 /** A roster, and the roles that follow from its members' settings. */
@@ -31,13 +31,9 @@ interface SettingsGroup {
   readonly ids: string[]
 }
 
-const isCommand = (member: Member | undefined): boolean =>
-  member !== undefined && fingerprintsIn(member)?.role === 'command'
-
-const groupsOf = (members: readonly Member[]): SettingsGroup[] => {
+const groupsOf = (processes: readonly ListedProcess[]): SettingsGroup[] => {
   const groups: SettingsGroup[] = []
-  for (const member of members) {
-    const fingerprints = fingerprintsIn(member)
+  for (const { member, fingerprints } of processes) {
     if (fingerprints?.role !== 'app') continue
     const group = groups.find((candidate) => differingOptions(candidate.fingerprints, fingerprints).length === 0)
     if (group) group.ids.push(member.id)
@@ -50,10 +46,10 @@ const groupsOf = (members: readonly Member[]): SettingsGroup[] => {
  * Returns the group whose settings apply: the one that runs the most shards or, in a tie, sets the most options. A
  * compatible group with more processes wins, so that the last old process of a rolling restart does not get all shards.
  */
-const leadingGroupIn = ({ members, owners }: Roster, needsSecret: boolean): SettingsGroup | undefined => {
+const leadingGroupIn = (processes: readonly ListedProcess[], { owners }: Roster, needsSecret: boolean) => {
   const shardCountOf = ({ ids }: SettingsGroup) => owners.filter((owner) => owner && ids.includes(owner.id)).length
   const optionCountOf = ({ fingerprints }: SettingsGroup) => differingOptions(fingerprints, {}).length
-  const [first, ...others] = groupsOf(members).sort(
+  const [first, ...others] = groupsOf(processes).sort(
     (a, b) => shardCountOf(b) - shardCountOf(a) || optionCountOf(b) - optionCountOf(a),
   )
   if (first === undefined || owners.length === 1) return first
@@ -79,8 +75,8 @@ const RESTART_MS = 5_000
 export class NonOwners implements FormatHost {
   /** Short hashes of this process's settings, which it publishes in the roster. */
   readonly fingerprints: Fingerprints
-  /** The members of the last roster, with their fingerprints. */
-  members: readonly Member[] = []
+  /** The processes of the last roster. */
+  processes: readonly ListedProcess[] = []
   /** True for a command that waits for an app's restart before it takes the shards. */
   readonly #awaitsRestart: boolean
   readonly #needsSecret: boolean
@@ -105,46 +101,44 @@ export class NonOwners implements FormatHost {
 
   /** @param storedRoster the roster as stored, with fingerprints */
   rolesIn(storedRoster: Roster): Roles {
-    this.members = storedRoster.members
-    const leading = leadingGroupIn(storedRoster, this.#needsSecret)
-    const hasApp = this.#hasApp(storedRoster)
-    const mayRunShards = (member: Member) =>
-      isCommand(member) ? !hasApp : fingerprintsIn(member) === undefined || leading?.ids.includes(member.id) === true
+    const processes = storedRoster.members.map(parseMember)
+    const owners = storedRoster.owners.map(
+      (owner) => owner && (processes.find(({ member }) => member.id === owner.id) ?? parseMember(owner)),
+    )
+    this.processes = processes
+    const leading = leadingGroupIn(processes, storedRoster, this.#needsSecret)
+    const hasApp = this.#hasApp()
+    const mayRunShards = ({ member, isCommand, fingerprints, format }: ListedProcess) =>
+      (isCommand ? !hasApp : fingerprints === undefined || leading?.ids.includes(member.id) === true) &&
+      !(this.#hasNewestFormat && format === undefined)
     const isApp = this.fingerprints.role === 'app'
     const hasOtherSettings =
       isApp && leading !== undefined && differingOptions(this.fingerprints, leading.fingerprints).length > 0
     this.#recordDifference(hasOtherSettings ? leading.fingerprints : undefined)
-    const filterRoster = (isMember: (member: Member) => boolean, isOwner = isMember): Roster => ({
-      members: storedRoster.members.filter(isMember).map(withoutFingerprints),
-      owners: storedRoster.owners.map((owner) => (owner && isOwner(owner) ? withoutFingerprints(owner) : undefined)),
-    })
+    const ownersThat = (counts: (owner: ListedProcess) => boolean) =>
+      owners.map((owner) => (owner && counts(owner) ? owner.member : undefined))
     return {
       // An app's calls wait until a command has handed its shards over.
-      roster: filterRoster(
-        () => true,
-        (owner) => !(isApp && isCommand(owner)),
-      ),
-      eligible: filterRoster(
-        (member) => mayRunShards(member) && !(this.#hasNewestFormat && formatOf(member) === undefined),
-      ),
+      roster: { members: membersOf(processes), owners: ownersThat(({ isCommand }) => !(isApp && isCommand)) },
+      eligible: { members: membersOf(processes.filter(mayRunShards)), owners: ownersThat(mayRunShards) },
       isNonOwner: isApp ? hasOtherSettings : hasApp,
     }
   }
 
   /** True if an app is running, or if this command still expects one to restart. */
-  #hasApp({ members }: Roster): boolean {
-    if (members.every(isCommand)) return this.#awaitsRestart && this.#clock.monotonic() < this.#appSeenAt + RESTART_MS
-    this.#appSeenAt = this.#clock.monotonic()
-    return true
+  #hasApp(): boolean {
+    const isListed = this.processes.some(({ isCommand }) => !isCommand)
+    if (isListed) this.#appSeenAt = this.#clock.monotonic()
+    return isListed || (this.#awaitsRestart && this.#clock.monotonic() < this.#appSeenAt + RESTART_MS)
   }
 
   /** Returns the reason why the region cannot upgrade to the newest data format yet, if there is one. */
   obstacle(): string | undefined {
     // A command knows neither the app's peers nor its `maxFormat`, so it never upgrades the format.
     if (this.fingerprints.role === 'command') return 'a command runs the region'
-    const outdated = this.members.find((member) => (formatOf(member) ?? 0) < FORMATS.newest)
+    const outdated = this.processes.find(({ format = 0 }) => format < FORMATS.newest)
     if (outdated === undefined) return undefined
-    return `process ${outdated.id} ${formatOf(outdated) ? 'has a lower maxFormat' : 'runs an earlier version'}`
+    return `process ${outdated.member.id} ${outdated.format ? 'has a lower maxFormat' : 'runs an earlier version'}`
   }
 
   /** Called once the region uses the newest data format. */

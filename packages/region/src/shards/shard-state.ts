@@ -21,6 +21,8 @@ export interface ReservedShard {
   readonly isStarting: boolean
 }
 
+export type ReservedShards = ReadonlyMap<number, ReservedShard>
+
 /** The number of consecutive failed attempts, and the last error. */
 export interface Failure {
   readonly error: unknown

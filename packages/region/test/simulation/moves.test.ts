@@ -9,7 +9,7 @@ import { MovingWorld, type Running } from '../../../../test/support/simulation/m
 import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
 import type { Directory } from '../../../sim/src/processes/directory-engine.js'
 import { createNotesApi } from '../../../sim/src/processes/tables.js'
-import { readDeparture, releaseOldLocation, undoMove } from '../../src/moving/move-notes.js'
+import { MoveNotes, releaseOldLocation } from '../../src/moving/move-notes.js'
 
 type Options = Partial<RegionOptions>
 
@@ -317,7 +317,7 @@ describe('a move to a database that may lose writes', () => {
       const directory = {
         notes: createNotesApi(async (statement) => statement((world.places.get('dir') as Directory).notes)),
       }
-      const undo = async () => undoMove(directory, (await readDeparture(directory))!)
+      const undo = async () => new MoveNotes(directory).undo((await new MoveNotes(directory).departure())!)
       await directory.notes.write('new', `${world.time.now}`)
       expect(await undo()).toBe(true)
       expect(await directory.notes.read('new'), 'the region no longer counts as new').toBeUndefined()

@@ -8,7 +8,7 @@ import type {
   Transport,
   TransportOptions,
 } from '@sojourn/core/internal'
-import { Backoff } from '@sojourn/net'
+import { Backoff, interceptClose } from '@sojourn/net'
 
 /** The delay before the first retry; it doubles with each further one. */
 const MIN_RECONNECT_DELAY_MS = 50
@@ -130,16 +130,11 @@ export class Dialers {
       },
       dialer.region,
     )
-    const redialingHandler: ConnectionHandler = {
-      opened: () => handler.opened(),
-      received: (frame) => handler.received(frame),
-      drained: () => handler.drained(),
-      closed: (...closeDetails) => {
-        dialer.connection = undefined
-        handler.closed(...closeDetails)
-        this.#redial(dialer)
-      },
-    }
+    const redialingHandler = interceptClose(handler, (...closeDetails) => {
+      dialer.connection = undefined
+      handler.closed(...closeDetails)
+      this.#redial(dialer)
+    })
     connection = transport.dial(dialer.url, redialingHandler, transportOptions)
     dialer.connection = connection
   }

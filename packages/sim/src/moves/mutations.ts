@@ -51,7 +51,7 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'stay-without-the-note',
     'an owner that hears nothing gives the attempt up without writing its note',
     10,
-    edit(ATTEMPT, "this.#state === 'frozen' ? await decideOutcome(shards.storage, this.id) : undefined", 'undefined'),
+    edit(ATTEMPT, "this.#state === 'frozen' ? await notes.decideOutcome(this.id) : undefined", 'undefined'),
   ),
   bug(
     'switch-to-an-unsynced-copy',

@@ -18,22 +18,43 @@ export const completeStorage = (storage: Storage): CompleteStorage => {
   return { journal: completeJournal(journal), rows: completeRows(rows), place, isEmptied, close: () => storage.close() }
 }
 
+/** Returns a storage in which some methods are replaced. The others are those of `storage`. */
+export const withOverrides = (
+  storage: CompleteStorage,
+  journal: Partial<Pick<Journal, 'append' | 'sync' | 'drop'>>,
+  { write }: Pick<Rows, 'write'>,
+): CompleteStorage => {
+  const { rows } = storage
+  return {
+    ...storage,
+    journal: forwardJournal(storage.journal, journal),
+    rows: {
+      get: (key) => rows.get(key),
+      write,
+      scan: () => rows.scan(),
+      compact: () => rows.compact(),
+      limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
+    },
+  }
+}
+
+const forwardJournal = (journal: Journal, overrides?: Partial<Journal>): Required<Journal> => ({
+  get head() {
+    return journal.head
+  },
+  get bytes() {
+    return journal.bytes
+  },
+  append: (after, bytes) => journal.append(after, bytes),
+  sync: () => journal.sync(),
+  read: (after) => journal.read(after),
+  readsAnytime: journal.readsAnytime ?? false,
+  drop: (through) => journal.drop(through),
+  ...overrides,
+})
+
 const completeJournal = (journal: Journal): Required<Journal> =>
-  journal.readsAnytime === undefined
-    ? {
-        get head() {
-          return journal.head
-        },
-        get bytes() {
-          return journal.bytes
-        },
-        append: (after, bytes) => journal.append(after, bytes),
-        sync: () => journal.sync(),
-        read: (after) => journal.read(after),
-        readsAnytime: false,
-        drop: (through) => journal.drop(through),
-      }
-    : (journal as Required<Journal>)
+  journal.readsAnytime === undefined ? forwardJournal(journal) : (journal as Required<Journal>)
 
 const completeRows = (rows: Rows): CompleteStorage['rows'] =>
   rows.compact === undefined || rows.getMany !== undefined

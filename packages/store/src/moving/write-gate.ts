@@ -3,7 +3,7 @@
  * location. To the store, this looks like a disk that hangs.
  */
 import { type Deferred, deferred, WorkCounter } from '@sojourn/core/internal'
-import type { CompleteStorage } from '../engines/complete.js'
+import { type CompleteStorage, withOverrides } from '../engines/complete.js'
 
 export class WriteGate {
   /** The storage whose writes go through the gate. */
@@ -23,29 +23,11 @@ export class WriteGate {
       return this.#appending
     }
     this.ungated = ungated
-    this.storage = {
-      ...ungated,
-      journal: {
-        get head() {
-          return journal.head
-        },
-        get bytes() {
-          return journal.bytes
-        },
-        append,
-        sync: () => journal.sync(),
-        read: (after) => journal.read(after),
-        readsAnytime: journal.readsAnytime,
-        drop: (through) => this.#whenOpen(() => journal.drop(through)),
-      },
-      rows: {
-        get: (key) => rows.get(key),
-        write: (writes, sync) => this.#whenOpen(() => rows.write(writes, sync)),
-        scan: () => rows.scan(),
-        compact: () => rows.compact(),
-        limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
-      },
-    }
+    this.storage = withOverrides(
+      ungated,
+      { append, drop: (through) => this.#whenOpen(() => journal.drop(through)) },
+      { write: (writes, sync) => this.#whenOpen(() => rows.write(writes, sync)) },
+    )
   }
 
   #whenOpen(write: () => Promise<void>): Promise<void> {

@@ -28,9 +28,7 @@ interface LabelNode<T> {
   state?: T
 }
 
-/**
- * Holds a state for each combination of labels, in nested maps: joining a key costs more than reading a session.
- */
+/** Holds a state for each combination of labels, in nested maps: joining a key costs more than reading a session. */
 class Series<T> {
   readonly all: { readonly labels: Labels; readonly state: T }[] = []
   readonly #root: LabelNode<T> = { next: new Map() }

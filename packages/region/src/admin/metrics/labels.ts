@@ -1,12 +1,5 @@
 /** Lists the known label values. Their counters start at 0, because `rate` misses the first event of a new series. */
-import {
-  CALL_NAMES,
-  CALLS,
-  type CallName,
-  type ConnectionFault,
-  ERROR_CODES,
-  type ErrorCode,
-} from '@sojourn/core/internal'
+import { CALL_NAMES, CALLS, type CallName, ERROR_CODES, type ErrorCode } from '@sojourn/core/internal'
 
 /** Lists and counts take longer as the store grows, and a lock (`turn`) waits for the app, so they are not timed. */
 export const isTimed = (name: CallName): boolean =>
@@ -26,18 +19,6 @@ export const CALL_CODES = [
 export const FAULT_CODES = codesMatching(/^(STORE_|CLOCK_|ITEM_|ENCRYPTION_|INVALID_OPTION|OPTIONS_|LINK_REGION_TAKEN)/)
 /** Reasons for refusing peers or their frames. */
 export const PEER_CODES = codesMatching(/^(LINK_|FRAME_|RECORD_|CHANGE_|OVERLOADED)/)
-/** Failures of peer connections without an error code. */
-export const CONNECTION_FAULTS = [
-  'refused',
-  'unknown-host',
-  'unreachable',
-  'reset',
-  'timeout',
-  'not-websocket',
-  'http-status',
-  'tls',
-  'other',
-] as const satisfies readonly ConnectionFault[]
 
 /** Returns the counts, with a zero for each missing name. */
 export const withZeros = (

@@ -8,38 +8,25 @@ export interface MetricsRegistry {
   getSingleMetric(name: string): unknown
 }
 
-/** One metric for all regions in this process, in the shape that a registry expects. */
-class MetricFamily {
-  /** Mutable, because an OpenMetrics registry changes it. */
-  name: string
-  /** The metric of each region. */
-  readonly sources = new Map<string, Metric>()
-  readonly help: string
-  readonly type: Metric['type']
+/** Returns one metric for all regions in this process, in the shape that a registry expects. */
+const createFamily = ({ name, help, type, aggregator }: Metric) => ({
+  // An OpenMetrics registry changes the name.
+  name,
+  help,
+  type,
   /** `@prometheus-io/client` keeps the last values of a worker that has shut down, if this is `sum`. */
-  readonly aggregator: 'sum' | 'omit'
-  /** The aggregator for the values of running workers. */
-  readonly #liveAggregator: Metric['aggregator']
-
-  constructor({ name, help, type, aggregator }: Metric) {
-    this.name = name
-    this.help = help
-    this.type = type
-    this.aggregator = type === 'gauge' ? 'omit' : 'sum'
-    this.#liveAggregator = aggregator
-  }
-
+  aggregator: type === 'gauge' ? 'omit' : 'sum',
+  /** The metric of each region. */
+  sources: new Map<string, Metric>(),
   async get() {
     const labelled = [...this.sources].map(async ([region, metric]) =>
       (await metric.samples()).map((sample) => ({ ...sample, labels: { ...sample.labels, region } })),
     )
-    const { name, help, type } = this
-    return { name, help, type, aggregator: this.#liveAggregator, values: (await Promise.all(labelled)).flat() }
-  }
-
+    return { name: this.name, help, type, aggregator, values: (await Promise.all(labelled)).flat() }
+  },
   /** Does nothing, because the region owns the values. */
-  reset(): void {}
-}
+  reset() {},
+})
 
 /**
  * Adds metrics with the label `region`. They replace those of a region with the same name.
@@ -48,8 +35,7 @@ class MetricFamily {
  */
 export const exposeMetrics = (registry: MetricsRegistry, region: string, metrics: readonly Metric[]): (() => void) => {
   const families = metrics.map((metric) => {
-    const family = (registry.getSingleMetric(metric.name) ?? new MetricFamily(metric)) as MetricFamily
-    // `instanceof` would fail after a hot reload, which loads the class again.
+    const family = (registry.getSingleMetric(metric.name) ?? createFamily(metric)) as ReturnType<typeof createFamily>
     if (family.sources === undefined) refuseOption('registry', `has another metric named ${metric.name}. Rename it`)
     return family
   })

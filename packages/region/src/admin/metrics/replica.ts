@@ -1,10 +1,10 @@
 /** Registers the metrics that come from this process's shards: sessions, memory, replication, links and event sinks. */
-import { END_REASONS } from '@sojourn/core/internal'
+import { CONNECTION_FAULTS, END_REASONS } from '@sojourn/core/internal'
 import type { LinkStatus, SinkStatus } from '@sojourn/wire'
 import { endedSessionsOf } from '../joined-status.js'
 import type { OwnShards } from '../own-shards.js'
 import { type Aggregator, byLabel, type Instruments } from './instruments.js'
-import { CONNECTION_FAULTS, PEER_CODES, withZeros } from './labels.js'
+import { PEER_CODES, withZeros } from './labels.js'
 
 const ORIGINS = ['local', 'remote']
 
@@ -26,11 +26,6 @@ export const addSessionCounters = (instruments: Instruments, ownShards: OwnShard
   const expired = instruments.counter('sojourn_sessions_expired_total', 'Sessions expired, by cause', {
     cause: ['idle', 'absolute'],
   })
-  instruments.total(
-    'sojourn_sessions_expired_young_total',
-    'Sessions that expired younger than twice their idle timeout',
-    () => ownShards.snapshot().totals.expiredYoung ?? 0,
-  )
   ownShards.on('ended', (event) => ended.inc({ reason: event.reason, origin: origin(event.origin) }))
   ownShards.on('expired', (event) => expired.inc({ cause: event.cause }))
   return { created, ended, expired }
@@ -42,7 +37,7 @@ export const addUsageMetrics = (instruments: Instruments, ownShards: OwnShards):
   instruments.gauge(
     'sojourn_shards',
     'Shards that this process runs, of all shards of the region',
-    () => ownShards.count,
+    () => ownShards.region.replicas.size,
   )
   instruments.gauge('sojourn_sessions', 'Records held, by state: live, expired (not yet purged), ended', (set) => {
     const { sessions, expired } = status()
@@ -92,18 +87,30 @@ export const addUsageMetrics = (instruments: Instruments, ownShards: OwnShards):
   )
 }
 
+const TOTALS = [
+  ['commits', 'sojourn_commits_total', 'Commits from calls and from peers'],
+  [
+    'refusedItems',
+    'sojourn_refused_items_total',
+    'Invalid items from peers that were left out, such as leases stamped far ahead',
+  ],
+  [
+    'expiredYoung',
+    'sojourn_sessions_expired_young_total',
+    'Sessions that expired younger than twice their idle timeout',
+  ],
+  ['reused', 'sojourn_sessions_reused_total', 'Superseded ids that were shown after their grace'],
+  ['conflicts', 'sojourn_conflicts_total', 'Edits that concurrent writes overwrote or dropped'],
+  ['corrupt', 'sojourn_corrupt_records_total', 'Records that failed their checksum'],
+] as const
+
 /** Registers the metrics of commits, refused items, repairs and catch-ups. */
 export const addTrafficMetrics = (instruments: Instruments, ownShards: OwnShards): void => {
   const status = () => ownShards.snapshot()
-  instruments.total('sojourn_commits_total', 'Commits from calls and from peers', () => status().totals.commits)
+  for (const [field, name, help] of TOTALS) instruments.total(name, help, () => status().totals[field] ?? 0)
   instruments.total('sojourn_refused_total', 'Peer connections and frames that were refused, by code', (set) => {
     for (const [code, count] of withZeros(PEER_CODES, status().totals.refused)) set({ code }, count)
   })
-  instruments.total(
-    'sojourn_refused_items_total',
-    'Invalid items from peers that were left out, such as leases stamped far ahead',
-    () => status().totals.refusedItems,
-  )
   instruments.gauge(
     'sojourn_clock_trusted',
     '0 if the wall clock jumped or most regions disagree with it, else 1',
@@ -114,21 +121,6 @@ export const addTrafficMetrics = (instruments: Instruments, ownShards: OwnShards
     'sojourn_repairs_total',
     'Records repaired, by cause',
     byLabel('cause', () => status().totals.repaired),
-  )
-  instruments.total(
-    'sojourn_sessions_reused_total',
-    'Superseded ids that were shown after their grace',
-    () => status().totals.reused ?? 0,
-  )
-  instruments.total(
-    'sojourn_conflicts_total',
-    'Edits that concurrent writes overwrote or dropped',
-    () => status().totals.conflicts ?? 0,
-  )
-  instruments.total(
-    'sojourn_corrupt_records_total',
-    'Records that failed their checksum',
-    () => status().totals.corrupt,
   )
   instruments.total('sojourn_catch_ups_total', 'Catch-ups served from disk, by kind', (set) => {
     const { catchUps, fullCatchUps } = status().totals
