@@ -44,15 +44,15 @@ const latestAppNotes = async (root: Location, region: string | undefined): Promi
   if (database && region === undefined) return {}
   const splitLocationOf = database ? database.splitLocation : splitDirectory
   let latest: AppNotes | undefined
-  for (let location = String(root), shards = 0; ; ) {
+  for (let location = String(root), shardCount = 0; ; ) {
     const storage = await database?.connect(location, { ...READ_NOTES_OPTIONS, region: region! })
     const notes = storage ? storage.notes : notesIn(location)
     const reading = Promise.all([readAppNotes(notes), new MoveNotes({ notes }).departure()])
     const [appNotes, departure] = await reading.finally(() => storage?.close())
     if (latest === undefined || appNotes.session) latest = appNotes
-    if (!splitLocationOf || !departure?.isSplit || departure.shards <= shards) return latest
-    shards = departure.shards
-    location = splitLocationOf(String(root), shards)
+    if (!splitLocationOf || !departure?.isSplit || departure.shards <= shardCount) return latest
+    shardCount = departure.shards
+    location = splitLocationOf(String(root), shardCount)
   }
 }
 

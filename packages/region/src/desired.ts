@@ -4,7 +4,7 @@ import { checkPeer, checkRekey, checkRemoval, type Encryption } from '@sojourn/r
 import type { Membership } from './membership.js'
 import type { RegionSettings } from './options.js'
 import type { OwnShard } from './shards/own-shard.js'
-import { collectShardStatuses } from './status.js'
+import { collectShardStatuses, needsRekey } from './status.js'
 
 /** How often a rekey polls shards that are changing their owner, or that other processes rekey. */
 const POLL_MS = 100
@@ -44,13 +44,13 @@ export class DesiredSettings {
   /** Gives a shard the desired peers and keys. */
   apply(ownShard: OwnShard): void {
     const { replica } = ownShard
-    const { peers = {} } = this.replicaOptions
-    const { links, encryption } = replica.status()
+    const { peers = {}, encryption } = this.replicaOptions
+    const status = replica.status()
     for (const [region, url] of Object.entries(peers)) replica.addPeer(region, url)
-    for (const peer of Object.keys(links)) if (!Object.hasOwn(peers, peer)) replica.removePeer(peer)
+    for (const peer of Object.keys(status.links)) if (!Object.hasOwn(peers, peer)) replica.removePeer(peer)
     // The shard's previous owner has not finished a rekey, or never started one.
-    const hasOldKeys = encryption && (encryption.dataKeys > 1 || encryption.ringKeys[0] !== encryption.active)
-    if (hasOldKeys && this.#rekeys && !this.#rekeys.has(ownShard)) this.#rekey(ownShard).catch(this.#onError)
+    if (needsRekey(status, encryption?.active) && this.#rekeys && !this.#rekeys.has(ownShard))
+      this.#rekey(ownShard).catch(this.#onError)
   }
 
   /** @throws INVALID_OPTION */
@@ -76,8 +76,8 @@ export class DesiredSettings {
   }
 
   /**
-   * Resolves when every shard has an owner, this process's shards are rekeyed, and no other rekey is running. So when
-   * the call of the last process resolves, every shard is done, even one that changed its owner meanwhile.
+   * Resolves when every shard has an owner, and is rekeyed if that owner has the new active key. So when the call
+   * of the last process resolves, every shard is done, even one that changed its owner meanwhile.
    * @param currentMembership returns the current membership, or throws if the process has left the region
    */
   async waitForRekey(currentMembership: () => Membership): Promise<void> {
@@ -87,9 +87,11 @@ export class DesiredSettings {
       const owned = membership.shards.all
       if ((await Promise.all(owned.map((ownShard) => !ownShard.isLeaving && this.#rekey(ownShard)))).includes(false))
         continue
-      const statuses = await collectShardStatuses(membership, timeoutMs).catch((error: unknown) => {
-        if (!isSojournError(error, 'SHARD_MOVED')) throw incompleteRekeyError(error)
-      })
+      const askOwners = (request?: { call: string; args: unknown[] }) =>
+        collectShardStatuses(membership, timeoutMs, request).catch((error: unknown) => {
+          if (!isSojournError(error, 'SHARD_MOVED')) throw incompleteRekeyError(error)
+        })
+      const statuses = await askOwners()
       // Start over if the region has moved, or this process has gained a shard meanwhile.
       if (
         !statuses ||
@@ -97,12 +99,17 @@ export class DesiredSettings {
         membership.shards.all.some((ownShard) => !owned.includes(ownShard))
       )
         continue
-      for (const [shard, { encryption }] of statuses)
-        if (encryption?.failure !== undefined && !membership.shards.own(shard))
+      const others = [...statuses].filter(([shard]) => !membership.shards.own(shard))
+      for (const [shard, { encryption: { failure } = {} }] of others)
+        if (failure !== undefined)
           throw incompleteRekeyError(
-            new SojournError('STORE_FAILED', `the owner of shard ${shard} reports: ${encryption.failure}`),
+            new SojournError('STORE_FAILED', `the owner of shard ${shard} reports: ${failure}`),
           )
-      if (![...statuses.values()].some(({ encryption }) => encryption?.isRekeying)) return
+      const { active } = this.replicaOptions.encryption!
+      // An owner may have restarted since its own call, and then does not know of it.
+      if (others.some(([, status]) => needsRekey(status, active)))
+        await askOwners({ call: 'resumeRekey', args: [active] })
+      else if (![...statuses.values()].some(({ encryption }) => encryption?.isRekeying)) return
     }
   }
 }

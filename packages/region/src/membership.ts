@@ -154,7 +154,7 @@ export class Membership {
     })
   }
 
-  #openReplica(shard: number, shardStorage: Storage, isOwner: () => boolean, reserved?: ReservedShard) {
+  #openReplica(shard: number, shardStorage: Storage, reserved?: ReservedShard) {
     const { settings, host, replicaOptions, isSplitting, heard, checkFilled, onDeparture, onError } = this.#context
     const { located, links, nonOwners } = this
     const { around = (engine) => engine } = host
@@ -168,6 +168,7 @@ export class Membership {
       throw movedAwayError(departure)
     }
     const otherShards = this.shards.all.filter(({ isOpen }) => isOpen)
+    const move = { moves: located.arrival?.moves ?? 0, index: reserved?.index, checkStayed, checkFilled }
     const isCutOff = otherShards.length > 0 && otherShards.every(({ replica }) => replica.states.catchUp.isCutOff)
     return openShard(
       {
@@ -183,19 +184,13 @@ export class Membership {
         },
       },
       {
-        ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: nonOwners },
+        isOwner: () => this.shards.isOwner(shard),
+        ...{ shard, shards: count, archive: settings.archive, formatHost: nonOwners },
         skipsLinkWait: isCutOff || reserved?.isStarting === false,
         copiesEnded: () => this.#grants.allRevoked(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, onError),
-        move: {
-          moves: located.arrival?.moves ?? 0,
-          index: reserved?.index,
-          checkStayed,
-          checkFilled,
-          isSplitting,
-          heard,
-        },
+        move: { ...move, isSplitting, heard },
       },
     )
   }

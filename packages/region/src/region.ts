@@ -21,7 +21,7 @@ import {
   type TouchOptions,
   traceCall,
 } from '@sojourn/core/internal'
-import { cookieKeysOf, type Encryption, type Replica } from '@sojourn/replica'
+import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { DesiredSettings } from './desired.js'
 import type { RegionHost } from './host.js'
 import type { Membership } from './membership.js'
@@ -163,12 +163,17 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     return this.#placement.move
   }
 
-  /** Listens to this process's shards, whose events are emitted in one process each, or to `move`, which all emit. */
+  /** Listens to the events of the shards that this process runs. Each is emitted in one process of the region. */
+  on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this
+  /** Listens to the progress of a move or split, in every process. */
+  on(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
   on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
     this.#events.on(name, listener)
     return this
   }
 
+  off<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this
+  off(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
     this.#events.off(name, listener)
     return this

@@ -24,12 +24,22 @@ export interface RegionStatus {
   readonly move?: MoveStatus
 }
 
-/** Returns the status of every shard, by its number. @throws the errors of `Router.askOwners` */
-export const collectShardStatuses = ({ shards, router, processes }: Membership, timeoutMs: number) => {
+/** Returns the status of every shard, by its number. @param request for other processes: one of `SHARD_CALLS` */
+export const collectShardStatuses = (
+  { shards, router, processes }: Membership,
+  timeoutMs: number,
+  request = STATUS,
+) => {
   const { count } = shards
   const ask: AskOwner<ReplicaStatus> = async (owner, numbers) =>
     owner === undefined
       ? Object.fromEntries(shards.all.map(({ number, replica }) => [number, replica.status()]))
-      : Object(await processes.askOnce(owner, { call: 'status', shards: numbers, of: count, args: [] }))
+      : Object(await processes.askOnce(owner, { ...request, shards: numbers, of: count }))
   return router.askOwners([...Array(count).keys()], ask, timeoutMs)
 }
+
+const STATUS = { call: 'status', args: [] as unknown[] }
+
+/** True if a shard's key ring has this active key, but the shard still needs older ones, and no rekey is running. */
+export const needsRekey = ({ encryption: keys }: ReplicaStatus, active: string | undefined): boolean =>
+  !!keys && keys.active === active && !keys.isRekeying && (keys.dataKeys > 1 || keys.ringKeys[0] !== active)

@@ -14,7 +14,10 @@ const DOWN_LINK = {
   capabilities: [],
 } as const
 
-/** Returns the status of a process that runs no replica. */
+/**
+ * @internal Returns the status of a process that runs no replica.
+ * @example emptyStatus('eu').sessions // 0
+ */
 export const emptyStatus = (region: string): ReplicaStatus => ({
   region,
   replica: '',

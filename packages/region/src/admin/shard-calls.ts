@@ -2,6 +2,7 @@
 import type { EventKind } from '@sojourn/core/internal'
 import type { EventPage, Replica, ReplicaStatus } from '@sojourn/replica'
 import { DIGEST_SLICES, type EventPosition, type RecentSession } from '@sojourn/wire'
+import { needsRekey } from '../status.js'
 
 /** A shard's number, and the total number of shards. */
 export interface ShardIdentity {
@@ -71,6 +72,11 @@ export const SHARD_CALLS = {
   ): Promise<EventPage> => {
     const start = { time, position: places[shard] }
     return sink === undefined ? outbox.read(start, kinds) : outbox.replay(sink, start, kinds)
+  },
+  resumeRekey: async (replica: Replica, _: ShardIdentity, active: string): Promise<ReplicaStatus> => {
+    // The status reports a failure.
+    if (needsRekey(replica.status(), active)) replica.rekey().catch(() => {})
+    return replica.status()
   },
   repair: async (replica: Replica): Promise<null> => {
     await replica.compareDigests()

@@ -76,12 +76,8 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   }
 
   /** Performs a call on those of the requested shards that run in this process. */
-  async #callLocally({
-    call: name,
-    shards: shardNumbers,
-    of: shards = this.shardCount,
-    args,
-  }: ShardRequest): Promise<unknown> {
+  async #callLocally(request: ShardRequest): Promise<unknown> {
+    const { call: name, shards: shardNumbers, of: shards = this.shardCount, args } = request
     const { replicas } = this.#region
     const call = findCall(this.#shardCalls, name)
     const answers = shardNumbers.map(async (shard) => {

@@ -71,10 +71,8 @@ export class SwitchAttempt {
       if (rejection) throw (rejection as PromiseRejectedResult).reason
       if (this.isOver) throw ATTEMPT_OVER_ERROR
     }
-    await checkLeases(
-      target,
-      copies.flatMap(({ successors }) => [...successors.keys()]),
-    )
+    const successorNumbers = copies.flatMap(({ successors }) => [...successors.keys()])
+    await checkLeases(target, successorNumbers)
     await forEachCopy(({ copier }) => copier.step())
     if (!copies.every(({ source }) => source.isOpen))
       throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')

@@ -195,7 +195,7 @@ export class Move {
     return { target: this.#target?.id, shards, failure, isBehind: this.#hasSplitPeer } satisfies ProgressReport
   }
 
-  /** A copy of the region, as in a rehearsal, has the same roster at first, and so tells this process of its own move. */
+  /** A fresh copy of the region, as in a rehearsal, lists this process, and so tells it of a move of that copy. */
   async #isOwnDeparture(departure: Departure): Promise<boolean> {
     return departure.to === this.#target?.id || this.#options.current.notes.hasDecided(departure)
   }

@@ -22,8 +22,6 @@ const SCAN_LIMITS = { maxScans: 4_096, maxScansInAll: 32_768 }
 
 /** Matches a connection's token: the shared token of all processes, then optionally the shard that it is bound to. */
 const TOKEN = /^([^ ]*)(?: (\d{1,3}))?$/
-const tokenFor = (token: string, shard: number | undefined): string =>
-  shard === undefined ? token : `${token} ${shard}`
 
 /** How long a process that has left the roster may take to answer open calls. */
 const ANSWER_GRACE_MS = 500
@@ -123,7 +121,7 @@ export class Processes {
     const files = this.#versionStamps?.files
     const options: ClientOptions = {
       url: address,
-      token: tokenFor(this.#token.own, shard),
+      token: shard === undefined ? this.#token.own : `${this.#token.own} ${shard}`,
       timeout: timeoutMs,
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',

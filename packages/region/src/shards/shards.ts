@@ -10,11 +10,11 @@ import {
   deferred,
   isSojournError,
   type Member,
+  type OpenedStorage,
   type Roster,
   type SessionKey,
   type SharedStorage,
   SojournError,
-  type Storage,
   Task,
 } from '@sojourn/core/internal'
 import type { HeldState, Replica } from '@sojourn/replica'
@@ -46,12 +46,7 @@ export interface ShardsOptions {
   readonly clock: Clock
   readonly grants: Grants
   readonly rolesIn: (roster: Roster) => Roles
-  readonly openReplica: (
-    shard: number,
-    storage: Storage,
-    isOwner: () => boolean,
-    reserved: ReservedShard | undefined,
-  ) => Promise<Replica>
+  readonly openReplica: (shard: number, storage: OpenedStorage, reserved: ReservedShard | undefined) => Promise<Replica>
   /** Called before the shard takes its first call. If it throws, the shard is released. */
   readonly onOpened: (shard: OwnShard) => void
   /** Called when a shard stops taking calls, because another process will open it. */
@@ -304,12 +299,7 @@ export class Shards implements ShardStates {
   }
 
   /** Opens the shard's replica, and releases the lease if that fails. */
-  async #open(
-    shard: number,
-    shardStorage: ReservedShard['storage'],
-    isAlone: boolean,
-    reserved?: ReservedShard,
-  ): Promise<void> {
+  async #open(shard: number, shardStorage: OpenedStorage, isAlone: boolean, reserved?: ReservedShard): Promise<void> {
     const { openReplica, onOpened, clock, grants } = this.#options
     // Other processes may still cache sessions from the previous owner. `endFormer` tries to invalidate those copies.
     const hasNoCopies =
@@ -320,7 +310,7 @@ export class Shards implements ShardStates {
     shardStorage.close = () => (closing ??= close())
     let replica: Replica | undefined
     try {
-      replica = await openReplica(shard, shardStorage, () => this.isOwner(shard), reserved)
+      replica = await openReplica(shard, shardStorage, reserved)
       const own = new OwnShard(shard, replica, this, grants)
       grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCopies)
       replica.on('fenced', () => this.dispatch(own, 'lose'))

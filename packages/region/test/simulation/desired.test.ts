@@ -58,6 +58,31 @@ describe('[PROC-7] rekey', () => {
     },
   )
 
+  it('rekey covers the shards of a process that has restarted since its own call', async () => {
+    const world = start('restarted')
+    const owner = await world.open('eu-1', { location: 'dir', encryption: OLD })
+    await fill(owner)
+    const early = await world.open('eu-2', owner.options)
+    await early.region.rekey(BOTH)
+    await world.stop(early)
+    await world.stop(owner)
+    const restarted = await world.open('eu-2', { location: 'dir', encryption: BOTH })
+    const last = await world.open('eu-1', restarted.options)
+    expect(last.region.replicas.size).toBe(0)
+    await last.region.rekey(BOTH)
+    expect(await countWithoutOldKey(world, 'dir')).toBe(12)
+  })
+
+  it('rekey does not start in an owner whose active key is still the old one', async () => {
+    const world = start('not back')
+    const first = await world.open('eu-1', { location: 'dir', encryption: OLD })
+    await fill(first)
+    await first.region.rekey(BOTH)
+    const { region } = await world.restart(first, { location: 'dir', encryption: { ...BOTH, active: 'a' } })
+    await (await world.open('eu-2', { location: 'dir', encryption: BOTH })).region.rekey()
+    expect(region.replicas.get(0)!.status().encryption!.ringKeys).toContain('b')
+  })
+
   it('rekey rejects if a shard has no owner, and says to keep the old keys', async () => {
     const world = start('no owner')
     const owner = await world.open('eu-1', { location: 'dir', encryption: OLD })

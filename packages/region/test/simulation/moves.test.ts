@@ -217,6 +217,20 @@ describe('a move with an unusual history', () => {
     await load.check(next.region)
   })
 
+  it('[MOVE-10] a process ignores the news of a move that its own storage has not decided', async () => {
+    const { world, load } = start('news')
+    const app = await world.open('eu-1', { location: 'db', shards: 1 })
+    await load.fill(app.region, 5)
+    const command = await world.open('eu-2', { location: 'db' }, true)
+    // A fresh copy of the database lists the same processes, so a rehearsal with it sends them this request.
+    const departure = { attempt: 'rehearsal', to: 'other', placeName: 'the other place', shards: 1, isSplit: false }
+    const request = { move: 'decided', attempt: departure.attempt, departure }
+    await app.region.membership.processes.askOnce(command.region.member, request)
+    await world.after(1_000)
+    expect(command.faults).toEqual([])
+    await load.check((await world.restart(app, app.options)).region)
+  })
+
   it('[MOVE-10] a process accepts a movedFrom that does not answer only if the location was filled from it', async () => {
     const { world, load } = start('silent')
     await world.stop(await world.open('eu-1', { location: 'db-real', shards: 1 }))
@@ -408,6 +422,22 @@ describe('linked regions', () => {
     expect(load.failures).toEqual([])
     const totals = all.flatMap(({ region }) => region.status().shards.map(({ replica }) => replica!.totals))
     expect(totals.filter(({ fullCatchUps }) => fullCatchUps > 0)).toEqual([])
+  })
+
+  it('[MOVE-2] calls after a split do not wait for a region that is late, here or at the next owner of a shard', async () => {
+    const { world, load, all } = await link('late')
+    for (const at of [0, 1]) all[at] = await replace(world, all[at]!, { shards: 2 })
+    await world.open('eu-2', all[0]!.options)
+    await world.stop(all[2]!)
+    world.stepping = ({ host, what }) => void (host.machine === 'ap-1' && /outcome/.test(what) && world.kill(host))
+    await world.after(5_000)
+    load.start(2, 100)
+    void world.open('ap-1', { ...all[2]!.options, shards: 2 })
+    await world.moved(2)
+    await world.after(3_000)
+    expect(load.longestMs).toBeLessThan(1_000)
+    await load.stop()
+    expect(load.failures).toEqual([])
   })
 
   it('[MOVE-7] linked regions postpone a split while one is down, and one that crashes at the switch splits later', async () => {

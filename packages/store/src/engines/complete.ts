@@ -18,7 +18,10 @@ export const completeStorage = (storage: Storage): CompleteStorage => {
   return { journal: completeJournal(journal), rows: completeRows(rows), place, isEmptied, close: () => storage.close() }
 }
 
-/** Returns a storage in which some methods are replaced. The others are those of `storage`. */
+/**
+ * @internal Returns a storage in which some methods that write are replaced.
+ * @example withOverrides(storage, { sync: async () => {} }, { write: (writes) => storage.rows.write(writes, false) })
+ */
 export const withOverrides = (
   storage: CompleteStorage,
   journal: Partial<Pick<Journal, 'append' | 'sync' | 'drop'>>,
