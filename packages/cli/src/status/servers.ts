@@ -42,15 +42,6 @@ export const countClients = (status: AdminStatus): number | undefined =>
     ? status.servers.reduce((sum, server) => sum + (server.clients ?? 0), 0)
     : connectionsOf(status)
 
-/** Sums the calls of a region's servers between two status reports. Servers are matched by id, as they may change. */
-export const callsBetween = (current: AdminStatus, previous: AdminStatus): AdminStatus['calls'] => {
-  const serversOf = ({ servers, calls }: AdminStatus) => servers ?? [{ id: undefined, calls }]
-  const sum = { requests: 0, errors: 0, seconds: 0 }
-  for (const { id, calls } of serversOf(current)) {
-    const previousCalls = serversOf(previous).find((server) => server.id === id)?.calls
-    sum.requests += calls.requests - (previousCalls?.requests ?? 0)
-    sum.errors += calls.errors - (previousCalls?.errors ?? 0)
-    sum.seconds += calls.seconds - (previousCalls?.seconds ?? 0)
-  }
-  return sum
-}
+/** Sums a counter of calls over all processes of a region. */
+export const sumOfCalls = (status: AdminStatus, name: keyof AdminStatus['calls']): number =>
+  (status.servers ?? [status]).reduce((sum, { calls }) => sum + calls[name], 0)

@@ -7,7 +7,7 @@ import { EXIT } from '../exit-codes.js'
 import type { Paint, Style } from '../terminal/colour.js'
 import type { Output } from '../terminal/output.js'
 import { type Cell, formatDuration, formatTable } from '../terminal/table.js'
-import { callsBetween, countClients, serverTable, unownedShardText } from './servers.js'
+import { countClients, serverTable, sumOfCalls, unownedShardText } from './servers.js'
 import { sinkText } from './sink-status.js'
 
 const styledCell = (text: string | undefined, style: Style): Cell => text && { text, style }
@@ -213,7 +213,11 @@ export interface TopOptions extends PollingOptions {
 const computeRates = (current: RegionReport, previous: RegionReport | undefined, seconds: number) => {
   const [status, earlier] = [current.status, previous?.status]
   if (status === undefined || earlier === undefined || status.uptimeSeconds < earlier.uptimeSeconds) return undefined
-  const { requests, errors, seconds: busySeconds } = callsBetween(status, earlier)
+  // A process takes its counters with it when it leaves.
+  const [ids, earlierIds] = [status, earlier].map(({ servers = [] }) => `${servers.map(({ id }) => id).sort()}`)
+  if (ids !== earlierIds) return undefined
+  const increaseOf = (name: keyof typeof status.calls) => sumOfCalls(status, name) - sumOfCalls(earlier, name)
+  const [requests, errors, busySeconds] = [increaseOf('requests'), increaseOf('errors'), increaseOf('seconds')]
   const links = Object.values(status.replica.links)
   const linkBytes = (regionStatus: typeof status, direction: 'sent' | 'received') =>
     Object.values(regionStatus.replica.links).reduce((total, { bytes }) => total + bytes[direction], 0)

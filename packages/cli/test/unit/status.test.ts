@@ -1,7 +1,7 @@
-/** The output of `sojourn status` besides its tables. */
+/** The output of `sojourn status` besides its tables, and the rates of `sojourn top`. */
 import { expect, it } from 'vitest'
 import type { AdminClient } from '../../src/admin/admin-client.js'
-import { showStatus } from '../../src/status/status.js'
+import { showStatus, showTop } from '../../src/status/status.js'
 import type { Output } from '../../src/terminal/output.js'
 
 const statusOf = (members: readonly string[], losses?: readonly string[]) => ({
@@ -46,4 +46,26 @@ it('[FORMAT-1] `sojourn status` says why a region has not upgraded its storage f
 it('[CLI-3] `sojourn status` names the regions that it could not query', async () => {
   const { aside } = await show(statusOf(['eu', 'us', 'ap']))
   expect(aside).toMatch(/^sojourn: not asked: ap, us\. Set admin\.peers/)
+})
+
+it('[CLI-1] `sojourn top` sums the processes of a region, and shows no rates across the restart of one', async () => {
+  const statusWith = (requests: Record<string, number>) => {
+    const status = statusOf(['eu'])
+    const servers = Object.entries(requests).map(([id, count]) => ({ id, calls: { requests: count, errors: 0 } }))
+    const commits = Object.values(requests).reduce((sum, count) => sum + count)
+    return { ...status, servers, replica: { ...status.replica, totals: { commits } } }
+  }
+  const statuses = [statusWith({ a: 90, b: 5 }), statusWith({ a: 93, b: 6 }), statusWith({ b: 7, c: 1 })]
+  const client = { ask: async () => statuses.shift() } as unknown as AdminClient
+  const lines: unknown[] = []
+  let now = 0
+  const pause = async (ms: number) => {
+    now += ms
+  }
+  const options = { isJson: true, intervalMs: 1_000, times: 2, clock: { monotonic: () => now } as never, pause }
+  await showTop([client], options, { json: (line: unknown) => void lines.push(line) } as unknown as Output)
+  expect(lines).toEqual([
+    { regions: { eu: expect.objectContaining({ requests: 4, commits: 4 }) } },
+    { regions: { eu: { error: undefined } } },
+  ])
 })
