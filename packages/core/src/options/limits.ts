@@ -41,7 +41,7 @@ export const LIMITS = {
   maxTurns: limit(20_000, 'Requests that hold or await a lock. Beyond it: `OVERLOADED`'),
   maxTurnsPerSession: limit(256, 'Requests of one session that await its lock. Beyond it: `OVERLOADED`', 4_096),
   maxTimeoutMs: limit(60_000, 'Milliseconds: the longest `timeout` that a call may give'),
-  maxPendingFrames: limit(1_024, 'Received frames of one link that are not yet committed'),
+  maxPendingFrames: limit(1_024, 'Received frames of one link whose acknowledgements are tracked one by one'),
   maxRecentCommits: limit(
     8_192,
     'Recent commits kept in memory for links. A link that lags further gets whole records',

@@ -33,6 +33,8 @@ interface PendingAck {
 }
 
 const MAX_MISSING_RECORDS_PER_FRAME = 16
+/** The memory of a queued segment besides its items. It limits the number of empty ones. */
+const SEGMENT_BYTES = 1_024
 
 export interface InboundOptions {
   readonly peer: Peer
@@ -82,14 +84,17 @@ export class Inbound {
     else this.#apply(segment)
   }
 
-  /** Queues a segment, because they are applied in order. @throws LINK_OVERLOADED */
+  /**
+   * Queues a segment, because they are applied in order. The limit is in bytes, like the sender's window: under a limit
+   * of frames, a correct sender could overload every new link with the same burst.
+   * @throws LINK_OVERLOADED
+   */
   #queueSegment(segment: Segment): void {
-    const { maxPending, maxPendingBytes } = this.#options
     this.#queuedSegments.push(segment)
     this.#queuedBytes += bytesOf(segment)
-    if (this.#queuedSegments.length <= maxPending && this.#queuedBytes <= maxPendingBytes) return
+    if (this.#queuedBytes <= this.#options.maxPendingBytes) return
     const problem = `${this.#queuedSegments.length} frames with ${this.#queuedBytes} bytes wait for records to be read`
-    throw new SojournError('LINK_OVERLOADED', `${problem} (limits.maxPendingFrames, limits.maxPendingBytes)`)
+    throw new SojournError('LINK_OVERLOADED', `${problem} (limits.maxPendingBytes)`)
   }
 
   #apply(segment: Segment): void {
@@ -257,7 +262,7 @@ export class Inbound {
   }
 }
 
-const bytesOf = ({ items }: Segment): number => items.reduce((sum, { length }) => sum + length, 0)
+const bytesOf = ({ items }: Segment): number => items.reduce((sum, { length }) => sum + length, SEGMENT_BYTES)
 
 const pendingAckOf = (through: number, { mode }: Segment, overrides: Partial<PendingAck> = {}): PendingAck => ({
   through,

@@ -5,6 +5,7 @@ import { Inbound, type InboundOptions } from '../../src/peering/inbound.js'
 import type { AppliedItems, ReceivedItems } from '../../src/peering/intake.js'
 
 const ITEM_BYTES = 100
+const SEGMENT_BYTES = 1_024
 const MAX_PENDING = 8
 
 const segment = (from: number): Segment => ({
@@ -63,17 +64,12 @@ describe('[STORE-1] the queue of received segments', () => {
     expect([reading, inbound.isWriting, inbound.position]).toEqual([[], false, 5])
   })
 
-  it.each([
-    ['frames', 1_000_000, 1 + MAX_PENDING],
-    ['bytes', 3 * ITEM_BYTES, 4],
-  ])(
-    'a link fails as overloaded when its queue of received writes exceeds the limit of %s',
-    (_what, maxPendingBytes, taken) => {
-      const inbound = open(maxPendingBytes)
-      for (let from = 0; from < taken; from++) inbound.received(segment(from))
-      expect(() => inbound.received(segment(taken))).toThrow('LINK_OVERLOADED')
-    },
-  )
+  it('a link queues any burst of received writes that fits the limit of bytes, and then fails as overloaded', () => {
+    const taken = 3 * MAX_PENDING
+    const inbound = open(taken * (ITEM_BYTES + SEGMENT_BYTES))
+    for (let from = 0; from <= taken; from++) inbound.received(segment(from))
+    expect(() => inbound.received(segment(taken + 1))).toThrow('LINK_OVERLOADED')
+  })
 
   it('a link applies no queued writes after an earlier batch fails or the link closes', async () => {
     const failing = open()
