@@ -23,7 +23,7 @@ export { openEndpoint } from './http-endpoint.js'
 export { listenError, listenOn } from './listening.js'
 export { dialLocally, isListening, type LocalListener, listenLocally } from './local-socket.js'
 export { isPublicAddress } from './public-address.js'
-export { isLocalAddress, sourceAddress } from './source-address.js'
+export { isLocalAddress, ownAddress, sourceAddress } from './source-address.js'
 export { encodingOf, readText } from './text-file.js'
 export { type CreateServer, type PemContents, TlsFiles, type TlsOptions, type TlsSettings } from './tls.js'
 export {

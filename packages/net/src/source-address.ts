@@ -2,8 +2,10 @@
  * Finds the local IP address from which this machine reaches another host. A process advertises it to the other
  * processes of its region.
  */
+
 import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
+import { networkInterfaces } from 'node:os'
 
 /** Connecting a UDP socket only consults the routing table, and sends nothing. */
 const sourceOf = (address: string, family: number, port: number): Promise<string | undefined> => {
@@ -32,3 +34,16 @@ export const sourceAddress = async (host: string, port: number): Promise<string 
  * @example isLocalAddress('169.254.172.2') // true
  */
 export const isLocalAddress = (address: string): boolean => /^(127\.|169\.254\.|::1$|fe[89ab].:)/i.test(address)
+
+/**
+ * Returns the address at which other machines most likely reach this one.
+ * @param source the local address of its route to the shared database
+ * @example ownAddress() // '10.0.2.7'
+ */
+export const ownAddress = (source?: string, interfaces = networkInterfaces()): string => {
+  const interfaceAddresses = Object.values(interfaces)
+    .flatMap((addresses) => addresses ?? [])
+    .flatMap(({ internal, family, address }) => (!internal && family === 'IPv4' ? address : []))
+  const candidates = source === undefined ? interfaceAddresses : [source, ...interfaceAddresses]
+  return candidates.find((address) => !isLocalAddress(address)) ?? interfaceAddresses[0] ?? '127.0.0.1'
+}

@@ -36,7 +36,10 @@ export interface SocketHandler extends Omit<ConnectionHandler, 'opened'> {
   receiving?(bytes: number): void
 }
 
-/** Returns a handler that passes every event on, except `closed`, which it leaves to the given function. */
+/**
+ * Returns a handler that passes every event on, except `closed`, which it leaves to the given function.
+ * @example interceptClose(handler, (...reason) => console.log(reason))
+ */
 export const interceptClose = (handler: SocketHandler, closed: SocketHandler['closed']): Required<SocketHandler> => ({
   opened: () => handler.opened?.(),
   received: (frame) => handler.received(frame),

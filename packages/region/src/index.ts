@@ -21,6 +21,7 @@ export const openRegion = async (options: RegionOptions): Promise<Region> => {
   return region
 }
 
+export { ownAddress } from '@sojourn/net'
 export type { MoveStatus } from '@sojourn/wire'
 export { notedOptions, notedSession, regionAt, visitRegion } from './attach.js'
 export { fillRegion } from './fill-region.js'
@@ -29,7 +30,6 @@ export { settleMove } from './moving/kept-place.js'
 export { releaseOldLocation } from './moving/move-notes.js'
 export { hostRegion } from './opening.js'
 export type { RegionOptions, RegionPorts } from './options.generated.js'
-export { ownAddress } from './own-address.js'
 export type { ProcessSockets } from './process-sockets.js'
 export { Region } from './region.js'
 export { forgetRestored, isRestored } from './restored-region.js'

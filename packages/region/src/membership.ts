@@ -6,6 +6,7 @@ import {
   type Call,
   isSojournError,
   type Member,
+  type Roster,
   type SharedStorage,
   SojournError,
   type Storage,
@@ -99,10 +100,7 @@ export class Membership {
       ...memberSettings,
       acceptRelayed: (connection, frame) => this.links.acceptRelayed(connection, frame),
       host: location.host(id),
-      async *answer(request) {
-        if (Object(request).linkPort === undefined) yield* context.answer(request)
-        else yield encodeJson(context.port.ownsPort(request as PortRequest))
-      },
+      answer: (request) => this.#answer(request),
       changed: () => this.shards?.requestStep(),
       failed,
     })
@@ -128,6 +126,14 @@ export class Membership {
     if (settings.session.maxPerSubject !== undefined)
       this.#subjectLimit = new SubjectLimit(settings, (call) => this.perform(call), failed)
     this.#allShards = new AllShards(this.shards, this.router, this.#subjectLimit)
+  }
+
+  async *#answer(request: unknown): AsyncGenerator<Uint8Array> {
+    const { linkPort, lists } = Object(request) as Partial<PortRequest> & { readonly lists?: string }
+    const isIn = ({ members }: Roster) => members.some(({ id }) => id === lists)
+    if (linkPort !== undefined) yield encodeJson(this.#context.port.ownsPort(request as PortRequest))
+    else if (lists !== undefined) yield encodeJson(isIn(this.shards.roster) || isIn(await this.shards.storage.renew()))
+    else yield* this.#context.answer(request)
   }
 
   #makeShards(storage: SharedStorage, member: Member): Shards {
@@ -202,13 +208,27 @@ export class Membership {
     const crashExpiryMs = CRASH_LISTED_LEASES * (shards.storage.leaseMs ?? 0)
     const refuseAt = clock.monotonic() + crashExpiryMs
     await shards.waitUntilServed(deadline)
-    if (!nonOwners.refusal) return
-    // The conflicting process may have crashed, so wait until the roster would have dropped it.
-    while (nonOwners.refusal) {
-      if (clock.monotonic() >= refuseAt) throw nonOwners.refusal
-      await shards.nextChange()
-    }
+    const hasStrangers = shards.hasExpiringLeases ? this.#askOwnersForListing() : () => false
+    // A conflicting process may have crashed, so wait until the roster would have dropped it.
+    while ((nonOwners.refusal || hasStrangers()) && clock.monotonic() < refuseAt) await shards.nextChange()
+    if (nonOwners.refusal) throw nonOwners.refusal
     await shards.waitUntilServed(deadline + crashExpiryMs)
+  }
+
+  /**
+   * A fresh copy of a database lists the owners of the original until their leases expire, and no call may go to them.
+   * So this asks each owner whether its roster lists this process. Earlier versions, and dead processes, fail to answer.
+   * @returns a function that is true while an owner has said no, or nothing yet
+   */
+  #askOwnersForListing(): () => boolean {
+    const { shards, processes } = this
+    const others = () => shards.roster.owners.flatMap((_, shard) => shards.otherOwner(shard) ?? [])
+    const strangers = new Map(others().map((owner) => [owner.id, owner]))
+    for (const owner of strangers.values()) {
+      const answer = processes.askOnce(owner, { lists: shards.member.id }).catch(() => true)
+      void answer.then((isListed) => isListed !== false && strangers.delete(owner.id) && shards.notify())
+    }
+    return () => others().some(({ id }) => strangers.has(id))
   }
 
   /** Routes a call to its shard, or to all shards. May return or throw synchronously. */

@@ -1,21 +1,8 @@
-/** Chooses the address at which the other processes of a region reach this one. */
-import { networkInterfaces } from 'node:os'
+/** Checks and builds the address at which the other processes of a region reach this one. */
 import { reportUnsafe } from '@sojourn/core/internal'
-import { isLocalAddress, isPublicAddress } from '@sojourn/net'
+import { isPublicAddress } from '@sojourn/net'
 
 const HOST_AND_PORT = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i
-
-/**
- * Returns the address at which other machines most likely reach this one.
- * @param source the local address of its route to the shared database
- */
-export const ownAddress = (source?: string, interfaces = networkInterfaces()): string => {
-  const interfaceAddresses = Object.values(interfaces)
-    .flatMap((addresses) => addresses ?? [])
-    .flatMap(({ internal, family, address }) => (!internal && family === 'IPv4' ? address : []))
-  const candidates = source === undefined ? interfaceAddresses : [source, ...interfaceAddresses]
-  return candidates.find((address) => !isLocalAddress(address)) ?? interfaceAddresses[0] ?? '127.0.0.1'
-}
 
 /** True for `host`, `host:port` and `[IPv6 address]:port`. */
 export const isValidAdvertise = (text: string): boolean => {

@@ -13,11 +13,11 @@ import {
   warnOnce,
   withoutPassword,
 } from '@sojourn/core/internal'
+import { ownAddress } from '@sojourn/net'
 import { IN_MEMORY, refuseServerDirectory, shardsAt } from '@sojourn/store'
 import { directoryEngine, identityOf, processesIn, singleProcessEngine, splitDirectory } from './directory.js'
 import { databaseEngine, databaseNameOf } from './engines.js'
 import type { REGION_OPTIONS } from './option-table.js'
-import { ownAddress } from './own-address.js'
 import { localSockets, type SharedSockets } from './process-sockets.js'
 import { fingerprintOf } from './shards/fingerprints.js'
 

@@ -155,6 +155,11 @@ export class MovingWorld {
     return place.disks.reduce((sum, disk) => sum + (disk.countRows()[RECORD_ROW] ?? 0), 0)
   }
 
+  /** Copies a database with its members and leases, as a dump does. */
+  copyDatabase(from: string, to: string): void {
+    ;(this.#create(to) as SimulatedDatabase).replace(this.places.get(from) as SimulatedDatabase)
+  }
+
   #create(location: string, shards = 1): Directory | SimulatedDatabase {
     const { time, network } = this
     const random = this.random.fork(location)

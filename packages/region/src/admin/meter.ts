@@ -128,12 +128,8 @@ const addProcessMetrics = (instruments: Instruments, state: () => ProcessState):
   const certificates = () => state().certificates
   const expiries = byLabel('listener', certificates, (expiresAt) => expiresAt / 1_000)
   const connections = byLabel('listener', listeners, (listener) => listener.connections)
-  instruments.gauge(
-    'sojourn_build_info',
-    'Always 1, labelled with the version',
-    (set) => set({ version: VERSION }, 1),
-    'max',
-  )
+  const version = byLabel('version', () => ({ [VERSION]: 1 }))
+  instruments.gauge('sojourn_build_info', 'Always 1, labelled with the version', version, 'max')
   instruments.gauge('sojourn_ready', '1 if the process is ready for requests, else 0', () => +state().ready, 'min')
   instruments.gauge(
     'sojourn_certificate_expiry_timestamp_seconds',

@@ -114,7 +114,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
 
   /** Asks the owners, and retries in the new location after a move that keeps the number of shards. */
   async #askOwners<T>(
-    shardNumbers: readonly number[],
+    shards: readonly number[],
     shardCount: number,
     ask: AskOwner<T>,
   ): Promise<ReadonlyMap<number, T>> {
@@ -123,10 +123,10 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     // A shard's number has another meaning after a split.
     if (shardCount !== this.shardCount) throw new SojournError('UNAVAILABLE', changedMessage)
     try {
-      return await membership.router.askOwners(shardNumbers, ask, HANDOVER_WAIT_MS)
+      return await membership.router.askOwners(shards, ask, HANDOVER_WAIT_MS)
     } catch (error) {
       if (!isSojournError(error, 'SHARD_MOVED') || membership === this.#region.membership) throw error
-      return this.#askOwners(shardNumbers, shardCount, ask)
+      return this.#askOwners(shards, shardCount, ask)
     }
   }
 

@@ -170,7 +170,10 @@ export class Copies {
     for (const { source, copier, successors } of this.#copies.values())
       for (const [position, [number, shardStorage]] of [...successors].entries()) {
         const { index } = copier.successors[position]!
-        reservedShards.set(number, { storage: withoutOpenFlags(shardStorage), index, isStarting: source.isStarting })
+        // `isEmptied` described the storage at its opening, and it is filled now.
+        const { journal, rows, place } = shardStorage
+        const storage = { journal, rows, place, close: () => shardStorage.close() }
+        reservedShards.set(number, { storage, index, isStarting: source.isStarting })
       }
     this.#copies.clear()
     void this.#task.close()
@@ -181,12 +184,6 @@ export class Copies {
     await this.#task.close()
     await this.betweenRounds(() => this.dropAll())
   }
-}
-
-/** Removes the flags that describe the storage at its opening, such as `isEmptied`, because it is filled now. */
-const withoutOpenFlags = (shardStorage: OpenedStorage): OpenedStorage => {
-  const { journal, rows, place } = shardStorage
-  return { journal, rows, place, close: () => shardStorage.close() }
 }
 
 /** Ignores errors, because a lease that cannot be released expires. */

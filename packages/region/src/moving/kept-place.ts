@@ -13,10 +13,7 @@ const PLACEHOLDER_SECRET = 'x'.repeat(32)
 type Location = RegionOptions['location']
 
 /** Returns a location and those of its splits. Unlike `readHistory`, it stops at a lost one instead of failing. */
-const readReachableHistory = async (
-  settings: RegionSettings,
-  root: StorageLocation | undefined,
-): Promise<UsedLocation[]> => {
+const readReachableHistory = async (settings: RegionSettings, root?: StorageLocation): Promise<UsedLocation[]> => {
   const history: UsedLocation[] = []
   for (let location = root; location && (await location.exists()); ) {
     const state = await withNotes(settings, location, (notes) => notes.readAll())

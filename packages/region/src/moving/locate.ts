@@ -139,7 +139,7 @@ const currentLocationIn = (history: readonly UsedLocation[], mayEraseOrigin: boo
 /** Returns the location to join. @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage */
 export const locate = async (settings: RegionSettings): Promise<FoundLocation> => {
   const { location, movedFrom } = settings
-  if (movedFrom) return locateMoving(settings, movedFrom)
+  if (movedFrom) return locateMoving(settings)
   const history = await readHistory(settings, location)
   if (history[0]!.arrival && !history[0]!.arrived)
     throw new SojournError(
@@ -150,10 +150,7 @@ export const locate = async (settings: RegionSettings): Promise<FoundLocation> =
 }
 
 /** Like `locate`, with `movedFrom`: returns the target if the region has arrived there, and otherwise the origin. */
-const locateMoving = async (
-  settings: RegionSettings,
-  movedFrom: () => Promise<StorageLocation>,
-): Promise<FoundLocation> => {
+const locateMoving = async (settings: RegionSettings): Promise<FoundLocation> => {
   const { location: target } = settings
   let targetHistory: UsedLocation[] | undefined
   let targetError: unknown
@@ -168,7 +165,7 @@ const locateMoving = async (
     await checkOrigin(settings, targetHistory[0])
     return currentLocationIn(targetHistory, true)
   }
-  const origin = await movedFrom()
+  const origin = await settings.movedFrom!()
   if (!(await origin.exists().catch(rethrowForMovedFrom))) {
     if (targetError) throw targetError
     const stillMoving = `the region is still moving, and ${origin.placeName} is not its old place. Start processes on other machines when the move is done`

@@ -117,16 +117,14 @@ export class OldLocation {
     const { notes, located } = this.#membership
     // A failover may have lost just this note.
     if (this.#departure) await notes.put(NOTE.arrived, this.#departure)
-    const throwIfCancelled = () => signal.throwIfAborted()
     // After a split inside `movedFrom`, the region is still there, so only that split is cleaned up.
-    if (located.target)
-      return eraseSources({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), throwIfCancelled)
-    return eraseSources(settings, settings.location, throwIfCancelled)
+    if (located.target) return eraseSources({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), signal)
+    return eraseSources(settings, settings.location, signal)
   }
 }
 
 /** Returns false if another process holds a shard, because it is erasing it or has not closed it yet. */
-const eraseShards = async (storage: SharedStorage, throwIfCancelled: () => void): Promise<boolean> => {
+const eraseShards = async (storage: SharedStorage, signal: AbortSignal): Promise<boolean> => {
   const notes = new MoveNotes(storage)
   let isDone = true
   for (let shard = 0; shard < storage.shards; shard++) {
@@ -135,7 +133,7 @@ const eraseShards = async (storage: SharedStorage, throwIfCancelled: () => void)
     const shardStorage = await storage.open(shard)
     if (shardStorage === undefined) isDone = false
     else
-      await eraseShard(shardStorage, throwIfCancelled)
+      await eraseShard(shardStorage, () => signal.throwIfAborted())
         .then(() => notes.put(noteName))
         .finally(() => shardStorage.close())
   }
@@ -143,11 +141,7 @@ const eraseShards = async (storage: SharedStorage, throwIfCancelled: () => void)
 }
 
 /** Returns the locations from which the region came to `history[index]`. Empty if this process cannot see them. */
-const sourcesOf = async (
-  settings: RegionSettings,
-  history: readonly UsedLocation[],
-  index: number,
-): Promise<readonly UsedLocation[]> => {
+const sourcesOf = async (settings: RegionSettings, history: readonly UsedLocation[], index: number) => {
   if (index > 0) return [history[index - 1]!]
   const origin = await settings.movedFrom?.()
   return origin && (await origin.exists()) ? readHistory(settings, origin) : []
@@ -165,19 +159,14 @@ const commitToErasure = async (notes: MoveNotes, departure: Departure): Promise<
  * @returns false if the erasure must be retried
  * @throws the errors of the storage
  */
-const eraseSources = async (
-  settings: RegionSettings,
-  root: StorageLocation,
-  throwIfCancelled: () => void,
-): Promise<boolean> => {
+const eraseSources = async (settings: RegionSettings, root: StorageLocation, signal: AbortSignal) => {
   const history = await readHistory(settings, root)
   for (const [index, { location, arrived, isCleared }] of history.entries()) {
     const sources = arrived && !isCleared ? await sourcesOf(settings, history, index) : []
     if (sources.length === 0) continue
     await withNotes(settings, sources.at(-1)!.location, (notes) => commitToErasure(notes, arrived!))
     for (const source of sources)
-      if (!(await withStorage(settings, source.location, (storage) => eraseShards(storage, throwIfCancelled))))
-        return false
+      if (!(await withStorage(settings, source.location, (storage) => eraseShards(storage, signal)))) return false
     await withNotes(settings, location, (notes) => notes.put(NOTE.cleared))
   }
   if (isOriginUnerased(history) && root === settings.location && !settings.movedFrom)

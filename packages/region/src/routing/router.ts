@@ -220,12 +220,15 @@ export class Router {
             const result = await (attempt ??
               (isProbe ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count)) : this.#send(routed, owner!)))
             this.#confirmOwner(routed, owner)
-            if (isProbe) continue
+            // A call without an effect is repeated if the owner took it after refusing an earlier write.
+            if (isProbe || (position && order.hasOvertaken(position) && !(position.call.declaration.changes && result)))
+              continue
             return result
           }
         } catch (error) {
           this.#prepareRetry(routed, owner, error)
         }
+        if (position) position.mustRetry = position.call.declaration.changes
         order.expectRetries()
         await this.#waitForNextOwner(shard, changeCount, deadline, timeoutMs)
       }
@@ -313,7 +316,7 @@ export class Router {
 const toOrderedCall = (shard: number, call: Call): RoutedCall => ({
   shard,
   call,
-  position: { call },
+  position: { call, mustRetry: false },
   mayHaveApplied: false,
 })
 

@@ -13,6 +13,7 @@ import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import { shardMovedError } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
+import { RefusedWrites } from './open-writes.js'
 
 type KeysListener = (keys: readonly SessionKey[]) => void
 
@@ -24,6 +25,7 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   readonly #settings: RegionSettings
   /** Returns undefined until the storage is connected. Other processes may call earlier. */
   readonly #shards: () => Shards | undefined
+  readonly #refusedByShard: RefusedWrites[] = []
   readonly #listeners = { committed: new Set<KeysListener>(), refused: new Set<KeysListener>() }
 
   constructor(settings: RegionSettings, shards: () => Shards | undefined) {
@@ -38,8 +40,9 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   /** @param shard given if the connection is bound to a shard. Otherwise the call's options or its key decide */
   #perform(call: Call, shard = shardOptionOf(call.options) ?? this.#shardOf(call)): unknown {
     const ownShard = this.#shards()?.own(shard)
-    if (ownShard === undefined) throw shardMovedError(shard)
-    return ownShard.perform(call)
+    this.#refusedByShard[shard] ??= new RefusedWrites()
+    if (!this.#refusedByShard[shard].admit(call, ownShard?.isOpen === true)) throw shardMovedError(shard)
+    return ownShard!.perform(call)
   }
 
   #shardOf(call: Call): number {

@@ -14,6 +14,8 @@ export interface CallPosition {
   readonly call: Call
   /** The call's place in line, set while it waits. Later calls have higher ranks. */
   rank?: number | undefined
+  /** True for a write that has failed, until it is sent again. */
+  mustRetry?: boolean
   /** Called when the call may be able to proceed. */
   wake?: () => void
 }
@@ -91,12 +93,20 @@ export class ShardOrder {
     )
       this.reserve(position)
     if (position.rank !== undefined && !this.#isNextInLine(position)) return false
+    position.mustRetry = false
     if (hasConfirmedOwner) {
       this.#dequeue(position)
       this.#sent.add(position)
       if (isBarrier(position.call) && position.call.name !== 'endAll') this.#sentSubjectEnds.add(position)
     }
     return true
+  }
+
+  /** True if an earlier write that this answered call had to follow must be retried. */
+  hasOvertaken(position: CallPosition): boolean {
+    if (position.rank === undefined) return false
+    const first = isBarrier(position.call) ? this.#firstWaiting : this.#queueOf(position)?.[0]
+    return [first, this.#barriers[0]].some((earlier) => earlier?.mustRetry && earlier.rank! < position.rank!)
   }
 
   leave(position: CallPosition): void {

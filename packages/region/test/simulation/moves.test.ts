@@ -217,6 +217,16 @@ describe('a move with an unusual history', () => {
     await load.check(next.region)
   })
 
+  it('[MOVE-10] a process on a fresh copy of a database makes no call to the owners of the original', async () => {
+    const { world, load } = start('fresh copy')
+    const real = await world.open('eu-1', { location: 'db', shards: 2 })
+    await load.fill(real.region, 5)
+    world.copyDatabase('db', 'db-copy')
+    const { region } = await world.open('eu-2', { location: 'db-copy' })
+    expect(await Promise.all(load.sessions.map(({ id }) => region.end(id)))).not.toContain(false)
+    await load.check(real.region)
+  })
+
   it('[MOVE-10] a process ignores the news of a move that its own storage has not decided', async () => {
     const { world, load } = start('news')
     const app = await world.open('eu-1', { location: 'db', shards: 1 })

@@ -1,6 +1,6 @@
 /** Calls that are not awaited, compared with the same calls made one after the other. */
 import { isSojournError, type SessionApi } from '@sojourn/core'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
 import { VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
 import { Prng } from '../../../sim/src/machine/prng.js'
@@ -89,6 +89,35 @@ describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }
     )
   },
 )
+
+describe('[NET-16] an owner that refuses a write while its shard is paused, and takes the next call', () => {
+  const straddle = async (next: (sessions: SessionApi, id: string) => Promise<unknown>) => {
+    const world = open('straddle', 1, {})
+    const { region: owner } = await world.open('owner')
+    const { region } = await world.open('caller')
+    const { id } = await region.create({ n: 0 })
+    const shard = owner.membership.shards.own(0)!
+    await shard.pause()
+    // The shard resumes as soon as it has refused one call.
+    const refusal = vi.spyOn(shard, 'isOpen', 'get').mockImplementationOnce(() => {
+      shard.resume()
+      return false
+    })
+    const [, answer] = await Promise.all([region.update(id, { n: 1 }), next(region, id)])
+    expect(refusal).toHaveBeenCalled()
+    return { answer, last: await region.get(id) }
+  }
+
+  it('a later write waits for the retry of the refused one', async () => {
+    const { last } = await straddle((sessions, id) => sessions.update(id, { n: 2 }))
+    expect(last?.data).toEqual({ n: 2 })
+  })
+
+  it('a later read shows the refused write', async () => {
+    const { answer } = await straddle((sessions, id) => sessions.get(id))
+    expect(answer).toMatchObject({ data: { n: 1 } })
+  })
+})
 
 it("[SUBJ-2] with atLimit: 'refuse', only the first of two concurrent logins succeeds", async () => {
   const { region } = await open('refuse', 4, { maxPerSubject: 1, atLimit: 'refuse' }).open('only')

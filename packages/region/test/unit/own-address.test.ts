@@ -2,9 +2,10 @@
 import type { NetworkInterfaceInfo } from 'node:os'
 import { systemClock } from '@sojourn/core/internal'
 import { postgresEngine } from '@sojourn/engines/postgres'
+import { ownAddress } from '@sojourn/net'
 import { describe, expect, it } from 'vitest'
 // Internal module: the address that a process announces.
-import { advertisedUrl, isValidAdvertise, ownAddress } from '../../src/own-address.js'
+import { advertisedUrl, isValidAdvertise } from '../../src/own-address.js'
 
 const interfaces = (...addresses: string[]) => ({
   all: addresses.map((address) => ({ address, family: 'IPv4', internal: false }) as NetworkInterfaceInfo),

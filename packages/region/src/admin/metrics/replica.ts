@@ -34,11 +34,8 @@ export const addSessionCounters = (instruments: Instruments, ownShards: OwnShard
 /** Registers the metrics of records, memory and queues. */
 export const addUsageMetrics = (instruments: Instruments, ownShards: OwnShards): void => {
   const status = () => ownShards.snapshot()
-  instruments.gauge(
-    'sojourn_shards',
-    'Shards that this process runs, of all shards of the region',
-    () => ownShards.region.replicas.size,
-  )
+  const shardCount = () => ownShards.region.replicas.size
+  instruments.gauge('sojourn_shards', 'Shards that this process runs, of all shards of the region', shardCount)
   instruments.gauge('sojourn_sessions', 'Records held, by state: live, expired (not yet purged), ended', (set) => {
     const { sessions, expired } = status()
     set({ state: 'live' }, sessions)
@@ -129,6 +126,16 @@ export const addTrafficMetrics = (instruments: Instruments, ownShards: OwnShards
   })
 }
 
+/** The status has milliseconds where a name says seconds. */
+const LINK_GAUGES = [
+  ['lag', 'sojourn_link_lag_seconds', 'Age of the oldest commit that a peer has not acknowledged', 'max'],
+  ['unacked', 'sojourn_link_unacked_commits', 'Commits that a peer has not acknowledged', 'sum'],
+  ['toReceive', 'sojourn_link_to_receive_commits', 'Commits of a peer that have not arrived here', 'sum'],
+  ['rtt', 'sojourn_link_rtt_seconds', 'Round-trip time of a link, in seconds', 'max'],
+  ['skew', 'sojourn_link_clock_skew_seconds', 'Seconds that the clock of a peer is ahead', 'average'],
+  ['bufferedBytes', 'sojourn_link_buffered_bytes', 'Bytes that wait for the socket of a link', 'sum'],
+] as const
+
 export const addLinkMetrics = (instruments: Instruments, ownShards: OwnShards): void => {
   const links = () => ownShards.snapshot().links
   const peerGauge = (
@@ -139,40 +146,15 @@ export const addLinkMetrics = (instruments: Instruments, ownShards: OwnShards): 
   ) => instruments.gauge(name, help, byLabel('peer', links, read), aggregator)
   peerGauge('sojourn_link_up', '1 if the peer is linked, else 0', ({ state }) => (state === 'down' ? 0 : 1), 'min')
   peerGauge('sojourn_link_live', '1 if the link is in step, else 0', ({ state }) => (state === 'live' ? 1 : 0), 'min')
-  peerGauge(
-    'sojourn_link_lag_seconds',
-    'Age of the oldest commit that a peer has not acknowledged',
-    ({ lag }) => lag / 1_000,
-    'max',
-  )
-  peerGauge('sojourn_link_unacked_commits', 'Commits that a peer has not acknowledged', ({ unacked }) => unacked)
-  peerGauge(
-    'sojourn_link_to_receive_commits',
-    'Commits of a peer that have not arrived here',
-    ({ toReceive }) => toReceive,
-  )
-  peerGauge(
-    'sojourn_link_rtt_seconds',
-    'Round-trip time of a link, in seconds',
-    ({ rtt }) => (rtt === undefined ? undefined : rtt / 1_000),
-    'max',
-  )
-  peerGauge(
-    'sojourn_link_clock_skew_seconds',
-    'Seconds that the clock of a peer is ahead',
-    ({ skew }) => skew / 1_000,
-    'average',
-  )
+  for (const [field, name, help, aggregator] of LINK_GAUGES) {
+    const unit = name.endsWith('_seconds') ? 1_000 : 1
+    peerGauge(name, help, (link) => link[field] && link[field] / unit, aggregator)
+  }
   peerGauge(
     'sojourn_link_differing_options',
     'Options that must be the same in all regions, and differ at the peer',
     ({ differingOptions }) => differingOptions?.length,
     'max',
-  )
-  peerGauge(
-    'sojourn_link_buffered_bytes',
-    'Bytes that wait for the socket of a link',
-    ({ bufferedBytes }) => bufferedBytes,
   )
   instruments.total('sojourn_link_bytes_total', 'Bytes of link frames, by peer and direction', (set) => {
     for (const [peer, { bytes }] of Object.entries(links())) {
@@ -194,6 +176,11 @@ const SINK_TOTALS = [
   ['gaps', 'sojourn_sink_gaps_total', 'Times that a sink fell so far behind that events were dropped'],
 ] as const
 
+const ARCHIVE_DELAYS = [
+  ['purgeDelayMs', 'sojourn_archive_purge_delay_seconds', 'How long the purge has waited for the archive'],
+  ['maxPurgeDelayMs', 'sojourn_archive_max_purge_delay_seconds', 'The setting archive.maxPurgeDelay'],
+] as const
+
 export const addSinkMetrics = (instruments: Instruments, ownShards: OwnShards): void => {
   const sinks = () => ownShards.snapshot().events?.sinks ?? {}
   const archive = () => ownShards.snapshot().events?.archive
@@ -206,18 +193,8 @@ export const addSinkMetrics = (instruments: Instruments, ownShards: OwnShards): 
   const lag = bySink(({ lagMs = 0 }) => lagMs / 1_000)
   instruments.gauge('sojourn_sink_up', '0 while a sink fails, else 1', isUp, 'min')
   instruments.gauge('sojourn_sink_lag_seconds', 'Age of the oldest commit that a sink has not received', lag, 'max')
-  instruments.gauge(
-    'sojourn_archive_purge_delay_seconds',
-    'How long the purge has waited for the archive',
-    () => (archive()?.purgeDelayMs ?? 0) / 1_000,
-    'max',
-  )
-  instruments.gauge(
-    'sojourn_archive_max_purge_delay_seconds',
-    'The setting archive.maxPurgeDelay',
-    () => (archive()?.maxPurgeDelayMs ?? 0) / 1_000,
-    'max',
-  )
+  for (const [field, name, help] of ARCHIVE_DELAYS)
+    instruments.gauge(name, help, () => (archive()?.[field] ?? 0) / 1_000, 'max')
   instruments.total(
     'sojourn_archive_missed_total',
     'Sessions purged before they were archived',
