@@ -116,7 +116,7 @@ export class Mishaps {
    */
   async #failOver(rollout: Rollout, restartAll: (rollout: Rollout) => Promise<void>): Promise<void> {
     const { time } = this.#world
-    const { name, locations, processes, openings } = this.#site
+    const { name, locations, processes } = this.#site
     const { placement, mishap } = rollout
     const target = locations[placement.location]!
     const database = target.database!
@@ -133,8 +133,11 @@ export class Mishaps {
     database.lagMs = 0
     this.#world.recordLoss(name, lostFrom && Math.max(lostFrom, switchedAt), 'failover')
     this.#world.faults.faultWindows.push({ region: name, ways: [], from: failedAt, until: failedAt + FAILOVER_MS })
+    // A shard's storage also opens if its replica then refuses it.
     const isReopened = (shard: number) =>
-      openings.some((opening) => opening.storeName === target.name && opening.shard === shard && opening.at > failedAt)
+      this.#watcher.replicaOpenings.some(
+        (use) => use.storeName === target.name && use.shard === shard && use.from > failedAt,
+      )
     const isServingAgain = () => {
       const reopenedShards = new Set(this.#site.shards.map(({ shard }) => shard).filter(isReopened))
       return reopenedShards.size === placement.shards

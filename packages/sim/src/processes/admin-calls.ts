@@ -65,6 +65,7 @@ export class SimulatedAdmin {
   #rekeyFailure = 'it has no answer'
   /** The last change of peers in each process. It is forgotten when the process ends. */
   readonly #peerChanges = new WeakMap<Region, PeerChange>()
+  #isPeerAdded = false
   #isWatchingPeers = false
   readonly oldKeys: AdminHistory['oldKeys'][number][] = []
   readonly missedPeers: AdminHistory['missedPeers'][number][] = []
@@ -122,7 +123,9 @@ export class SimulatedAdmin {
 
   /** Adds or removes the peer in every open process. Processes that start later do not have it. */
   changePeer(isAdded: boolean): void {
-    for (const process of this.#site.processes) process.call(() => void this.#changePeerAt(process, isAdded))
+    // A paused process may get an earlier call last, so each call makes the latest change.
+    this.#isPeerAdded = isAdded
+    for (const process of this.#site.processes) process.call(() => void this.#changePeerAt(process, this.#isPeerAdded))
     if (!this.#isWatchingPeers) void this.#watchPeers()
   }
 
