@@ -161,18 +161,18 @@ const commitToErasure = async (notes: MoveNotes, departure: Departure): Promise<
  */
 const eraseSources = async (settings: RegionSettings, root: StorageLocation, signal: AbortSignal) => {
   const history = await readHistory(settings, root)
-  for (const [index, { location, arrived, isCleared }] of history.entries()) {
+  let problem = root === settings.location && !settings.movedFrom && 'was removed before the move was done'
+  for (const [index, { location, arrival, arrived, isCleared }] of history.entries()) {
     const sources = arrived && !isCleared ? await sourcesOf(settings, history, index) : []
-    if (sources.length === 0) continue
+    const isCopy = sources.length > 0 && !!arrival?.source && arrival.source !== sources.at(-1)!.location.identity()
+    if (isCopy) problem = 'is a copy of the old location, or has another address'
+    if (sources.length === 0 || isCopy) continue
     await withNotes(settings, sources.at(-1)!.location, (notes) => commitToErasure(notes, arrived!))
     for (const source of sources)
       if (!(await withStorage(settings, source.location, (storage) => eraseShards(storage, signal)))) return false
     await withNotes(settings, location, (notes) => notes.put(NOTE.cleared))
   }
-  if (isOriginUnerased(history) && root === settings.location && !settings.movedFrom)
-    refuseOption(
-      'movedFrom',
-      'was removed before the move was done. Set it again, or delete the old location and run `sojourn move release`',
-    )
+  if (problem && isOriginUnerased(history))
+    refuseOption('movedFrom', `${problem}. Set it again, or delete the old location and run \`sojourn move release\``)
   return true
 }

@@ -227,6 +227,20 @@ describe('a move with an unusual history', () => {
     await load.check(real.region)
   })
 
+  it('[MOVE-4] a copy of the old location is not erased in its place, and the move is not done', async () => {
+    const { world, load } = start('later copy')
+    const old = await world.open('eu-1', { location: 'db-old', shards: 1, erasureInterval: '30s' })
+    await load.fill(old.region, 5)
+    const moved = await replace(world, old, { location: 'db', movedFrom: 'db-old' })
+    await world.until(() => moved.region.move?.keptUntil !== undefined)
+    world.copyDatabase('db-old', 'db-copy')
+    const mistaken = await world.restart(moved, { ...moved.options, movedFrom: 'db-copy' })
+    await world.until(() => reasonsAt(mistaken).includes('movedFrom: is a copy of the old location'))
+    await world.restart(mistaken, moved.options)
+    await world.moved(1)
+    expect([world.recordsIn('db-old'), world.recordsIn('db-copy')]).toEqual([0, 5])
+  })
+
   it('[MOVE-10] a process ignores the news of a move that its own storage has not decided', async () => {
     const { world, load } = start('news')
     const app = await world.open('eu-1', { location: 'db', shards: 1 })
