@@ -7,6 +7,7 @@ import { isSojournError, SojournError } from '@sojourn/core'
 import {
   arrayTokensOf,
   assignedFor,
+  batchOf,
   CALLS,
   checkCall,
   checkHandle,
@@ -164,7 +165,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     // again on its own change.
     let attempt: Promise<Session<T>> | Promise<Promise<Session<T>>> = sharedDraft.run
       ? send(sharedDraft.run)
-      : this.#transport.read(id, { deadline, step: 'first' }, (read) => write(read, 'last'))
+      : this.#transport.read(id, { deadline, step: 'first', batch: batchOf(options) }, (read) => write(read, 'last'))
     for (;;)
       try {
         return await attempt

@@ -22,7 +22,6 @@ import { authOf, SessionSnapshot } from './session-snapshot.js'
 import type { CallTiming, CallTransport, DataChange, ReadSession } from './transport.js'
 import { type ClientStatus, Uplink } from './uplink.js'
 
-const LOCAL_READ = { read: 'local' } as const
 const NO_OPTIONS = {}
 const NO_TIMING: CallTiming = {}
 
@@ -101,8 +100,9 @@ export class SocketTransport implements CallTransport {
     return this.#uplink.read(id, wireOptions, deadline, (snapshot) => snapshot?.toSession(id, this.now))
   }
 
-  read<R>(id: string, { deadline, step }: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R> {
-    return this.#uplink.read(id, LOCAL_READ, deadline ?? this.deadline(), finish, step === 'first' ? step : undefined)
+  read<R>(id: string, { deadline, step, batch }: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R> {
+    const options = { read: 'local', batch } as const
+    return this.#uplink.read(id, options, deadline ?? this.deadline(), finish, step === 'first' ? step : undefined)
   }
 
   getCached(id: string, options: ReadOptions | undefined): Session<object> | undefined {

@@ -11,6 +11,8 @@ export interface CallTiming {
   /** On the monotonic clock. See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
   readonly step?: UpdateStep | undefined
+  /** For that read: the option `BATCH` of its update. */
+  readonly batch?: string | undefined
 }
 
 /** The data that a caller has read, and its new data. */

@@ -2,7 +2,7 @@
 
 export { SessionCalls, subjectText } from './api/call.js'
 export { SUBJECT_RULE } from './api/call-options.js'
-export { CALLS, checkCall } from './api/calls.js'
+export { batchOf, CALLS, checkCall } from './api/calls.js'
 export { LazySession } from './api/lazy-session.js'
 export { checkHandle, checkId, isHandle, sessionKey } from './api/session-id.js'
 export { withTraces } from './api/tracing.js'

@@ -4,6 +4,8 @@ export { andThen, callAsPromise, type MaybePromise, rejectOnThrow, type SyncSess
 export { Call, type CallOptions } from './api/call.js'
 export { CALL_OPTIONS, DEFAULT_END_REASON, LOCK_STEPS } from './api/call-options.js'
 export {
+  BATCH,
+  batchOf,
   CALL_NAMES,
   CALLER,
   type CallDeclaration,

@@ -135,3 +135,12 @@ export const SHARD: unique symbol = Symbol('sojourn.shard')
 
 export const shardOptionOf = (options: object | undefined): number | undefined =>
   (options as { readonly [SHARD]?: number } | undefined)?.[SHARD]
+
+/**
+ * An internal option, for calls that one process of a region sends to another without waiting for earlier answers. Once
+ * the receiver has refused a call of a batch, it refuses the rest, so that none overtakes the retry.
+ */
+export const BATCH: unique symbol = Symbol('sojourn.batch')
+
+export const batchOf = (options: object | undefined): string | undefined =>
+  (options as { readonly [BATCH]?: string } | undefined)?.[BATCH]

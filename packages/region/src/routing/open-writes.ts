@@ -11,9 +11,6 @@ import {
 } from '@sojourn/core/internal'
 import { shardOf } from '@sojourn/wire'
 
-/** More than a region has processes. */
-const MAX_CALLERS = 1_024
-
 /** Draws random ids until one hashes to the given shard. */
 export const idOfShard = (shard: number, shardCount: number, random: Random): string => {
   for (;;) {
@@ -55,28 +52,6 @@ export class OpenWrites {
     const writeId = writeIdOf(call.options)
     // A write that was forwarded after a move keeps the id from its previous membership.
     if (writeId?.caller === this.#caller) this.#unanswered.delete(writeId.number)
-  }
-}
-
-/**
- * The owner's side, for one shard. A shard that refuses calls for a while, as during a pause, may take the second of two
- * writes that are under way after it has refused the first. So it refuses a caller's later writes until one is retried.
- */
-export class RefusedWrites {
-  /** The highest refused number of each caller. */
-  readonly #numbers = new Map<string, number>()
-
-  /** Returns true if a call may be performed. @param isOpen false if the shard takes no calls now */
-  admit(call: Call, isOpen: boolean): boolean {
-    const writeId = isOpen && this.#numbers.size === 0 ? undefined : writeIdOf(call.options)
-    if (writeId === undefined) return isOpen
-    const { caller, number, settled } = writeId
-    const refused = this.#numbers.get(caller) ?? 0
-    this.#numbers.delete(caller)
-    if (isOpen && (number <= refused || settled > refused)) return true
-    if (this.#numbers.size === MAX_CALLERS) this.#numbers.delete(this.#numbers.keys().next().value!)
-    this.#numbers.set(caller, Math.max(number, refused))
-    return false
   }
 }
 

@@ -9,6 +9,7 @@
 import type { Client } from '@sojourn/client'
 import {
   asUncertain,
+  BATCH,
   type Call,
   type ErrorCode,
   isSojournError,
@@ -78,7 +79,10 @@ export class Router {
     this.#settings = settings
     this.#shards = shards
     this.#processes = processes
-    this.#orderByShard = Array.from({ length: shards.count }, () => new ShardOrder())
+    this.#orderByShard = Array.from(
+      { length: shards.count },
+      (_, shard) => new ShardOrder(`${shards.member.id} ${shard}`),
+    )
     this.#writesByShard = this.#orderByShard.map(
       (_, shard) => new OpenWrites(shards.member.id, () => idOfShard(shard, shards.count, settings.random)),
     )
@@ -258,7 +262,9 @@ export class Router {
     if (typeof owner === 'function') return prefetchIfList(routed.call, owner(shard, routed.call))
     if (owner instanceof OwnShard) return prefetchIfList(routed.call, owner.perform(routed.call))
     routed.call = this.#writesByShard[shard]!.assignWriteId(routed.call)
-    const { call } = routed
+    const batch = routed.position && this.#orderByShard[shard]!.batch
+    const call =
+      batch && routed.call.declaration.options.rules.size > 0 ? routed.call.with({ [BATCH]: batch }) : routed.call
     if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.atOnce(owner))
     // Calls on one connection take effect in order, so a barrier uses the owner's usual connection and names its shard.
     // Other calls about many sessions cannot name a shard, so they use a connection that is bound to it.
@@ -274,17 +280,16 @@ export class Router {
   /** Prepares a retry after an error. @throws the error, unless the call had no effect or is safe to repeat */
   #prepareRetry(routed: RoutedCall, owner: CallTarget, error: unknown): void {
     if (!isSojournError(error) || typeof owner === 'function') throw error
-    const isQuorumUnmet = error.code === 'QUORUM_UNMET'
-    if (isQuorumUnmet) this.#confirmOwner(routed, owner)
+    if (error.code === 'QUORUM_UNMET') this.#confirmOwner(routed, owner)
     if (!error.mayHaveApplied) {
       if (isOwnerGone(error)) return
       throw error
     }
     const { declaration, options } = routed.call
     const isIdempotent = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
-    // Retry an idempotent call, but after an unmet quorum only at a new owner. Any other write needs a write id.
+    // An owner that stays may have applied later calls, so a write is retried only at the next. Most need a write id.
     const mayRetry = isIdempotent
-      ? !isQuorumUnmet || owner !== this.#ownerOf(routed.shard)
+      ? isOwnerGone(error) || !declaration.changes || owner !== this.#ownerOf(routed.shard)
       : isOwnerGone(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)
     if (!mayRetry) throw error
     routed.mayHaveApplied = true

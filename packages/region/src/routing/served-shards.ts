@@ -1,5 +1,6 @@
 /** The session API that this process offers to the other processes of its region. It covers only its own shards. */
 import {
+  batchOf,
   type Call,
   type Lifetimes,
   type SessionApi,
@@ -13,7 +14,9 @@ import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import { shardMovedError } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
-import { RefusedWrites } from './open-writes.js'
+
+/** More than can be under way: each other process has one current batch for a shard. */
+const MAX_REFUSED_BATCHES = 16_384
 
 type KeysListener = (keys: readonly SessionKey[]) => void
 
@@ -25,7 +28,8 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   readonly #settings: RegionSettings
   /** Returns undefined until the storage is connected. Other processes may call earlier. */
   readonly #shards: () => Shards | undefined
-  readonly #refusedByShard: RefusedWrites[] = []
+  /** A shard can take calls again after a pause. The rest of these batches would then overtake the refused call. */
+  readonly #refusedBatches = new Set<string | undefined>()
   readonly #listeners = { committed: new Set<KeysListener>(), refused: new Set<KeysListener>() }
 
   constructor(settings: RegionSettings, shards: () => Shards | undefined) {
@@ -40,9 +44,11 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   /** @param shard given if the connection is bound to a shard. Otherwise the call's options or its key decide */
   #perform(call: Call, shard = shardOptionOf(call.options) ?? this.#shardOf(call)): unknown {
     const ownShard = this.#shards()?.own(shard)
-    this.#refusedByShard[shard] ??= new RefusedWrites()
-    if (!this.#refusedByShard[shard].admit(call, ownShard?.isOpen === true)) throw shardMovedError(shard)
-    return ownShard!.perform(call)
+    const batch = batchOf(call.options)
+    const refused = this.#refusedBatches
+    if (ownShard?.isOpen && !refused.has(batch)) return ownShard.perform(call)
+    if (batch && refused.add(batch).size > MAX_REFUSED_BATCHES) refused.delete(refused.values().next().value)
+    throw shardMovedError(shard)
   }
 
   #shardOf(call: Call): number {

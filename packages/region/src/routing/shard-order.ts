@@ -1,8 +1,8 @@
 /**
  * Keeps a process's calls to one shard in order while the shard changes its owner, for `router.ts`.
  *
- * An owner is *confirmed* once it has answered. It takes calls in order until it refuses all further ones, so calls to
- * it are pipelined. An unconfirmed owner may refuse one call and take the next, so it gets one call at a time for each
+ * An owner is *confirmed* once it has answered. Calls to it are pipelined as one *batch*: it takes them in order, until
+ * it refuses the rest. An unconfirmed owner may refuse one call and take the next, so it gets one call at a time for each
  * session. A call that ends many sessions is a *barrier*: it is ordered against the calls about every session.
  */
 import type { Call, SessionKey } from '@sojourn/core/internal'
@@ -35,6 +35,19 @@ export class ShardOrder {
   readonly #queuesByKey = new Map<SessionKey, CallPosition[]>()
   readonly #barriers: CallPosition[] = []
   #lastRank = 0
+  #batch = ''
+  #batchCount = 0
+  readonly #name: string
+
+  /** @param name of the process and the shard, which makes the batches unique in the region */
+  constructor(name: string) {
+    this.#name = name
+  }
+
+  /** Undefined while calls are not pipelined. */
+  get batch(): string | undefined {
+    return this.#confirmedOwner && this.#batch
+  }
 
   get hasConfirmedOwner(): boolean {
     return this.#confirmedOwner !== undefined
@@ -53,6 +66,7 @@ export class ShardOrder {
     if (owner === this.#confirmedOwner) return
     this.expectRetries()
     this.#confirmedOwner = owner
+    this.#batch = `${this.#name} ${++this.#batchCount}`
   }
 
   /** Forgets the confirmed owner. The calls sent to it may need a retry, so they queue before the waiting ones. */

@@ -1,5 +1,5 @@
 /** Calls that are not awaited, compared with the same calls made one after the other. */
-import { isSojournError, type SessionApi } from '@sojourn/core'
+import { isSojournError, type SessionApi, SojournError } from '@sojourn/core'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
 import { VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
@@ -90,32 +90,51 @@ describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }
   },
 )
 
-describe('[NET-16] an owner that refuses a write while its shard is paused, and takes the next call', () => {
-  const straddle = async (next: (sessions: SessionApi, id: string) => Promise<unknown>) => {
-    const world = open('straddle', 1, {})
+describe('[NET-16] a call to another process does not overtake an earlier one', () => {
+  const openPair = async () => {
+    const world = open('pair', 1, {})
     const { region: owner } = await world.open('owner')
     const { region } = await world.open('caller')
     const { id } = await region.create({ n: 0 })
-    const shard = owner.membership.shards.own(0)!
+    return { shard: owner.membership.shards.own(0)!, region, id }
+  }
+  const calls: Record<string, (sessions: SessionApi, id: string) => Promise<unknown>> = {
+    patch: (sessions, id) => sessions.update(id, { n: 5 }),
+    draft: (sessions, id) =>
+      sessions.update<{ n: number }>(id, (data) => {
+        data.n = 2 * data.n + 2
+      }),
+    increment: (sessions, id) => sessions.increment(id, '/n'),
+    get: (sessions, id) => sessions.get(id, { read: 'majority' }),
+    end: (sessions, id) => sessions.end(id),
+  }
+  const outcomeOf = (answer: Promise<unknown>) =>
+    answer.then(
+      (result) => (result as { data?: object } | undefined)?.data ?? result,
+      (error: SojournError) => error.code,
+    )
+  const pairs = Object.keys(calls).flatMap((first) => Object.keys(calls).map((second) => [first, second] as const))
+
+  it.each(pairs)('if the shard refuses %s during a pause, and resumes before %s', async (first, second) => {
+    const { shard, region, id } = await openPair()
+    const twin = await region.create({ n: 0 })
+    const inTurn = [await outcomeOf(calls[first]!(region, twin.id)), await outcomeOf(calls[second]!(region, twin.id))]
     await shard.pause()
-    // The shard resumes as soon as it has refused one call.
     const refusal = vi.spyOn(shard, 'isOpen', 'get').mockImplementationOnce(() => {
       shard.resume()
       return false
     })
-    const [, answer] = await Promise.all([region.update(id, { n: 1 }), next(region, id)])
+    const atOnce = await Promise.all([first, second].map((name) => outcomeOf(calls[name]!(region, id))))
     expect(refusal).toHaveBeenCalled()
-    return { answer, last: await region.get(id) }
-  }
-
-  it('a later write waits for the retry of the refused one', async () => {
-    const { last } = await straddle((sessions, id) => sessions.update(id, { n: 2 }))
-    expect(last?.data).toEqual({ n: 2 })
+    expect(atOnce).toEqual(inTurn)
   })
 
-  it('a later read shows the refused write', async () => {
-    const { answer } = await straddle((sessions, id) => sessions.get(id))
-    expect(answer).toMatchObject({ data: { n: 1 } })
+  it("if the owner's storage fails an end: that end is reported, and not repeated", async () => {
+    const { shard, region, id } = await openPair()
+    const failure = new SojournError('STORE_FAILED', 'the database does not answer', { mayHaveApplied: true })
+    vi.spyOn(shard, 'perform').mockRejectedValueOnce(failure)
+    const outcomes = await Promise.all([region.end(id), region.update(id, { n: 1 })].map(outcomeOf))
+    expect(outcomes).toEqual(['STORE_FAILED', { n: 1 }])
   })
 })
 

@@ -9,7 +9,7 @@ const touch = (id: unknown): CallPosition => ({ call: new Call('touch', [id]) })
 const get = (id: string) => new Call('get', [id])
 
 it("[NET-16] a shard's owner gets one call per session at a time until it has answered, and then all calls at once", () => {
-  const order = new ShardOrder()
+  const order = new ShardOrder('p 0')
   const [first, second, third, other] = [touch('a'), touch('a'), touch('a'), touch('b')]
   expect([first, second, third, other].map((call) => order.admit(call, NEW))).toEqual([true, false, false, true])
   order.confirm(NEW)
@@ -18,7 +18,7 @@ it("[NET-16] a shard's owner gets one call per session at a time until it has an
 })
 
 it("[NET-16] calls that a shard's previous owner may refuse are retried before later calls are sent", () => {
-  const order = new ShardOrder()
+  const order = new ShardOrder('p 0')
   const [first, invalid, second, late] = [touch('a'), touch(undefined), touch('a'), touch('a')]
   order.confirm(OLD)
   for (const call of [first, invalid, second]) expect(order.admit(call, OLD)).toBe(true)
@@ -30,7 +30,7 @@ it("[NET-16] calls that a shard's previous owner may refuse are retried before l
 })
 
 it('[NET-16] a call that ends many sessions waits for all earlier calls, and all later ones wait for it', () => {
-  const order = new ShardOrder()
+  const order = new ShardOrder('p 0')
   const woken: string[] = []
   const named = (name: string, call: Call): CallPosition => ({ call, wake: () => woken.push(name) })
   const create = named('create', new Call('create', [{}]))

@@ -142,8 +142,8 @@ export const CLIENT_MUTATIONS: readonly SeededBug[] = [
     'say-what-a-server-does-not-know',
     'a client sends the list of new objects to a server that speaks the older version',
     'wire/dist/client/needs.js',
-    "['objects', 'lists',",
-    "['lists',",
+    'capability of DROPPABLE)',
+    "capability of DROPPABLE.filter((name) => name !== 'objects'))",
     50,
   ),
   mutation(

@@ -3,6 +3,7 @@
  * servers turn them back into calls. On the wire, a call's options are in the field `choices`.
  */
 import {
+  BATCH,
   CALL_NAMES,
   CALLER,
   CALLS,
@@ -136,6 +137,7 @@ const INTERNAL_OPTIONS: readonly (readonly [wireName: string, option: symbol])[]
   ['unlessAfter', READ_AT],
   ['writeId', WRITE_ID],
   ['shard', SHARD],
+  ['batch', BATCH],
 ]
 
 /**

@@ -93,6 +93,8 @@ export const CLIENT_DIALECT = {
 export const GRANTS = 'grants'
 /** Also within a region: a write has an id that survives a change of owner, and `endAll` can name one shard. */
 export const ROUTING = 'routing'
+/** Also within a region: once a call is refused, so is the rest of its batch. */
+const BATCHES = 'batches'
 /**
  * Also within a region, if its storage is a directory: instead of confirming invalidations, the client checks each
  * cached copy against a counter in a file of the server. See stamp-layout.ts.
@@ -102,6 +104,7 @@ export type ClientCapability =
   | keyof typeof CLIENT_DIALECT.capabilities
   | typeof GRANTS
   | typeof ROUTING
+  | typeof BATCHES
   | typeof VERSION_STAMPS
 
 /**
@@ -113,7 +116,13 @@ export const GRANT_MS = 500
 /** Adds the capabilities that the processes of a region offer each other. */
 export const withRegionCapabilities = (protocolOffer: ProtocolOffer, hasVersionStamps: boolean): ProtocolOffer => ({
   ...protocolOffer,
-  capabilities: [...protocolOffer.capabilities, GRANTS, ROUTING, ...(hasVersionStamps ? [VERSION_STAMPS] : [])],
+  capabilities: [
+    ...protocolOffer.capabilities,
+    GRANTS,
+    ROUTING,
+    BATCHES,
+    ...(hasVersionStamps ? [VERSION_STAMPS] : []),
+  ],
 })
 
 /** The WebSocket subprotocol of clients. */

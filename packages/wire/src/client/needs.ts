@@ -38,6 +38,7 @@ const CAPABILITY_BY_OPTION: { readonly [option in keyof WireOptions]: ClientCapa
   ifKnown: 'grants',
   writeId: 'routing',
   shard: 'routing',
+  batch: 'batches',
 }
 
 /** True if a server needs the capability for this message. */
@@ -83,8 +84,16 @@ const asReplace = ({ number, id, edits, counters, choices }: EditRequest): FromC
  * - `providerSessions`, all sessions of the user end
  * - `formerLogins`, the login counts as new
  * - `routing`, a write is not retried
+ * - `batches`, a call can overtake one that a pausing shard has refused
  */
-const DROPPABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
+const DROPPABLE: readonly ClientCapability[] = [
+  'objects',
+  'lists',
+  'providerSessions',
+  'formerLogins',
+  'routing',
+  'batches',
+]
 
 /** Adapts a message to the server, and shortens an overlong id, for which the server would refuse the whole frame. */
 export const adaptToServer = (

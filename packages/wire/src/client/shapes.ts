@@ -110,10 +110,13 @@ const writeId = struct({
   newId: optional(id),
 })
 
-export const readOptions = sparse({ read: level, timeoutMs: uint, after: written })
+/** Within a region only: see `BATCH` of @sojourn/core. */
+const batch = text(64)
+
+export const readOptions = sparse({ read: level, timeoutMs: uint, after: written, batch })
 const writeOptions = sparse(write)
-export const updateOptions = sparse({ ...update, writeId })
-export const patchOptions = sparse({ ...update, atomic, writeId, merge })
+export const updateOptions = sparse({ ...update, writeId, batch })
+export const patchOptions = sparse({ ...update, atomic, writeId, merge, batch })
 /** The identity of an object or array in the data: see `tokensOf` of @sojourn/core. */
 export const object = hex(TOKEN_BYTES)
 /** `assigned`: objects that were replaced, not edited in place. `within`: the objects that the client has read. */
@@ -131,9 +134,10 @@ export const replaceOptions = sparse({
    * element's index in the base, counted from 1, or 0 if the client does not know it.
    */
   lists: struct({ tokens: list(object), origins: list(struct({ path, from: list(uint) })) }),
+  batch,
 })
 /** `shard`: between the processes of a region, the shard whose sessions `endAll` ends. */
-export const endOptions = sparse({ ...write, reason: word(END_REASONS), shard: uint })
+export const endOptions = sparse({ ...write, reason: word(END_REASONS), shard: uint, batch })
 export const createOptions = sparse({
   ...write,
   id,
@@ -145,9 +149,10 @@ export const createOptions = sparse({
   loggedInAt: uint,
   writeId,
   merge,
+  batch,
 })
-export const elevateOptions = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId })
-export const rotateOptions = sparse({ ...write, graceMs: uint, writeId })
+export const elevateOptions = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId, batch })
+export const rotateOptions = sparse({ ...write, graceMs: uint, writeId, batch })
 /**
  * `except`: the handles of sessions to keep. `sid`: ends only the sessions with this id of an identity provider.
  * `ifKnown`: fails if no session has that `sid`, instead of ending all sessions of the subject.
@@ -159,6 +164,7 @@ export const endSubjectOptions = sparse({
   sid,
   ifKnown: flag,
   shard: uint,
+  batch,
 })
 /** `ticket` identifies the requester, and `place` is its position in the lock's queue. */
 export const lockOptions = sparse({ step: word(LOCK_STEPS), ticket: instance, pollMs: uint, place: uint })
