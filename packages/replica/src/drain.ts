@@ -8,10 +8,17 @@ import type { Links } from './peering/links.js'
 const MAX_DRAIN_MS = 1_000
 const POLL_MS = 5
 
-/** Waits until all commits are on disk and acknowledged by every peer that is not catching up. */
+/**
+ * Waits until the commits made so far are on disk, and acknowledged by every peer that is not catching up. Later ones
+ * do not count: they come from the peers, which may never stop writing.
+ */
 export const flushToPeers = async (store: RecordStore, links: Links, clock: Clock): Promise<void> => {
   const deadline = clock.monotonic() + MAX_DRAIN_MS
-  const hasUnackedCommits = () => [...links].some((link) => link.isLive && link.status.unacked > 0)
-  while ((store.pendingCommits > 0 || hasUnackedCommits()) && clock.monotonic() < deadline)
-    await sleep(clock, POLL_MS, true)
+  const last = store.committed + store.pendingCommits
+  const isFlushed = () => {
+    const laterCommits = store.committed - last
+    if (laterCommits < 0 && store.pendingCommits > 0) return false
+    return [...links].every((link) => !link.isLive || link.status.unacked <= Math.max(0, laterCommits))
+  }
+  while (!isFlushed() && clock.monotonic() < deadline) await sleep(clock, POLL_MS, true)
 }

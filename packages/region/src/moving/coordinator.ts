@@ -67,11 +67,14 @@ export class Coordinator {
     if (await isRestored(shards.storage)) reasons.push(RESTORED_REASON)
     reasons.push(...readMoveIntents(current).disagreements)
     if (!firstShard.isOpen) return
+    const isBehind = reports.some((report) => report?.isBehind)
+    // The switch would add to the wait of calls for the catch-up. But a region that is already split gives no link.
+    if (!isBehind && progress.some(({ isStarting }) => isStarting)) reasons.push('the region is catching up')
     const isReady = reasons.length === 0 && readyShards.size === shards.count
     if (target.destination.shards > shards.count) {
       const { split } = firstShard.replica.runtime.links
       split.announce(target.destination.shards, isReady)
-      if (!reports.some((report) => report?.isBehind)) reasons.push(...split.obstacles(target.destination.shards))
+      if (!isBehind) reasons.push(...split.obstacles(target.destination.shards))
     }
     if (this.#failures.isBackingOff) reasons.push(this.#failures.lastMessage!)
     const sumOf = (name: 'copied' | 'total') => progress.reduce((sum, shardProgress) => sum + shardProgress[name], 0)

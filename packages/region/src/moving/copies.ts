@@ -64,7 +64,7 @@ export class Copies {
       const copy = this.#copies.get(source)
       const { copied, total } = copy?.copier.progress ?? { copied: 0, total: source.recordCount }
       const isReady = copy?.hasCaughtUp === true && source.isOpen
-      return { shard: source.number, copied: isReady ? total : copied, total, isReady }
+      return { shard: source.number, copied: isReady ? total : copied, total, isReady, isStarting: source.isStarting }
     })
   }
 

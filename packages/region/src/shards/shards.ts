@@ -266,6 +266,7 @@ export class Shards implements ShardStates {
     const { eligible, isNonOwner } = this.#roles
     // The calls of a shard that is starting would wait for its links twice: here, and at the next owner.
     const isStarting = this.all.some((ownShard) => ownShard.isStarting)
+    if (this.#phase === 'closing' && isStarting && eligible.members.length > 1) return void this.requestStep()
     const mayGive = this.areLeasesValid() && !this.#handoverBackoff.isPaused(now) && !isStarting
     const wants = isNonOwner || this.#phase === 'closing' ? 'none' : mayGive ? 'share' : 'keep'
     const { take, give } = planHandovers(this.#states, {

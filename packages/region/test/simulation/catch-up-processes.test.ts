@@ -38,6 +38,19 @@ describe('[CATCH-4] a region of several processes that has just started', () => 
     },
   )
 
+  it('a process that closes during the wait for a link does not make calls wait twice', async () => {
+    const [first, { region }] = await openTwo(1)
+    const from = world.time.now
+    const { id } = await first.region.create({})
+    const waiting = region.get(id)
+    await world.after(500)
+    const closing = first.region.close()
+    await world.after(100)
+    await Promise.all([waiting, region.touch(id)])
+    expect(world.time.now - from).toBeLessThan(2_100)
+    await closing
+  })
+
   it('a region stays caught up during a takeover, and does not wait again for a peer that is down', async () => {
     const [first, { region }] = await openTwo(2)
     await world.after(10_000)

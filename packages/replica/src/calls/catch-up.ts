@@ -69,7 +69,7 @@ export class CatchUp {
 
   /** True in the first seconds, until the replica has caught up. Its calls may then wait for other regions. */
   get isStarting(): boolean {
-    return !this.isComplete && this.#ageMs < 2 * MAX_WAIT_MS
+    return (!this.isComplete || this.#lookupCount > 0) && this.#ageMs < 2 * MAX_WAIT_MS
   }
 
   /** The longest that a call can be delayed: it waits for a link, then the session, then its cutoffs. */

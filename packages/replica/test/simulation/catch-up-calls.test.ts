@@ -117,6 +117,19 @@ describe('[CATCH-4] calls during the catch-up after a start', () => {
     expect(await Promise.all(calls)).toEqual([{ n: 2 }, { n: 2 }, true, undefined])
   })
 
+  it('a region that closes delivers its last write, and does not wait for a peer to stop writing', async () => {
+    const { world, eu, ada, start, timed } = await afterStop(['eu', 'us', 'ap'])
+    const us = await start('us')
+    // Without their own link, `us` passes every write of `eu` on to `ap`.
+    world.regions.get('ap')!.replica!.removePeer('eu')
+    await world.time.advance(3_000)
+    for (let ms = 0; ms < 3_000; ms += 10) world.time.schedule(ms, () => void eu.create({}))
+    await world.time.advance(500)
+    const [, ms] = await timed(us.end(ada.id).then(() => us.close()))
+    expect(ms).toBeLessThan(6 * LATENCY_MS)
+    expect(await world.runUntilDone(eu.get(ada.id))).toBeUndefined()
+  })
+
   it('a region that has just started includes the sessions that it missed when it lists, counts or ends all', async () => {
     const { world, eu, start } = await afterStop()
     await world.runUntilDone(eu.create({}, { subject: 'ada' }))
