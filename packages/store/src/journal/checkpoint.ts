@@ -62,6 +62,7 @@ export class Checkpoint {
   /** Callers that wait for {@link whenWritable}. */
   #blockedWriters: (() => void)[] = []
   #checkpointedThrough: number
+  #syncedThrough: number | undefined
   /** The baseline for the journal's growth: its size without the entries that the next checkpoint will cover. */
   #baselineBytes: number
   #isClosed = false
@@ -228,7 +229,7 @@ export class Checkpoint {
     }
     if (through === this.#checkpointedThrough && !readers.isRetaining) return
     // Sync first: after a power failure, the state must not refer to commits that were lost.
-    await journal.sync()
+    await this.#syncJournal()
     await into.write(
       [
         { type: 'put', key: STATE_KEY, value: encodeState(capturedState) },
@@ -244,6 +245,14 @@ export class Checkpoint {
     this.totals.checkpoints++
   }
 
+  /** Syncs only if there are new entries. A closing store has none, and calls wait for its last checkpoint. */
+  async #syncJournal(): Promise<void> {
+    const { head } = this.#options.writer
+    if (head === this.#syncedThrough) return
+    await this.#options.journal.sync()
+    this.#syncedThrough = head
+  }
+
   /** Grows with the backlog, to 8 times `checkpointRows`, because a busy process gets to run a batch less often. */
   get #rowsPerBatch(): number {
     const { checkpointRows, maxUncheckpointedBytes } = this.#options.limits
@@ -251,7 +260,7 @@ export class Checkpoint {
   }
 
   async #writeBatch(keys: readonly SessionKey[]): Promise<void> {
-    const { journal, rows, unverified } = this.#options
+    const { rows, unverified } = this.#options
     const dirtyRows = keys.flatMap((key) => {
       const dirty = this.#dirty.get(key)
       return dirty ? [[key, dirty] as const] : []
@@ -261,7 +270,7 @@ export class Checkpoint {
       return row ? { type: 'put', key: rowKey, value: encodeRecordRow(rowKey, row) } : { type: 'del', key: rowKey }
     })
     // After a power failure, a row must not contain commits that the journal has lost.
-    await journal.sync()
+    await this.#syncJournal()
     // Save the keys of corrupt records first, because this batch may overwrite the rows that show the corruption.
     const saving = unverified.save()
     if (saving) await saving

@@ -1,7 +1,7 @@
 /** Tests when checkpoints start, and how requested and automatic checkpoints interact. */
 import { DEFAULT_LIMITS, type Journal, type Rows } from '@sojourn/core/internal'
 import { RegionWorld } from '@sojourn/sim'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
 import { WorldTime } from '../../../sim/src/machine/time.js'
 import { Checkpoint } from '../../src/journal/checkpoint.js'
@@ -100,4 +100,15 @@ it('[PROC-2] replayed commits count toward the next checkpoint, so repeated cras
     eu.start()
   }
   expect(Math.max(...replayed)).toBe(1)
+})
+
+it('[PROC-2] a checkpoint syncs the journal once if no commits arrive, however many batches it writes', async () => {
+  const { time, journal, checkpoint } = slow()
+  const sync = vi.spyOn(journal, 'sync')
+  for (let key = 0; key < 10_000; key++) checkpoint.put(key.toString(16).padStart(32, '0'), undefined)
+  const closed = checkpoint.close()
+  await time.advance(20 * MINUTE)
+  await closed
+  expect(checkpoint.totals.rows).toBe(10_000)
+  expect(sync).toHaveBeenCalledOnce()
 })
