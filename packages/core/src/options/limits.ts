@@ -25,10 +25,7 @@ export const LIMITS = {
   checkpointBytes: limit(16 * MB, 'Bytes of new journal entries that start a checkpoint'),
   checkpointRows: limit(512, 'Records in one batch of a checkpoint; under load, eight times as many'),
   maxUncheckpointedBytes: limit(64 * MB, 'Bytes of changed records waiting for a checkpoint. Beyond it: `OVERLOADED`'),
-  maxWriteBufferBytes: limit(
-    160 * MB,
-    "Bytes of LevelDB's write buffer, which grows with the rows to save disk writes",
-  ),
+  maxWriteBufferBytes: limit(32 * MB, "Bytes of LevelDB's write buffer, which grows with the rows to save disk writes"),
   maxHeldJournalBytes: limit(
     256 * MB,
     'Bytes of the journal kept for its named readers. Beyond it, the slowest reader misses entries',

@@ -22,6 +22,7 @@ interface Database extends Level<Uint8Array, Uint8Array> {
 
 const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' } as const
 const ROWS_PER_CHUNK = 1_024
+const BYTES_PER_CHUNK = 1024 * 1024
 
 /** A LevelDB log (its write-ahead file) above this size comes from a write buffer that has grown. */
 const LARGE_LOG_BYTES = 3 * MIN_BUFFER_BYTES
@@ -275,11 +276,13 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /** Yields all rows. Call it only before the first write: LevelDB's iterators can bring deleted rows back (ADR 13). */
   async *scan(): AsyncIterable<readonly Row[]> {
-    const iterator = this.#level.iterator()
+    const iterator = this.#level.iterator({ highWaterMarkBytes: BYTES_PER_CHUNK } as object)
     try {
-      for (;;) {
-        const rows = (await iterator.nextv(ROWS_PER_CHUNK)) as [Uint8Array, Uint8Array][]
-        if (rows.length === 0) break
+      let next = iterator.nextv(ROWS_PER_CHUNK)
+      for (let rows = await next; rows.length > 0; rows = await next) {
+        // LevelDB's thread reads the next chunk while the caller works on this one. A caller may stop before it.
+        next = iterator.nextv(ROWS_PER_CHUNK)
+        next.catch(() => {})
         yield rows
       }
     } catch (error) {
