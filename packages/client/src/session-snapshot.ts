@@ -191,10 +191,8 @@ const deepFreeze = (value: unknown): boolean => {
   if (typeof value !== 'object' || value === null) return true
   if (!Array.isArray(value) && !isPlainObject(value)) return false
   let isFullyFrozen = true
-  for (const key in value) {
-    const child: unknown = (value as Record<string, unknown>)[key]
+  for (const child of Array.isArray(value) ? value : Object.values(value))
     if (typeof child === 'object' && !deepFreeze(child)) isFullyFrozen = false
-  }
   Object.freeze(value)
   return isFullyFrozen
 }

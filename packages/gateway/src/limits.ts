@@ -37,7 +37,7 @@ export const CLIENT_LIMITS = {
     32 * MB,
     'Bytes of incomplete frames of all connections. Beyond it, the connection with the most is closed',
   ),
-  targetFrameBytes: limit(4 * 1024, 'Bytes of answers in one frame. A low value delivers early answers sooner'),
+  targetFrameBytes: limit(32 * 1024, 'Bytes of answers in one frame. A low value delivers early answers sooner'),
   maxBufferedBytes: limit(
     MB,
     'Bytes of answers that a client has not read. Beyond it, the server stops reading its requests',
