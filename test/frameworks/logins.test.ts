@@ -182,6 +182,23 @@ describe('store failures during a request', () => {
     expect((await sessions.get(id))?.data).toMatchObject({ views: 2, theme: 'dark' })
   })
 
+  it.each([true, false])(
+    "[WEB-5] a save whose reply is lost keeps another request's item (written: %s)",
+    async (isWritten) => {
+      let calls = 0
+      const lost = async (call: () => Promise<never>) => {
+        if (++calls > 1) return call()
+        if (isWritten) await call()
+        throw new SojournError('CONNECTION_LOST', 'the server died', { mayHaveApplied: true })
+      }
+      const { sessions, id, visit } = await opened('replace', lost, { merge: ['/cart'] })
+      await sessions.update<{ cart?: string[] }>(id, (data) => void Object.assign(data, { cart: ['theirs'] }))
+      Object.assign(visit.session, { cart: ['ours'] })
+      await expect(visit.close()).rejects.toThrow('CONNECTION_LOST')
+      expect((await sessions.get(id))?.data.cart).toContain('theirs')
+    },
+  )
+
   it('[WEB-1] an increment counts once if too few regions confirm the save', async () => {
     const unmet = async (call: () => Promise<never>) => {
       throw new SojournError('QUORUM_UNMET', 'one region', { session: await call() })

@@ -80,7 +80,7 @@ const LIMITS = {
     1024,
     'Bytes of requests sent in one frame. A low value lets the server answer early requests sooner',
   ),
-  maxFrameBytes: limit(8 * MB, 'Bytes of one frame from a server'),
+  maxFrameBytes: limit(8 * MB, 'Bytes of one frame from a server. Allow the largest session and 128 kB more'),
   maxDirect: limit(32, 'Servers to which calls go directly. Others are called through the connected one'),
 }
 

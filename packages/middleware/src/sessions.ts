@@ -50,7 +50,7 @@ interface ReplaceRequest {
   readonly isAssigned: IsAssigned
 }
 
-/** Returns the same write with each changed array treated as one value, which makes it safe to repeat. */
+/** Returns the same write with each changed array treated as one value, so that no item is inserted twice. */
 export const withAtomicArrays = ({ options, isAssigned }: ReplaceRequest, next: Data): ReplaceRequest => ({
   options: { ...options, atomic: [...(options.atomic ?? []), ...changedArrays(options.base, next, '')] },
   isAssigned,
@@ -66,8 +66,8 @@ const changedArrays = (before: unknown, after: unknown, path: string): string[] 
 }
 
 /**
- * Writes the differences between `base` and `next`. If the response is lost, it retries, with each changed array as one
- * value. A write with a counter increment fails instead, because a retry could count it twice.
+ * Writes the differences between `base` and `next`. If the response is lost, it retries, unless the write changes a
+ * counter or an array: that could count or insert twice, and a whole array would overwrite other requests' items.
  */
 export const replaceSession = (
   sessions: ResilientSessions,
@@ -75,21 +75,23 @@ export const replaceSession = (
   next: Data,
   write: ReplaceRequest,
 ): MaybePromise<Session> => {
-  const replace = ({ options, isAssigned }: ReplaceRequest): MaybePromise<Session> => {
+  const { options, isAssigned } = write
+  const replace = (): MaybePromise<Session> => {
     if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
     // A remote store cannot compare object references, so tell it what was replaced, and where array items came from.
     const { assigned, origins } = traceLineage(options.base, next, '', isAssigned, { assigned: [], origins: [] })
     return sessions.replace(id, next, { ...options, assigned, ...{ [ORIGINS]: new Map(origins) } })
   }
-  const result = replace(write)
+  const result = replace()
   if (!types.isPromise(result)) return result
   return result.catch((error: unknown) => {
-    if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, write)) throw error
-    return replace(withAtomicArrays(write, next))
+    if (!isSojournError(error, 'CONNECTION_LOST') || !isRepeatable(next, write)) throw error
+    return replace()
   })
 }
 
-const hasIncrement = (next: Data, { options: { base, counters } }: ReplaceRequest): boolean =>
-  diff(base, next, { maxDepth: Number.POSITIVE_INFINITY, counters: pointerSet(counters) }).some(
-    ({ kind }) => kind === 'increment',
+const isRepeatable = (next: Data, { options: { base, counters } }: ReplaceRequest): boolean =>
+  changedArrays(base, next, '').length === 0 &&
+  diff(base, next, { maxDepth: Number.POSITIVE_INFINITY, counters: pointerSet(counters) }).every(
+    ({ kind }) => kind !== 'increment',
   )

@@ -76,7 +76,7 @@ describe('the calls of a client', () => {
       }
     }
     const client = await opened.connect({ url, ports: { dial }, connection: { heartbeat: '1m', timeout: '2m' } })
-    const { id } = await client.create({ user: 'ada', text: 'x'.repeat(200) })
+    const { id } = await client.create({ user: 'ada', text: 'x'.repeat(2_000) })
     sent.length = 0
     heard.length = 0
     await Promise.all(Array.from({ length: 64 }, () => client.get(id)))
@@ -85,10 +85,10 @@ describe('the calls of a client', () => {
     for (const bytes of sent.slice(0, -1)) expect(bytes).toBeGreaterThanOrEqual(1_024)
     for (const [frames, target] of [
       [sent, 1_024],
-      [heard, 4_096],
+      [heard, 32_768],
     ] as const) {
       expect(frames.length).toBeGreaterThan(1)
-      for (const bytes of frames) expect(bytes).toBeLessThan(target + 300)
+      for (const bytes of frames) expect(bytes).toBeLessThan(target + (frames === sent ? 300 : 2_100))
     }
   })
 
