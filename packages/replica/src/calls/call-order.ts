@@ -63,6 +63,8 @@ export class CallOrder {
   /** The logins in progress. The store may not list their sessions under their subjects yet. */
   readonly pendingLogins = new Set<PendingLogin>()
   #isEndingEarly = false
+  /** The commit of the call that is starting, if it must first read its record. */
+  #lateCommit: Promise<unknown> | undefined
   /** Resolves when all earlier `endAll` calls are complete. */
   #endAllsDone: Promise<unknown> = Promise.resolve()
 
@@ -70,10 +72,20 @@ export class CallOrder {
   runInOrder<T>(key: string, call: () => MaybePromise<T>): MaybePromise<T> {
     const earlier = this.#earlierEffect(key)
     if (earlier === undefined) return call()
-    // The result is wrapped, so that the next call waits for this one to start, not to finish.
-    const started = earlier.then(() => ({ answer: call() }))
-    this.blockUntil(key, started)
+    // The result is wrapped, so that the next call waits for this one to take effect, not to finish.
+    const started = earlier.then(() => {
+      this.#lateCommit = undefined
+      return { answer: call(), lateCommit: this.#lateCommit }
+    })
+    const effect = started.then(({ lateCommit }) => lateCommit)
+    this.blockUntil(key, effect)
     return started.then(({ answer }) => answer)
+  }
+
+  /** Makes later calls wait for a write that must first read its record, also those that are already waiting. */
+  blockUntilCommitted(key: string, commit: Promise<unknown>): void {
+    this.#lateCommit = commit
+    this.blockUntil(key, commit)
   }
 
   /**

@@ -105,7 +105,7 @@ export class Commits {
         },
         { checkSize: this.#checkSize, writeId, bookmark: id },
       )
-      if (committed instanceof Promise) this.order.blockUntil(id.key, committed)
+      if (committed instanceof Promise) this.order.blockUntilCommitted(id.key, committed)
       return committed
     }
     return this.commitAndWait(options, () => this.#withHealing(id.key, commit), toResult)

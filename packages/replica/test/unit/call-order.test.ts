@@ -22,3 +22,16 @@ it('[NET-16] endAll creates no promise per session when it ends 10,000 sessions,
   await new Promise((resolve) => setImmediate(resolve))
   expect(order.runInOrder('7', () => 'at once')).toBe('at once')
 })
+
+it('[NET-16] a read that waits behind a write also waits while that write reads its record', async () => {
+  const order = new CallOrder()
+  const log: string[] = []
+  order.blockUntil('key', Promise.resolve())
+  const write = order.runInOrder('key', () => {
+    const commit = new Promise((resolve) => setImmediate(resolve)).then(() => log.push('write'))
+    order.blockUntilCommitted('key', commit)
+    return commit
+  })
+  await Promise.all([write, order.runInOrder('key', () => log.push('read'))])
+  expect(log).toEqual(['write', 'read'])
+})
