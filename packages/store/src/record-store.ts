@@ -70,7 +70,7 @@ export class RecordStore {
   /** The latest commits, for links to peers. */
   readonly tail: JournalTail
   readonly notes: StoreParts<PendingCommit>['notes']
-  readonly writeIds: Pick<StoreParts<PendingCommit>['writeIds'], 'has'>
+  readonly writeIds: Pick<StoreParts<PendingCommit>['writeIds'], 'has' | 'markIncomplete'>
   readonly unverified: StoreParts<PendingCommit>['unverified']
   readonly format: StoreParts<PendingCommit>['format']
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>

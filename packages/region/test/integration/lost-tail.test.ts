@@ -1,5 +1,6 @@
 /** A region whose database has failed over to a standby that lacked the last acknowledged writes. */
 import type { Limits } from '@sojourn/core'
+import { WRITE_ID } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { codeOf } from '../../../../test/support/refusal.js'
 import { openRegions } from '../../../../test/support/regions/region.js'
@@ -49,3 +50,23 @@ it.each<[string, Partial<Limits>]>([
     }
   },
 )
+
+it('[PROC-6] a repeated write is not applied again if a peer has brought it back after a failover', async () => {
+  const storage = new Database()
+  await using regions = await openRegions(['eu', 'us'], { each: { eu: { ports: { storage } } } })
+  const { id } = await regions.eu.create({ n: 0 })
+  await regions.settled()
+  const increment = (isRepeated: boolean) => {
+    const options: object = { [WRITE_ID]: { caller: '1'.repeat(16), number: 1, settled: 1, isRepeated } }
+    return regions.eu.increment(id, '/n', 1, options)
+  }
+  const before = storage.state
+  await increment(false)
+  await regions.settled()
+  storage.failOver(before)
+  expect(await codeOf(regions.eu.update(id, { lost: 1 }))).toMatchObject({ code: 'STORE_FENCED' })
+  await regions.reopen('eu')
+  await regions.settled()
+  await expect(increment(true)).rejects.toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
+  expect((await regions.eu.get(id))?.data).toEqual({ n: 1 })
+})

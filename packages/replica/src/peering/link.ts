@@ -4,7 +4,14 @@
  * messages. The *head* of a feed is its last sequence, and a *vector* says how far a region has each feed.
  */
 import type { Connection, FeedId, Timer } from '@sojourn/core/internal'
-import { andThen, isSojournError, resumeFrom, SojournError } from '@sojourn/core/internal'
+import {
+  andThen,
+  heldThrough,
+  isSojournError,
+  resumeFrom,
+  SojournError,
+  type VectorEntry,
+} from '@sojourn/core/internal'
 import {
   type Acks,
   type Agreement,
@@ -99,8 +106,7 @@ export class Link {
       },
       onError: (error) => this.#fail(error),
     })
-    const peerVector = new Map(hello.vector.map(({ feed, through }) => [feed, through]))
-    this.#peerResumeSequence = resumeFrom(peerVector, store.actor, store.lineage)
+    this.#peerResumeSequence = this.#compareWithOwnFeed(hello.vector)
     this.#outbound = new Outbound({
       frameCache: host.frameCache,
       connection,
@@ -116,6 +122,15 @@ export class Link {
       onStateChange: (state) => host.onStateChange(this, state),
       onError: (error) => host.onError(error),
     })
+  }
+
+  /** Returns the sequence through which the peer has this store's feed, and notices commits that the store has lost. */
+  #compareWithOwnFeed(vector: readonly VectorEntry[]): number {
+    const { actor, lineage, writeIds } = this.#host.store
+    const peerVector = new Map(vector.map(({ feed, through }) => [feed, through]))
+    // After a failover, the peer sends the lost commits back, but not the ids of their writes.
+    if (lineage.some(({ feed, through }) => heldThrough(peerVector, feed) > through)) writeIds.markIncomplete()
+    return resumeFrom(peerVector, actor, lineage)
   }
 
   get status() {

@@ -49,7 +49,7 @@ export class WriteIds {
     return this.#clock.monotonic() < this.#incompleteUntil
   }
 
-  /** Records that ids may be missing: the journal is damaged, or a version without write ids made a checkpoint. */
+  /** Records that ids may be missing: the journal has lost entries, or a version without them made a checkpoint. */
   markIncomplete(): void {
     this.#incompleteUntil = this.#clock.monotonic() + INCOMPLETE_MS
   }
