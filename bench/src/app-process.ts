@@ -5,19 +5,14 @@ import type { Region, RegionOptions } from '@sojourn/region'
 import express, { type Request, type RequestHandler } from 'express'
 import expressSession, { type Store } from 'express-session'
 import { answerCalls } from './child.js'
-import { type SessionData, sessionData } from './session-data.js'
+import { cartLine, type SessionData, SIZES, type Size, sessionData } from './session-data.js'
 import { until } from './until.js'
 
 export type AppStore =
   | { readonly kind: 'session()' | 'SojournStore'; readonly options: RegionOptions }
   | { readonly kind: 'server'; readonly url: string; readonly token: string }
-  /** With `replicaPort`, sessions are read there. With `isTuned`, Express is sped up as Sojourn does it (ADR 60). */
-  | {
-      readonly kind: 'redis'
-      readonly port: number
-      readonly replicaPort?: number | undefined
-      readonly isTuned?: true
-    }
+  /** With `replicaPort`, sessions are read there. */
+  | { readonly kind: 'redis'; readonly port: number; readonly replicaPort?: number | undefined }
 
 let region: Region | undefined
 
@@ -31,6 +26,7 @@ const redisStore = async (port: number) => {
   return new RedisStore({ client: await client.connect() })
 }
 
+/** Speeds Express up as `session()` does (ADR 60), so that no store has that advantage. */
 const tuned = async (middleware: RequestHandler): Promise<RequestHandler> => {
   // The package does not export it.
   const module = new URL('../../packages/express/dist/dictionary-mode.js', import.meta.url)
@@ -49,7 +45,7 @@ const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
       const replica = await redisStore(store.replicaPort)
       primary.get = replica.get.bind(replica)
     }
-    return store.isTuned ? tuned(behindExpressSession(primary)) : behindExpressSession(primary)
+    return behindExpressSession(primary)
   }
   const { session, SojournStore } = await import('@sojourn/express')
   if (store.kind === 'server') {
@@ -63,12 +59,21 @@ const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
 
 const dataOf = (req: Request) => req.session as Partial<SessionData>
 
+let addedLines = 0
+
+/** Adds a line to a cart of even length. The next call changes that line, and the third removes it. */
+const editOneLine = (lines: ReturnType<typeof cartLine>[]): void => {
+  if (lines.length % 2 === 0) lines.push(cartLine(1_000 + addedLines++))
+  else if (lines.at(-1)!.quantity === 1) lines.at(-1)!.quantity++
+  else lines.pop()
+}
+
 const methods = {
   /** Returns the port. */
   async open(store: AppStore): Promise<number> {
     // Otherwise, Express logs each request that fails in a region that is cut off.
     const app = express().set('env', 'test')
-    app.use(await middlewareOf(store))
+    app.use(await tuned(await middlewareOf(store)))
     app.get('/', (req, res) => {
       dataOf(req).views = (dataOf(req).views ?? 0) + 1
       res.json({ views: dataOf(req).views })
@@ -78,9 +83,14 @@ const methods = {
       if (views === undefined) res.sendStatus(401)
       else res.json({ views })
     })
+    app.get('/line', (req, res) => {
+      editOneLine((req.session as unknown as (typeof SIZES)['cart of 10']).lines)
+      res.json({ views: dataOf(req).views })
+    })
     let logins = 0
     app.get('/login', (req, res) => {
-      res.json({ views: Object.assign(req.session, sessionData(logins++)).views })
+      const more = structuredClone(SIZES[req.query.size as Size])
+      res.json({ views: Object.assign(req.session, sessionData(logins++), more).views })
     })
     const server = app.listen(0, '127.0.0.1')
     // Connections stay open while other contenders have their turn.

@@ -3,6 +3,9 @@ import type { AppMethods, AppStore } from './app-process.js'
 import { Browser, browse, flawless, type Load } from './browser.js'
 import { Child } from './child.js'
 import { CALLERS, type Run } from './plan.js'
+import { CONTROL } from './results.js'
+import { RedisServer } from './servers.js'
+import type { Size } from './session-data.js'
 import { type ByColumn, type Contender, eachColumn, type Measured, mapColumns, takeTurns } from './turns.js'
 
 export interface Worker {
@@ -19,12 +22,18 @@ export const startWorker = async (run: Run, store: AppStore): Promise<Worker> =>
 }
 
 /** Logs in users, each at one of the ports. */
-export const logIn = (run: Run, count: number, ports: readonly number[], timeoutMs = 30_000): Promise<Browser[]> =>
+export const logIn = (
+  run: Run,
+  count: number,
+  ports: readonly number[],
+  timeoutMs = 30_000,
+  size?: Size,
+): Promise<Browser[]> =>
   Promise.all(
     Array.from({ length: count }, async (_, number) => {
       const browser = new Browser(number, timeoutMs)
       run.defer(() => browser.close())
-      await browser.logIn(browser.nextOf(ports))
+      await browser.logIn(browser.nextOf(ports), size)
       return browser
     }),
   )
@@ -35,7 +44,8 @@ const LOADS = {
   'a fifth writes': { users: CALLERS, writes: 0.2 },
   writes: { users: CALLERS, writes: 1 },
   'writes of one user': { users: 1, writes: 1 },
-}
+  'edits of one line': { users: CALLERS, writes: 1, write: 'editCart' },
+} as const
 
 export type LoadName = keyof typeof LOADS
 
@@ -58,13 +68,19 @@ export class App {
   async growTo(workers: number): Promise<void> {
     const warmUpMs = this.#run.plan.warmUpMs * (1 + workers - this.workers.length)
     while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store))
-    if (this.#browsers.length === 0) this.#browsers = await logIn(this.#run, CALLERS, this.load('reads').ports)
+    if (this.#browsers.length === 0) await this.logIn('cart of 10')
     flawless(await browse({ ...this.load('writes'), writes: 0.5 }, warmUpMs))
   }
 
+  /** Replaces the users by new ones, whose sessions have this size. */
+  async logIn(size: Size): Promise<void> {
+    for (const browser of this.#browsers) browser.close()
+    this.#browsers = await logIn(this.#run, CALLERS, this.load('reads').ports, undefined, size)
+  }
+
   load(name: LoadName): Load {
-    const { users, writes } = LOADS[name]
-    return { browsers: this.#browsers.slice(0, users), ports: this.workers.map(({ port }) => port), writes }
+    const { users, ...load } = LOADS[name]
+    return { browsers: this.#browsers.slice(0, users), ports: this.workers.map(({ port }) => port), ...load }
   }
 
   contender(name: LoadName): Contender {
@@ -76,6 +92,15 @@ export class App {
       },
     }
   }
+}
+
+/** Returns the app on Redis, and its control: the same once more, with its own server. Empty without Redis. */
+export const redisApps = async (run: Run, column: string): Promise<ByColumn<App>> => {
+  const start = async () => {
+    const redis = await RedisServer.start(run)
+    return new App(run, { kind: 'redis', port: redis.port }, redis)
+  }
+  return run.hasRedis ? { [column]: await start(), [CONTROL]: await start() } : {}
 }
 
 /** Brings all apps to a number of workers, and measures a row for each load. */

@@ -13,13 +13,15 @@ export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they ar
 
   --only NAMES   some suites, with commas: ${SUITE_NAMES.join(', ')}
   --quick        few sessions and short rounds, to see that everything works
-  --save         keep each suite's result in bench/results, and show it in the READMEs
+  --save         keep each suite's result in bench/results, and show it in the READMEs. Needs the active LTS of Node.js
   --beside DIR   also measure the CPU time of another checkout, which must be built (suite process)
   --profile DIR  show where the CPU time of each rate goes, and write the profiles there
   --patience S   seconds to wait before a suite until the machine is idle (5; with --quick 0)
   --json FILE    the file for the results of this run (bench/results/latest.json)
   --dir DIR      where stores are created and removed (the temporary directory)
 `
+
+const ACTIVE_LTS = 26
 
 /** Former suites, by the suite that has their rows now. */
 const FORMER: { readonly [suite in SuiteName]?: readonly string[] } = {
@@ -68,6 +70,8 @@ export const readArguments = (args: readonly string[], warn: (text: string) => v
   if (!existsSync(values.dir)) throw new Error(`--dir: ${values.dir} does not exist`)
   if (values.save && values.profile !== undefined)
     throw new Error('--save: profiling distorts figures. Leave out --profile')
+  if (values.save && Number.parseInt(process.versions.node, 10) !== ACTIVE_LTS)
+    throw new Error(`--save: this is Node.js ${process.versions.node}. The pages show the active LTS, ${ACTIVE_LTS}`)
   return {
     suites: [...new Set(names.map((name) => suiteOf(name, warn)))],
     plan: values.quick ? QUICK : FULL,

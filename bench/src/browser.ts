@@ -4,6 +4,7 @@
  */
 import { connect, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Size } from './session-data.js'
 
 /** A connection that stays open, with one request at a time. */
 class Connection {
@@ -87,13 +88,18 @@ export class Browser {
     this.#cookieHeader = `Cookie: ${[...this.#cookies].map((pair) => pair.join('=')).join('; ')}\r\n`
   }
 
-  async logIn(port: number): Promise<void> {
-    this.#views = await this.#viewsAt(port, '/login')
+  async logIn(port: number, size: Size = 'cart of 10'): Promise<void> {
+    this.#views = await this.#viewsAt(port, `/login?size=${encodeURIComponent(size)}`)
   }
 
   /** Reads the session. False if the answer does not show the latest write. */
   async read(port: number): Promise<boolean> {
     return (await this.#viewsAt(port, '/read')) === this.#views
+  }
+
+  /** Edits one line of the cart. False if the answer does not show the latest count of views. */
+  async editCart(port: number): Promise<boolean> {
+    return (await this.#viewsAt(port, '/line')) === this.#views
   }
 
   /** Reads the session and counts a view. False if that did not build on the latest write. */
@@ -118,6 +124,8 @@ export interface Load {
   readonly ports: readonly number[]
   /** The share of the requests that write. */
   readonly writes: number
+  /** Default: `write`, which counts a view. */
+  readonly write?: 'write' | 'editCart'
   /** A user waits for a random time up to this before each request. Default: no pause. */
   readonly maxPauseMs?: number
 }
@@ -136,7 +144,10 @@ export interface Traffic {
 const RETRY_MS = 100
 
 /** Lets each user send one request after the other, and begin none after the time is up. */
-export const browse = async ({ browsers, ports, writes, maxPauseMs }: Load, ms: number): Promise<Traffic> => {
+export const browse = async (
+  { browsers, ports, writes, write = 'write', maxPauseMs }: Load,
+  ms: number,
+): Promise<Traffic> => {
   const start = performance.now()
   const latencies: number[] = []
   const failures: string[] = []
@@ -147,7 +158,7 @@ export const browse = async ({ browsers, ports, writes, maxPauseMs }: Load, ms: 
       const port = browser.nextOf(ports)
       const sentAt = performance.now()
       try {
-        if (!(await (Math.random() < writes ? browser.write(port) : browser.read(port)))) stale++
+        if (!(await (Math.random() < writes ? browser[write](port) : browser.read(port)))) stale++
         latencies.push(performance.now() - sentAt)
       } catch (error) {
         failures.push((error as Error).message)

@@ -6,17 +6,19 @@ import { type Arguments, HELP, readArguments } from './arguments.js'
 import { awaitIdle, BUSY_SHARE, commitOf, ROOT, thisMachine } from './machine.js'
 import { showOrigin, showResult, writePages } from './pages.js'
 import type { Run } from './plan.js'
-import { type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
+import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
 import { database } from './suites/database.js'
 import { million } from './suites/million.js'
 import { oneProcess } from './suites/process.js'
 import { regions } from './suites/regions.js'
 import { server } from './suites/server.js'
+import { sizes } from './suites/sizes.js'
 import { workers } from './suites/workers.js'
 import { showTargets } from './targets.js'
 
 const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   process: oneProcess,
+  sizes,
   workers,
   server,
   database,
@@ -88,7 +90,10 @@ const runSuites = async (given: Arguments): Promise<boolean> => {
       results.push(result)
       print(showResult(result))
       writeResults(given.json, results)
+      const noisy = noisyRows(result).join(', ')
+      if (noisy) say(`${suite}: two copies of one contender differ by more than a tenth: ${noisy}`)
       if (given.isSaved) {
+        if (noisy) throw new Error('it was too noisy to be saved. Run it again on a quiet machine')
         writeResults(savedFile(suite), result)
         writePages()
       }

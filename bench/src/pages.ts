@@ -43,6 +43,7 @@ type Headline = readonly [name: string, suite: SuiteName, row: string, unit: Row
 const HEADLINES: readonly Headline[] = [
   ['one process, reads', 'process', 'Express: reads', '/s'],
   ['one process, writes', 'process', 'Express: writes', '/s'],
+  ['one process, edits of the cart', 'process', 'Express: edits of one line', '/s'],
   ['two workers, reads', 'workers', 'two workers: reads', '/s'],
   ['two workers, writes', 'workers', 'two workers: writes', '/s'],
   ['median write in a region 80 ms from Redis', 'regions', 'second region: median', 'ms'],
@@ -64,7 +65,7 @@ const showHeadlines = (results: readonly Result[]): string => {
   ])
   const first = resultOf('process')
   const command = `npm run bench${quickFlag(first) && ' -- --quick'}`
-  const opening = `The app above on ${first.machine.cores} cores, beside express-session with Redis (\`${command}\`):`
+  const opening = `The app above, with tokens and a cart of ten in each session, on ${first.machine.cores} cores and Node.js ${Number.parseInt(first.machine.node, 10)}, beside express-session with Redis (\`${command}\`):`
   return `${opening}\n\n${markdown([['', 'Sojourn', 'Redis'], ...lines])}`
 }
 

@@ -3,6 +3,8 @@ export interface Plan {
   readonly name: 'full' | 'quick'
   /** The rounds that each contender gets for a row. Their median is the result. */
   readonly rounds: number
+  /** The most rounds for a row that stays noisy. */
+  readonly maxRounds: number
   /** A round of calls to an API, and one of requests to an app. */
   readonly apiRoundMs: number
   readonly appRoundMs: number
@@ -21,16 +23,17 @@ export interface Plan {
   readonly stopMs: number
 }
 
-/** About nine minutes on two cores. */
+/** About twenty minutes on two cores. */
 export const FULL: Plan = {
   name: 'full',
-  rounds: 5,
-  apiRoundMs: 400,
-  appRoundMs: 500,
+  rounds: 15,
+  maxRounds: 60,
+  apiRoundMs: 150,
+  appRoundMs: 200,
   warmUpMs: 2_000,
   sessions: 20_000,
   manySessions: 1_000_000,
-  fullLogBytes: 100e6,
+  fullLogBytes: 20e6,
   limits: {},
   sampleMs: 4_000,
   stopMs: 1_000,
@@ -40,6 +43,7 @@ export const FULL: Plan = {
 export const QUICK: Plan = {
   name: 'quick',
   rounds: 1,
+  maxRounds: 1,
   apiRoundMs: 50,
   appRoundMs: 80,
   warmUpMs: 100,

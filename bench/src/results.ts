@@ -4,7 +4,7 @@ import type { Machine } from './machine.js'
 import type { Plan } from './plan.js'
 
 /** The suites, in the order of their tables. */
-export const SUITE_NAMES = ['process', 'workers', 'server', 'database', 'regions', 'million'] as const
+export const SUITE_NAMES = ['process', 'sizes', 'workers', 'server', 'database', 'regions', 'million'] as const
 export type SuiteName = (typeof SUITE_NAMES)[number]
 
 /** Figures by the title of their column. A contender that did not run has none. */
@@ -14,7 +14,7 @@ export interface Row {
   readonly name: string
   readonly unit: '/s' | 'ms' | 'B' | '%'
   readonly values: Values
-  /** The rates of the single rounds, which show the noise. */
+  /** The figures of the single rounds, from which the ratios follow. */
   readonly rounds?: { readonly [column: string]: readonly number[] }
 }
 
@@ -26,6 +26,9 @@ export interface Table {
 
 /** The figures of the checkout that `--beside` names. Only targets use them; no table has this column. */
 export const BESIDE = 'beside'
+
+/** The figures of a second copy of the first column. Their ratio shows the noise; no table has this column. */
+export const CONTROL = 'control'
 
 export interface Result extends Table {
   readonly suite: SuiteName
@@ -44,13 +47,47 @@ export interface Result extends Table {
 export const figureOf = ({ rows }: Table, row: string, column: string): number | undefined =>
   rows.find(({ name }) => name === row)?.values[column]
 
+/** @param share 0.5 for the median */
+export const quantile = (values: readonly number[], share: number): number | undefined =>
+  values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(values.length * share))]
+
+export interface Ratio {
+  readonly value: number
+  /** The middle half of the rounds. Undefined for a figure without rounds. */
+  readonly range?: readonly [number, number]
+}
+
+/** Compares two columns round by round, which cancels the drift of the machine. Undefined if one has no figure. */
+export const ratioOf = ({ unit, values, rounds }: Row, column: string, to: string): Ratio | undefined => {
+  if (!values[column] || !values[to]) return undefined
+  const ratios = rounds?.[column]?.map((figure, round) => figure / rounds[to]![round]!)
+  if (ratios === undefined) return { value: values[column] / values[to] }
+  // A median of CPU times would leave out rare background work, such as checkpoints.
+  const value = unit === '/s' ? quantile(ratios, 0.5)! : values[column] / values[to]
+  return { value, range: [quantile(ratios, 0.25)!, quantile(ratios, 0.75)!] }
+}
+
+const MAX_CONTROL_ERROR = 0.1
+
+/** Names the rows in which the first column differs from its own copy by more than a tenth. */
+export const noisyRows = ({ columns, rows }: Table): string[] =>
+  rows.flatMap((row) => {
+    const { value = 1 } = ratioOf(row, CONTROL, columns[0]!) ?? {}
+    return Math.abs(value - 1) > MAX_CONTROL_ERROR ? `${row.name} (${value.toFixed(2)}×)` : []
+  })
+
+const LIST_OF_NUMBERS = /\[[\s\d.,e-]+\]/g
+
 /** Writes results as JSON, without digits that no measurement has. */
 export const writeResults = (path: string | URL, results: Result | readonly Result[]): void => {
   const short = (_: string, value: unknown) => {
     if (typeof value !== 'number') return value
-    return Number.isFinite(value) ? Number(value.toPrecision(5)) : undefined
+    return Number.isFinite(value) ? Number(value.toPrecision(4)) : undefined
   }
-  writeFileSync(path, `${JSON.stringify(results, short, 2)}\n`)
+  writeFileSync(
+    path,
+    `${JSON.stringify(results, short, 2).replace(LIST_OF_NUMBERS, (list) => list.replace(/\s/g, ''))}\n`,
+  )
 }
 
 export const savedFile = (suite: SuiteName): URL => new URL(`../results/${suite}.json`, import.meta.url)

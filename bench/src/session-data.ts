@@ -14,6 +14,31 @@ export const sessionData = (number: number) => ({
 
 export type SessionData = ReturnType<typeof sessionData>
 
+export const cartLine = (number: number) => ({
+  sku: `sku-${number}`,
+  name: `Product number ${number}`,
+  price: 1_999 + number,
+  quantity: 1,
+  options: { size: 'M' },
+})
+
+/** 3.4 kB of tokens from an identity provider, and a cart. */
+const shopper = (lines: number) => ({
+  tokens: { access: 'a'.repeat(1_500), id: 'i'.repeat(1_200), refresh: 'r'.repeat(700) },
+  lines: Array.from({ length: lines }, (_, number) => cartLine(number)),
+})
+
+/** What the sessions of an app have besides {@link sessionData}. */
+export const SIZES = {
+  '165 bytes': {},
+  'cart of 10': shopper(10),
+  'cart of 50': shopper(50),
+  'cart of 200': shopper(200),
+  'list of 2,000': { seen: Array.from({ length: 2_000 }, (_, number) => number) },
+}
+
+export type Size = keyof typeof SIZES
+
 export const SESSION_BYTES = JSON.stringify(sessionData(0)).length
 
 /** As long as an id that a store chooses. */

@@ -1,7 +1,8 @@
 /** Shows figures as Markdown tables, which also line up in a terminal. */
-import type { Row, Table } from './results.js'
+import { type Ratio, type Row, ratioOf, type Table } from './results.js'
 
-const digits = (value: number, most = 3): string => value.toLocaleString('en-US', { maximumSignificantDigits: most })
+/** No measurement here is good for more than two digits. */
+const digits = (value: number): string => value.toLocaleString('en-US', { maximumSignificantDigits: 2 })
 
 export const showFigure = (value: number | undefined, unit: Row['unit']): string => {
   if (value === undefined || !Number.isFinite(value)) return '–'
@@ -9,17 +10,20 @@ export const showFigure = (value: number | undefined, unit: Row['unit']): string
     case '/s':
       return `${digits(value)}/s`
     case '%':
-      return `${digits(value, value < 10 ? 2 : 3)} %`
+      return `${digits(value)} %`
     case 'ms':
       if (value > 0 && value < 0.2) return `${digits(value * 1e3)} µs`
-      return value < 1e3 ? `${digits(value, value < 100 ? 2 : 3)} ms` : `${digits(value / 1e3, 2)} s`
+      return value < 1e3 ? `${digits(value)} ms` : `${digits(value / 1e3)} s`
     case 'B':
-      if (value < 1e3) return `${Math.round(value)} B`
-      return value < 1e6 ? `${digits(value / 1e3, 2)} kB` : `${digits(value / 1e6)} MB`
+      if (value < 1e3) return `${digits(value)} B`
+      return value < 1e6 ? `${digits(value / 1e3)} kB` : `${digits(value / 1e6)} MB`
   }
 }
 
-export const showRatio = (ratio: number): string => `${ratio < 10 ? ratio.toFixed(2) : digits(ratio)}×`
+export const showRatio = (ratio: number): string => `${digits(ratio)}×`
+
+export const showRange = ({ value, range }: Ratio): string =>
+  showRatio(value) + (range ? `, ${range.map(digits).join('–')}` : '')
 
 /** The first line is the header. Only the first column is aligned to the left. */
 export const markdown = (lines: readonly (readonly string[])[]): string => {
@@ -29,16 +33,15 @@ export const markdown = (lines: readonly (readonly string[])[]): string => {
   return [lines[0]!, rule, ...lines.slice(1)].map((cells) => `| ${cells.map(padded).join(' | ')} |`).join('\n')
 }
 
-/** A rate is followed by its ratio to that of the first column. */
+/** A rate, or another figure with rounds, is followed by its ratio to the first column. */
 export const showTable = ({ columns, rows }: Table): string =>
   markdown([
     ['', ...columns],
-    ...rows.map(({ name, unit, values }) => {
-      const base = unit === '/s' ? values[columns[0]!] : undefined
+    ...rows.map((row) => {
       const cells = columns.map((column, index) => {
-        const value = values[column]
-        return showFigure(value, unit) + (index > 0 && base && value ? ` (${showRatio(value / base)})` : '')
+        const ratio = index > 0 && (row.unit === '/s' || row.rounds) && ratioOf(row, column, columns[0]!)
+        return showFigure(row.values[column], row.unit) + (ratio ? ` (${showRange(ratio)})` : '')
       })
-      return [name, ...cells]
+      return [row.name, ...cells]
     }),
   ])

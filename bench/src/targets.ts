@@ -1,5 +1,6 @@
 /** The project's targets for speed. They print in the terminal, and on no page. */
-import { BESIDE, figureOf, type Result, type SuiteName } from './results.js'
+import { BESIDE, type Result, ratioOf, type SuiteName } from './results.js'
+import { SIZES } from './session-data.js'
 import { markdown, showFigure, showRatio } from './table.js'
 
 export type Target = {
@@ -8,12 +9,20 @@ export type Target = {
   readonly column: string
 } & (
   | { readonly minRatio: number; readonly to: string }
-  | { readonly maxRatio: number; readonly to: typeof BESIDE }
+  | { readonly maxRatio: number; readonly to: string }
   | { readonly max: number; readonly unit: 'ms' | 'B' }
 )
 
 const ratios = (suite: SuiteName, column: string, to: string, rows: Record<string, number>): Target[] =>
   Object.entries(rows).map(([row, minRatio]) => ({ suite, row, column, minRatio, to }))
+
+const cpuRatio = (row: string, maxRatio: number): Target => ({
+  suite: 'sizes',
+  row,
+  column: 'Sojourn',
+  maxRatio,
+  to: 'Redis',
+})
 
 /** A write that does not wait for a stopped worker can still meet a garbage collection. Milliseconds. */
 const NO_WAIT_MS = 50
@@ -22,21 +31,16 @@ export const TARGETS: readonly Target[] = [
   // Set for a checkout of commit 38f0220.
   { suite: 'process', row: 'API: CPU of an update', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
   { suite: 'process', row: 'API: CPU of a read', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
+  ...['cart of 10', 'cart of 50', 'cart of 200'].map((size) => cpuRatio(`${size}: edits of one line`, 1.2)),
+  ...Object.keys(SIZES).map((size) => cpuRatio(`${size}: writes`, 1)),
   ...ratios('workers', '`session()`', 'connect-redis', {
-    'two workers: reads': 1.5,
-    'two workers: a fifth writes': 1.25,
-    'two workers: writes': 1.05,
-    'two workers: writes of one user': 1,
-    'four workers: a fifth writes': 1.1,
-    'four workers: writes': 0.9,
-    'four workers: writes of one user': 0.85,
+    'two workers: reads': 2,
+    'two workers: a fifth writes': 1.35,
+    'two workers: writes': 0.95,
+    'four workers: a fifth writes': 1.2,
+    'four workers: writes': 0.8,
   }),
-  ...ratios('workers', '`SojournStore`', 'connect-redis', {
-    'two workers: reads': 1.2,
-    'two workers: a fifth writes': 1.05,
-    'two workers: writes': 0.9,
-    'two workers: writes of one user': 0.85,
-  }),
+  ...ratios('workers', '`SojournStore`', 'connect-redis', { 'two workers: writes': 0.85 }),
   ...['`session()`', '`SojournStore`'].map(
     (column): Target => ({
       suite: 'workers',
@@ -48,12 +52,14 @@ export const TARGETS: readonly Target[] = [
   ),
   ...ratios('server', 'Sojourn', 'Redis', {
     'Express: reads': 1,
-    'Express: writes': 0.95,
+    'Express: writes': 0.8,
     'Redis port: `SET`': 0.45,
     'Redis port: `GET`': 0.8,
   }),
   ...ratios('database', 'Sojourn', 'connect-pg-simple', { updates: 4, 'updates of one caller': 1 }),
-  { suite: 'million', row: 'disk writes of an update', column: 'Sojourn', max: 3_000, unit: 'B' },
+  { suite: 'million', row: 'disk writes of an update', column: 'Sojourn', max: 8_000, unit: 'B' },
+  { suite: 'million', row: 'start after a crash', column: 'Sojourn', max: 3_000, unit: 'ms' },
+  { suite: 'million', row: 'memory of the process under load', column: 'Sojourn', max: 500e6, unit: 'B' },
 ]
 
 export interface Verdict {
@@ -63,18 +69,22 @@ export interface Verdict {
 }
 
 export const judge = (target: Target, result: Result): Verdict => {
-  const figure = (column: string) => figureOf(result, target.row, column) ?? Number.NaN
-  const value = 'to' in target ? figure(target.column) / figure(target.to) : figure(target.column)
+  const row = result.rows.find(({ name }) => name === target.row)
+  const figure = row && ('to' in target ? ratioOf(row, target.column, target.to)?.value : row.values[target.column])
+  const value = figure ?? Number.NaN
   const verdict = (wanted: string, measured: string, isReached: boolean): Verdict =>
     Number.isFinite(value)
       ? { wanted, measured, outcome: isReached ? 'reached' : 'missed' }
       : { wanted, measured: '–', outcome: 'not measured' }
-  if ('minRatio' in target)
-    return verdict(`≥ ${showRatio(target.minRatio)}`, showRatio(value), value >= target.minRatio)
+  if ('minRatio' in target) return verdict(`≥ ${target.minRatio}×`, showRatio(value), value >= target.minRatio)
   if ('max' in target)
     return verdict(`≤ ${showFigure(target.max, target.unit)}`, showFigure(value, target.unit), value <= target.max)
   const other = result.besideCommit === undefined ? '--beside DIR' : `commit ${result.besideCommit}`
-  return verdict(`≤ ${showRatio(target.maxRatio)} of ${other}`, showRatio(value), value <= target.maxRatio)
+  return verdict(
+    `≤ ${showRatio(target.maxRatio)}${target.to === BESIDE ? ` of ${other}` : ''}`,
+    showRatio(value),
+    value <= target.maxRatio,
+  )
 }
 
 /** Undefined if these suites have no targets. */

@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child } from './child.js'
 import type { Run } from './plan.js'
-import type { Row, Values } from './results.js'
+import { noisyRows, quantile, type Row, type Values } from './results.js'
 
 export interface Round {
   readonly count: number
@@ -36,16 +36,12 @@ export const eachColumn = async <T, U>(
   return results
 }
 
-/** @param share 0.5 for the median */
-export const quantile = (values: readonly number[], share: number): number | undefined =>
-  values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(values.length * share))]
-
 export const perSecond = ({ count, ms }: Round): number => (1_000 * count) / ms
 
 export const cpuMsOf = async ({ processes }: Pick<Contender, 'processes'>): Promise<number> =>
   (await Promise.all(processes.map((each) => each.cpuMs()))).reduce((sum, ms) => sum + ms, 0)
 
-const PROFILED_ROUNDS = 4
+const PROFILED_ROUNDS = 12
 
 const profile = async (run: Run, name: string, { play, processes }: Contender, roundMs: number): Promise<void> => {
   mkdirSync(run.profiles!, { recursive: true })
@@ -61,9 +57,16 @@ export interface Measured {
   readonly row: Row
   /** The CPU time of one operation: a mean that includes background work between the rounds, such as checkpoints. */
   readonly cpuMs: Values
+  /** The same for each round, with the background work since the previous one. */
+  readonly cpuRounds: NonNullable<Row['rounds']>
 }
 
-/** Gives each contender a short round to warm up, and then the plan's rounds, in alternating order. */
+type PlayedRound = Round & { readonly cpuMs: number }
+
+/**
+ * Gives each contender a short round to warm up, and then the plan's rounds, in alternating order. While the control
+ * shows noise, it adds as many rounds again.
+ */
 export const takeTurns = async (
   run: Run,
   name: string,
@@ -71,20 +74,42 @@ export const takeTurns = async (
   roundMs: number,
 ): Promise<Measured> => {
   run.say(name)
-  await eachColumn(contenders, ({ play }) => play(roundMs / 2))
+  await eachColumn(contenders, ({ play }) => play(run.plan.warmUpMs / 4))
   const played = await eachColumn(contenders, async (contender) => ({
     contender,
-    cpuBefore: await cpuMsOf(contender),
-    rounds: [] as Round[],
+    cpuMs: await cpuMsOf(contender),
+    rounds: [] as PlayedRound[],
   }))
   const order = Object.values(played)
-  for (let round = 0; round < run.plan.rounds; round++, order.reverse())
-    for (const { contender, rounds } of order) rounds.push(await contender.play(roundMs))
-  const cpuMs = await eachColumn(played, async ({ contender, cpuBefore, rounds }) => {
-    const operations = rounds.reduce((sum, { count }) => sum + count, 0)
-    return ((await cpuMsOf(contender)) - cpuBefore) / operations
-  })
-  if (run.profiles) await eachColumn(contenders, (each, column) => profile(run, `${name} ${column}`, each, roundMs))
-  const rounds = mapColumns(played, (each) => each.rounds.map(perSecond))
-  return { row: { name, unit: '/s', values: mapColumns(rounds, (rates) => quantile(rates, 0.5)), rounds }, cpuMs }
+  for (let round = 1; ; round++, order.reverse()) {
+    for (const each of order) {
+      const [result, cpuBefore] = [await each.contender.play(roundMs), each.cpuMs]
+      each.cpuMs = await cpuMsOf(each.contender)
+      each.rounds.push({ ...result, cpuMs: each.cpuMs - cpuBefore })
+    }
+    if (round % run.plan.rounds !== 0) continue
+    const measured = summarize(name, played)
+    const table = { columns: Object.keys(played), rows: [measured.row, cpuRow(name, measured)] }
+    if (round < run.plan.maxRounds && noisyRows(table).length > 0) continue
+    if (run.profiles) await eachColumn(contenders, (each, column) => profile(run, `${name} ${column}`, each, roundMs))
+    return measured
+  }
 }
+
+const summarize = (name: string, played: ByColumn<{ readonly rounds: readonly PlayedRound[] }>): Measured => {
+  const rounds = mapColumns(played, (each) => each.rounds.map(perSecond))
+  const sumOf = (all: readonly PlayedRound[], key: 'count' | 'cpuMs') => all.reduce((sum, round) => sum + round[key], 0)
+  return {
+    row: { name, unit: '/s', values: mapColumns(rounds, (rates) => quantile(rates, 0.5)), rounds },
+    cpuMs: mapColumns(played, (each) => sumOf(each.rounds, 'cpuMs') / sumOf(each.rounds, 'count')),
+    cpuRounds: mapColumns(played, (each) => each.rounds.map(({ cpuMs, count }) => cpuMs / count)),
+  }
+}
+
+/** Returns the row of the CPU time of one operation. */
+export const cpuRow = (name: string, { cpuMs, cpuRounds }: Measured): Row => ({
+  name,
+  unit: 'ms',
+  values: cpuMs,
+  rounds: cpuRounds,
+})

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { readArguments } from '../../bench/src/arguments.js'
 import { fill, PAGES, showOrigin } from '../../bench/src/pages.js'
-import { BESIDE, type Result, SUITE_NAMES, savedResults } from '../../bench/src/results.js'
+import { BESIDE, CONTROL, noisyRows, type Result, SUITE_NAMES, savedResults } from '../../bench/src/results.js'
 import { showFigure, showTable } from '../../bench/src/table.js'
 import { judge, TARGETS } from '../../bench/src/targets.js'
 import { readSource } from '../support/sources.js'
@@ -31,17 +31,33 @@ describe('[BENCH-1] the benchmark pages', () => {
   it('the benchmark pages show a loss as a ratio below one, and a missing figure as a dash', () => {
     const rows = [{ name: 'writes', unit: '/s', values: { theirs: 20_040, ours: 5_010 } }] as const
     expect(showTable({ columns: ['theirs', 'ours', 'skipped'], rows })).toMatch(
-      /20,000\/s \| 5,010\/s \(0\.25×\) \| +– \|/,
+      /20,000\/s \| 5,000\/s \(0\.25×\) \| +– \|/,
     )
+  })
+
+  it('the benchmark pages compare rates round by round, and show the middle half of those ratios', () => {
+    const rounds = { theirs: [100, 200, 400, 100, 100], ours: [200, 380, 840, 900, 50] }
+    const rows = [{ name: 'reads', unit: '/s', values: { theirs: 100, ours: 380 }, rounds }] as const
+    expect(showTable({ columns: ['theirs', 'ours'], rows })).toContain('380/s (2×, 1.9–2.1)')
+  })
+
+  it('a row is too noisy to be saved if its first column differs from its own copy by more than a tenth', () => {
+    const rowWith = (copy: number) =>
+      ({ name: `${copy}`, unit: '/s', values: { theirs: 100, [CONTROL]: copy } }) as const
+    expect(noisyRows({ columns: ['theirs'], rows: [88, 92, 109, 112].map(rowWith) })).toEqual([
+      '88 (0.88×)',
+      '112 (1.12×)',
+    ])
+    expect(results.flatMap(noisyRows)).toEqual([])
   })
 
   it.each([
     [0, 'ms', '0 ms'],
-    [0.0374, 'ms', '37.4 µs'],
-    [161.7, 'ms', '162 ms'],
+    [0.0374, 'ms', '37 µs'],
+    [161.7, 'ms', '160 ms'],
     [5_738, 'ms', '5.7 s'],
     [16_009, 'B', '16 kB'],
-    [275e6, 'B', '275 MB'],
+    [275e6, 'B', '280 MB'],
     [Number.NaN, 'B', '–'],
   ] as const)('the benchmark pages round a figure and scale its unit: %s %s is shown as %s', (value, unit, shown) =>
     expect(showFigure(value, unit)).toBe(shown),

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { type Caller, compareCalls, openApi, sojournIn } from '../api.js'
 import type { ApiStore } from '../api-process.js'
-import { App, compareApps } from '../app.js'
+import { App, compareApps, redisApps } from '../app.js'
 import { directoryBytes, updatesOfCheckpoints } from '../footprint.js'
 import { CALLERS, type Run } from '../plan.js'
 import { BESIDE, type Row, type Table } from '../results.js'
@@ -10,22 +10,13 @@ import { RedisServer } from '../servers.js'
 
 const ENCRYPTION = { keys: { bench: 'be'.repeat(32) }, active: 'bench' }
 
-const appRows = async (run: Run, redis: RedisServer | undefined): Promise<Row[]> => {
+const appRows = async (run: Run): Promise<Row[]> => {
   const apps = {
-    Redis: redis && new App(run, { kind: 'redis', port: redis.port }, redis),
-    tuned: redis && new App(run, { kind: 'redis', port: redis.port, isTuned: true }, redis),
+    ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
-  const loads = ['reads', 'writes'] as const
-  const measured = await compareApps(run, apps, { title: 'Express', workers: 1, loads })
-  return [
-    ...measured.flatMap(({ row }) => [
-      row,
-      { name: `${row.name}, both apps tuned`, unit: row.unit, values: { ...row.values, Redis: row.values.tuned } },
-    ]),
-    { name: 'Express: CPU of a read', unit: 'ms', values: measured[0]!.cpuMs },
-    { name: 'Express: CPU of a write', unit: 'ms', values: measured[1]!.cpuMs },
-  ]
+  const loads = ['reads', 'writes', 'edits of one line'] as const
+  return (await compareApps(run, apps, { title: 'Express', workers: 1, loads })).map(({ row }) => row)
 }
 
 /** Opens a store, fills it, and warms it up. */
@@ -78,5 +69,5 @@ const apiRows = async (run: Run, redis: RedisServer | undefined): Promise<Row[]>
 
 export const oneProcess = async (run: Run): Promise<Table> => {
   const redis = run.hasRedis ? await RedisServer.start(run) : undefined
-  return { columns: ['Redis', 'Sojourn'], rows: [...(await appRows(run, redis)), ...(await apiRows(run, redis))] }
+  return { columns: ['Redis', 'Sojourn'], rows: [...(await appRows(run)), ...(await apiRows(run, redis))] }
 }

@@ -7,9 +7,9 @@ import { answered, type Browser, browse, flawless, type Load, type Traffic } fro
 import { end } from '../child.js'
 import { Network } from '../network.js'
 import type { Run } from '../plan.js'
-import type { Row, Table } from '../results.js'
+import { quantile, type Row, type Table } from '../results.js'
 import { freePorts, RedisServer } from '../servers.js'
-import { eachColumn, mapColumns, quantile } from '../turns.js'
+import { eachColumn, mapColumns } from '../turns.js'
 import { until } from '../until.js'
 
 const REGIONS = ['first', 'second', 'third'] as const

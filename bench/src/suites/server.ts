@@ -1,5 +1,5 @@
 /** `sojourn serve` beside Redis: behind express-session, and through its port for Redis's protocol. */
-import { App, compareApps } from '../app.js'
+import { App, compareApps, redisApps } from '../app.js'
 import type { Run } from '../plan.js'
 import type { Row, Table } from '../results.js'
 import { outputOf, RedisServer, startSojourn } from '../servers.js'
@@ -58,7 +58,7 @@ export const server = async (run: Run): Promise<Table> => {
   const redis = run.hasRedis ? await RedisServer.start(run) : undefined
   const { child, url, token, redisPort } = await startSojourn(run)
   const apps = {
-    Redis: redis && new App(run, { kind: 'redis', port: redis.port }, redis),
+    ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'server', url, token }, child),
   }
   const loads = ['reads', 'writes'] as const
@@ -76,5 +76,5 @@ export const server = async (run: Run): Promise<Table> => {
       rows.push((await takeTurns(run, `Redis port: ${name}`, contenders, run.plan.apiRoundMs)).row)
     }
   }
-  return { columns: Object.keys(apps), rows }
+  return { columns: ['Redis', 'Sojourn'], rows }
 }

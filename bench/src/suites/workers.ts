@@ -1,11 +1,10 @@
 /** Several workers of one app, which share a directory or a Redis. */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { App, compareApps, type Worker } from '../app.js'
+import { App, compareApps, redisApps, type Worker } from '../app.js'
 import { browse, flawless } from '../browser.js'
 import type { Run } from '../plan.js'
-import type { Row, Table } from '../results.js'
-import { RedisServer } from '../servers.js'
+import { CONTROL, type Row, type Table } from '../results.js'
 import { eachColumn } from '../turns.js'
 
 const LOADS = ['reads', 'a fifth writes', 'writes', 'writes of one user'] as const
@@ -25,10 +24,9 @@ const slowestWrite = async (run: Run, app: App, stopped: Worker): Promise<number
 }
 
 export const workers = async (run: Run): Promise<Table> => {
-  const redis = run.hasRedis ? await RedisServer.start(run) : undefined
   const optionsOf = (name: string) => ({ region: 'eu', location: join(run.directory, name) })
   const apps = {
-    'connect-redis': redis && new App(run, { kind: 'redis', port: redis.port }, redis),
+    ...(await redisApps(run, 'connect-redis')),
     '`session()`': new App(run, { kind: 'session()', options: optionsOf('own') }),
     '`SojournStore`': new App(run, { kind: 'SojournStore', options: optionsOf('store') }),
   }
@@ -44,8 +42,10 @@ export const workers = async (run: Run): Promise<Table> => {
     rows.push({
       name,
       unit: 'ms',
-      values: await eachColumn(apps, (app) => slowestWrite(run, app, app.workers.at(index)!)),
+      values: await eachColumn({ ...apps, [CONTROL]: undefined }, (app) =>
+        slowestWrite(run, app, app.workers.at(index)!),
+      ),
     })
   }
-  return { columns: Object.keys(apps), rows }
+  return { columns: ['connect-redis', '`session()`', '`SojournStore`'], rows }
 }
