@@ -97,7 +97,7 @@ describe('the arguments of the benchmarks', () => {
 
   it.each([
     ['--only sinks', '"sinks" was removed'],
-    ['--only worker', 'The suites are process, workers'],
+    ['--only worker', 'The suites are process, sizes, workers'],
     ['--patience long', 'Give a number of seconds'],
     ['--beside docs', 'npm run build'],
   ])('the benchmarks refuse invalid arguments with the reason: %s', (line, reason) =>
