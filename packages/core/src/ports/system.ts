@@ -21,8 +21,8 @@ export const systemClock: Clock = {
     }
   },
   after(delayMs, callback) {
-    // Node.js changes longer delays to 1 ms.
-    const timer = setTimeout(callback, Math.min(delayMs, 2 ** 31 - 1))
+    // Node.js changes longer delays to 1 ms, and warns about negative ones.
+    const timer = setTimeout(callback, Math.max(0, Math.min(delayMs, 2 ** 31 - 1)))
     timer.unref?.()
     return {
       cancel: () => clearTimeout(timer),

@@ -1,0 +1,10 @@
+/** The timers of the real clock. */
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { systemClock } from '../../src/ports/system.js'
+
+it('a timer whose time has passed gets no negative delay, about which Node.js would warn', () => {
+  const setTimer = vi.spyOn(globalThis, 'setTimeout')
+  onTestFinished(() => setTimer.mockRestore())
+  systemClock.after(-0.5, () => {}).cancel()
+  expect(setTimer).toHaveBeenLastCalledWith(expect.any(Function), 0)
+})
