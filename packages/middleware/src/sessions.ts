@@ -66,8 +66,9 @@ const changedArrays = (before: unknown, after: unknown, path: string): string[] 
 }
 
 /**
- * Writes the differences between `base` and `next`. If the response is lost, it retries, unless the write changes a
- * counter or an array: that could count or insert twice, and a whole array would overwrite other requests' items.
+ * Writes the differences between `base` and `next`, and retries if the response is lost. An increment could count twice,
+ * so it fails instead. So does a change of an array, unless the session is stored as `next`: its items could be inserted
+ * twice, and a whole array would overwrite those of other requests.
  */
 export const replaceSession = (
   sessions: ResilientSessions,
@@ -75,23 +76,25 @@ export const replaceSession = (
   next: Data,
   write: ReplaceRequest,
 ): MaybePromise<Session> => {
-  const { options, isAssigned } = write
-  const replace = (): MaybePromise<Session> => {
+  const replace = ({ options, isAssigned }: ReplaceRequest): MaybePromise<Session> => {
     if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
     // A remote store cannot compare object references, so tell it what was replaced, and where array items came from.
     const { assigned, origins } = traceLineage(options.base, next, '', isAssigned, { assigned: [], origins: [] })
     return sessions.replace(id, next, { ...options, assigned, ...{ [ORIGINS]: new Map(origins) } })
   }
-  const result = replace()
+  const result = replace(write)
   if (!types.isPromise(result)) return result
-  return result.catch((error: unknown) => {
-    if (!isSojournError(error, 'CONNECTION_LOST') || !isRepeatable(next, write)) throw error
-    return replace()
+  return result.catch(async (error: unknown) => {
+    if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, write)) throw error
+    if (changedArrays(write.options.base, next, '').length === 0) return replace(write)
+    const stored = await sessions.get<Data>(id).catch(() => undefined)
+    if (!sameValue(stored?.data, next)) throw error
+    // This changes nothing, but waits for the regions that the write needs.
+    return replace({ options: { ...write.options, base: next }, isAssigned: () => false })
   })
 }
 
-const isRepeatable = (next: Data, { options: { base, counters } }: ReplaceRequest): boolean =>
-  changedArrays(base, next, '').length === 0 &&
-  diff(base, next, { maxDepth: Number.POSITIVE_INFINITY, counters: pointerSet(counters) }).every(
-    ({ kind }) => kind !== 'increment',
+const hasIncrement = (next: Data, { options: { base, counters } }: ReplaceRequest): boolean =>
+  diff(base, next, { maxDepth: Number.POSITIVE_INFINITY, counters: pointerSet(counters) }).some(
+    ({ kind }) => kind === 'increment',
   )
