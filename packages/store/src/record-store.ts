@@ -327,6 +327,17 @@ export class RecordStore {
     return this.#reader.pending(key)?.done
   }
 
+  /**
+   * Checks that the storage still has everything that is in memory. A database can lose its last writes in a failover,
+   * which only an append reveals. @throws STORE_FENCED, STORE_FAILED, REPLICA_CLOSED
+   */
+  confirmStored(): Promise<void> | undefined {
+    const { writer } = this.#parts
+    if (!writer.isRemote) return undefined
+    this.#admit({ isAdmitted: true })
+    return writer.write()
+  }
+
   /** Removes a record and its index data. Purges are not replicated: every store makes its own. */
   purge(key: SessionKey): Promise<void> {
     return this.#enqueueCommit(purgeCommit(key, this.#head))

@@ -70,3 +70,22 @@ it('[PROC-6] a repeated write is not applied again if a peer has brought it back
   await expect(increment(true)).rejects.toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
   expect((await regions.eu.get(id))?.data).toEqual({ n: 1 })
 })
+
+it.each([
+  ['end', 'end'],
+  ['end', 'endHandle'],
+  ['endSubject', 'end'],
+  ['endSubject', 'endHandle'],
+  ['endSubject', 'endSubject'],
+] as const)('[END-1] after a failover has lost an %s, an %s is not confirmed from memory', async (first, second) => {
+  const storage = new Database()
+  await using regions = await openRegions(['eu', 'us'], { each: { eu: { ports: { storage } } } })
+  const { id, handle } = await regions.eu.create({}, { subject: 'ada' })
+  const targets = { end: id, endHandle: handle, endSubject: 'ada' }
+  await regions.settled()
+  await regions.cutOff('eu')
+  const before = storage.state
+  await regions.eu[first](targets[first], { write: 'local' })
+  storage.failOver(before)
+  await expect(regions.eu[second](targets[second], { write: 'local' })).rejects.toMatchObject({ code: 'STORE_FENCED' })
+})

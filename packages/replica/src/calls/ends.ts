@@ -1,6 +1,9 @@
-/** Ends sessions (logout): a single one, even if only other regions have it, or all sessions of this replica. */
+/**
+ * Ends sessions (logout): a single one, even if only other regions have it, or all sessions of this replica. If a
+ * session has already ended, the storage must confirm that, because a failover may have lost the earlier end.
+ */
 import type { DecisionOrRefusal, EndReason, ResolvedId, SessionKey, WriteOptions } from '@sojourn/core/internal'
-import { callerOf, NO_SESSION } from '@sojourn/core/internal'
+import { andThen, callerOf, NO_SESSION } from '@sojourn/core/internal'
 import type { CommitResult, RecordRead } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
 import type { Runtime } from '../runtime.js'
@@ -29,8 +32,10 @@ export class Ends {
     return this.#commits.order.runUntilCommitted([id.key], options, async (orderedOptions) => {
       const reading = await this.#runtime.store.readCommitted(id.key)
       const now = this.#runtime.settings.ports.clock.now()
-      if (reading.state === 'held' && !this.#commits.idOpensSession(id, reading, now)) return false
-      return this.endByKey(id.key, reason, orderedOptions)
+      if (reading.state !== 'held' || this.#commits.idOpensSession(id, reading, now))
+        return this.endByKey(id.key, reason, orderedOptions)
+      await this.#runtime.store.confirmStored()
+      return false
     })
   }
 
@@ -57,9 +62,11 @@ export class Ends {
       const isCutOff = record?.kind === 'live' && subjects.cutoffFor(key, record) !== undefined
       return isCutOff && !('refusal' in ending) ? { ...ending, wasVisible: false } : ending
     }
+    const confirmed = (commit: CommitResult): CommitResult =>
+      commit.entry && !commit.done ? { ...commit, done: store.confirmStored() } : commit
     return this.#commits.commitAndWait(
       options,
-      () => store.transact(key, decide),
+      () => andThen(store.transact(key, decide), confirmed),
       (commit) => {
         onCommit?.(commit)
         return commit.decision.wasVisible === true
