@@ -243,7 +243,13 @@ export {
   writeEnd,
   writeIdleDeadline,
 } from './record/codec.js'
-export { CompactRecord, compactRecordOf, newHeads, sharesDocument } from './record/compact-record.js'
+export {
+  CompactRecord,
+  compactRecordOf,
+  decodeTrustedRecord,
+  newHeads,
+  sharesDocument,
+} from './record/compact-record.js'
 export {
   applyItem,
   applyRecord,

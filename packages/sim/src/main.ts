@@ -162,6 +162,8 @@ const runOnWorkers = async (
       worker.on('message', (report: WorldReport) => {
         addTotals(totals, report)
         if (report.hasFailed) failedSeeds.push(report.seed)
+        // A long hunt names each failure at once, so that it can be replayed meanwhile.
+        if (report.hasFailed && keepGoing) process.stderr.write(`\nseed ${report.seed} broke a rule\n`)
         onProgress()
         if (report.hasFailed && !keepGoing) for (const other of workers) void other.terminate()
       })

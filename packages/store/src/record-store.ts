@@ -401,6 +401,7 @@ export class RecordStore {
   }
 
   setExpiredThrough(time: number): void {
+    this.#index.confirmExpiries()
     if (time === this.#expiredThrough) return
     this.#expiredThrough = time
     this.scheduleProgressEntry()
@@ -417,9 +418,9 @@ export class RecordStore {
   }
 
   /** @internal Returns the state to store once the rows contain everything through the journal entry `checkpoint`. */
-  stateAt(checkpoint: number, indexRows = 0): StoreState {
+  stateAt(checkpoint: number): StoreState {
     const identity = { format: this.format.current, actor: this.actor, lineage: this.lineage }
-    return { ...identity, ...this.progress, head: this.#journaledThrough, checkpoint, indexRows, isIndexCurrent: true }
+    return { ...identity, ...this.progress, head: this.#journaledThrough, checkpoint }
   }
 
   /** Yields a copy of the store for `fillStore`, with all commits from before the iteration started. */
@@ -442,6 +443,6 @@ export class RecordStore {
   /** Writes pending commits, makes a checkpoint, and closes the storage. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await closeParts(this.#parts, (...args) => this.stateAt(...args), this.#options.handover)
+    await closeParts(this.#parts, (checkpoint) => this.stateAt(checkpoint), this.#options.handover)
   }
 }

@@ -113,6 +113,7 @@ export const decodeRecord = (
   bytes: Uint8Array,
   limits: RecordLimits,
   code: ErrorCode = 'RECORD_INVALID',
+  documentIn = (reader: ByteReader) => readDocument(reader, limits),
 ): SessionRecord => {
   const reader = new ByteReader(bytes, code)
   if (bytes.length > limits.maxRecordBytes) reader.fail(`a record exceeds ${limits.maxRecordBytes} bytes`)
@@ -127,7 +128,7 @@ export const decodeRecord = (
   else if (kind === KIND.live) {
     const idle = readPart(reader, PART.idle, code, readIdleDeadline)
     const limit = readPart(reader, PART.limit, code, readLimit)
-    const document = readPart(reader, PART.document, code, (reader) => readDocument(reader, limits))
+    const document = readPart(reader, PART.document, code, documentIn)
     record = { kind: 'live', idle, limit, document, ...identityIn(readOptionalParts(reader, code, LIVE_PART_READERS)) }
   } else return reader.fail('a record has an unknown kind')
   return record

@@ -4,9 +4,9 @@
  */
 
 import { decodeDocument, decodeFrontier, forEachHeadWord } from '../document/encoded/codec.js'
-import type { FoldedDocument } from '../document/fold.js'
+import { EMPTY_FOLD, type FoldedDocument } from '../document/fold.js'
 import type { Identity } from '../logins/identity.js'
-import { sliceEncodedParts } from './codec.js'
+import { decodeRecord, NO_RECORD_LIMITS, sliceEncodedParts } from './codec.js'
 import type { IdleDeadline, LifetimeLimit } from './lifetime.js'
 import type { Frontier, LiveRecord, SessionRecord, UnknownParts } from './record.js'
 
@@ -64,6 +64,15 @@ export const compactRecordOf = (record: SessionRecord, encoded: Uint8Array): Ses
     ? { authentication: record.identity?.authentication, credentials }
     : record.identity
   return new CompactRecord(bytes, { idle, limit, identity, others })
+}
+
+/** Decodes a record that was validated before, and leaves its document encoded. @throws STORE_CORRUPT */
+export const decodeTrustedRecord = (encoded: Uint8Array): SessionRecord => {
+  const parts = decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT', (reader) => {
+    reader.skip(reader.left)
+    return EMPTY_FOLD
+  })
+  return parts.kind === 'ended' ? parts : new CompactRecord(sliceEncodedParts(encoded).document, parts)
 }
 
 export const liveRecord = (document: FoldedDocument, { idle, limit, identity, others }: RecordParts): LiveRecord => ({

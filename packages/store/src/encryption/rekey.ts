@@ -98,7 +98,7 @@ export class Rekey {
     const { current } = keys
     this.#checkOpen()
     await this.#store.checkpoint()
-    // First the rows that are not records. A saved index exists only while the store is closed.
+    // First the rows that are not records. The checkpoint has rewritten the saved index.
     await rows.reencrypt([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
     for (const sessionKeys of this.#store.index.keys())
       for (let start = 0; start < sessionKeys.length; start += ROWS_PER_TICK)

@@ -20,7 +20,9 @@ const FEED_BYTES = 16
 
 /** The size of a saved slot: key, sequence, version, origin feed and sequence, flags, due time, subject. */
 export const SLOT_BYTES = 16 + 8 + 8 + 2 + 8 + 1 + 8 + 4
-export const SUBJECT_AT = SLOT_BYTES - 4
+export const FLAGS_AT = 42
+export const DUE_AT = 43
+export const SUBJECT_AT = 51
 
 export class Columns {
   /** The keys, as four 32-bit words per slot. */
@@ -82,13 +84,14 @@ export class Columns {
     return Buffer.from(this.#feeds.join(''), 'hex')
   }
 
-  unpackFeeds(bytes: Buffer): void {
+  unpackFeeds(packed: Uint8Array): void {
+    const bytes = Buffer.from(packed)
     for (let offset = 0; offset < bytes.length; offset += FEED_BYTES)
       this.#feedNumberOf(bytes.toString('hex', offset, offset + FEED_BYTES))
   }
 
-  /** Writes a slot and its due time for the saved index, little endian, in the order of {@link SLOT_BYTES}. */
-  pack(slot: number, dueAt: number, view: DataView, start: number): void {
+  /** Writes a slot up to its flags for the saved index, little endian, in the order of {@link SLOT_BYTES}. */
+  pack(slot: number, view: DataView, start: number): void {
     for (let word = 0; word < KEY_WORDS; word++)
       view.setUint32(start + 4 * word, this.words[slot * KEY_WORDS + word]!, true)
     view.setFloat64(start + 16, this.sequences[slot]!, true)
@@ -96,19 +99,14 @@ export class Columns {
     view.setUint32(start + 28, this.versions[2 * slot + 1]!, true)
     view.setUint16(start + 32, this.#originFeeds[slot]!, true)
     view.setFloat64(start + 34, this.#originSequences[slot]!, true)
-    view.setUint8(start + 42, this.flags[slot]!)
-    view.setFloat64(start + 43, dueAt, true)
   }
 
-  /** The inverse of {@link pack}. It returns the flags and the due time, which the caller must set. */
-  unpack(slot: number, view: DataView, start: number): { readonly flags: number; readonly dueAt: number } {
-    for (let word = 0; word < KEY_WORDS; word++)
-      this.words[slot * KEY_WORDS + word] = view.getUint32(start + 4 * word, true)
+  /** The inverse of {@link pack}, for a slot that already has its key. */
+  unpack(slot: number, view: DataView, start: number): void {
     this.sequences[slot] = view.getFloat64(start + 16, true)
     this.versions[2 * slot] = view.getUint32(start + 24, true)
     this.versions[2 * slot + 1] = view.getUint32(start + 28, true)
     this.#originFeeds[slot] = view.getUint16(start + 32, true)
     this.#originSequences[slot] = view.getFloat64(start + 34, true)
-    return { flags: view.getUint8(start + 42), dueAt: view.getFloat64(start + 43, true) }
   }
 }

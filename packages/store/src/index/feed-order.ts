@@ -88,12 +88,12 @@ export class FeedOrder {
 /** A radix sort by sequence, 16 bits at a time. It is ten times as fast as a comparison sort for a million slots. */
 export const sortedBySequence = (slots: Int32Array, sequences: Float64Array): Int32Array => {
   let [source, target] = [slots, new Int32Array(slots.length)] as [Int32Array, Int32Array]
-  for (let scale = 1; scale < 2 ** 53; scale *= 2 ** 16) {
+  const highest = sequences.reduce((a, b) => Math.max(a, b), 0)
+  for (let scale = 1; scale <= highest; scale *= 2 ** 16) {
     const offsets = new Uint32Array(2 ** 16 + 1)
-    const digitOf = (slot: number): number => Math.floor(sequences[slot]! / scale) % 2 ** 16
-    // Count the slots per digit, and skip the pass if all have digit 0. Then turn the counts into start offsets.
+    const digitOf = (slot: number): number => (sequences[slot]! / scale) & 0xffff
+    // Count the slots per digit, and turn the counts into start offsets.
     for (const slot of source) offsets[digitOf(slot) + 1]!++
-    if (offsets[1] === source.length) continue
     for (let digit = 1; digit < offsets.length; digit++) offsets[digit]! += offsets[digit - 1]!
     for (const slot of source) target[offsets[digitOf(slot)]!++] = slot
     ;[source, target] = [target, source]

@@ -44,7 +44,7 @@ export class KeyTable {
   #count = 0
   /** Random, so that clients who choose ids cannot cause collisions. */
   readonly #seed: number
-  /** The words of the key to find. */
+  /** The words of the key to find. They stay until the next search, so that a missing key can be added. */
   readonly #searchWords = new Uint32Array(KEY_WORDS)
 
   /** @param seed 32 random bits */
@@ -59,12 +59,18 @@ export class KeyTable {
   /** Returns the slot of a key, or -1. */
   find(key: SessionKey, words: Uint32Array): number {
     writeKeyWords(key, this.#searchWords, 0)
-    const bucket = this.#probe(words)
-    return this.#buckets[bucket]! - 1
+    return this.#buckets[this.#probe(words)]! - 1
   }
 
-  /** Adds a new key, whose words must already be at its slot. */
-  add(slot: number, words: Uint32Array): void {
+  /** Like {@link find}, for the key of a saved entry. */
+  findPacked(view: DataView, start: number, words: Uint32Array): number {
+    for (let word = 0; word < KEY_WORDS; word++) this.#searchWords[word] = view.getUint32(start + 4 * word, true)
+    return this.#buckets[this.#probe(words)]! - 1
+  }
+
+  /** Adds the key that the last search has not found, and writes its words to the slot. */
+  addSearched(slot: number, words: Uint32Array): void {
+    for (let word = 0; word < KEY_WORDS; word++) words[slot * KEY_WORDS + word] = this.#searchWords[word]!
     if (this.#count + 1 > this.#buckets.length * MAX_LOAD) this.#grow(this.#buckets.length * GROWTH, words)
     this.#count++
     this.#insert(slot, words)

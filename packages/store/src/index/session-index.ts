@@ -6,7 +6,7 @@
  * - What is the sum of the version hashes in a range of keys? Regions compare these *digests* to find differences.
  */
 import type { SessionKey, SubjectHash } from '@sojourn/core/internal'
-import { Columns, type Origin, SLOT_BYTES, SUBJECT_AT } from './columns.js'
+import { Columns, DUE_AT, FLAGS_AT, type Origin, SLOT_BYTES, SUBJECT_AT } from './columns.js'
 import { DueHeap } from './due-heap.js'
 import { type FeedCursor, FeedOrder, sortedBySequence } from './feed-order.js'
 import { FLAG, type IndexChange, type IndexEntry } from './index-entry.js'
@@ -18,7 +18,7 @@ import { RANGE_BITS, type VersionSum, VersionSums } from './version-sums.js'
 const MIN_CAPACITY = 1_024
 /** Growing by less than doubling wastes less memory, and copying is cheap compared with filling the slots. */
 const GROWTH = 1.1
-/** The number of slots in each chunk of {@link SessionIndex.dump}. */
+/** The entries in each result of {@link SessionIndex.packUnsaved}. */
 const SLOTS_PER_CHUNK = 4_096
 
 /** Each record has a *slot*, its position in a set of typed arrays. The index can be rebuilt from the records. */
@@ -33,6 +33,8 @@ export class SessionIndex {
   /** The first slot that was never used. */
   #firstUnusedSlot = 0
   readonly #freeSlots: number[] = []
+  /** The slots whose expiry may not be in the journal yet. They are saved as live, so that a crash loses no event. */
+  readonly #unconfirmedExpiries = new Set<number>()
   #counts = { records: 0, ended: 0, expired: 0, corrupt: 0 }
 
   /** @param seed 32 random bits, so that nobody can choose keys that collide */
@@ -120,7 +122,7 @@ export class SessionIndex {
   put(key: SessionKey, change: IndexChange): boolean {
     let slot = this.#find(key)
     const isNew = slot < 0
-    if (isNew) slot = this.#add(key)
+    if (isNew) slot = this.#addSearched()
     else {
       this.#removeFromTotals(slot)
       this.#order.remove(slot)
@@ -145,14 +147,13 @@ export class SessionIndex {
     return isNew
   }
 
-  #add(key: SessionKey): number {
+  #addSearched(): number {
     let slot = this.#freeSlots.pop()
     if (slot === undefined) {
       if (this.#firstUnusedSlot === this.#capacity) this.#grow(Math.ceil(this.#capacity * GROWTH))
       slot = this.#firstUnusedSlot++
     }
-    writeKeyWords(key, this.#columns.words, slot * KEY_WORDS)
-    this.#table.add(slot, this.#columns.words)
+    this.#table.addSearched(slot, this.#columns.words)
     return slot
   }
 
@@ -183,7 +184,11 @@ export class SessionIndex {
 
   remove(key: SessionKey): void {
     const slot = this.#find(key)
-    if (slot < 0) return
+    if (slot >= 0) this.#removeAt(slot)
+  }
+
+  #removeAt(slot: number): void {
+    this.#unconfirmedExpiries.delete(slot)
     this.#removeFromTotals(slot)
     this.#subjects.set(slot, undefined)
     this.#order.remove(slot)
@@ -196,7 +201,7 @@ export class SessionIndex {
     const flags = (this.#columns.flags[slot]! | flagsToSet) & ~flagsToClear
     if (flags === this.#columns.flags[slot]) return
     this.#removeFromTotals(slot)
-    this.#addToTotals(slot, flags)
+    this.#addToTotals(slot, flags | FLAG.unsaved)
   }
 
   /**
@@ -246,13 +251,22 @@ export class SessionIndex {
     const slot = this.#find(key)
     if (slot < 0) return
     const flags = (isExpired ? FLAG.expired : 0) | (isDue ? FLAG.due : 0)
+    if (flags & ~this.#columns.flags[slot]! & FLAG.expired) this.#unconfirmedExpiries.add(slot)
     this.#setFlags(slot, flags, ~flags & (FLAG.expired | FLAG.due))
+  }
+
+  /** Call it when the journal has the events of all expiries so far. */
+  confirmExpiries(): void {
+    for (const slot of this.#unconfirmedExpiries) this.#columns.flags[slot]! |= FLAG.unsaved
+    this.#unconfirmedExpiries.clear()
   }
 
   /** Sets when the record must next be checked for expiry or purge. */
   setDue(key: SessionKey, dueAt: number): void {
     const slot = this.#find(key)
-    if (slot >= 0) this.#dueHeap.set(slot, dueAt)
+    if (slot < 0) return
+    this.#dueHeap.set(slot, dueAt)
+    this.#columns.flags[slot]! |= FLAG.unsaved
   }
 
   /** The time of the earliest check, milliseconds since the epoch, or infinity. */
@@ -265,45 +279,86 @@ export class SessionIndex {
     return this.#dueHeap.earliest <= now ? this.#columns.keyAt(this.#dueHeap.top) : undefined
   }
 
-  /** Encodes the index in parts for {@link load}. A part is valid only until the next, because they share a buffer. */
-  *dump(): Iterable<Uint8Array> {
-    yield this.#columns.packFeeds()
-    const chunk = new DataView(new ArrayBuffer(SLOTS_PER_CHUNK * SLOT_BYTES))
-    for (let slot = this.#order.first; slot >= 0; ) {
-      let offset = 0
-      for (; slot >= 0 && offset < chunk.byteLength; offset += SLOT_BYTES, slot = this.#order.after(slot)) {
-        this.#columns.pack(slot, this.#dueHeap.timeOf(slot), chunk, offset)
-        chunk.setUint32(offset + SUBJECT_AT, this.#subjects.wordAt(slot), true)
+  markAllUnsaved(): void {
+    const { flags } = this.#columns
+    for (let slot = 0; slot < this.#firstUnusedSlot; slot++) if (flags[slot] !== 0) flags[slot]! |= FLAG.unsaved
+  }
+
+  /** Encodes the origin feeds, to which saved entries refer by number. */
+  packFeeds(): Uint8Array {
+    return this.#columns.packFeeds()
+  }
+
+  /** Encodes the entries of these keys for {@link load}. A key without a record gets an entry without flags. */
+  pack(keys: readonly SessionKey[]): Uint8Array {
+    const view = new DataView(new ArrayBuffer(keys.length * SLOT_BYTES))
+    const words = new Uint32Array(KEY_WORDS)
+    for (const [position, key] of keys.entries()) {
+      const slot = this.#find(key)
+      if (slot >= 0) this.#packSlot(slot, view, position * SLOT_BYTES)
+      else {
+        writeKeyWords(key, words, 0)
+        for (const [at, word] of words.entries()) view.setUint32(position * SLOT_BYTES + 4 * at, word, true)
       }
-      yield new Uint8Array(chunk.buffer, 0, offset)
+    }
+    return new Uint8Array(view.buffer)
+  }
+
+  /** Encodes the unsaved entries in chunks, between which the index may change. */
+  *packUnsaved(isSkipped: (key: SessionKey) => boolean): Iterable<Uint8Array> {
+    for (let slot = 0; slot < this.#firstUnusedSlot; ) {
+      const slots: number[] = []
+      for (; slot < this.#firstUnusedSlot && slots.length < SLOTS_PER_CHUNK; slot++)
+        if (this.#columns.flags[slot]! & FLAG.unsaved && !isSkipped(this.#columns.keyAt(slot))) slots.push(slot)
+      const view = new DataView(new ArrayBuffer(slots.length * SLOT_BYTES))
+      for (const [position, each] of slots.entries()) this.#packSlot(each, view, position * SLOT_BYTES)
+      if (slots.length > 0) yield new Uint8Array(view.buffer)
     }
   }
 
-  /** Allocates space for a {@link dump} with this many parts, because growing in steps would make loading slow. */
-  reserve(parts: number): void {
-    // Count the full chunks only: the first part lists the origin feeds, and the last one may be nearly empty.
-    const capacity = Math.ceil((parts - 2) * SLOTS_PER_CHUNK * GROWTH)
+  #packSlot(slot: number, view: DataView, start: number): void {
+    const { flags } = this.#columns
+    const isUnconfirmed = this.#unconfirmedExpiries.has(slot)
+    flags[slot]! &= ~FLAG.unsaved
+    this.#columns.pack(slot, view, start)
+    view.setUint8(start + FLAGS_AT, isUnconfirmed ? flags[slot]! & ~FLAG.expired : flags[slot]!)
+    view.setFloat64(start + DUE_AT, isUnconfirmed ? 0 : this.#dueHeap.timeOf(slot), true)
+    view.setUint32(start + SUBJECT_AT, this.#subjects.wordAt(slot), true)
+  }
+
+  /** Allocates space, because growing in steps would make loading slow. @param feeds from {@link packFeeds} */
+  prepareLoad(records: number, feeds: Uint8Array): void {
+    const capacity = Math.ceil(records * GROWTH)
     if (capacity > this.#capacity) this.#grow(capacity)
     this.#table.reserve(capacity, this.#columns.words)
+    this.#columns.unpackFeeds(feeds)
   }
 
-  /** Loads a part of a {@link dump}, in order, into an empty index. */
-  load(part: Uint8Array, isFirst: boolean): void {
-    if (isFirst) {
-      this.#columns.unpackFeeds(Buffer.from(part.buffer, part.byteOffset, part.byteLength))
-      return
-    }
-    const view = new DataView(part.buffer, part.byteOffset, part.byteLength)
-    for (let offset = 0; offset < view.byteLength; offset += SLOT_BYTES) {
-      if (this.#firstUnusedSlot === this.#capacity) this.#grow(Math.ceil(this.#capacity * GROWTH))
-      const slot = this.#firstUnusedSlot++
-      const { flags, dueAt } = this.#columns.unpack(slot, view, offset)
-      this.#table.add(slot, this.#columns.words)
-      this.#order.append(slot)
+  /** Applies saved entries, each of which replaces or removes that of its key. Call {@link sortFeed} after the last. */
+  load(entries: Uint8Array): void {
+    const view = new DataView(entries.buffer, entries.byteOffset, entries.byteLength)
+    for (let start = 0; start < entries.length; start += SLOT_BYTES) {
+      let slot = this.#table.findPacked(view, start, this.#columns.words)
+      const flags = view.getUint8(start + FLAGS_AT)
+      if (flags === 0) {
+        if (slot >= 0) this.#removeAt(slot)
+        continue
+      }
+      if (slot >= 0) this.#removeFromTotals(slot)
+      else {
+        slot = this.#addSearched()
+        this.#order.append(slot)
+      }
+      this.#columns.unpack(slot, view, start)
       this.#addToTotals(slot, flags)
-      this.#dueHeap.set(slot, dueAt)
-      this.#subjects.setWord(slot, view.getUint32(offset + SUBJECT_AT, true))
+      this.#dueHeap.set(slot, view.getFloat64(start + DUE_AT, true))
+      this.#subjects.setWord(slot, view.getUint32(start + SUBJECT_AT, true))
     }
+  }
+
+  /** The sequence at the end of the feed, or 0. */
+  get lastSequence(): number {
+    return this.#columns.sequences[this.#order.last] ?? 0
   }
 
   /** Sorts the feed by sequence, after records were added in any order. */

@@ -1,11 +1,14 @@
 /**
  * A write goes to the journal first. In the background, a *checkpoint* makes that part of the journal unnecessary:
  * 1. Write the latest state of each *dirty* record (changed, and so far kept in memory) to its row, in batches.
+ *    The saved index follows with each batch (`saved-index.ts`).
  * 2. Write the state row, which names the last journal entry that the rows cover.
  * 3. Drop the journal through that entry.
  */
-import type { Clock, Journal, Limits, Rows, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
+import type { Clock, Journal, Limits, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
 import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
+import type { SavedIndex } from '../index/saved-index.js'
+import type { SessionIndex } from '../index/session-index.js'
 import { encodeState, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
 import type { UnverifiedRecords } from '../records/unverified.js'
@@ -32,7 +35,8 @@ const ROW_OVERHEAD_BYTES = 256
 
 export interface CheckpointOptions {
   readonly journal: Journal
-  readonly rows: Rows
+  readonly index: Pick<SessionIndex, 'pack' | 'packUnsaved'>
+  readonly savedIndex: SavedIndex
   readonly clock: Clock
   readonly limits: Pick<Limits, 'checkpointBytes' | 'checkpointRows' | 'maxUncheckpointedBytes'>
   readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenceError' | 'fence'>
@@ -180,11 +184,15 @@ export class Checkpoint {
     })
   }
 
-  /** Writes everything that is in the journal now to the rows. @throws REPLICA_CLOSED, STORE_FAILED, STORE_CORRUPT */
+  /**
+   * Writes everything that is in the journal now to the rows. It also rewrites the saved index, whose outdated parts
+   * must not survive an erasure or a rekey. @throws REPLICA_CLOSED, STORE_FAILED, STORE_CORRUPT
+   */
   async runNow(): Promise<void> {
     // Wait for a running checkpoint, which does not include the changes since its start.
     while (this.#running) await this.#running
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+    this.#options.savedIndex.requestRewrite()
     const run = this.run()
     this.#track(run.catch(() => {}))
     await run
@@ -209,35 +217,40 @@ export class Checkpoint {
     try {
       await this.#run()
     } catch (error) {
+      // The entries of the failed batch count as saved.
+      this.#options.savedIndex.requestRewrite()
       if (isSojournError(error, 'STORE_FENCED')) writer.fence(error)
       throw error
     }
   }
 
   async #run(): Promise<void> {
-    const { journal, rows: into, clock, writer, readers, state } = this.#options
+    const { journal, index, savedIndex, clock, writer, readers, state } = this.#options
     const through = writer.head
     // Capture the state before writing, because a later one could claim changes that the rows lack.
     const capturedState = state(through)
     const extraWrites = this.#options.extraWrites?.(through) ?? []
     this.#baselineBytes = journal.bytes
+    savedIndex.begin(this.#dirty.size)
+    // The entry of a dirty record is saved only with its row. Some rows join each chunk, because a rewrite takes long.
+    for (const entries of index.packUnsaved((key) => this.#dirty.has(key))) {
+      await this.#writeBatch(this.#oldestDirtyKeys(), entries)
+      await yieldToLoop(clock)
+    }
     const keys = [...this.#dirty.keys()]
     for (let start = 0, batchSize = 0; start < keys.length; start += batchSize) {
       batchSize = this.#rowsPerBatch
       await this.#writeBatch(keys.slice(start, start + batchSize))
       await yieldToLoop(clock)
     }
-    if (through === this.#checkpointedThrough && !readers.isRetaining) return
+    if (through === this.#checkpointedThrough && !readers.isRetaining && !savedIndex.isRewriting) return
     // Sync first: after a power failure, the state must not refer to commits that were lost.
     await this.#syncJournal()
-    await into.write(
-      [
-        { type: 'put', key: STATE_KEY, value: encodeState(capturedState) },
-        ...extraWrites,
-        ...readers.checkpointWrites(),
-      ],
-      true,
-    )
+    await savedIndex.finish(through, [
+      { type: 'put', key: STATE_KEY, value: encodeState(capturedState) },
+      ...extraWrites,
+      ...readers.checkpointWrites(),
+    ])
     await readers.drop(through)
     // Set this last, so that the next checkpoint retries a failed drop even if nothing has changed.
     this.#checkpointedThrough = through
@@ -259,12 +272,18 @@ export class Checkpoint {
     return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#dirtyBytes) / maxUncheckpointedBytes)))
   }
 
-  async #writeBatch(keys: readonly SessionKey[]): Promise<void> {
-    const { rows, unverified } = this.#options
-    const dirtyRows = keys.flatMap((key) => {
-      const dirty = this.#dirty.get(key)
-      return dirty ? [[key, dirty] as const] : []
-    })
+  #oldestDirtyKeys(): SessionKey[] {
+    const keys: SessionKey[] = []
+    const count = this.#rowsPerBatch
+    for (const key of this.#dirty.keys()) if (keys.push(key) === count) break
+    return keys
+  }
+
+  /** Writes dirty records with their index entries, and the entries of other records. */
+  async #writeBatch(keys: readonly SessionKey[], ...otherEntries: Uint8Array[]): Promise<void> {
+    const { index, savedIndex, unverified } = this.#options
+    const dirtyRows = keys.map((key) => [key, this.#dirty.get(key)!] as const)
+    const entries = Buffer.concat([...otherEntries, index.pack(keys)])
     const writes = dirtyRows.map(([key, { row }]): RowWrite => {
       const rowKey = recordRowKey(key)
       return row ? { type: 'put', key: rowKey, value: encodeRecordRow(rowKey, row) } : { type: 'del', key: rowKey }
@@ -274,7 +293,7 @@ export class Checkpoint {
     // Save the keys of corrupt records first, because this batch may overwrite the rows that show the corruption.
     const saving = unverified.save()
     if (saving) await saving
-    await rows.write(writes, false)
+    await savedIndex.append(writes, entries)
     this.totals.rows += writes.length
     for (const [key, dirty] of dirtyRows) {
       // A record that changed again during the write stays dirty.

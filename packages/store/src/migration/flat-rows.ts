@@ -126,5 +126,5 @@ const readFlatState = (value: Uint8Array): StoreState | undefined => {
   const header = { actor: reader.hex(16), head: reader.uint(), expiredThrough: reader.uint() }
   const [lineage, vector] = [readFeedPositions(reader), readFeedPositions(reader)]
   reader.end()
-  return { ...header, lineage, vector, checkpoint: 0, indexRows: 0, isIndexCurrent: true }
+  return { ...header, lineage, vector, checkpoint: 0 }
 }

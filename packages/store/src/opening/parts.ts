@@ -14,7 +14,7 @@ import type {
 } from '@sojourn/core/internal'
 import { isSojournError, longestLifeMs } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '../engines/complete.js'
-import { saveIndex } from '../index/index-copy.js'
+import { SavedIndex } from '../index/saved-index.js'
 import { SessionIndex } from '../index/session-index.js'
 import { Checkpoint } from '../journal/checkpoint.js'
 import type { Annotator, Commit } from '../journal/commit.js'
@@ -130,7 +130,6 @@ const assembleParts = async <C extends JournalCommit>(
   const { storage } = gate
   const { journal, rows } = storage
   rows.limitBuffer?.(limits.maxWriteBufferBytes)
-  // Load the small rows that recovery builds on.
   const unmarked = await checkAndHideMoveMarker(storage, options.move)
   const state = decodeStoredState(unmarked.stateRow, journal)
   const format = await StoreFormat.open(rows)
@@ -162,14 +161,16 @@ const assembleParts = async <C extends JournalCommit>(
   const head = () => writer.head
   const readers = await JournalReaders.open({ storage, clock, head, maxBytes: limits.maxHeldJournalBytes })
   const unverified = await UnverifiedRecords.open(rows)
+  const savedIndex = new SavedIndex(rows, index)
+  const stored = { index, savedIndex, unverified }
   const checkpoint = new Checkpoint(
-    { journal, rows, clock, limits, writer, readers, unverified, state: owner.stateAt, extraWrites, onError: failed },
+    { ...stored, journal, clock, limits, writer, readers, state: owner.stateAt, extraWrites, onError: failed },
     state?.checkpoint ?? 0,
   )
   const now = clock.now()
   const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
-  const input = { storage: unmarked.storage, index, isIndexed: index === unmarked.index, state, now, corruptDueAt }
-  const recovered = await recover({ ...input, checkpoint, unverified, writeIds, format })
+  const input = { storage: unmarked.storage, isIndexed: index === unmarked.index, state, now, corruptDueAt }
+  const recovered = await recover({ ...input, ...stored, checkpoint, writeIds, format })
   if (unmarked.hadMarker) await removeMoveMarker(rows)
   const inherited = await consumeHandover(storage, index, recovered)
   // Start a new feed under a new id: sequences that a crash has lost may already have reached peers.
@@ -190,18 +191,19 @@ const assembleParts = async <C extends JournalCommit>(
   return { ...parts, writer, gate, recovered, incarnation, inherited }
 }
 
-/** Writes pending commits, makes a checkpoint, saves the index and the handover data, and closes the storage. */
+/** Writes pending commits, makes a checkpoint, saves the handover data, and closes the storage. */
 export const closeParts = async <C extends JournalCommit>(
   { storage, index, writer, checkpoint, unverified, extraWrites, erasure, incarnation }: StoreParts<C>,
-  stateAt: (checkpoint: number, indexRows: number) => StoreState,
+  stateAt: (checkpoint: number) => StoreState,
   handover?: () => Uint8Array | undefined,
 ): Promise<void> => {
   erasure.close()
   try {
     await writer.close()
+    index.confirmExpiries()
     await checkpoint.close()
     await unverified.save()
-    const state = stateAt(writer.head, await saveIndex(storage.rows, index))
+    const state = { ...stateAt(writer.head), isClosed: true }
     const handoverRows = handoverWrites(storage, index, incarnation.actor, writer.head, handover?.())
     await storage.rows.write(
       [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...extraWrites(writer.head), ...handoverRows],

@@ -3,25 +3,27 @@
  * Damage does not prevent the opening. It is reported instead, so that the peers resend what was lost. `state.ts`
  * explains the terms *incarnation*, *feed* and *lineage*.
  */
-import type { JournalEntry, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
+import type { JournalEntry, RowWrite, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
 import {
   applyItem,
   decodeItem,
-  decodeRecord,
+  decodeTrustedRecord,
   type ErrorCode,
   encodeRecord,
   isSojournError,
   NO_RECORD_LIMITS,
 } from '@sojourn/core/internal'
-import { loadSavedIndex, savedIndexDeletions } from '../index/index-copy.js'
+import type { SavedIndex } from '../index/saved-index.js'
 import type { SessionIndex } from '../index/session-index.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
 import { decodeEntry, type EntryContent, type JournalCommit } from '../journal/entry.js'
 import type { WriteIds } from '../journal/write-ids.js'
 import { ReadAhead } from '../records/read-ahead.js'
+import { documentOf } from '../records/reader.js'
 import {
   decodeRecordRow,
   indexChangeOf,
+  isIndexRow,
   isRecordRow,
   keyOfRecordRow,
   type RecordRow,
@@ -99,6 +101,7 @@ const batchesOf = function* (entries: readonly JournalEntry[]): Iterable<readonl
 interface RecoveryOptions {
   readonly storage: Storage
   readonly index: SessionIndex
+  readonly savedIndex: SavedIndex
   /** True if the index has all records of the rows already. */
   readonly isIndexed: boolean
   readonly checkpoint: Checkpoint
@@ -140,6 +143,8 @@ class Recovery {
   #lostEntries = 0
   #isStateLost = false
   #replayedCommits = 0
+  /** The rows of a saved index that could not be loaded. */
+  readonly #staleIndexRows: Uint8Array[] = []
   readonly #prefetcher: ReadAhead
 
   constructor(options: RecoveryOptions) {
@@ -160,7 +165,7 @@ class Recovery {
     return {
       incarnation: this.#incarnation && { actor: this.#incarnation.actor, lineage },
       progress: this.#progress,
-      head: this.#head,
+      head: Math.max(this.#head, this.#options.index.lastSequence),
       heldThrough,
       corrupt: [...this.#corrupt],
       lostEntries: this.#lostEntries,
@@ -176,30 +181,23 @@ class Recovery {
     if (isCorrupt || storage.isEmptied) this.#recordLostState()
   }
 
-  /** Loads the saved index if the last close was clean, and otherwise scans the records. */
+  /** Loads the saved index, or scans the records if it is missing or damaged. */
   async buildIndex(): Promise<void> {
-    const { storage, index, isIndexed, state } = this.#options
-    const canLoadIndex = state?.isIndexCurrent && state.indexRows > 0 && storage.journal.head === state.checkpoint
-    if (!canLoadIndex && !isIndexed) {
-      // Entries that the state covers are missing from the journal, so later ones, which no row has, may be lost too.
-      this.#recordLostEntries(state?.lostTailEntries ?? 0)
-      return this.#scan()
+    const { index, savedIndex, unverified, isIndexed, state } = this.#options
+    // Entries that the state covers are missing from the journal, so later ones, which no row has, may be lost too.
+    if (state && !state.isClosed && !isIndexed) this.#recordLostEntries(state.lostTailEntries)
+    if (!isIndexed && !(state && (await savedIndex.load(state.checkpoint)))) return this.#scan()
+    for (const key of index.corruptKeys()) {
+      this.#corrupt.add(key)
+      unverified.add(key)
     }
-    if (isIndexed || (await loadSavedIndex(storage.rows, index, state!.indexRows))) {
-      for (const key of index.corruptKeys()) {
-        this.#corrupt.add(key)
-        this.#options.unverified.add(key)
-      }
-      return
-    }
-    index.clear()
-    await this.#scan()
   }
 
   async #scan(): Promise<void> {
     const { storage } = this.#options
     for await (const rows of storage.rows.scan())
       for (const [rowKey, value] of rows) {
+        if (isIndexRow(rowKey)) this.#staleIndexRows.push(new Uint8Array(rowKey))
         if (!isRecordRow(rowKey)) continue
         const key = keyOfRecordRow(rowKey)
         const row = decodeRecordRow(rowKey, value)
@@ -210,7 +208,6 @@ class Recovery {
 
   #indexRow(key: SessionKey, row: RecordRow): void {
     const { index, now } = this.#options
-    this.#head = Math.max(this.#head, row.sequence)
     index.put(key, indexChangeOf(row, now, this.#progress.expiredThrough))
   }
 
@@ -278,18 +275,15 @@ class Recovery {
   }
 
   /**
-   * Corrects a state that is ahead of the journal, and deletes the saved index, which the first commit would outdate.
+   * Corrects a state that is ahead of the journal or says that the store is closed, and deletes an unusable saved index.
    * Call it before anything is appended.
    */
   async correctState(): Promise<void> {
     const { storage, state } = this.#options
-    if (!state?.lostTailEntries && !state?.indexRows) return
-    const correctedState = encodeState({ ...state, indexRows: 0 })
-    const writes = [
-      ...savedIndexDeletions(state.indexRows),
-      { type: 'put', key: STATE_KEY, value: correctedState } as const,
-    ]
-    await storage.rows.write(writes, state.lostTailEntries > 0)
+    const writes = this.#staleIndexRows.map((key): RowWrite => ({ type: 'del', key }))
+    if (state?.lostTailEntries || state?.isClosed)
+      writes.push({ type: 'put', key: STATE_KEY, value: encodeState({ ...state, isClosed: false }) })
+    if (writes.length > 0) await storage.rows.write(writes, Boolean(state?.lostTailEntries))
   }
 
   async #replayEntry({ format = 0, incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
@@ -342,7 +336,8 @@ class Recovery {
       const { next, encoded, isMissing } = applyItem(current, item, { limits: NO_RECORD_LIMITS, now: TRUSTED_NOW })
       const record = next ?? current
       if (isMissing || record === undefined) return undefined
-      return rowOf(key, record, new Uint8Array(encoded ?? encodeRecord(record)), sequence, origin)
+      const recordBytes = encoded ? new Uint8Array(encoded) : encodeRecord(record, documentOf(record))
+      return rowOf(key, record, recordBytes, sequence, origin)
     } catch (error) {
       if (CORRUPTION_CODES.some((code) => isSojournError(error, code))) return undefined
       throw error
@@ -358,6 +353,9 @@ class Recovery {
       const value = await (this.#prefetcher.take(key, index.sequenceOf(key)!) ?? storage.rows.get(rowKey))
       row = value && decodeRecordRow(rowKey, value)
     }
-    return row && decodeRecord(row.encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT')
+    // A damaged engine may return an older row.
+    if (row === undefined || row.sequence !== index.sequenceOf(key)) return undefined
+    // The record was validated when the commit was made on it.
+    return decodeTrustedRecord(row.encoded)
   }
 }

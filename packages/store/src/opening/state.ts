@@ -37,11 +37,15 @@ export interface StoreState extends Incarnation, StoreProgress {
   readonly head: number
   /** Only journal entries after this one are needed. */
   readonly checkpoint: number
-  /** The number of rows of the saved index, if that is current at {@link checkpoint}; otherwise 0. */
-  readonly indexRows: number
-  /** True if the saved index has the layout that this version reads. */
-  readonly isIndexCurrent: boolean
+  /** True if the store was closed cleanly, so that no entry follows {@link checkpoint}. */
+  readonly isClosed?: boolean
 }
+
+/**
+ * Stands for `isClosed`. Earlier versions read it as the count of rows of their saved index, and delete those rows when
+ * they open the store. It is never 0, so that they delete the header of the index that they would outdate.
+ */
+const RUN_STATE = { open: 1, closed: 2 } as const
 
 const writeFeedPositions = (writer: ByteWriter, list: readonly VectorEntry[]): void => {
   writer.uint(list.length)
@@ -75,7 +79,7 @@ export const encodeState = (state: StoreState): Uint8Array => {
     .uint(Math.max(format, FORMATS.first))
     .uint(state.head)
     .uint(state.checkpoint)
-    .uint(state.indexRows)
+    .uint(state.isClosed ? RUN_STATE.closed : RUN_STATE.open)
   writeIncarnation(writer, state)
   writeProgress(writer, state)
   return withChecksum(STATE_KEY, writer.finish())
@@ -87,8 +91,8 @@ export const decodeState = (row: Uint8Array): StoreState => {
   if (body === undefined) throw new SojournError('STORE_CORRUPT', 'the state of the store fails its checksum')
   const reader = new ByteReader(body, 'STORE_CORRUPT')
   const format = checkFormat(reader.uint(), 'the directory')
-  const header = { format, head: reader.uint(), checkpoint: reader.uint(), indexRows: reader.uint() }
-  return { ...header, isIndexCurrent: format >= FORMATS.first, ...readIncarnation(reader), ...readProgress(reader) }
+  const header = { format, head: reader.uint(), checkpoint: reader.uint(), isClosed: reader.uint() >= RUN_STATE.closed }
+  return { ...header, ...readIncarnation(reader), ...readProgress(reader) }
 }
 
 /** Creates the next incarnation, whose feed continues after `head`. */

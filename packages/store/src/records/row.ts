@@ -26,7 +26,7 @@ const KEY_PREFIX = {
   erased: 0x65, // 'e': records/erasure.ts
   format: 0x66, // 'f': opening/format.ts
   handover: 0x68, // 'h': opening/handover.ts
-  index: 0x69, // 'i': index/index-copy.ts
+  index: 0x69, // 'i': index/saved-index.ts
   readers: 0x6a, // 'j': journal/readers.ts
   record: 0x72, // 'r': this file
   state: 0x73, // 's': opening/state.ts
@@ -59,6 +59,8 @@ export const indexRowKey = (part: number): Uint8Array => {
   rowKey.writeUInt32BE(part, 1)
   return rowKey
 }
+
+export const isIndexRow = (rowKey: Uint8Array): boolean => rowKey[0] === KEY_PREFIX.index
 
 export const recordRowKey = (key: SessionKey): Uint8Array => {
   const rowKey = Buffer.allocUnsafe(1 + KEY_BYTES)

@@ -4,6 +4,8 @@ import { RegionWorld } from '@sojourn/sim'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
 import { WorldTime } from '../../../sim/src/machine/time.js'
+import { SavedIndex } from '../../src/index/saved-index.js'
+import { SessionIndex } from '../../src/index/session-index.js'
 import { Checkpoint } from '../../src/journal/checkpoint.js'
 
 const MINUTE = 60_000
@@ -22,10 +24,12 @@ const slow = () => {
       writes.underWay--
     },
   } as unknown as Rows
+  const index = new SessionIndex(0)
   const checkpoint = new Checkpoint(
     {
       journal,
-      rows,
+      index,
+      savedIndex: new SavedIndex(rows, index),
       clock: {
         now: () => time.wall,
         monotonic: () => time.now,
@@ -39,7 +43,7 @@ const slow = () => {
       readers: { isRetaining: false, checkpointWrites: () => [], drop: async () => {} },
       state: (through) => ({
         ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },
-        ...{ checkpoint: through, indexRows: 0, isIndexCurrent: true },
+        checkpoint: through,
       }),
       onError: (error) => expect.unreachable(String(error)),
     },
