@@ -27,6 +27,7 @@ const ROWS = {
   startBytes: ['memory of the process after a start', 'B'],
   busyBytes: ['memory of the process under load', 'B'],
   startMs: ['start', 'ms'],
+  restartMs: ['stop under load, and start', 'ms'],
   recoveryMs: ['start after a crash', 'ms'],
   copies: ['sessions that a new region copies', '/s'],
 } as const satisfies Record<string, readonly [name: string, unit: Row['unit']]>
@@ -83,7 +84,9 @@ const ofSojourn = async (run: Run): Promise<Figures> => {
   run.say('Sojourn: starts')
   await end(first.process)
   const [recovered, recoveryMs] = await timed(open)
-  await recovered.call('close')
+  await recovered.call('adoptNumbered', manySessions)
+  await recovered.call('run', 'update', CALLERS, { ms: run.plan.sampleMs })
+  const [, stopMs] = await timed(() => recovered.call('close'))
   await end(recovered.process)
   const storedBytes = directoryBytes(join(run.directory, 'sojourn')) / manySessions
   const [api, startMs] = await timed(open)
@@ -98,7 +101,8 @@ const ofSojourn = async (run: Run): Promise<Figures> => {
   run.say('Sojourn: a new region')
   const copies = await copyRate(run, api)
   const updates = { updates: perSecond(steady), cpuMs: steady.cpuMs, writtenBytes: steady.bytes }
-  return { reads, ...updates, storedBytes, heldBytes, cachedBytes, startBytes, busyBytes, startMs, recoveryMs, copies }
+  const starts = { startMs, restartMs: stopMs + startMs, recoveryMs }
+  return { reads, ...updates, ...starts, storedBytes, heldBytes, cachedBytes, startBytes, busyBytes, copies }
 }
 
 const ofRedis = async (run: Run): Promise<Figures> => {
@@ -121,7 +125,7 @@ const ofRedis = async (run: Run): Promise<Figures> => {
   const busyBytes = residentBytes(redis.process)
 
   await end(api.process)
-  await end(redis.process)
+  const [, stopMs] = await timed(() => end(redis.process, 'SIGTERM'))
   // Redis reads the same files after a crash as after a stop.
   const [restarted, startMs] = await timed(() => RedisServer.start(run))
   const startBytes = residentBytes(restarted.process)
@@ -131,7 +135,8 @@ const ofRedis = async (run: Run): Promise<Figures> => {
     cpuMs: (cpuAfter - cpuBefore) / round.count,
     writtenBytes: (bytesAfter - bytesBefore) / round.count,
   }
-  return { reads, ...updates, storedBytes, heldBytes, startBytes, busyBytes, startMs, recoveryMs: startMs }
+  const starts = { startMs, restartMs: stopMs + startMs, recoveryMs: startMs }
+  return { reads, ...updates, ...starts, storedBytes, heldBytes, startBytes, busyBytes }
 }
 
 export const million = async (run: Run): Promise<Table> => {
