@@ -53,6 +53,8 @@ export class StoreMachine {
   #ring: { readonly [id: string]: string } = { 'key-0': '00'.repeat(32) }
   #ringKeys = 0
   #rekey: Rekey | undefined
+  /** How often all rows were read. */
+  scans = 0
   readonly rekeys = { begun: 0, done: 0 }
 
   constructor(options: StoreMachineOptions) {
@@ -163,11 +165,15 @@ export class StoreMachine {
           this.synced = Math.max(this.synced, head)
         }
         const read = (after: number) => this.#noted(journal.read(after))
+        const scan = () => {
+          this.scans++
+          return rows.scan()
+        }
         return {
           place: 'here',
           close: () => storage.close(),
           journal: Object.create(journal, { sync: { value: sync }, read: { value: read } }) as Journal,
-          rows,
+          rows: { ...rows, scan },
         }
       },
     }
