@@ -71,6 +71,29 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     await settleMove(location('undone'), 'undo', root)
     await using again = await openRegion(before)
     expect((await again.get(id))?.data).toEqual({ n: 1 })
+    await expect(open('undone')).rejects.toThrow(`the region has moved to ${root}`)
+  })
+
+  it('[MOVE-11] an undo takes back only the last step, and only if the command names it', async () => {
+    const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
+    onTestFinished(() => rm(root, { recursive: true, force: true }))
+    const before = { region: 'eu', location: root, secret: SECRET, processes: { host: '127.0.0.1' } }
+    const database = location('steps')
+    const moving = { location: database, movedFrom: root }
+    for (const options of [{ shards: 1 }, { shards: 2 }, { ...moving, shards: 2 }, { ...moving, shards: 4 }]) {
+      await using region = await openRegion({ ...before, ...options })
+      const hasArrived = () => !region.move || region.move.keptUntil || region.move.state === 'done'
+      await until(() => region.status().shards.length === options.shards && hasArrived(), 'the switch')
+      await region.create({})
+    }
+    await expect(settleMove(database, 'undo', root)).rejects.toThrow('has been split since')
+    await settleMove(database, 'undo')
+    await expect(settleMove(database, 'undo')).rejects.toThrow('no split is left to undo')
+    await settleMove(database, 'undo', root)
+    await expect(settleMove(database, 'undo', root)).rejects.toThrow(`the region has moved to ${root}`)
+    await expect(settleMove(location('gone'), 'undo', root)).rejects.toThrow('nothing to undo')
+    await using again = await openRegion(before)
+    expect(await again.count()).toBe(2)
   })
 
   it('[PACK-5] the example in the README of the PostgreSQL package runs', async () => {

@@ -5,7 +5,7 @@ import type { RegionOptions } from '../options.generated.js'
 import { type RegionSettings, resolveRegion } from '../options.js'
 import type { StorageLocation } from '../storage-location.js'
 import { type UsedLocation, withNotes, withStorage } from './locate.js'
-import { movedAwayError, releaseOldLocation } from './move-notes.js'
+import { movedAwayError, NOTE, releaseOldLocation } from './move-notes.js'
 
 /** No process is contacted, so any secret will do. */
 const PLACEHOLDER_SECRET = 'x'.repeat(32)
@@ -48,11 +48,14 @@ export const settleMove = async (
     if (!last?.arrived || last.departure) return refuseOption('location', 'no move has arrived there yet')
     return withStorage(settings, last.location, releaseOldLocation)
   }
-  const { location: oldLocation, departure } =
-    [...(await readReachableHistory(settings, await settings.movedFrom?.())), ...history].findLast(
-      (entry) => entry.departure,
-    ) ?? refuseOption('movedFrom', 'give the location that the region has left')
-  if (!departure!.isSplit && departure!.placeName !== settings.location.placeName) throw movedAwayError(departure!)
+  // Only the last step can be undone, and the operator must have named that one.
+  const split = history.findLast((entry) => entry.departure)
+  if (split && movedFrom) refuseOption('movedFrom', 'the region has been split since. To undo the split, leave it out')
+  const step = split ?? (await readReachableHistory(settings, await settings.movedFrom?.())).at(-1)
+  if (!step) return refuseOption('movedFrom', 'no split is left to undo: give the location that the region has left')
+  const { location: oldLocation, departure } = step
+  if (!departure) return refuseOption('movedFrom', 'the region is there, so there is nothing to undo')
+  if (!departure.isSplit && departure.placeName !== settings.location.placeName) throw movedAwayError(departure)
   const roster = last && !last.departure && (await withStorage(settings, last.location, (storage) => storage.renew()))
   // This command is itself one of the members.
   if (roster && roster.members.length > 1)
@@ -60,6 +63,10 @@ export const settleMove = async (
       'location',
       'the region is running. Stop its processes first. One that was killed counts for two leases',
     )
-  if (!(await withNotes(settings, oldLocation, (notes) => notes.undo(departure!))))
-    refuseOption('location', 'the old place has been released, and its sessions are erased. Restore a backup instead')
+  if (!(await withNotes(settings, oldLocation, (notes) => notes.undo(departure))))
+    refuseOption('location', 'the place before the last move or split is released, and its sessions are erased')
+  // The abandoned location would miss later logouts, so it must never be served again.
+  if (departure.isSplit || history[0]?.arrival?.id !== departure.to) return
+  const wayBack = { ...departure, to: history[0].arrival.from, placeName: oldLocation.placeName, keptUntil: undefined }
+  await withNotes(settings, settings.location, (notes) => notes.put(NOTE.departure, wayBack))
 }
