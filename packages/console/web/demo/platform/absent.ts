@@ -1,6 +1,7 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
- * event sinks, locks and inspection. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
+ * event sinks, locks, `endAll` and inspection. vite.config.mjs redirects their imports here, to keep them
+ * out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
 import type { Replica } from '@sojourn/replica'
@@ -37,6 +38,7 @@ export class CertificateWatch {
   close(): void {}
 }
 
+export const eventSettings = () => ({ isOn: false, sinks: [] })
 export const SessionLocks = { of: () => ({}) }
 export const reportUnsafeLinks = (): void => {}
 export const IN_MEMORY = ':memory:'
@@ -57,6 +59,7 @@ export {
   absent as ringKeyBytes,
   absent as Rekey,
   absent as cookieKeysOf,
+  absent as endAll,
   absent as inspectSession,
   absent as FILE_RULE,
   absent as TLS_OPTIONS,
