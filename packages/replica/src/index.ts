@@ -102,3 +102,4 @@ export { cookieKeysOf, reportUnsafeLinks } from './secrets.js'
 /** @internal */
 export type { ShardHost, Visit } from './shard-host.js'
 export { emptyStatus } from './status.js'
+export { ExcessSessions } from './subjects/excess-sessions.js'

@@ -97,6 +97,8 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     this.#subjects = new SubjectCalls(runtime, this.#commits, this.#ends)
     this.turns = SessionLocks.of(runtime)
     this.states = new HeldStates(runtime, this.#commits.catchUp)
+    if (runtime.settings.maxPerSubject !== undefined)
+      this.#checkRecentLogins(runtime).catch((error: unknown) => this.#closing || runtime.reportFault(error))
   }
 
   get region(): string {
@@ -312,6 +314,11 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
   /** @internal The subjects of the latest logins, and the keys of the sessions that were written last. */
   get recent(): ReturnType<typeof recentActivity> {
     return recentActivity(this.#checkedRuntime.bind(this), () => this.#closing !== undefined)
+  }
+
+  /** The previous process may have stopped before it enforced their limit. */
+  async #checkRecentLogins({ subjects, logins }: Runtime): Promise<void> {
+    for (const subject of await this.recent.subjects()) subjects.scheduleCheck(logins.hashOf(subject))
   }
 
   /** @internal For moves, and for reading durable events. */

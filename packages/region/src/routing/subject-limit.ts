@@ -1,6 +1,6 @@
 /** Enforces `session.maxPerSubject`, the number of sessions per user, across shards: a replica counts only its own. */
 import { Call, isSojournError, type SessionKey, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
-import type { Replica, SessionEvent } from '@sojourn/replica'
+import { ExcessSessions, type Replica, type SessionEvent } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
 
 /** The pause after a failed check. */
@@ -15,22 +15,25 @@ export class SubjectLimit {
   readonly #perform: (call: Call) => unknown
   readonly #reportError: (error: unknown) => void
   readonly #task: Task
+  readonly #excess: ExcessSessions
   /** The subjects that may have too many sessions. The set is bounded by the number of sessions. */
   readonly #subjectsToCheck = new Set<string>()
   #runningChecks = 0
 
   constructor(settings: RegionSettings, perform: (call: Call) => unknown, onError: (error: unknown) => void) {
-    this.isRefusing = settings.session.atLimit === 'refuse'
-    this.#maxSessions = settings.session.maxPerSubject!
+    const [maxPerSubject, atLimit] = [settings.session.maxPerSubject!, settings.session.atLimit]
+    this.isRefusing = atLimit === 'refuse'
+    this.#maxSessions = maxPerSubject
     this.#perform = perform
     this.#reportError = onError
     this.#task = new Task(settings.clock)
+    this.#excess = new ExcessSessions({ maxPerSubject, atLimit, task: this.#task, recheck: (s) => this.#enqueue(s) })
   }
 
   /** Checks the limit after each login in a replica, and for recent logins that its previous owner may have missed. */
   watch(replica: Replica): void {
-    const onLogin = ({ key }: Pick<SessionEvent, 'key'>) =>
-      replica.inspect(key).then(({ subject }) => this.#enqueue(subject), this.#onError)
+    const onLogin = ({ key, origin }: Pick<SessionEvent, 'key' | 'origin'>) =>
+      replica.inspect(key).then(({ subject }) => this.#enqueue(subject, origin === 'local'), this.#onError)
     replica.on('created', onLogin).on('elevated', onLogin)
     replica.recent.subjects().then((subjects) => {
       for (const subject of subjects) this.#enqueue(subject)
@@ -57,7 +60,8 @@ export class SubjectLimit {
     if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#reportError(error)
   }
 
-  #enqueue(subject: string | undefined): void {
+  #enqueue(subject: string | undefined, isLocalLogin = false): void {
+    if (subject !== undefined && isLocalLogin) this.#excess.onLocalLogin(subject)
     if (subject !== undefined) this.#subjectsToCheck.add(subject)
     this.#startChecks()
   }
@@ -73,9 +77,7 @@ export class SubjectLimit {
   async #endExcessSessions(subject: string): Promise<void> {
     this.#runningChecks++
     try {
-      const oldestFirst = await this.#handlesOf(subject)
-      const excess = this.isRefusing ? oldestFirst.slice(this.#maxSessions) : oldestFirst.slice(0, -this.#maxSessions)
-      for (const handle of excess)
+      for (const handle of await this.#excess.select(subject, () => this.#handlesOf(subject)))
         await this.#perform(new Call('endHandle', [handle, { reason: 'displaced', write: 'local' }]))
     } catch (error) {
       this.#onError(error)

@@ -37,13 +37,12 @@ import {
 } from '@sojourn/core/internal'
 import type { Commit, RecordRead, RecordStore } from '@sojourn/store'
 import { readIfSync } from '../calls/call-order.js'
+import { type AtLimit, ExcessSessions } from './excess-sessions.js'
 
 /** How many sessions are checked before yielding to the event loop. */
 const SESSIONS_PER_TICK = 64
 /** The delay before a failed end is retried. */
 const RETRY_MS = 1_000
-
-export type AtLimit = 'endOldest' | 'refuse'
 
 export interface SubjectsOptions {
   readonly store: RecordStore
@@ -84,10 +83,16 @@ export class Subjects {
   /** The logins whose provider session is not stored yet. The number of sessions bounds this map. */
   readonly #providerLogins = new Map<ProviderSession, ProviderLogin>()
   readonly #task: Task
+  /** Undefined without a limit. */
+  readonly #excess: ExcessSessions | undefined
 
   constructor(options: SubjectsOptions) {
     this.#options = options
     this.#task = new Task(options.clock)
+    const { maxPerSubject, atLimit } = options
+    const recheck = (subject: SubjectHash) => this.scheduleCheck(subject)
+    if (maxPerSubject !== undefined)
+      this.#excess = new ExcessSessions({ maxPerSubject, atLimit, task: this.#task, recheck })
   }
 
   /** Loads all cutoffs, and resumes applying them, in case the previous process did not finish. */
@@ -98,7 +103,7 @@ export class Subjects {
       store.readAhead(keys, index)
       this.#loadCutoff(key, await store.read(key, 'scan'))
     }
-    for (const scope of this.#cutoffs.keys()) this.#scheduleCheck(scope)
+    for (const scope of this.#cutoffs.keys()) this.scheduleCheck(scope)
   }
 
   #loadCutoff(key: SessionKey, reading: RecordRead): void {
@@ -110,14 +115,16 @@ export class Subjects {
 
   /** Called when commits are in the journal. */
   onCommitted(commits: readonly Commit[]): void {
-    for (const { key, entry, event } of commits) {
+    for (const { key, entry, event, source } of commits) {
       if (entry === undefined) this.#forgetCutoff(key)
       else if (entry.record.kind === 'ended') {
         if (!entry.record.cutoff) continue
         this.#loadCutoff(key, entry)
-        this.#scheduleCheck(entry.record.cutoff.subject)
+        this.scheduleCheck(entry.record.cutoff.subject)
       } else {
         const isLogin = event?.name === 'created' || event?.name === 'elevated'
+        const subject = isLogin && source === 'local' && entry.record.identity?.authentication?.subject
+        if (subject) this.#excess?.onLocalLogin(subject)
         this.#checkSession(key, entry.record, isLogin)
       }
     }
@@ -132,8 +139,8 @@ export class Subjects {
     if (providerSession && isLogin)
       this.#providerLogins.set(providerSession, { subject: subject, stamp, horizon: record.limit.deadline })
     const isCutOff = this.cutoffFor(key, record) !== undefined
-    if (isCutOff || this.#options.maxPerSubject !== undefined) this.#scheduleCheck(subject)
-    if (providerSession && (isCutOff || isLogin)) this.#scheduleCheck(providerSession)
+    if (isCutOff || this.#options.maxPerSubject !== undefined) this.scheduleCheck(subject)
+    if (providerSession && (isCutOff || isLogin)) this.scheduleCheck(providerSession)
   }
 
   /**
@@ -239,7 +246,8 @@ export class Subjects {
     return liveSessions.sort(byLogin)
   }
 
-  #scheduleCheck(scope: SubjectHash): void {
+  /** Applies the cutoffs and the limit to a scope, in the background. */
+  scheduleCheck(scope: SubjectHash): void {
     this.#scopesToCheck.add(scope)
     if (!this.#task.isClosed && !this.#task.isBusy) void this.#checkScheduledScopes()
   }
@@ -258,7 +266,7 @@ export class Subjects {
       } catch (error) {
         this.#options.onError(error)
         this.#scopesToCheck.add(scope)
-        this.#task.after(RETRY_MS, () => this.#scheduleCheck(scope))
+        this.#task.after(RETRY_MS, () => this.scheduleCheck(scope))
         break
       }
     }
@@ -296,13 +304,14 @@ export class Subjects {
 
   /** Ends the sessions above the limit, chosen by login stamp and key, so that all regions end the same ones. */
   async #enforceLimit(subject: SubjectHash): Promise<void> {
-    const { store, maxPerSubject, atLimit, displace } = this.#options
+    if (!this.#excess) return
+    const { store, maxPerSubject, displace } = this.#options
     // Fast path: the index usually shows that there are not too many, and no record is read.
-    if (maxPerSubject === undefined || store.index.keysOfSubject(subject).length <= maxPerSubject) return
-    const liveSessions = await this.liveSessionsOf(subject)
-    const excessSessions =
-      atLimit === 'endOldest' ? liveSessions.slice(0, -maxPerSubject) : liveSessions.slice(maxPerSubject)
-    for (const { key } of excessSessions) await displace(key)
+    const list = async () =>
+      store.index.keysOfSubject(subject).length <= maxPerSubject!
+        ? []
+        : (await this.liveSessionsOf(subject)).map(({ key }) => key)
+    for (const key of await this.#excess.select(subject, list)) await displace(key)
   }
 
   async close(): Promise<void> {

@@ -1,5 +1,6 @@
 /** Ending all sessions of a subject under difficult conditions: many sessions, wrong clocks, regions that lag. */
 import type { StorageEngine } from '@sojourn/core'
+import { sleep } from '@sojourn/core/internal'
 import { openReplica } from '@sojourn/replica'
 import { levelEngine } from '@sojourn/store'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -164,4 +165,39 @@ it('[CUT-1] an earlier endSubject causes no extra storage reads when a later ses
   await eu.touch(made[0]!.id, { idleTimeout: '1h' })
   for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve))
   expect(reads).toBeLessThan(10)
+})
+
+describe.each(['refuse', 'endOldest'] as const)('a login of a peer exceeds the limit, with atLimit: %s', (atLimit) => {
+  /** Returns regions that have just learned of each other's login. */
+  const withTwoLogins = async () => {
+    const regions = await openRegions(['eu', 'us'], { subjectKey, session: { maxPerSubject: 1, atLimit } })
+    await regions.cutOff('us')
+    const first = await regions.eu.create({}, { subject: 'ada' })
+    const wait = (ms: number) => sleep(regions.eu.runtime.settings.ports.clock, ms)
+    await wait(10)
+    const second = await regions.us.create({}, { subject: 'ada' })
+    regions.healAll()
+    while (!(await regions.eu.isLive(second.handle)) || !(await regions.us.isLive(first.handle))) await wait(1)
+    const [allowed, excess] = atLimit === 'refuse' ? [first, second] : [second, first]
+    return Object.assign(regions, { allowed, excess, wait })
+  }
+
+  it('[SUBJ-2] no session is displaced if a logout follows within a second', async () => {
+    await using regions = await withTwoLogins()
+    await regions.wait(500)
+    await regions.eu.end(regions.allowed.id)
+    await regions.wait(3_000)
+    for (const replica of regions.all) expect(await replica.isLive(regions.excess.handle)).toBe(true)
+  })
+
+  it('[SUBJ-2] the excess session is ended even if the region restarts within that second', async () => {
+    await using regions = await withTwoLogins()
+    await regions.cutOff('us')
+    await regions.reopen('eu')
+    await regions.wait(5_000)
+    for (const replica of regions.all) {
+      expect(await replica.isLive(regions.excess.handle)).toBe(false)
+      expect(await replica.isLive(regions.allowed.handle)).toBe(true)
+    }
+  })
 })

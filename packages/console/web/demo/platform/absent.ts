@@ -1,7 +1,7 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
- * event sinks, locks, `endAll` and inspection. vite.config.mjs redirects their imports here, to keep them
- * out of the browser bundle.
+ * event sinks, locks, `endAll`, the limit of logins, states for clients, and inspection. vite.config.mjs redirects
+ * their imports here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
 import type { Replica } from '@sojourn/replica'
@@ -38,6 +38,8 @@ export class CertificateWatch {
   close(): void {}
 }
 
+export class HeldStates {}
+
 export const eventSettings = () => ({ isOn: false, sinks: [] })
 export const SessionLocks = { of: () => ({}) }
 export const reportUnsafeLinks = (): void => {}
@@ -60,6 +62,7 @@ export {
   absent as Rekey,
   absent as cookieKeysOf,
   absent as endAll,
+  absent as ExcessSessions,
   absent as inspectSession,
   absent as FILE_RULE,
   absent as TLS_OPTIONS,
