@@ -93,7 +93,7 @@ export class Outbox {
       envelopes: this.#envelopes,
       regionOf,
     })
-    this.#reports = new PeerReports({ clock, peers, takeoverAfterMs: events.takeoverAfterMs })
+    this.#reports = new PeerReports({ ...events, clock, peers })
   }
 
   /** Starts to record and deliver. Call it before the first commit. @throws INVALID_OPTION, STORE_FAILED */

@@ -26,6 +26,7 @@ export interface PeerReportsOptions {
   readonly clock: Clock
   readonly peers: ReadonlyMap<string, unknown>
   readonly takeoverAfterMs: number
+  readonly retainForMs: number
 }
 
 export class PeerReports {
@@ -34,6 +35,8 @@ export class PeerReports {
   /** The monotonic time of each region's last report. */
   readonly #reportedAt = new Map<string, number>()
   readonly #silentRegions = new Set<string>()
+  /** Facts that were recorded until this time are not awaited any longer, milliseconds since the epoch. */
+  #overdueThrough = 0
 
   constructor(options: PeerReportsOptions) {
     this.#options = options
@@ -53,8 +56,21 @@ export class PeerReports {
     for (const [region, at] of this.#reportedAt) if (now - at >= takeoverAfterMs) this.#silentRegions.add(region)
   }
 
-  /** Returns the delivery state of a fact. `at` is its sequence or its time, depending on `duty.measure`. */
-  deliveryStateOf(duty: DeliveryDuty, at: number): DeliveryState {
+  /**
+   * Returns the delivery state of a fact. `at` is its sequence or its time, depending on `duty.measure`. A fact is awaited
+   * for half of the journal's retention at most. Then all facts so far are taken over, which needs only one reread.
+   */
+  deliveryStateOf(duty: DeliveryDuty, at: number, recordedAt: number): DeliveryState {
+    const state = this.#reportedStateOf(duty, at)
+    if (state !== 'awaited') return state
+    const { clock, retainForMs } = this.#options
+    const now = clock.now()
+    // The second condition holds after the clock was set back.
+    if (now - recordedAt >= retainForMs / 2 || now < this.#overdueThrough) this.#overdueThrough = now
+    return recordedAt <= this.#overdueThrough ? 'orphaned' : state
+  }
+
+  #reportedStateOf(duty: DeliveryDuty, at: number): DeliveryState {
     const { peers } = this.#options
     for (const [region, report] of this.#reports) {
       const state = deliveryStateIn(report, duty, at)

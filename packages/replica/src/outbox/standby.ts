@@ -16,6 +16,8 @@ const MAX_SPANS = 256
 /** Unconfirmed facts after a journal position, with their lowest and highest sequence (for expiries: time). */
 interface Span {
   readonly after: JournalPosition
+  /** When its first fact was recorded here, milliseconds since the epoch. */
+  readonly recordedAt: number
   lowest: number
   highest: number
 }
@@ -31,17 +33,17 @@ export class Standby {
   }
 
   /** Returns the state of a peer's fact, whose entry follows `after`. It remembers the fact if it is still awaited. */
-  trackFact({ kind, sender }: Fact, after: JournalPosition): DeliveryState {
+  trackFact({ kind, sender }: Fact, after: JournalPosition, recordedAt: number): DeliveryState {
     const { feed, at } = sender!
     const measure = kind === 'expired' ? 'expiredThrough' : 'sequence'
-    const state = this.#reports.deliveryStateOf({ sink: this.#sink, feed, measure }, at)
+    const state = this.#reports.deliveryStateOf({ sink: this.#sink, feed, measure }, at, recordedAt)
     if (state !== 'awaited') return state
     const spans = this.#spans[measure].get(feed) ?? []
     const last = spans.at(-1)
     if (last && (after.time - last.after.time < SPAN_MS || spans.length >= MAX_SPANS)) {
       last.lowest = Math.min(last.lowest, at)
       last.highest = Math.max(last.highest, at)
-    } else this.#spans[measure].set(feed, [...spans, { after, lowest: at, highest: at }])
+    } else this.#spans[measure].set(feed, [...spans, { after, recordedAt, lowest: at, highest: at }])
     return state
   }
 
@@ -64,10 +66,10 @@ export class Standby {
     return hasOrphans
   }
 
-  #deliveryStateOf(duty: DeliveryDuty, { lowest, highest }: Span): DeliveryState {
-    return this.#reports.deliveryStateOf(duty, lowest) === 'orphaned'
+  #deliveryStateOf(duty: DeliveryDuty, { lowest, highest, recordedAt }: Span): DeliveryState {
+    return this.#reports.deliveryStateOf(duty, lowest, recordedAt) === 'orphaned'
       ? 'orphaned'
-      : this.#reports.deliveryStateOf(duty, highest)
+      : this.#reports.deliveryStateOf(duty, highest, recordedAt)
   }
 
   clear(): void {

@@ -96,7 +96,7 @@ export class TransitionDelivery extends Delivery {
     let position: string | undefined
     for (let index = 0; index < facts.length; index++) {
       const fact = facts[index]!
-      if (!acceptsKind(courier.sink, fact.kind) || !this.#shouldSend(fact, before)) continue
+      if (!acceptsKind(courier.sink, fact.kind) || !this.#shouldSend(fact, before, notes.time)) continue
       position ??= positionPrefix(region, notes.time, shard, entryOffset + number)
       events.push(envelopes.toEvent(fact, this.selection, notes.time, position + index))
     }
@@ -105,12 +105,12 @@ export class TransitionDelivery extends Delivery {
   }
 
   /** Decides whether to send a fact. On a reread after a takeover, our own facts have already been sent. */
-  #shouldSend(fact: Fact, before: JournalPosition): boolean {
+  #shouldSend(fact: Fact, before: JournalPosition, recordedAt: number): boolean {
     const isReread = before.entry < this.delivered.entry
     if (isReread && (this.#sessionsToResend.has(fact.key) || this.#sessionsToResend.size >= MAX_RESENT_SESSIONS))
       return true
     if (fact.sender === undefined) return !isReread
-    if (this.#standby.trackFact(fact, before) !== 'orphaned') return false
+    if (this.#standby.trackFact(fact, before, recordedAt) !== 'orphaned') return false
     this.courier.totals.takenOver++
     if (isReread) this.#sessionsToResend.add(fact.key)
     return true

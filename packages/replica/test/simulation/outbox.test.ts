@@ -160,6 +160,17 @@ it('[EVENT-4] a region takes over delivery a minute after its peer dies, but not
   expect(status().takenOver).toBe(1)
 })
 
+it('[EVENT-4] a region delivers an unconfirmed event of its peer before its journal drops the event', async () => {
+  const [here, there] = [memorySink(), memorySink()]
+  const { us, run, pass } = await open({ eu: { events: { sinks: [here], retainFor: '20s' } }, us: { events: [there] } })
+  there.state = 'down'
+  await run(us().create({}))
+  await pass(8_000)
+  expect(here.kinds()).toEqual([])
+  await pass(4_000)
+  expect(here.kinds()).toEqual(['created'])
+})
+
 it.each([{}, { links: { maxVersion: 1 } }])(
   '[EVENT-4] a region delivers events at once for a peer that lacks the sink: %o',
   async (options) => {
