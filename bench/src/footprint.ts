@@ -75,23 +75,12 @@ const newestLog = (location: string): string | undefined =>
     .sort()
     .at(-1)
 
-const MAX_LOGS = 60
-
 /**
- * The steady state of a large store: from one full write buffer of LevelDB to the next, because each makes LevelDB
- * rewrite all rows (ADR 59). Resizing and erasures end a buffer early, and the measurement starts again.
- * @param fullBytes the least size of the log of a full buffer
+ * The steady state of a large store: one update for every second session. That spans several write buffers of LevelDB,
+ * each of which makes it rewrite all rows (ADR 59), and one rewrite of the saved index (ADR 68).
+ * @param fullBytes the updates end when LevelDB's log has this size, or at twice their number
  */
-export const updatesOfBuffer = async (api: Api, location: string, fullBytes: number): Promise<Updates> => {
-  for (let logs = 0, wasFull = false; logs < MAX_LOGS; logs++) {
-    const log = newestLog(location)
-    let bytes = 0
-    const updates = await updateUntil(api, () => {
-      if (log !== undefined) bytes = Math.max(bytes, fileBytes(join(location, log)))
-      return newestLog(location) !== log
-    })
-    if (wasFull && bytes >= fullBytes) return updates
-    wasFull = bytes >= fullBytes
-  }
-  throw new Error(`among ${MAX_LOGS} logs of LevelDB, no two in a row reached ${fullBytes} bytes`)
+export const updatesOfBuffers = (api: Api, location: string, sessions: number, fullBytes: number): Promise<Updates> => {
+  const isFull = () => fileBytes(join(location, newestLog(location) ?? '')) >= fullBytes
+  return updateUntil(api, ({ count }) => count >= sessions || (count >= sessions / 2 && isFull()))
 }

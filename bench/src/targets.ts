@@ -59,6 +59,7 @@ export const TARGETS: readonly Target[] = [
   ...ratios('database', 'Sojourn', 'connect-pg-simple', { updates: 4, 'updates of one caller': 1 }),
   { suite: 'million', row: 'disk writes of an update', column: 'Sojourn', max: 8_000, unit: 'B' },
   { suite: 'million', row: 'start after a crash', column: 'Sojourn', max: 3_000, unit: 'ms' },
+  { suite: 'million', row: 'stop under load, and start', column: 'Sojourn', max: 2_000, unit: 'ms' },
   { suite: 'million', row: 'memory of the process under load', column: 'Sojourn', max: 500e6, unit: 'B' },
 ]
 

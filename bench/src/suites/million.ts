@@ -7,7 +7,7 @@ import {
   directoryBytes,
   residentBytes,
   type Updates,
-  updatesOfBuffer,
+  updatesOfBuffers,
   updatesOfCheckpoints,
   updateUntil,
 } from '../footprint.js'
@@ -64,7 +64,9 @@ const FIRST_ERASURE_MS = 60_000
 const steadyUpdates = async ({ plan, directory }: Run, api: Api, openedAt: number): Promise<Updates> => {
   if (plan.fullLogBytes === undefined) return updatesOfCheckpoints(api, plan.sampleMs / 2)
   await updateUntil(api, () => performance.now() - openedAt > FIRST_ERASURE_MS)
-  return updatesOfBuffer(api, join(directory, 'sojourn'), plan.fullLogBytes)
+  // Let that rewrite finish.
+  await updateUntil(api, ({ count }) => count >= plan.manySessions / 20)
+  return updatesOfBuffers(api, join(directory, 'sojourn'), plan.manySessions, plan.fullLogBytes)
 }
 
 const ofSojourn = async (run: Run): Promise<Figures> => {
