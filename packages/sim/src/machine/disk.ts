@@ -379,6 +379,11 @@ export class Disk {
     return true
   }
 
+  /** Damages the header of the saved index, so that the next opening scans the rows. */
+  corruptIndex(): void {
+    this.#overwriteRow('6900000000', new Uint8Array(0))
+  }
+
   /** Returns a copy with one random bit flipped. The original must not change, because readers may still hold it. */
   #withFlippedBit(value: Uint8Array): Uint8Array {
     const copy = new Uint8Array(value)

@@ -158,9 +158,10 @@ export class RegionWorld extends World {
     const { faults } = this.plan
     this.clients?.recordLeftovers()
     if (faults.includes('old-row')) {
-      // A start after a kill scans the rows, and so finds deleted rows that the fault brought back.
+      // A start without a saved index scans the rows, and so finds deleted rows that the fault brought back.
       for (const region of this.programs) {
         region.kill()
+        region.machine.disk.corruptIndex()
         region.start()
       }
       // Waits until those rows are purged. A region without peers distrusts its clock for a minute. A row that is also
