@@ -134,7 +134,7 @@ export const aimedAt = (bug: string, plan: Plan): Plan => {
 const LAST_EXPOSING_SEED: { readonly [bug: string]: number } = {
   'ack-before-commit': 48,
   'change-the-object-in-place': 14,
-  'confirm-a-lost-tail': 339,
+  'confirm-a-lost-tail': 702,
   'do-a-write-again': 8,
   'drop-a-refused-expiry': 177,
   'edit-whatever-object-is-there': 14,

@@ -47,7 +47,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     `${OUTBOX}/peer-reports.js`,
     'at > ancestor.through',
     'false',
-    400,
+    800,
   ),
   eventBug(
     'everybody-emits',
