@@ -1,5 +1,5 @@
 /**
- * Recovers a store when it opens: builds the index from the rows, and replays the journal since the last checkpoint.
+ * Recovers a store when it opens: loads or rebuilds the index, and replays the journal since the last checkpoint.
  * Damage does not prevent the opening. It is reported instead, so that the peers resend what was lost. `state.ts`
  * explains the terms *incarnation*, *feed* and *lineage*.
  */
@@ -315,6 +315,8 @@ class Recovery {
       this.#corrupt.delete(key)
       return
     }
+    // A commit without a base for an existing record has replaced a corrupt row, which the saved index may not know.
+    if (commit.base === 0 && indexedSequence !== undefined) this.#options.unverified.add(key)
     const row = await this.#rowAfter(commit, item)
     if (row === undefined) {
       this.#markCorrupt(key, sequence)

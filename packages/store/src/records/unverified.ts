@@ -1,7 +1,7 @@
 /**
  * Tracks *unverified* records: they were corrupt, and the peer that repaired them may itself have lacked acknowledged
  * writes. So they count for no quorum until all peers have been asked. Their keys are stored before a checkpoint
- * replaces the corrupt rows; until then, a recovery would find those rows again.
+ * replaces the corrupt rows; until then, a recovery finds the repairs in the journal.
  */
 import { ByteReader, ByteWriter, KEY_BYTES, type Rows, type SessionKey } from '@sojourn/core/internal'
 import { UNVERIFIED_KEY, verifyChecksum, withChecksum } from './row.js'

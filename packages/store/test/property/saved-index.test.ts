@@ -124,6 +124,18 @@ describe('[STORE-12] the saved index', () => {
     expect(await restartScans(world, 'close')).toBe(false)
   })
 
+  test('a repaired record is still unverified after a crash before the next checkpoint', async () => {
+    const world = await filledWorld()
+    await world.stop('close')
+    const key = world.disk.corruptRow()!
+    await world.open()
+    await world.end(key)
+    await world.time.advance(10)
+    await world.stop('kill')
+    await world.open()
+    expect([...world.store.unverified.keys()]).toEqual([key])
+  })
+
   test('after a crash, an expiry counts as reported only if the journal had its event', async () => {
     const world = await filledWorld()
     const later = world.time.wall + 3_600_000
