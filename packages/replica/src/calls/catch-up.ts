@@ -15,6 +15,8 @@ const MAX_WAIT_MS = 2_000
 const RECORDS_PER_LOOKUP = 3
 /** How often a call on many sessions checks whether the replica has caught up. */
 const POLL_MS = 20
+/** Other processes hold calls back until a new owner has answered one. This is their time to send them. */
+const HELD_CALLS_MS = 250
 
 /**
  * A replica has caught up once it has each peer's *feed* (its numbered writes) up to where that ended when the link
@@ -32,6 +34,7 @@ export class CatchUp {
   readonly #unresponsiveSince = new WeakMap<Link, number>()
   readonly #lookups = new WorkCounter()
   #lookupCount = 0
+  #ageAtLastLookupMs = Number.NEGATIVE_INFINITY
   readonly #queuedLookups: (() => void)[] = []
   /** A pause that ends at the next change of any link. */
   #untilLinkChange: Pause | undefined
@@ -67,9 +70,10 @@ export class CatchUp {
     return this.#ageMs >= MAX_WAIT_MS && [...this.#runtime.links].length === 0
   }
 
-  /** True in the first seconds, until the replica has caught up. Its calls may then wait for other regions. */
+  /** True in the first seconds, while calls may be waiting for other regions, or behind a call that did. */
   get isStarting(): boolean {
-    return (!this.isComplete || this.#lookupCount > 0) && this.#ageMs < 2 * MAX_WAIT_MS
+    const hasWaitingCalls = this.#lookupCount > 0 || this.#ageMs < this.#ageAtLastLookupMs + HELD_CALLS_MS
+    return (!this.isComplete || hasWaitingCalls) && this.#ageMs < 2 * MAX_WAIT_MS
   }
 
   /** The longest that a call can be delayed: it waits for a link, then the session, then its cutoffs. */
@@ -133,6 +137,7 @@ export class CatchUp {
       : fetchAll()
     const lookup = this.#lookups.track(fetching).finally(() => {
       this.#lookupCount--
+      this.#ageAtLastLookupMs = this.#ageMs
       this.#queuedLookups.shift()?.()
       callDeadline?.end()
     })

@@ -117,6 +117,17 @@ describe('[CATCH-4] calls during the catch-up after a start', () => {
     expect(await Promise.all(calls)).toEqual([{ n: 2 }, { n: 2 }, true, undefined])
   })
 
+  it('[MOVE-2] a shard is not handed over before the calls that waited behind a lookup can reach it', async () => {
+    const { world, ada, start } = await afterStop()
+    const us = await start('us')
+    const { catchUp } = us.states
+    await world.runUntilDone(us.get(ada.id))
+    await world.time.advance(100)
+    expect([catchUp.isComplete, catchUp.isStarting]).toEqual([true, true])
+    await world.time.advance(200)
+    expect(catchUp.isStarting).toBe(false)
+  })
+
   it('a region that closes delivers its last write, and does not wait for a peer to stop writing', async () => {
     const { world, eu, ada, start, timed } = await afterStop(['eu', 'us', 'ap'])
     const us = await start('us')
