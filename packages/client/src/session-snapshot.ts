@@ -13,7 +13,7 @@ interface AnsweredSession {
   readonly createdAt: number
   readonly expiresAt: number
   /** The session's login and other metadata. Undefined if the server lacks the capability `identity`. */
-  readonly who?: WireLogin
+  readonly who?: WireLogin | undefined
 }
 
 /** Converts the wire form of an authentication, omitting unknown fields. */
@@ -24,9 +24,13 @@ export const authOf = ({ time, acr, amr }: NonNullable<WireLogin['auth']>): Auth
 })
 
 const NO_BYTES = new Uint8Array()
+const NO_OBJECTS: readonly string[] = []
 
-/** Maps the data that callers have received back to its snapshot. */
-const snapshotsByData = new WeakMap<object, SessionSnapshot>()
+/**
+ * The rest of the snapshot, for the data that callers have received. An entry must not refer to its data, because V8
+ * would then keep both until a full collection.
+ */
+const headersByData = new WeakMap<object, AnsweredSession & { readonly size: number }>()
 
 export class SessionSnapshot {
   /** The size of the data. After a revision, an estimate. */
@@ -48,9 +52,12 @@ export class SessionSnapshot {
     this.#metadata = metadata
   }
 
-  /** Returns the snapshot whose `data` this is. Undefined for a copy, and for data with dates or bytes. */
+  /** Returns a snapshot whose `data` this is. Undefined for a copy, and for data with dates or bytes. */
   static of(data: object): SessionSnapshot | undefined {
-    return snapshotsByData.get(data)
+    const header = headersByData.get(data)
+    const snapshot = header && new SessionSnapshot(header, header.size)
+    if (snapshot) snapshot.#data = data as Data
+    return snapshot
   }
 
   /** Applies a *revision*, the server's difference from this state. @throws FRAME_INVALID if it does not fit */
@@ -63,7 +70,7 @@ export class SessionSnapshot {
     let { size } = this
     for (const { path, is: value } of values) size += bytesAt(path, value) - bytesAt(path, valueAt(data, path))
     const revised = new SessionSnapshot(
-      { data: NO_BYTES, objects: this.#objects, createdAt, expiresAt, who: metadata },
+      { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: metadata },
       size,
     )
     revised.#setData(revisedData)
@@ -72,7 +79,8 @@ export class SessionSnapshot {
 
   #setData(data: Data): void {
     this.#data = data
-    snapshotsByData.set(data, this)
+    const { size, createdAt, expiresAt } = this
+    headersByData.set(data, { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: this.#metadata, size })
   }
 
   /** If set, a cached copy is valid while the owner's file of version stamps has this number for the session. */
