@@ -70,7 +70,7 @@ export const difference = (before: unknown, after: unknown, rules: DifferenceRul
         if (wasAssigned) assigned.push(childPath)
         keep('next', key, newValue)
         // An invalid value cannot have been read from a session, so it is left out of the base.
-        if (oldValue === undefined || !isData(oldValue)) continue
+        if (oldValue === undefined || !isData(withoutSharedItems(oldValue, newValue))) continue
         keep('base', key, oldValue)
         if (typeof oldValue === 'object') changedObjects.push([oldValue, newValue, childPath])
       }
@@ -90,6 +90,13 @@ export const difference = (before: unknown, after: unknown, rules: DifferenceRul
     for (const [oldValue, newValue, path] of changedObjects) traceLineage(oldValue, newValue, path, isAssigned, nested)
   assigned.push(...nested.assigned.slice(0, Math.max(0, MAX_ASSIGNED - assigned.length)))
   return { base, next, assigned, origins: nested.origins }
+}
+
+/** Blanks the items that an old array shares with the new one, because those are checked as part of the new one. */
+const withoutSharedItems = (oldValue: unknown, newValue: unknown): unknown => {
+  if (!Array.isArray(oldValue) || !Array.isArray(newValue)) return oldValue
+  const shared = new Set(newValue)
+  return oldValue.map((item) => (shared.has(item) ? null : item))
 }
 
 const isData = (value: unknown): boolean => {

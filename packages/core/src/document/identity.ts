@@ -14,8 +14,11 @@ import { type Data, isPlainObject } from './value.js'
 /** Returns true for the stored maps that an object was read from. */
 export type ObjectIdentity = (map: OpId) => boolean
 
+/** An operation with its token, which is hashed on first use. Views share their objects, so once for many writes. */
+type SourceOp = OpId & { token?: string }
+
 /** The operations that each object was read from. An entry is collected with its object. */
-const sourceOpsByObject = new WeakMap<object, readonly OpId[]>()
+const sourceOpsByObject = new WeakMap<object, readonly SourceOp[]>()
 
 /** Records the operations that an object or array was read from: those of its merged maps, the latest first. */
 export const setIdentity = (object: object, sourceOps: readonly OpId[]): void =>
@@ -45,7 +48,8 @@ export const tokenFor = (object: object): string | undefined => {
   const received = receivedTokens.get(object)
   if (received !== undefined) return received
   const latestOp = sourceOpsByObject.get(object)?.[0]
-  return latestOp && tokenOf(latestOp)
+  if (latestOp) latestOp.token ??= tokenOf(latestOp)
+  return latestOp?.token
 }
 
 /** Returns undefined for a copy, for the root of the data, and for an atomic object. */
@@ -113,12 +117,12 @@ const ELEMENT_ID = new RegExp(`^[1-9a-f][0-9a-f]{0,${TOKEN_DIGITS - 1}}$`)
 /** Stands for an id that only a forged list can have. */
 const UNKNOWN_ELEMENT = 'f'.repeat(TOKEN_DIGITS)
 
-/** The values of an object that may contain arrays, sorted by key, so that sender and receiver agree on the order. */
-const nestedValuesOf = (object: Record<string, unknown>): unknown[] =>
-  Object.keys(object)
-    .filter((key) => typeof object[key] === 'object')
-    .sort()
-    .map((key) => object[key])
+/** The keys of an object that may lead to arrays, sorted, so that sender and receiver agree on the order. */
+const nestedKeysOf = (object: Record<string, unknown>): string[] => {
+  const keys: string[] = []
+  for (const key in object) if (typeof object[key] === 'object' && Object.hasOwn(object, key)) keys.push(key)
+  return keys.length > 1 ? keys.sort() : keys
+}
 
 /**
  * Lists the tokens of all arrays in a value, in the order of their keys. A list's token is followed by each element's
@@ -127,7 +131,7 @@ const nestedValuesOf = (object: Record<string, unknown>): unknown[] =>
 export const arrayTokensOf = (value: unknown, tokens: string[] = [], isInList = false): string[] => {
   if (isPlainObject(value)) {
     if (isInList) tokens.push(tokenFor(value) ?? NO_TOKEN)
-    for (const child of nestedValuesOf(value)) arrayTokensOf(child, tokens, isInList)
+    for (const key of nestedKeysOf(value)) arrayTokensOf(value[key], tokens, isInList)
   } else if (Array.isArray(value)) {
     tokens.push(tokenFor(value) ?? NO_TOKEN)
     const ids = elementIds.get(value)
@@ -147,7 +151,7 @@ export const identifyArrays = (data: object, received: readonly string[], from =
     if (at >= received.length) return
     if (isPlainObject(value)) {
       if (isInList) receivedTokens.set(value, received[at++]!)
-      for (const child of nestedValuesOf(value)) visit(child, isInList)
+      for (const key of nestedKeysOf(value)) visit(value[key], isInList)
     } else if (Array.isArray(value)) {
       const token = received[at++]!
       if (value.length > 0 && received[at] === NO_TOKEN) at++
