@@ -188,7 +188,7 @@ const checkLeaf = (value: unknown, path: Pointer): null | boolean | string | num
     case 'number':
       return Number.isFinite(value) ? value : throwInvalid(path, String(value))
     case 'undefined':
-      return throwInvalid(path, 'undefined (delete the key instead)')
+      return throwInvalid(path, 'undefined (remove it, or use null)')
     case 'object':
       if (value === null) return null
       // Copied, because the caller could change its Date later.
