@@ -46,6 +46,7 @@ const HEADLINES: readonly Headline[] = [
   ['one process, edits of the cart', 'process', 'Express: edits of one line', '/s'],
   ['two workers, reads', 'workers', 'two workers: reads', '/s'],
   ['two workers, writes', 'workers', 'two workers: writes', '/s'],
+  ['two workers, edits of the cart', 'workers', 'two workers: edits of one line', '/s'],
   ['median write in a region 80 ms from Redis', 'regions', 'second region: median', 'ms'],
   ['failed requests while it is cut off', 'regions', 'cut off, second region: failed requests', '%'],
 ]

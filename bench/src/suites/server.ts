@@ -61,7 +61,7 @@ export const server = async (run: Run): Promise<Table> => {
     ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'server', url, token }, child),
   }
-  const loads = ['reads', 'writes'] as const
+  const loads = ['reads', 'writes', 'edits of one line'] as const
   const rows: Row[] = (await compareApps(run, apps, { title: 'Express', workers: 1, loads })).map(({ row }) => row)
   // redis-benchmark comes with Redis.
   if (redis) {

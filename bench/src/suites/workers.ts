@@ -7,7 +7,7 @@ import type { Run } from '../plan.js'
 import { CONTROL, type Row, type Table } from '../results.js'
 import { eachColumn } from '../turns.js'
 
-const LOADS = ['reads', 'a fifth writes', 'writes', 'writes of one user'] as const
+const LOADS = ['reads', 'a fifth writes', 'writes', 'edits of one line', 'writes of one user'] as const
 
 /** The slowest write of a user at the other workers, while one that has just read the session is stopped. */
 const slowestWrite = async (run: Run, app: App, stopped: Worker): Promise<number> => {
