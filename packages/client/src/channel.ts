@@ -8,6 +8,8 @@ import { FrameBatch } from '@sojourn/net'
 import {
   type Answer,
   adaptToServer,
+  agreedCapabilities,
+  CLIENT_DIALECT,
   CLIENT_MAGIC,
   type ClientCapability,
   checkAgreement,
@@ -197,7 +199,7 @@ export class Channel {
   #handleWelcome(welcome: Welcome): void {
     if (this.#welcome) throw new SojournError('FRAME_UNEXPECTED', 'the server has sent a welcome already')
     checkAgreement(this.#settings.protocolOffer, welcome)
-    this.#welcome = welcome
+    this.#welcome = { ...welcome, capabilities: agreedCapabilities(CLIENT_DIALECT, welcome) }
     this.#hasCacheGrants = this.can(GRANTS)
     if (this.can(VERSION_STAMPS)) this.#versionStamps = this.#settings.openMarks?.()
     this.#ping()

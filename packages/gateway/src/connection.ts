@@ -8,6 +8,7 @@ import { ByteWriter, isSojournError, SojournError } from '@sojourn/core/internal
 import { FrameBatch, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import {
   type Agreement,
+  agreedCapabilities,
   CLIENT_DIALECT,
   CLIENT_MAGIC,
   type ClientCapability,
@@ -39,8 +40,11 @@ import type { Bearer } from './tokens.js'
 
 const NO_TOKEN_MESSAGE = 'the client sent no token. Set the option token to one that the server knows'
 
-const CAPABILITIES = withRegionCapabilities(protocolOfferOf(CLIENT_DIALECT), false)
-  .capabilities as readonly ClientCapability[]
+const NEWEST_OFFER = withRegionCapabilities(protocolOfferOf(CLIENT_DIALECT), false)
+const CAPABILITIES = agreedCapabilities(CLIENT_DIALECT, {
+  ...NEWEST_OFFER,
+  version: NEWEST_OFFER.max,
+}) as readonly ClientCapability[]
 
 /** A shared buffer for encoding the answers that go into the reply cache. */
 const replyEncoder = new ByteWriter(4_096)
@@ -58,8 +62,8 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   #cacheTracker: CacheTracker | undefined
   #scans: Scans | undefined
   #principal: Bearer | undefined
-  /** The negotiated protocol version and capabilities. */
-  #agreement: Agreement | undefined
+  /** The negotiated capabilities. */
+  #capabilities: readonly string[] = []
   #missingCapabilities = CAPABILITIES
   #token = ''
   #replyCacheKey = ''
@@ -160,7 +164,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     const principal = tokens.check(token)
     if (principal === undefined)
       throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN_MESSAGE : 'the server does not know the token')
-    this.#agreement = agreement
+    this.#capabilities = agreedCapabilities(CLIENT_DIALECT, agreement)
     this.#missingCapabilities = CAPABILITIES.filter((capability) => !this.can(capability))
     this.#host.admit(this)
     this.#socket.authenticated()
@@ -181,7 +185,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   }
 
   /** Returns true if both sides have agreed on this protocol capability. */
-  readonly can = (capability: ClientCapability): boolean => this.#agreement?.capabilities.includes(capability) === true
+  readonly can = (capability: ClientCapability): boolean => this.#capabilities.includes(capability)
 
   /** Admits and runs a request, or answers a retried write from the reply cache. */
   #onRequest(request: ClientRequest, replies: ClientReplies, principal: Bearer): void {

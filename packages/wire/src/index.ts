@@ -190,7 +190,14 @@ export {
   type VersionReply as Tell,
   type Versions,
 } from './message.js'
-export { type Agreement, checkAgreement, negotiate, type ProtocolOffer, protocolOfferOf } from './negotiation.js'
+export {
+  type Agreement,
+  agreedCapabilities,
+  checkAgreement,
+  negotiate,
+  type ProtocolOffer,
+  protocolOfferOf,
+} from './negotiation.js'
 export { computeProof, sameProof, type Transcript } from './proof.js'
 export { hostOfRegion, isRegionHost, REGION_HOSTS } from './region-host.js'
 export { isRegionName, MAX_REGION_BYTES, REGION_NAMES } from './region-name.js'

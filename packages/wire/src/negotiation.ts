@@ -21,7 +21,10 @@ export interface Agreement {
   readonly capabilities: readonly string[]
 }
 
-const capabilities = list(text(32), 16)
+/** Version 0.2.0 closes a connection that offers more than 16, so no offer may have more: see `Dialect.lastNamed`. */
+const MAX_CAPABILITIES = 64
+
+const capabilities = list(text(32), MAX_CAPABILITIES)
 
 /** The fields of a {@link ProtocolOffer} in a greeting. Their form is the same in all versions. */
 export const protocolOffer = { min: uint, max: uint, capabilities }
@@ -33,6 +36,8 @@ export const agreement = { version: uint, capabilities }
 export interface Dialect<C extends string> {
   readonly oldest: number
   readonly newest: number
+  /** The last version whose capabilities a greeting names. Later ones follow from the agreed version. Default: all. */
+  readonly lastNamed?: number
   readonly capabilities: { readonly [name in C]: number }
 }
 
@@ -41,9 +46,17 @@ export const protocolOfferOf = <C extends string>(dialect: Dialect<C>, maxVersio
   min: dialect.oldest,
   max: Math.min(dialect.newest, maxVersion),
   capabilities: Object.entries<number>(dialect.capabilities).flatMap(([name, since]) =>
-    since <= maxVersion ? name : [],
+    since <= Math.min(maxVersion, dialect.lastNamed ?? maxVersion) ? name : [],
   ),
 })
+
+/** Returns all capabilities that two sides may use: those that they have named, and those that their version implies. */
+export const agreedCapabilities = (dialect: Dialect<string>, { version, capabilities }: Agreement): string[] => [
+  ...capabilities,
+  ...Object.entries(dialect.capabilities).flatMap(([name, since]) =>
+    since > (dialect.lastNamed ?? version) && since <= version ? name : [],
+  ),
+]
 
 const rangeOf = ({ min, max }: ProtocolOffer): string => (min === max ? `version ${min}` : `versions ${min} to ${max}`)
 

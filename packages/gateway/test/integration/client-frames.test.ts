@@ -75,7 +75,7 @@ describe('invalid frames on a client connection', () => {
     ['somebody else’s magic', frame(join({ magic: 7 })), 'FRAME_INVALID'],
     ['a later version', frame(join({ min: 90, max: 99 })), 'LINK_VERSION'],
     ['versions that are none', frame(join({ min: 9, max: 7 })), 'LINK_VERSION'],
-    ['many capabilities', frame(join({ capabilities: Array(17).fill('x') })), 'FRAME_INVALID'],
+    ['many capabilities', frame(join({ capabilities: Array(65).fill('x') })), 'FRAME_INVALID'],
     ['a token that is too long', frame(join({ token: 'x'.repeat(1_025) })), 'FRAME_INVALID'],
     [
       'a greeting that is too long',

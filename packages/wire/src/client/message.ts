@@ -57,6 +57,7 @@ import {
 export const CLIENT_DIALECT = {
   oldest: 1,
   newest: 9,
+  lastNamed: 9,
   capabilities: {
     /** Writes can name objects that are stored as one value (`atomic`), or were replaced whole (`assigned`). */
     objects: 2,
