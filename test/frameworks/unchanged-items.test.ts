@@ -15,7 +15,7 @@ test.each<[string, (cart: Line[]) => unknown, number]>([
   ['a new field', (cart) => Object.assign(cart[1]!, { note: 'gift' }), 3],
   ['a deleted field', (cart) => Reflect.deleteProperty(cart[1]!, 'tags'), 3],
   ['a longer array', (cart) => Object.assign(cart[1]!.tags, { length: 2 }), 3],
-  ['an equal object in the place of another', (cart) => Object.assign(cart[1]!, { options: { size: 'M' } }), 3],
+  ['an equal object in the place of another', (cart) => Object.assign(cart[1]!, { options: { size: 'M' } }), 4],
   ['a hidden toJSON', (cart) => Object.defineProperty(cart[1]!, 'toJSON', { value: () => 1 }), 3],
 ])(
   '[LIST-5] a snapshot of an array copies only the changed items and shares the others, after %s',

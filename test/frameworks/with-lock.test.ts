@@ -102,17 +102,22 @@ describe('[TURN-8] token refresh with withLock', () => {
 interface Locking {
   readonly when?: (request: AnyData) => boolean
   readonly timeout?: number
+  readonly declared?: { readonly atomic?: string[]; readonly merge?: string[] }
 }
 
 const MOUNTS = {
-  session: (sessions: SessionApi, { when, timeout }: Locking) =>
-    session({ sessions, ...CONTRACT_OPTIONS, lock: when, lockTimeout: timeout }),
-  'express-session': (sessions: SessionApi, { when = () => false, timeout }: Locking) => {
-    const store = new SojournStore({ sessions, subject: CONTRACT_OPTIONS.subject, counters: CONTRACT_OPTIONS.counters })
-    return store.lock(expressSession({ store, secret: 'a secret', resave: false, saveUninitialized: false }), {
-      when,
-      timeout,
-    })
+  session: (sessions: SessionApi, { when, timeout, declared }: Locking) =>
+    session({ sessions, ...CONTRACT_OPTIONS, ...declared, lock: when, lockTimeout: timeout }),
+  'express-session': (sessions: SessionApi, { when = () => false, timeout, declared }: Locking) => {
+    const { subject, counters } = CONTRACT_OPTIONS
+    const store = new SojournStore({ sessions, subject, counters, ...declared })
+    return store.lock(
+      expressSession({ store, secret: 'a secret', resave: false, saveUninitialized: false, rolling: true }),
+      {
+        when,
+        timeout,
+      },
+    )
   },
 }
 
@@ -128,6 +133,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
       '/begin': (req) => Object.assign(req.session, { step: 'one', cart: ['tea'] }),
       '/set': (req) => Object.assign(req.session, req.query),
       '/locked': (req) => withLock(req.session, () => Object.assign(req.session, req.query)),
+      '/add': (req) => req.session.cart.push(req.query.item),
       '/logout': (req) => called(req.session, 'destroy'),
       '/slow': (req, res) => slow(req, stop.wait, res),
     }
@@ -227,22 +233,131 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     await answer
   })
 
-  it('withLock never overwrites a write that was made after it lost the lock', async () => {
-    const { sessions, url, browser, get, stopped, go } = await browsing((req, stop) =>
-      withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'stale' }))),
-    )
-    const answer = browser.request('GET', `${url}/slow`).then((response) => response.text())
-    await stopped
+  /** Makes the owner forget the lock at its next renewal. */
+  const loseLock = async (sessions: Region) => {
     const ask = sessions.turn.bind(sessions)
     const lose = vi.spyOn(sessions, 'turn').mockImplementationOnce(async (handle, options) => {
       await ask(handle, { ...options, step: 'leave' })
       return ask(handle, options)
     })
     await until(() => lose.mock.calls.length > 0, 'a renewal')
+  }
+
+  it.each([
+    ['step', {}, true],
+    ['note', {}, false],
+    ['note', { atomic: [''] }, true],
+  ])('after a lost lock and a write of %s with %j, withLock is refused: %s', async (field, declared, isRefused) => {
+    const { sessions, url, browser, get, stopped, go } = await browsing(
+      (req, stop) => withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'late' }))),
+      { declared },
+    )
+    const answer = browser.request('GET', `${url}/slow`).then((response) => response.text())
+    await stopped
+    await loseLock(sessions)
+    await get(`/locked?${field}=two`)
+    go()
+    expect((await answer).includes('LOCK_LOST')).toBe(isRefused)
+    expect(await get('/')).toMatchObject({ step: isRefused ? 'one' : 'late', [field]: 'two' })
+  })
+
+  it.each([false, true])('withLock begins afresh after LOCK_LOST, with lock: %s', async (isLocked) => {
+    const attempt = (req: AnyData, wait?: () => Promise<void>) =>
+      withLock(req.session, async () => {
+        req.session.step += '+'
+        req.session.cart.push('cup')
+        await wait?.()
+      })
+    const { sessions, get, stopped, go } = await browsing(
+      (req, stop) => attempt(req, stop).catch(({ code }) => code === 'LOCK_LOST' && attempt(req)),
+      { when: (req: AnyData) => isLocked && req.path === '/slow' },
+    )
+    const answer = get('/slow')
+    await stopped
+    await loseLock(sessions)
     await get('/locked?step=two')
     go()
-    expect(await answer).toContain('LOCK_LOST')
-    expect(await get('/')).toMatchObject({ step: 'two' })
+    await answer
+    expect(await get('/')).toEqual({ step: 'two+', cart: ['tea', 'cup'] })
+  })
+
+  it('withLock works in a stream that has given up the lock of its request', async () => {
+    const { url, browser, get, stopped, go } = await browsing(
+      async (req, stop, res) => {
+        res.writeHead(200).write('result: ')
+        await stop()
+        res.end(await withLock(req.session, () => Object.assign(req.session, { step: 'two' }).note))
+      },
+      { when: () => true },
+    )
+    const answer = browser.request('GET', `${url}/slow`).then((response) => response.text())
+    await stopped
+    await get('/set?note=kept')
+    go()
+    expect(await answer).toBe('result: kept')
+    expect(await get('/')).toMatchObject({ step: 'two', note: 'kept' })
+  })
+
+  it('withLock keeps the edits that its request makes while it waits, and merges them before its function', async () => {
+    const seen: string[] = []
+    const { get, stopped, go } = await browsing(
+      async (req, stop) => {
+        await stop()
+        const call = withLock(req.session, () => seen.push(...req.session.cart))
+        await new Promise(setImmediate)
+        req.session.cart.push('cup')
+        await call
+      },
+      { declared: { merge: ['/cart'] } },
+    )
+    const answer = get('/slow')
+    await stopped
+    await get('/add?item=pot')
+    go()
+    await answer
+    expect(await get('/')).toMatchObject({ cart: ['tea', 'pot', 'cup'] })
+    expect(seen).toContain('pot')
+  })
+
+  it('withLock saves nothing before it has reloaded, so an atomic session gets no old value back', async () => {
+    const { get, stopped, go } = await browsing(
+      async (req, stop, res) => {
+        req.session.page = 'orders'
+        await stop()
+        res.json(await withLock(req.session, () => req.session.step))
+      },
+      { declared: { atomic: [''] } },
+    )
+    const answer = get('/slow')
+    await stopped
+    await get('/locked?step=two')
+    go()
+    expect(await answer).toBe('two')
+    expect(await get('/')).toMatchObject({ step: 'two', page: 'orders' })
+  })
+
+  it('withLock fails with LOCK_TIMEOUT if it waits for an earlier call that waits for it', async () => {
+    const { get } = await browsing(
+      (req) => {
+        const first = withLock(req.session, () => second)
+        const second: Promise<unknown> = withLock(req.session, () => {})
+        return Promise.all([first, second])
+      },
+      { timeout: 300 },
+    )
+    expect(await get('/slow')).toEqual([503, 'LOCK_TIMEOUT'])
+  })
+
+  it('a request whose withLock finds the session ended does not send its cookie again', async () => {
+    const { url, browser, get, stopped, go } = await browsing((req, stop) =>
+      stop().then(() => withLock(req.session, () => {})),
+    )
+    const answer = browser.request('GET', `${url}/slow`)
+    await stopped
+    await get('/set?user=ada')
+    go()
+    expect((await answer).headers.getSetCookie()).toEqual([])
+    expect(await get('/')).toMatchObject({ user: 'ada' })
   })
 
   it('withLock stores no session for an anonymous visitor without data', async () => {

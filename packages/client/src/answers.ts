@@ -16,7 +16,7 @@ export const unexpectedAnswerError = ({ type }: SuccessAnswer): SojournError =>
 export const snapshotIn = (answer: SuccessAnswer, base?: SessionSnapshot): SessionSnapshot | undefined => {
   if (answer.type === 'revised' && base) return base.withRevision(answer.revision, answer.opensUntil)
   if (answer.type === 'found' || answer.type === 'foundWho') return new SessionSnapshot(answer)
-  if (answer.type === 'none') return undefined
+  if (answer.type === 'none' || answer.type === 'needsBase') return undefined
   throw unexpectedAnswerError(answer)
 }
 

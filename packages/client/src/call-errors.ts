@@ -12,8 +12,8 @@ interface FailedCall {
   readonly wasSentElsewhere: boolean
 }
 
-/** The name of a request in error messages. Callers know an `edit` as `replace`. */
-export const callNameOf = ({ type }: ClientRequest): string => (type === 'edit' ? 'replace' : type)
+/** The name of a request in error messages. Callers know `edits` as `replace`. */
+export const callNameOf = ({ type }: ClientRequest): string => (type === 'edits' ? 'replace' : type)
 
 /** True if a request changes nothing. */
 export const isRead = (request: ClientRequest): boolean => !callOf(request).changes

@@ -10,6 +10,7 @@ import type { Clock, SojournError as Failure, Timer } from '@sojourn/core/intern
 import { SojournError } from '@sojourn/core/internal'
 import {
   type Answer,
+  adaptToServer,
   type ClientRequest,
   callOf,
   dataBytes,
@@ -32,7 +33,10 @@ import { CallQueues, type QueuedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
 import type { Route } from './route.js'
 
-/** The two steps of an update with a function: its read, then its write. Later calls for the session wait for both. */
+/**
+ * The two steps of a write: the read of an update with a function, or an edit without its base, and then the request
+ * that its answer calls for. Later calls for the session wait for both.
+ */
 export type UpdateStep = 'first' | 'last'
 
 interface PendingCall extends QueuedCall<PendingCall> {
@@ -172,7 +176,8 @@ export class Calls {
   /** @param keepsNumber true for a retry at the server that may have received the request under this number */
   #send(call: PendingCall, channel: Channel, keepsNumber = false): void {
     if (!keepsNumber && call.number <= this.#highestSentNumber) this.#renumber(call)
-    const bytes = dataBytes(call.request)
+    const request = adaptToServer(call.request, channel.can) as ClientRequest
+    const bytes = dataBytes(request)
     if (bytes > channel.maxDataBytes) {
       this.#fail(call, tooLargeError(call, bytes, channel.maxDataBytes))
       return
@@ -192,7 +197,7 @@ export class Calls {
     call.channel = channel
     call.lastChannel = channel
     channel.pendingCalls++
-    channel.send(call.request)
+    channel.send(request)
     this.#highestSentNumber = Math.max(this.#highestSentNumber, call.number)
     // The server handles requests in order, so later calls need not wait for the answer.
     if (call.step !== 'first') this.#startUnblockedCalls(call)

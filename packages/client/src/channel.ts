@@ -7,7 +7,6 @@ import { isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import { FrameBatch } from '@sojourn/net'
 import {
   type Answer,
-  adaptToServer,
   agreedCapabilities,
   CLIENT_DIALECT,
   CLIENT_MAGIC,
@@ -149,7 +148,7 @@ export class Channel {
 
   send(message: FromClient): void {
     if (this.#task.isClosed) return
-    writeFromClient(this.#batch.out, adaptToServer(message, this.can))
+    writeFromClient(this.#batch.out, message)
     this.#batch.scheduleFlush()
   }
 
@@ -187,7 +186,7 @@ export class Channel {
     else if (message.type === 'pushed') this.#handler.onPush(this, message)
     else if (message.type === 'drain') this.#handler.onDrain(this)
     else if (message.type === 'shards') this.#handler.onOwners(this, message)
-    else this.#handler.onAnswer(this, message)
+    else if (message.type !== 'pushedScalars') this.#handler.onAnswer(this, message)
   }
 
   #handleInvalidation(keys: readonly SessionKey[]): void {

@@ -5,26 +5,27 @@
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import {
-  arrayTokensOf,
   assignedFor,
   batchOf,
   CALLS,
   checkCall,
+  checkData,
   checkHandle,
   checkId,
   checkIncrement,
   checkOption,
   checkPointer,
   checkTopLevel,
+  editBetween,
   isHandle,
   isPlainObject,
   optionalDuration,
+  partRead,
   pointerSet,
   runDraft,
   SessionCalls,
   SUBJECT_RULE,
   subjectText,
-  tokensIn,
   writeIdOf,
 } from '@sojourn/core/edge'
 import type {
@@ -43,7 +44,6 @@ import type {
   Update,
   UpdateOptions,
 } from '@sojourn/core/internal'
-import { checkData, difference } from './difference.js'
 import type { CallTiming, CallTransport, ReadSession } from './transport.js'
 import type { ClientStatus } from './uplink.js'
 
@@ -196,7 +196,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     return this.#replace<T>(id, options?.base, checkTopLevel(next), isAssignedRule, options)
   }
 
-  /** Sends only the difference from `base`, and the identities of the objects and arrays that contain it. */
+  /** Sends the edit from `base` to `next`, or all data if there is no base. */
   #replace<T extends object>(
     id: string,
     base: object | null | undefined,
@@ -205,30 +205,13 @@ export class Client extends SessionCalls implements AsyncDisposable {
     options: ReplaceOptions | undefined,
     timing?: CallTiming,
   ): Promise<Session<T>> {
-    const send = (data: object, sendOptions: object | undefined) =>
-      this.#transport.sendCall(CALLS.replace, [id, data], sendOptions, timing) as Promise<Session<T>>
-    if (base === undefined || base === null) return send(checkData(next), options)
-    const atomic = [...(options?.atomic ?? []), ...(this.#transport.lifetimes.atomic ?? [])]
-    const atomicPointers = pointerSet(atomic)
-    const isEditedInPlace = (current: object, previous: object, path: string) =>
-      !atomicPointers?.has(path) && !isAssigned(current, previous, path)
-    const mergesByField = isPlainObject(base) && !atomicPointers?.has('')
-    const compactWrite = mergesByField
-      ? this.#transport.edit?.(id, { base, next, isEditedInPlace }, options, timing)
-      : undefined
-    if (compactWrite) return compactWrite as Promise<Session<T>>
-    const changes = difference(base, next, { atomic, isAssigned })
-    // A token identifies an object or array that was read, so that the server can tell if it was replaced since.
-    const objectTokens = tokensIn(base, changes.base)
-    const within = objectTokens.length === 0 ? undefined : objectTokens.map(([path, object]) => ({ path, object }))
-    const tokens = arrayTokensOf(changes.base)
-    // For each array element: its index in the old array, counted from 1 on the wire. 0 means a new element.
-    const origins = changes.origins.map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
-    const lists = tokens.length > 0 && this.#transport.supportsArrayEdits !== false ? { tokens, origins } : undefined
-    return send(
-      changes.next,
-      Object.assign({}, options, { base: changes.base, assigned: changes.assigned, within, lists }),
-    )
+    if (base === undefined || base === null)
+      return this.#transport.sendCall(CALLS.replace, [id, checkData(next)], options, timing) as Promise<Session<T>>
+    const read = isPlainObject(base) ? base : {}
+    const edit = editBetween(read, next, isAssigned)
+    const atomic = () => pointerSet([...(options?.atomic ?? []), ...(this.#transport.lifetimes.atomic ?? [])])
+    const change = { base: read, edit, partRead: () => partRead(read, edit, atomic()) }
+    return this.#transport.edit(id, change, options, timing) as Promise<Session<T>>
   }
 
   override async isLive(handle: SessionKey): Promise<boolean> {

@@ -3,8 +3,8 @@
  * between all readers.
  */
 import type { Authenticated, Data, LoginInfo, Session, SessionSource } from '@sojourn/core/internal'
-import { identifyAll, isPlainObject, LazySession } from '@sojourn/core/internal'
-import { decodeData, fieldBytes, type Revision, type WireLogin, withValues } from '@sojourn/wire'
+import { identifyAll, LazySession } from '@sojourn/core/internal'
+import { applyRevision, decodeData, deepFreeze, type Revision, type WireLogin } from '@sojourn/wire'
 
 interface AnsweredSession {
   readonly data: Uint8Array
@@ -62,18 +62,15 @@ export class SessionSnapshot {
 
   /** Applies a *revision*, the server's difference from this state. @throws FRAME_INVALID if it does not fit */
   withRevision(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
-    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark: versionStamp, values } = revision
+    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark: versionStamp, size } = revision
     const { subject, device, auth } = this.#metadata ?? {}
     const metadata = { lastUsedAt, written, subject, device, auth, opensUntil, idleTimeoutMs, now, mark: versionStamp }
     const { data, createdAt } = this
-    const revisedData = withValues(data, values)
-    let { size } = this
-    for (const { path, is: value } of values) size += bytesAt(path, value) - bytesAt(path, valueAt(data, path))
     const revised = new SessionSnapshot(
       { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: metadata },
       size,
     )
-    revised.#setData(revisedData)
+    revised.#setData(applyRevision(data, revision))
     return revised
   }
 
@@ -183,24 +180,4 @@ class SnapshotSession implements SessionSource {
   idleTimeoutMs(): number | undefined {
     return this.#metadata?.idleTimeoutMs
   }
-}
-
-const valueAt = (data: Data, path: readonly string[]): unknown => {
-  let value: unknown = data
-  for (const key of path) value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined
-  return value
-}
-
-const bytesAt = (path: readonly string[], value: unknown): number =>
-  value === undefined ? 0 : path[path.length - 1]!.length + fieldBytes(value)
-
-/** Freezes a value deeply. Returns false if it contains dates or bytes. */
-const deepFreeze = (value: unknown): boolean => {
-  if (typeof value !== 'object' || value === null) return true
-  if (!Array.isArray(value) && !isPlainObject(value)) return false
-  let isFullyFrozen = true
-  for (const child of Array.isArray(value) ? value : Object.values(value))
-    if (typeof child === 'object' && !deepFreeze(child)) isFullyFrozen = false
-  Object.freeze(value)
-  return isFullyFrozen
 }

@@ -3,12 +3,11 @@
  * results. `uplink.ts` handles connections, retries and caching.
  */
 import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
-import { sameValue } from '@sojourn/core/internal'
+import { editsAnArray } from '@sojourn/core/internal'
 import {
   type ClientRequest,
   callOf,
-  editRequestOf,
-  editsBetween,
+  editsRequestOf,
   requestOf,
   UNNUMBERED,
   wireOptionsIn,
@@ -74,20 +73,25 @@ export class SocketTransport implements CallTransport {
     return this.#uplink.call(request, deadline, (answer) => resultIn(call, answer, this.now), timing.step)
   }
 
-  edit(
-    id: string,
-    { base, next, isEditedInPlace }: DataChange,
-    options: ReplaceOptions | undefined,
-    timing: CallTiming = NO_TIMING,
-  ): Promise<unknown> | undefined {
-    const edits = editsBetween(base, next, { continues: isEditedInPlace, isSame: sameValue })
-    if (edits === undefined) return undefined
-    const baseSnapshot = SessionSnapshot.of(base)
-    return this.#write(editRequestOf(id, base, baseSnapshot?.written, edits, options), timing, baseSnapshot)
+  /** The base of an array's edit is as large as the array, so it is sent only if the server asks for it. */
+  edit(id: string, change: DataChange, options: ReplaceOptions | undefined, timing = NO_TIMING): Promise<unknown> {
+    const base = SessionSnapshot.of(change.base)
+    const request = editsRequestOf(id, base?.written, change.edit, change.partRead, options)
+    if (request.at === undefined || timing.deadline !== undefined || !editsAnArray(change.edit))
+      return this.#write(request.withBase(), timing, base)
+    const deadline = this.deadline(request.choices.timeoutMs)
+    const sendWithBase = () => this.#write(request.withBase(), { deadline, step: 'last' }, base)
+    return this.#write(request, { deadline, step: 'first' }, base, sendWithBase)
   }
 
-  #write(request: SessionWrite, { deadline, step }: CallTiming, base?: SessionSnapshot): Promise<unknown> {
+  #write(
+    request: SessionWrite,
+    { deadline, step }: CallTiming,
+    base?: SessionSnapshot,
+    sendWithBase?: () => Promise<unknown>,
+  ): Promise<unknown> {
     const finish = (snapshot: SessionSnapshot | undefined, answer: SuccessAnswer) => {
+      if (answer.type === 'needsBase' && sendWithBase) return sendWithBase()
       if (snapshot === undefined && callOf(request).returns === 'session') throw unexpectedAnswerError(answer)
       return snapshot?.toSession(request.id, this.now)
     }

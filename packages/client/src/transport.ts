@@ -1,5 +1,5 @@
 /** The interface between `Client` and its two transports: a persistent WebSocket, and requests over `fetch`. */
-import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, DataEdit, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
 import type { UpdateStep } from './calls.js'
 import type { ClientStatus } from './uplink.js'
 
@@ -15,12 +15,12 @@ export interface CallTiming {
   readonly batch?: string | undefined
 }
 
-/** The data that a caller has read, and its new data. */
+/** A caller's edit of the data that it has read. */
 export interface DataChange {
   readonly base: object
-  readonly next: object
-  /** True if an object was changed in place, and its fields merge one by one. */
-  readonly isEditedInPlace: (current: object, previous: object, pointer: string) => boolean
+  readonly edit: DataEdit
+  /** Returns as much of `base` as a server needs to merge the edit. */
+  readonly partRead: () => object
 }
 
 export interface CallTransport {
@@ -30,8 +30,6 @@ export interface CallTransport {
   readonly now: () => number | undefined
   /** True if the server invalidates cached sessions before a change is visible. Updates can then be conditional. */
   readonly hasCacheGrants: boolean
-  /** False if the server would refuse a write that names the elements of arrays. */
-  readonly supportsArrayEdits?: boolean
   /** True if the server is a process of the same region that deduplicates writes by their ids. */
   readonly isRouting?: boolean
   /** Resolves when a server has accepted the client. @throws UNAVAILABLE, TOKEN_REFUSED, LINK_VERSION */
@@ -45,13 +43,8 @@ export interface CallTransport {
     options: object | undefined,
     timing?: CallTiming,
   ): Promise<unknown>
-  /** Sends a `replace` as a list of edits. Returns undefined, sending nothing, unless only a few scalars changed. */
-  edit?(
-    id: string,
-    change: DataChange,
-    options: ReplaceOptions | undefined,
-    timing?: CallTiming,
-  ): Promise<unknown> | undefined
+  /** Sends a `replace` that has a base. */
+  edit(id: string, change: DataChange, options: ReplaceOptions | undefined, timing?: CallTiming): Promise<unknown>
   /** Reads a session for an update. @param finish is called before any later answer is handled */
   read<R>(id: string, timing: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R>
   /** Returns a session from the near cache, if there is one. */

@@ -7,14 +7,14 @@ export { LazySession } from './api/lazy-session.js'
 export { checkHandle, checkId, isHandle, sessionKey } from './api/session-id.js'
 export { withTraces } from './api/tracing.js'
 export { writeIdOf } from './api/write-id.js'
+export { applyEdit, checkData, editBetween, partRead } from './document/data-edit.js'
 export { runDraft } from './document/diff.js'
-export { arrayTokensOf, identifyAll, tokensIn } from './document/identity.js'
+export { arrayTokensOf, identifyAll, identifyArrays, identifyAt, tokensIn } from './document/identity.js'
 export { checkIncrement } from './document/increment.js'
-export { assignedFor, traceLineage } from './document/lineage.js'
+export { assignedFor, lineageOptions } from './document/lineage.js'
 export { checkPointer, childOf, pointerSet } from './document/pointer.js'
 export {
   checkTopLevel,
-  contentOf,
   dataFromJson,
   dataKeys,
   dataToJson,

@@ -60,7 +60,7 @@ export {
   type WritePosition,
 } from './api/write-position.js'
 export { VERSION } from './build.js'
-export { idsOf } from './document/arrays/list.js'
+export { createIndexFinder, idsOf } from './document/arrays/list.js'
 export { decodeChange, type EncodedChange, encodeChange } from './document/automerge/change.js'
 export {
   type ActorId,
@@ -74,6 +74,7 @@ export {
   type Scalar,
 } from './document/automerge/op.js'
 export type { Conflict } from './document/conflict.js'
+export { addItem, type DataEdit, editsAnArray, FIRST_PART } from './document/data-edit.js'
 export { type DiffOptions, diff, editsFor } from './document/diff.js'
 export type { Edit } from './document/edit.js'
 export { createDocument } from './document/encoded/creation.js'
@@ -93,17 +94,17 @@ export {
 } from './document/fold.js'
 export {
   copyIdentity,
+  elementIdOf,
   elementIdsOf,
-  identifyArrays,
-  identifyAt,
   identifyElements,
   isSameObject,
   TOKEN_BYTES,
   tokenFor,
+  tokenOfElement,
   tokensOf,
 } from './document/identity.js'
 export { incrementEdits } from './document/increment.js'
-export { assignedBy, type IsAssigned, type Lineage, matchElements, ORIGINS } from './document/lineage.js'
+export { assignedBy, type IsAssigned, matchElements, NEW } from './document/lineage.js'
 export {
   isList,
   isMap,
@@ -117,7 +118,7 @@ export {
 } from './document/live.js'
 export { type ChangeDelta, type Mutation, mutate } from './document/mutate.js'
 export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
-export { asScalar, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
+export { asScalar, contentOf, isShareable, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
 export { deriveView, type FieldAssignment, materialize, setInView, type View, viewForCaller } from './document/view.js'
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'

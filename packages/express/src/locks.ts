@@ -7,26 +7,28 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
 import {
-  andThen,
   type Clock,
   type Data,
   type MaybePromise,
   refuseOption,
   type Session,
-  sameValue,
   systemRandom,
 } from '@sojourn/core/internal'
 import {
   getSession,
   type Lockable,
+  overwritesAChange,
   RequestLock,
   type ResilientSessions,
   refreshFields,
   saveInOrder,
   sessionEnded,
+  snapshotOf,
   withStatus,
+  writesAllFields,
 } from '@sojourn/middleware'
 import { isSocket } from './handshake.js'
+import { withholdCookie } from './new-id.js'
 import { type LockOptions, readLockOptions } from './options.js'
 import type { RequestRead, RequestReads } from './reads.js'
 import { requestOf } from './subject.js'
@@ -52,21 +54,6 @@ export interface LockedRead {
 
 const withoutCookie = ({ cookie: _, ...data }: Data): Data => data
 
-/**
- * Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. It
- * wraps `setHeader`, the only hook that runs after express-session has added its cookie in `writeHead`.
- */
-const withholdCookie = (response: ServerResponse, id: string): void => {
-  const { setHeader } = response
-  const isOtherCookie = (line: unknown) => !String(line).includes(`=${encodeURIComponent(`s:${id}.`)}`)
-  response.setHeader = (name, value) =>
-    setHeader.call(
-      response,
-      name,
-      /^set-cookie$/i.test(name) ? ([value].flat().filter(isOtherCookie) as string[]) : value,
-    )
-}
-
 /** A session object of express-session or @fastify/session. */
 type SessionObject = Record<string, unknown> & { save(callback: (error: unknown) => void): void }
 
@@ -79,11 +66,19 @@ export class StoreLocks {
   /** The lock of each request that is inside `withLock`. */
   readonly #sectionLocks = new WeakMap<object, RequestLock | undefined>()
   readonly #reads: RequestReads
+  readonly #atomic: readonly string[]
   #pendingRequest: PendingRequest | undefined
   /** The timeout for `withLock`, which is that of the last `store.lock` call. */
   #lockTimeout = readLockOptions({}).timeout
 
-  constructor(store: object, reads: RequestReads, open: () => MaybePromise<ResilientSessions>, clock: Clock) {
+  constructor(
+    store: object,
+    reads: RequestReads,
+    open: () => MaybePromise<ResilientSessions>,
+    clock: Clock,
+    atomic: readonly string[],
+  ) {
+    this.#atomic = atomic
     locksByStore.set(store, this)
     this.#reads = reads
     this.#openSessions = open
@@ -162,7 +157,7 @@ export class StoreLocks {
     this.#requestLocks.set(request, lock)
     const found = await lock.take(find)
     if (found) return { found }
-    withholdCookie(response, firstRead.id)
+    withholdCookie({ res: response }, firstRead.id)
     return {
       found: firstRead,
       data: (await lock.mayUseFirstRead()) ? firstRead.data : ({ cookie: firstRead.data.cookie } as Data),
@@ -192,8 +187,12 @@ export class StoreLocks {
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout: this.#lockTimeout }
     return {
       request,
+      settings,
       heldLock: this.#requestLocks.get(request),
+      lastLock: () => this.#lastLockOf(request),
+      writesAllFields: async () => writesAllFields(await this.#openSessions(), this.#atomic),
       newLock: async () => {
+        await findRead(currentSession())?.saving
         const found = findRead(currentSession())?.storedSession
         return found && new RequestLock(await this.#openSessions(), found.handle, settings, {})
       },
@@ -206,25 +205,41 @@ export class StoreLocks {
       },
       hasEnded: async () => {
         const read = findRead(currentSession())
-        return read?.storedSession !== undefined && !(await getSession(await this.#openSessions(), read.sid))
+        return read?.storedSession !== undefined && !(await this.#readAgain(request, read))
       },
-      refresh: () => {
+      refresh: async (dropsEdits) => {
         const sessionObject = currentSession()
         const read = findRead(sessionObject)
         if (!sessionObject || !read) throw sessionEnded()
-        return saveInOrder(read, async () => {
-          const found = await getSession(await this.#openSessions(), read.sid)
-          if (found === undefined) throw sessionEnded()
-          // The request keeps its own cookie object, which the middleware created.
-          const { cookie } = read.base.data
-          read.stored(found)
-          read.base = refreshFields(sessionObject, read.base, {
-            ...withoutCookie(found.data),
-            ...(cookie ? { cookie } : {}),
-          })
-        })
+        return this.#refresh(request, sessionObject, read, dropsEdits)
       },
     }
+  }
+
+  async #refresh(request: object, session: SessionObject, read: RequestRead, dropsEdits: boolean): Promise<boolean> {
+    let isComplete = true
+    await saveInOrder(read, async () => {
+      const found = await this.#readAgain(request, read)
+      if (found === undefined) throw sessionEnded()
+      // The request keeps its own cookie object, which the middleware created.
+      const { cookie } = read.base.data
+      const withCookie = (data: Data) => ({ ...withoutCookie(data), ...(cookie ? { cookie } : {}) })
+      const [data, unsaved] = [withCookie(found.data), dropsEdits ? snapshotOf(session) : undefined]
+      read.stored(found)
+      read.base = refreshFields(session, unsaved ? { ...unsaved, data: withCookie(unsaved.data) } : read.base, data)
+      isComplete = read.base.data === data
+    })
+    return isComplete
+  }
+
+  async #readAgain(request: object, { sid }: RequestRead): Promise<Session | undefined> {
+    const found = await getSession(await this.#openSessions(), sid)
+    if (found === undefined) withholdCookie(request, sid)
+    return found
+  }
+
+  #lastLockOf(request: object): RequestLock | undefined {
+    return this.#sectionLocks.get(request) ?? this.#requestLocks.get(request)
   }
 
   /** Releases the lock of the session's request after a save, if it holds one. */
@@ -233,15 +248,15 @@ export class StoreLocks {
   }
 
   /** Runs a save under the lock of the session's request, if it holds one. */
-  saveUnderLock(session: object, read: RequestRead, save: () => MaybePromise<void>): MaybePromise<void> {
-    const request = requestOf(session)!
-    const lock = this.#sectionLocks.get(request) ?? this.#requestLocks.get(request)
+  saveUnderLock(session: object, read: RequestRead, next: Data, save: () => MaybePromise<void>): MaybePromise<void> {
+    const lock = this.#lastLockOf(requestOf(session)!)
     if (!lock || lock.handle !== read.storedSession?.handle) return save()
-    const isUnchanged = async () =>
-      andThen(
-        getSession(await this.#openSessions(), read.sid),
-        (found) => !found || sameValue(withoutCookie(found.data), withoutCookie(read.base.data)),
-      )
-    return lock.write(isUnchanged, save)
+    const hasConflict = async () => {
+      const sessions = await this.#openSessions()
+      const found = await getSession(sessions, read.sid)
+      const [base, stored] = [withoutCookie(read.base.data), found && withoutCookie(found.data)]
+      return stored !== undefined && overwritesAChange(base, next, stored, writesAllFields(sessions, this.#atomic))
+    }
+    return lock.write(hasConflict, save)
   }
 }

@@ -2,6 +2,7 @@
  * Gives an express-session request a new session id while keeping its data. `SojournStore` does that when an app logs a
  * user in or out without calling `regenerate` or `destroy`, which prevents session fixation.
  */
+import type { ServerResponse } from 'node:http'
 import type { Cookie, Session } from 'express-session'
 
 const HEADER_HOOK = Symbol('sojourn.watch')
@@ -23,18 +24,56 @@ export interface SessionRequest {
 
 export interface RotatedSession {
   readonly session: Session
-  /** Restores the request's previous session, unless the headers have been sent. */
-  undo(): void
+  /** Restores the previous id. Returns false if it is too late, because the headers have been sent. */
+  undo(): boolean
 }
 
-/** Moves the data to a new session. Returns undefined for other middleware, or if the headers have been sent. */
+/** Replaces a request's new session object with one whose id can change. express-session makes its own read-only. */
+export const withChangeableId = (req: SessionRequest): Session => {
+  const { session } = req
+  const changeable = Object.create(Object.getPrototypeOf(session))
+  Object.defineProperty(changeable, 'req', { value: req })
+  Object.defineProperty(changeable, 'id', { value: session!.id, configurable: true })
+  return Object.assign(req, { session: Object.assign(changeable, session) }).session
+}
+
+/**
+ * Gives the session object a new id, so that it stays valid for an app that holds it.
+ * @returns undefined for other middleware, or if the headers have been sent
+ */
 export const rotateSessionId = (session: object): RotatedSession | undefined => {
   const { req } = session as { readonly req?: SessionRequest }
   if (req?.session !== session || req.res?.headersSent !== false || !req.sessionStore.generate) return undefined
-  const { sessionID, res } = req
+  const { sessionID: previousId, res } = req
   req.sessionStore.generate(req)
-  const undo = () => void (res.headersSent || Object.assign(req, { session, sessionID }))
-  return { session: Object.assign(req.session!, session), undo }
+  // If another store wraps this one, it has made the object, and the data moves to a new one.
+  const rotated = Reflect.defineProperty(session, 'id', { value: req.sessionID })
+    ? session
+    : Object.assign(req.session!, session)
+  Object.assign(req, { session: rotated })
+  const undo = () => {
+    if (res.headersSent) return false
+    Object.assign(req, { session, sessionID: previousId })
+    return Reflect.defineProperty(session, 'id', { value: previousId })
+  }
+  return { session: rotated as Session, undo }
+}
+
+/**
+ * Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. It
+ * wraps `setHeader`, the only hook that runs after express-session has added its cookie in `writeHead`.
+ */
+export const withholdCookie = (request: object | undefined, id: string): void => {
+  const response = (request as { readonly res?: ServerResponse } | undefined)?.res
+  if (typeof response?.setHeader !== 'function' || response.headersSent) return
+  const { setHeader } = response
+  const isOtherCookie = (line: unknown) => !String(line).includes(`=${encodeURIComponent(`s:${id}.`)}`)
+  response.setHeader = (name, value) =>
+    setHeader.call(
+      response,
+      name,
+      /^set-cookie$/i.test(name) ? ([value].flat().filter(isOtherCookie) as string[]) : value,
+    )
 }
 
 /** Builds the `cookie` object that a session lacks if express-session did not create it, from the app's options. */

@@ -18,6 +18,8 @@ export class RequestRead implements SaveOrder, Tracked {
   /** The session as the store last reported it. Undefined until it is created. */
   storedSession: Session | undefined
   saving: Promise<void> | undefined
+  /** True once a save has found that the session has ended. */
+  hasEnded = false
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The read of the previous session, if a login or logout has moved the request to this one. */

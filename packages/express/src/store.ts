@@ -26,6 +26,7 @@ import {
   type ResilientSessions,
   reportDrop,
   type Snapshot,
+  Sources,
   type SubjectOf,
   saveInOrder,
   subjectIn,
@@ -44,13 +45,15 @@ import {
   type RotatedSession,
   rotateSessionId,
   type SessionRequest,
+  withChangeableId,
+  withholdCookie,
 } from './new-id.js'
 import { corkForTick } from './one-piece.js'
 import { checkOptions, type LockOptions, type SojournStoreOptions } from './options.js'
 import { isRenewed, newResultObject, RequestRead, RequestReads } from './reads.js'
 import { createErrorReporter, type SaveFailure } from './save-failure.js'
 import { fillSession, hasOnlyCookie, snapshotOf } from './snapshot.js'
-import { needsNewId, rejectLoginWithoutNewId, userAgentOf } from './subject.js'
+import { needsNewId, rejectLoginWithoutNewId, requestOf, userAgentOf } from './subject.js'
 import { Warnings, warnIfCookieNotSent } from './warnings.js'
 
 /** The argument after the id or data: a callback, or koa-session's `maxAge` or options. */
@@ -110,7 +113,7 @@ export class SojournStore extends session.Store {
     this.#timeoutMs = () => timeoutMs(this.#sessions)
     this.#clock = clock
     this.#lifetimes = new CookieLifetimes(() => this.#sessions?.lifetimes?.(), clock, this.#warnings)
-    this.#locks = new StoreLocks(this, this.#reads, open, clock)
+    this.#locks = new StoreLocks(this, this.#reads, open, clock, atomic)
     this.#delivery = new ResultDelivery(clock, this.#timeoutMs)
     this.adoption = new Adoption(settings.adoptFrom, settings.adoptTimeout)
     const dataOf = (legacy: object) => snapshotOf(legacy as SessionData).data
@@ -125,6 +128,7 @@ export class SojournStore extends session.Store {
         this.#generate = (request) => {
           useDictionaryMode(request)
           generate(request)
+          if (subject) withChangeableId(request as SessionRequest)
           this.#lifetimes.capCookieExpiry(request.session, undefined)
           this.#rotateBeforeCookie(request)
         }
@@ -180,10 +184,8 @@ export class SojournStore extends session.Store {
   ): SessionData | null {
     if (!found || !data || isCookieExpired(data, this.#clock.now())) return null
     if (context) this.#renewAtRequestStart(found)
-    const sources = new Map<object, object>()
-    const sessionData = fillSession(data, found.expiresAt, newResultObject(), (copy, original) =>
-      sources.set(original, copy),
-    )
+    const sources = new Sources()
+    const sessionData = fillSession(data, found.expiresAt, newResultObject(), sources.add)
     this.#reads.linkResult(sessionData, new RequestRead(this.#reads, sid, { data, sources }, found), context)
     return sessionData
   }
@@ -196,7 +198,9 @@ export class SojournStore extends session.Store {
     data.cookie ??= createDefaultCookie(request as SessionRequest, this.#generate)
     // A call from `load` or `reload` does not start a request.
     const startsRequest = 'headers' in request && !request.session
-    const sessionObject = super.createSession(request, data) as Session & SessionData
+    const created = super.createSession(request, data)
+    const sessionObject = (this.#subjectOf ? withChangeableId(request as SessionRequest) : created) as Session &
+      SessionData
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
       Object.defineProperty(sessionObject, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
@@ -264,13 +268,17 @@ export class SojournStore extends session.Store {
     if (context) capKoaCookie(context, this.#lifetimes.maxExpiryOf(read.storedSession?.createdAt) - this.#clock.now())
     const next = snapshotOf(data, read.base)
     const rotated = this.#rotateIfUserChanged(read, data, next.data)
-    if (rotated) return this.#saveRotated(rotated)
+    if (rotated) return this.#saveRotated(rotated, read)
     const { replaced } = read
     read.latestSaveData = next.data
     const device = base ? undefined : userAgentOf(data, context)
     // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
     if (this.#subjectOf && 'encryptedSessionId' in data && !base && !read.saving && hasOnlyCookie(next.data)) return
-    const save = () => this.#locks.saveUnderLock(data, read, () => this.#save(read, next, idleTimeoutMs, device))
+    const write = () =>
+      andThen(this.#save(read, next, idleTimeoutMs, device), () => {
+        if (read.hasEnded) withholdCookie(requestOf(data as object), sid)
+      })
+    const save = () => this.#locks.saveUnderLock(data, read, next.data, write)
     if (!replaced) return saveInOrder(read, save)
     // This session replaces another after a login or logout, so that one must be ended too.
     const end = (reason: 'logout' | 'rotated') =>
@@ -282,11 +290,11 @@ export class SojournStore extends session.Store {
   }
 
   /** Saves the request's new session. If it cannot be created, the request gets its previous session back. */
-  async #saveRotated({ session, undo }: RotatedSession): Promise<void> {
+  async #saveRotated({ session, undo }: RotatedSession, previous: RequestRead): Promise<void> {
     try {
       await this.#set(session.id, session as unknown as SessionData, undefined, undefined)
     } catch (error) {
-      if (!this.#reads.find(session.id, session, undefined)?.data) undo()
+      if (!this.#reads.find(session.id, session, undefined)?.data && undo()) this.#reads.link(session, previous)
       throw error
     }
   }
@@ -336,6 +344,7 @@ export class SojournStore extends session.Store {
       if (isWritten) return this.#restoreIdleTimeout(read.storedSession, next.data.cookie)
       if (!sameValue(next.data, read.data)) reportDrop('ended', this.#onDropped)
       read.base = next
+      read.hasEnded = true
     })
   }
 

@@ -3,13 +3,14 @@
  * invalidated when its session changes (ADR 26). A client is a remote app, or another process of this region.
  */
 import type { Call, LazySession, Session, SessionApi, SessionKey } from '@sojourn/core/internal'
-import { resolveId, SojournError } from '@sojourn/core/internal'
+import { BATCH, resolveId, SojournError } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import {
   type Answer,
   type ClientCapability,
   type ClientRequest,
   callFromRequest,
+  type EditsRequest,
   type GetRequest,
   GRANTS,
   type PushedRevision,
@@ -22,6 +23,8 @@ import { ReadLease } from './read-lease.js'
 import { revisionOf } from './revision.js'
 import type { StampReader } from './version-stamps.js'
 import type { Watcher } from './watches.js'
+
+const LOCAL_READ = { read: 'local' } as const
 
 /** The parts of a connection that are needed to keep its client's cache up to date. */
 export interface Subscriber extends Watcher {
@@ -72,12 +75,15 @@ export class CacheTracker {
    */
   async answer(request: ClientRequest, caller: object | undefined): Promise<Answer> {
     const { number } = request
-    const call = callFromRequest(request, caller)
+    const lacksBase = request.type === 'edits' && request.base === undefined
+    const dataRead = lacksBase ? await this.#dataAt(request) : undefined
+    if (lacksBase && dataRead === undefined) return { type: 'needsBase', number }
+    const call = callFromRequest(request, caller, dataRead)
     // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
     const shouldCache = request.type === 'get' ? request.watch && caller === undefined : this.#releaseCopyForWrite(call)
     if (shouldCache && request.type === 'get' && !this.#stampReader) return this.#readAndWatch(request, call)
     // An edit names the version that the client has. If that was the latest one, the answer can be just a difference.
-    const baseVersion = request.type === 'edit' ? request.at : undefined
+    const baseVersion = request.type === 'edits' ? request.at : undefined
     const before = baseVersion === undefined ? undefined : this.#host.latestStateOf(call.key!)
     const result = await call.on(this.#sessions)
     const latest = shouldCache || before ? this.#stateOfResult(call, result as Session | undefined) : undefined
@@ -92,6 +98,13 @@ export class CacheTracker {
     if (revision)
       return { type: 'revised', number, watched, opensUntil: (result as LazySession<object>).opensUntil, revision }
     return answerOf(request, result, { detail: this.sessionDetail, watched, versionStamp })
+  }
+
+  /** Returns the session's data, if it is still the data that the client has edited. */
+  async #dataAt({ id, at, choices }: EditsRequest): Promise<object | undefined> {
+    const options = choices.batch === undefined ? LOCAL_READ : { ...LOCAL_READ, [BATCH]: choices.batch }
+    const session = await this.#sessions.get(id, options)
+    return at !== undefined && session?.written === at ? session.data : undefined
   }
 
   /** A process of the region drops its copy when it writes a session. Returns true if it may cache the result. */

@@ -294,7 +294,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
 
   push(message: PushedRevision): void {
     // Skip a process that is not reading, because the update would be outdated when it arrives.
-    if (this.#socket.bufferedBytes > 0) return
+    if (this.#socket.bufferedBytes > 0 || !this.can('dataEdits')) return
     // Send it after this tick's answers, because callers are waiting for those.
     this.#host.clock.endOfTurn(() => this.#send(message))
   }

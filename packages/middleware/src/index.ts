@@ -17,7 +17,7 @@ export { signalOf, type Watchable } from './end-signal.js'
 export { formerSessions } from './former-sessions.js'
 export { addCookies, answerFailure, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
-export { type Lockable, runLocked, sessionEnded } from './lockable.js'
+export { type Lockable, runLocked, sessionEnded, writesAllFields } from './lockable.js'
 export { isUpgrade, SessionMiddleware, withStatus } from './middleware.js'
 export { openOnce, SESSIONS_RULE, type SessionsOption } from './opening.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
@@ -40,6 +40,15 @@ export type { RequestSession, RequestSession as Visit } from './request-session.
 export { refusal, respond, savingAtEnd } from './response.js'
 export type { ResilientSessions as Sessions } from './sessions.js'
 export { getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
+export {
+  NO_DATA,
+  overwritesAChange,
+  refreshFields,
+  refreshFields as refreshed,
+  type Snapshot,
+  Sources,
+  snapshotOf,
+} from './snapshot.js'
 export type { LoginOptions as Logins } from './subject.js'
 export {
   type AuthOf,
@@ -57,14 +66,9 @@ export {
   createTracked,
   type DropReason,
   endTracked,
-  NO_DATA,
-  refreshFields,
-  refreshFields as refreshed,
   reportDrop,
   type SaveOrder,
-  type Snapshot,
   saveInOrder,
-  snapshotOf,
   type Tracked,
   writeTracked,
 } from './tracking.js'

@@ -3,25 +3,40 @@
  * (ADR 50). A nested call runs under the outer call's lock. Parallel calls of one request run one after the other.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { isSojournError, type MaybePromise, SojournError } from '@sojourn/core/internal'
-import type { RequestLock } from './request-lock.js'
+import { isSojournError, type MaybePromise, type SessionApi, SojournError, warnOnce } from '@sojourn/core/internal'
+import { lockTimeoutError, type RequestLock, type RequestLockSettings } from './request-lock.js'
 
 /** The operations that `withLock` needs on a request's session. The middleware and `SojournStore` each provide them. */
 export interface Lockable {
   /** Identifies the request: all its calls see the same object. */
   readonly request: object
+  readonly settings: RequestLockSettings
   /** The lock that the whole request took because of the option `lock`. It may have been released or lost since. */
   readonly heldLock: RequestLock | undefined
-  /** Creates a lock for one `withLock` call, without acquiring it. Undefined if the session is not stored yet. */
+  /** Returns the lock under which the request's saves run. */
+  lastLock(): RequestLock | undefined
+  writesAllFields(): Promise<boolean>
+  /** Creates a lock for one `withLock` call, without acquiring it. Undefined if the session is not stored. */
   newLock(): MaybePromise<RequestLock | undefined>
   /** Makes the request's saves run under this lock, or, if it is undefined, under `heldLock` again. */
   saveIn(lock: RequestLock | undefined): void
   save(): Promise<void>
   /** Returns true if another request has ended the session, so the last save may have been dropped. */
   hasEnded(): MaybePromise<boolean>
-  /** Applies the changes of other requests to the session object. @throws SESSION_NOT_FOUND */
-  refresh(): MaybePromise<void>
+  /**
+   * Applies the changes of other requests to the session object, and keeps its unsaved edits unless `dropsEdits` is set.
+   * @returns false if a field that the request has edited was changed by another one, too
+   * @throws SESSION_NOT_FOUND
+   */
+  refresh(dropsEdits: boolean): Promise<boolean>
 }
+
+/** True if the whole session is atomic, so that every save writes all its fields. */
+export const writesAllFields = (sessions: Partial<SessionApi>, atomic: readonly string[] = []): boolean =>
+  atomic.includes('') || sessions.lifetimes?.().atomic?.includes('') === true
+
+const ATOMIC_WARNING =
+  "withLock cannot protect a session with atomic: ['']. A request without the lock writes all fields, and so can bring back a token that was just refreshed. Name only the dependent fields in atomic, or set lock"
 
 export const sessionEnded = (): SojournError =>
   new SojournError('SESSION_NOT_FOUND', 'withLock: the session has ended, or a login has changed its id')
@@ -36,7 +51,7 @@ interface CriticalSection {
 /** Distinguishes a nested call, which must not wait for the outer one, from a parallel call, which must. */
 const currentSection = new AsyncLocalStorage<CriticalSection>()
 
-/** The latest `withLock` call of each request or section. The next call there waits for it. */
+/** Resolves when the `withLock` calls of a request or section have settled. The next call there waits for that. */
 const lastCalls = new WeakMap<object, Promise<unknown>>()
 
 /** Returns the innermost section of this request that is still running. */
@@ -53,42 +68,68 @@ export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>):
     } finally {
       section.isOver = true
       // A nested call still needs the lock, even if nobody awaits it.
-      await Promise.allSettled([lastCalls.get(section)])
+      await lastCalls.get(section)
     }
   }
   const enclosing = findOpenSection(request, outer)
-  const runWithLock = () => lockAndRun(session, runSection)
+  const calledAt = session.settings.clock.monotonic()
+  const runWithLock = () => lockAndRun(session, runSection, calledAt)
   // A nested call already has the lock. `during` keeps the request's own lock from being released meanwhile.
   const start = enclosing ? runSection : () => session.heldLock?.during(runWithLock) ?? runWithLock()
-  const call = Promise.resolve(lastCalls.get(enclosing ?? request)).then(start, start)
-  lastCalls.set(enclosing ?? request, call)
+  const earlierCalls = lastCalls.get(enclosing ?? request)
+  const call = waitFor(earlierCalls, session.settings).then(start)
+  lastCalls.set(enclosing ?? request, Promise.allSettled([earlierCalls, call]).then(noop))
   return call
 }
 
-const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> => {
-  // Save earlier changes first, so that they merge as usual. If they contain a login, the session to lock may change.
-  await session.save()
-  const lock = await session.newLock()
-  if (lock === undefined) return runAndSave(session, work)
-  // Acquire the new lock unless the request already holds one on this session.
-  if (session.heldLock?.handle !== lock.handle || !(await session.heldLock.isHeld())) {
-    await lock.take(() => {})
-    session.saveIn(lock)
+const noop = () => {}
+
+/** Waits for a request's earlier calls, which may be waiting for this one. @throws LOCK_TIMEOUT */
+const waitFor = (earlierCalls: Promise<unknown> | undefined, { clock, lockTimeout }: RequestLockSettings) =>
+  new Promise<void>((resolve, reject) => {
+    if (earlierCalls === undefined) return resolve()
+    const timer = clock.after(lockTimeout, () => reject(lockTimeoutError(lockTimeout)))
+    timer.hold()
+    void earlierCalls.then(() => resolve(timer.cancel()))
+  })
+
+const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt: number): Promise<T> => {
+  // No other request can have changed a session that is not stored yet, so its first save needs no lock.
+  const lock = (await session.newLock()) ?? (await session.save().then(() => session.newLock()))
+  if (lock === undefined) {
+    if (await session.hasEnded()) throw sessionEnded()
+    return runAndSave(session, work)
   }
+  if (!session.heldLock && (await session.writesAllFields())) warnOnce('SOJOURN_ATOMIC_LOCK', ATOMIC_WARNING)
+  const heldLock = session.heldLock?.handle === lock.handle ? session.heldLock : undefined
+  const lastLock = session.lastLock()
+  const isHeld = (await heldLock?.isHeld()) === true
+  if (!isHeld) await lock.take(noop, calledAt)
   let isLost = false
   try {
-    await session.refresh()
-    const result = await runAndSave(session, work)
-    if (await session.hasEnded()) throw sessionEnded()
-    return result
+    // After a lost lock, the rejected changes are dropped, so that the call begins afresh.
+    const isCurrent = await session.refresh(lastLock?.wasWriteRejected === true)
+    heldLock?.forgetRejection()
+    session.saveIn(undefined)
+    if (!isCurrent && !isHeld) heldLock?.rejectConflict()
+    if (!isHeld) session.saveIn(lock)
+    // The request's earlier edits merge as usual. If they contain a login, another session may have to be locked.
+    await session.save()
+    if ((await session.newLock())?.handle === lock.handle) {
+      if (!isCurrent) await session.refresh(false)
+      const result = await runAndSave(session, work)
+      if (await session.hasEnded()) throw sessionEnded()
+      return result
+    }
   } catch (error) {
     isLost = isSojournError(error, 'LOCK_LOST')
     throw error
   } finally {
     // After a lost lock, the save before the response must not merge the changes that were just rejected.
-    if (!isLost) session.saveIn(undefined)
+    if (!isLost && session.lastLock() === lock) session.saveIn(undefined)
     await lock.leave()
   }
+  return lockAndRun(session, work, calledAt)
 }
 
 /** Saves even if the function throws, because it may have made a change that must not be lost, such as a new token. */

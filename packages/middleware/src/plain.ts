@@ -8,11 +8,14 @@ import { type OnCopy, warnOnce } from '@sojourn/core/internal'
 /** Copying an own key with this name would replace the copy's prototype. */
 const PROTO_KEY = '__proto__'
 
-/** An earlier copy of the same value. The new copy reuses its unchanged array items, which speeds up long arrays. */
+/** Deeper than any valid session. */
+const MAX_DEPTH = 256
+
+/** An earlier copy of the same value. The new copy shares its unchanged parts, so comparing the two costs little. */
 export interface PreviousCopy {
   readonly value: unknown
-  /** Maps each object and array in that copy to its original. */
-  readonly sources: ReadonlyMap<object, object>
+  /** Gives the original of each object and array in that copy. */
+  readonly sources: { get(copy: object): object | undefined }
 }
 
 /**
@@ -21,7 +24,7 @@ export interface PreviousCopy {
  * an array, as do holes; `toJSON` is called; boxed primitives are unboxed; lone surrogates become U+FFFD. Unlike JSON,
  * it keeps dates and bytes, and writes a bigint as a decimal text.
  *
- * Cycles are copied as they are: the store refuses them and names the path.
+ * Cycles and values that are nested too deeply are not copied: the store refuses them and names the path.
  *
  * @example toPlain({ a: NaN, b: () => 1, c: [, 1n] }) // { a: null, c: [null, '1'] }
  * @param onCopy called with each object and array of the copy and its original
@@ -39,15 +42,17 @@ export const toPlain = (
   // Fast path for most values of most sessions, which have no `toJSON`.
   if (value === null || (!isObject(value) && typeof value !== 'bigint'))
     return copyIgnoringToJson(value, ancestors, onCopy)
+  if (ancestors.length > MAX_DEPTH || ancestors.includes(value as object)) return value
   if (isOrdinary(value))
-    return ancestors.includes(value) ? value : copyContainer(value, [...ancestors, value], onCopy, previous)
+    return previous && isUnchanged(previous.value, value)
+      ? previous.value
+      : copyContainer(value, [...ancestors, value], onCopy, previous)
   if (types.isDate(value)) return Number.isNaN(Date.prototype.getTime.call(value)) ? null : new Date(value)
   if (types.isUint8Array(value)) {
     if (Buffer.isBuffer(value))
       warnOfLossyType('Buffer', 'a Uint8Array. Read it with Buffer.from(bytes), or store a text')
     return new Uint8Array(value)
   }
-  if (isObject(value) && ancestors.includes(value)) return value
   const ancestorsAndSelf = isObject(value) ? [...ancestors, value] : ancestors
   const toJSON = (value as { toJSON?: unknown } | null | undefined)?.toJSON
   if (typeof toJSON === 'function' && (isObject(value) || typeof value === 'bigint'))
@@ -123,28 +128,29 @@ const copyItems = (
   // A plain loop, because `map` would keep holes.
   for (let index = 0; index < array.length; index++) {
     const item = array[index]
-    if (previous && isUnchanged(previousItems[index], item, previous.sources)) items.push(previousItems[index])
-    else if (previous && isUnchanged(previousItems[index + shift], item, previous.sources))
-      items.push(previousItems[index + shift])
-    else items.push(toPlain(item, onCopy, index, ancestors) ?? null)
+    // Equal items are told apart by their originals.
+    const isInPlace = isObject(item) && previous?.sources.get(previousItems[index] as object) === item
+    const copy = previousItems[isInPlace ? index : index + shift]
+    const isKept = isInPlace || (isObject(item) && previous?.sources.get(copy as object) === item)
+    items.push(isKept && isUnchanged(copy, item) ? copy : (toPlain(item, onCopy, index, ancestors) ?? null))
   }
   return items
 }
 
-/** Returns true if `copy` was made from `original`, which still has the same values and the same nested objects. */
-const isUnchanged = (copy: unknown, original: unknown, sources: PreviousCopy['sources']): boolean => {
-  if (!isObject(original) || sources.get(copy as object) !== original || 'toJSON' in original) return false
-  const copyFields = copy as Record<string, unknown>
-  const originalFields = original as Record<string, unknown>
-  const keys = Object.keys(originalFields)
-  let keyCount = 0
-  for (const key in copyFields) {
-    if (key !== keys[keyCount++]) return false
-    const value = copyFields[key]
-    if (isObject(value) ? !isUnchanged(value, originalFields[key], sources) : !Object.is(value, originalFields[key]))
-      return false
+/** Returns true if copying `original` would give the same values as `copy` has. False for dates and bytes. */
+const isUnchanged = (copy: unknown, original: unknown): boolean => {
+  if (!isObject(copy)) return Object.is(copy, original)
+  if (!isObject(original) || !isOrdinary(original) || !isOrdinary(copy)) return false
+  if (Array.isArray(copy) || Array.isArray(original)) {
+    if (!Array.isArray(copy) || !Array.isArray(original) || copy.length !== original.length) return false
+    for (let index = 0; index < copy.length; index++) if (!isUnchanged(copy[index], original[index])) return false
+    return true
   }
-  return keyCount === keys.length && (!Array.isArray(original) || original.length === keyCount)
+  const keys = Object.keys(original)
+  let count = 0
+  for (const key in copy)
+    if (key !== keys[count++] || !isUnchanged(copy[key as never], original[key as never])) return false
+  return count === keys.length
 }
 
 /**

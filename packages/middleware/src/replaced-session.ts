@@ -6,7 +6,7 @@
  *     session.user = 'ann' // `session` is the old object, but the user is stored in the new session
  */
 import { type Data, sameValue } from '@sojourn/core/internal'
-import { snapshotOf } from './tracking.js'
+import { snapshotOf } from './snapshot.js'
 
 type Fields = Record<string, unknown>
 

@@ -4,7 +4,7 @@
  * 1. The request sends a random ticket to the process that runs the session's shard (the owner), which queues it.
  * 2. It polls until its ticket is first, and then keeps renewing the ticket, so the lock of a dead process expires.
  * 3. It confirms the lock before a write, because an abort, a streamed response or a stall may have let it expire. If
- *    another request may have held the lock meanwhile, the write is made only if the stored data is unchanged.
+ *    another request may have held the lock meanwhile, the write is refused if one of its fields has changed.
  */
 import type { IncomingMessage } from 'node:http'
 import {
@@ -99,10 +99,11 @@ export class RequestLock {
 
   /**
    * Waits for the lock, and returns the result of `read`.
+   * @param waitingSince the monotonic time from which `lockTimeout` counts. Default: now
    * @throws LOCK_TIMEOUT; LOCK_LOST if an abort discards the body of the request meanwhile; the errors of the sessions
    */
-  async take<T>(read: () => MaybePromise<T>): Promise<T> {
-    await this.#acquire(() => hasLostBody(this.#request))
+  async take<T>(read: () => MaybePromise<T>, waitingSince?: number): Promise<T> {
+    await this.#acquire(() => hasLostBody(this.#request), waitingSince)
     try {
       return await read()
     } catch (error) {
@@ -128,10 +129,10 @@ export class RequestLock {
   }
 
   /** Polls the shard's owner until the lock is granted. @throws LOCK_TIMEOUT, LOCK_LOST */
-  async #acquire(shouldGiveUp = () => false): Promise<void> {
+  async #acquire(shouldGiveUp = () => false, waitingSince = this.#settings.clock.monotonic()): Promise<void> {
     const { clock, random, lockTimeout } = this.#settings
     const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
-    const deadline = clock.monotonic() + lockTimeout
+    const deadline = waitingSince + lockTimeout
     const maxPollMs = Math.min(RENEW_MS, (this.#sessions.answersWithinMs ?? Number.POSITIVE_INFINITY) / 2)
     const waiter: Waiter = {}
     const localQueue = WaitingLine.join(this.#sessions, this.handle, waiter)
@@ -208,23 +209,39 @@ export class RequestLock {
 
   /**
    * Makes a write under the lock, and reacquires the lock if it was lost. Call it for one write at a time.
-   * @param isUnchanged returns true if the stored data is still the data that the request read
+   * @param hasConflict returns true if another request has changed a field of this write since it was read
    * @throws LOCK_LOST, LOCK_TIMEOUT
    */
-  write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): MaybePromise<void> {
-    return this.#mergesWrites ? write() : this.#writes.track(this.#write(isUnchanged, write))
+  write(hasConflict: () => MaybePromise<boolean>, write: () => MaybePromise<void>): MaybePromise<void> {
+    return this.#mergesWrites ? write() : this.#writes.track(this.#write(hasConflict, write))
   }
 
-  async #write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): Promise<void> {
+  async #write(hasConflict: () => MaybePromise<boolean>, write: () => MaybePromise<void>): Promise<void> {
     const wasLost = !(await this.isHeld())
     if (wasLost) await this.#acquire()
     try {
-      this.#wasWriteRejected = this.#wasInterrupted && !(await isUnchanged())
+      this.#wasWriteRejected = this.#wasInterrupted && (await hasConflict())
       if (this.#wasWriteRejected) throw lockLostError()
       await write()
     } finally {
       if (wasLost) await this.#release()
     }
+  }
+
+  /** Rejects changes that were made without this lock, after it was lost, unless they may merge. @throws LOCK_LOST */
+  rejectConflict(): void {
+    this.#wasWriteRejected = !this.#mergesWrites
+    if (this.#wasWriteRejected) throw lockLostError()
+  }
+
+  /** True if the request's unsaved changes have been rejected with LOCK_LOST. */
+  get wasWriteRejected(): boolean {
+    return this.#wasWriteRejected
+  }
+
+  /** Records that the request has given up its rejected changes. */
+  forgetRejection(): void {
+    this.#wasWriteRejected = false
   }
 
   /** Confirms that the lock is still held, and resumes its renewals. */
@@ -273,7 +290,7 @@ export class RequestLock {
   }
 }
 
-const lockTimeoutError = (limit: number): SojournError =>
+export const lockTimeoutError = (limit: number): SojournError =>
   new SojournError(
     'LOCK_TIMEOUT',
     `earlier requests of this session kept its lock for ${limit} ms. Exempt slow requests from the lock, and those that the app sends to itself, or raise the lock's timeout`,
@@ -283,5 +300,5 @@ const lockTimeoutError = (limit: number): SojournError =>
 const lockLostError = (): SojournError =>
   new SojournError(
     'LOCK_LOST',
-    'this request had lost its lock, and the session has changed since it was read. Nothing was saved',
+    'this request had lost its lock, and another request has changed a field that it writes. Nothing was saved. To try again on the current data, call withLock',
   )

@@ -17,11 +17,10 @@ import {
   rejectOnThrow,
   type Session,
   SojournError,
-  sameValue,
 } from '@sojourn/core/internal'
 import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from './browser-cookies.js'
-import { type Lockable, sessionEnded } from './lockable.js'
+import { type Lockable, sessionEnded, writesAllFields } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
 import type { IncomingRequest } from './other-sites.js'
 import { ReplacedSession } from './replaced-session.js'
@@ -29,16 +28,9 @@ import { RequestLock } from './request-lock.js'
 import { ENDED, type RequestSessionState } from './request-session-state.js'
 import { Saver, type SaverContext, type SessionToEnd } from './saver.js'
 import { getSession, type ResilientSessions } from './sessions.js'
+import { hasSameData, overwritesAChange, refreshFields, Sources, snapshotOf } from './snapshot.js'
 import { decodeUserAgent } from './subject.js'
-import {
-  endTracked,
-  hasSameData,
-  refreshFields,
-  reportDrop,
-  type SaveOrder,
-  saveInOrder,
-  snapshotOf,
-} from './tracking.js'
+import { endTracked, reportDrop, type SaveOrder, saveInOrder } from './tracking.js'
 
 const NO_ENDS: readonly SessionToEnd[] = []
 
@@ -107,9 +99,9 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Makes this state the base that the next save is compared with, and returns a mutable copy for the app. */
   #setBaseAndCopy(found: Session): Record<string, unknown> {
     const data = this.#options.Session.visible(found.data)
-    const sources = new Map<object, object>()
+    const sources = new Sources()
     this.#saver.base = { data, sources }
-    return mutableCopy(data as Record<string, unknown>, (copy, original) => sources.set(original, copy))
+    return mutableCopy(data as Record<string, unknown>, sources.add)
   }
 
   /** Starts a new session with some fields of the previous one. */
@@ -219,14 +211,15 @@ export class RequestSession implements SessionOwner, SaverContext {
     const { lock, send, Session } = this.#options
     return {
       request: this,
+      settings: this.settings,
       heldLock: lock,
+      lastLock: () => this.#sectionLock ?? lock,
       newLock: async () => {
-        const { state } = this.#saver
-        if (state.name === 'displaced') throw sessionEnded()
-        return state.name === 'live'
-          ? new RequestLock(await this.sessions(), state.stored.handle, this.settings, {})
-          : undefined
+        await this.#saveOrder.saving
+        const [sessions, { handle }] = [await this.sessions(), this]
+        return handle === undefined ? undefined : new RequestLock(sessions, handle, this.settings, {})
       },
+      writesAllFields: async () => writesAllFields(await this.sessions(), this.settings.atomic),
       saveIn: (sectionLock) => {
         this.#sectionLock = sectionLock
       },
@@ -237,14 +230,19 @@ export class RequestSession implements SessionOwner, SaverContext {
         if (id !== this.id) send?.(this.#responseCookies())
       },
       hasEnded: () => this.#saver.state.name === 'displaced',
-      refresh: () =>
-        saveInOrder(this.#saveOrder, async () => {
+      refresh: async (dropsEdits) => {
+        let isComplete = true
+        await saveInOrder(this.#saveOrder, async () => {
           const [saver, { id }] = [this.#saver, this]
           const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
           if (found === undefined || saver !== this.#saver) throw sessionEnded()
+          const data = Session.visible(found.data)
           saver.stored(found)
-          saver.base = refreshFields(this.#session, saver.base, Session.visible(found.data))
-        }),
+          saver.base = refreshFields(this.#session, dropsEdits ? snapshotOf(this.#session) : saver.base, data)
+          isComplete = saver.base.data === data
+        })
+        return isComplete
+      },
     }
   }
 
@@ -305,19 +303,21 @@ export class RequestSession implements SessionOwner, SaverContext {
     const write = () =>
       !id && (isLate || !isIdle) && hasSameData(next.data, saver.base.data)
         ? renew()
-        : this.#writeUnderLock(saver, () => saver.write(next, id, isLate))
+        : this.#writeUnderLock(saver, next.data, () => saver.write(next, id, isLate))
     return saveInOrder(this.#saveOrder, () => andThen(this.#endSessions(), write))
   }
 
   /** Runs a write under the request's lock, if it has one for this session. */
-  #writeUnderLock(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
+  #writeUnderLock(saver: Saver, next: Data, write: () => MaybePromise<void>): MaybePromise<void> {
     const [{ Session }, { state }, lock] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
     if (!lock || state.name !== 'live' || state.stored.handle !== lock.handle) return write()
-    const isUnchanged = async () => {
-      const found = await getSession(await this.sessions(), state.stored.id)
-      return !found || sameValue(Session.visible(found.data), saver.base.data)
+    const hasConflict = async () => {
+      const sessions = await this.sessions()
+      const found = await getSession(sessions, state.stored.id)
+      const writesAll = writesAllFields(sessions, this.settings.atomic)
+      return found !== undefined && overwritesAChange(saver.base.data, next, Session.visible(found.data), writesAll)
     }
-    return lock.write(isUnchanged, write)
+    return lock.write(hasConflict, write)
   }
 
   /** Releases the lock for the session's next request. Never rejects. */

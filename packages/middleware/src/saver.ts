@@ -14,18 +14,9 @@ import {
 import type { MiddlewareSettings } from './options.js'
 import { chooseWrite, ENDED, type RequestSessionState } from './request-session-state.js'
 import { type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
+import { NO_DATA, type Snapshot } from './snapshot.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
-import {
-  changeTracked,
-  createTracked,
-  type DropReason,
-  NO_DATA,
-  reportDrop,
-  type Snapshot,
-  type Tracked,
-  withoutIdentities,
-  writeTracked,
-} from './tracking.js'
+import { changeTracked, createTracked, type DropReason, reportDrop, type Tracked, writeTracked } from './tracking.js'
 
 /** Data within this size and depth is assumed to fit the store's limits. Each field is charged `FIELD_BYTES` extra. */
 const SMALL_BYTES = 8_192
@@ -230,7 +221,7 @@ export class Saver implements Tracked {
     }
     const { stored } = this.state as RequestSessionState & { name: 'live' }
     // A new handle means a new stored document, in which the ids of the old one's objects and arrays mean nothing.
-    if (stored.handle !== handle) this.base = withoutIdentities(this.base)
+    if (stored.handle !== handle) this.base = { ...this.base, written: { on: NO_DATA, as: stored } }
     try {
       await this.#writeChanges(stored.id, next)
     } catch (error) {

@@ -4,15 +4,17 @@
  */
 import { types } from 'node:util'
 import {
+  applyEdit,
   childOf,
   type Data,
   diff,
+  editBetween,
   type IsAssigned,
   isPlainObject,
   isSojournError,
   type LockCalls,
+  lineageOptions,
   type MaybePromise,
-  ORIGINS,
   pointerSet,
   type RecentEndsCall,
   type ReplaceOptions,
@@ -21,7 +23,6 @@ import {
   type SyncSessionCalls,
   sameValue,
   type TouchOptions,
-  traceLineage,
 } from '@sojourn/core/internal'
 
 /** A region or a client. Not every version has the synchronous calls, locks and `recentEnds`, so they are optional. */
@@ -79,8 +80,8 @@ export const replaceSession = (
   const replace = ({ options, isAssigned }: ReplaceRequest): MaybePromise<Session> => {
     if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
     // A remote store cannot compare object references, so tell it what was replaced, and where array items came from.
-    const { assigned, origins } = traceLineage(options.base, next, '', isAssigned, { assigned: [], origins: [] })
-    return sessions.replace(id, next, { ...options, assigned, ...{ [ORIGINS]: new Map(origins) } })
+    const lineage = applyEdit(options.base, editBetween(options.base, next, isAssigned))
+    return sessions.replace(id, next, { ...options, ...lineageOptions(lineage) })
   }
   const result = replace(write)
   if (!types.isPromise(result)) return result

@@ -66,15 +66,14 @@ export { connectionsOf } from './admin/status.js'
 export {
   callFromRequest,
   callOf,
-  editRequestOf,
+  editsRequestOf,
   requestOf,
   UNNUMBERED,
   type WireOptions,
   wireOptionsIn,
   wireOptionsOf,
 } from './client/calls.js'
-export { decodeData, encodeData, type PackedData, packData } from './client/data.js'
-export { type Comparison, editsBetween, fieldBytes, withValues } from './client/field-edits.js'
+export { decodeData, deepFreeze, encodeData, type PackedData, packData } from './client/data.js'
 export {
   CALLS_PATH,
   callToJson,
@@ -101,6 +100,7 @@ export {
   type CreatedAnswer,
   /** @deprecated Use `CreatedAnswer`. */
   type CreatedAnswer as MadeAnswer,
+  type EditsRequest,
   type FailedAnswer,
   type FoundAnswer,
   /** @deprecated Use `FoundAnswer`. */
@@ -129,6 +129,7 @@ export {
   writeFromServer,
 } from './client/message.js'
 export { adaptToServer, dataBytes, needsCapability, withoutCapability } from './client/needs.js'
+export { applyRevision, revisionBetween } from './client/revision.js'
 export type { Revision } from './client/shapes.js'
 export {
   MAX_ATOMIC,

@@ -37,7 +37,7 @@ export const OWN_BUGS: readonly Bug[] = [
   {
     name: 'skip-every-50th-write',
     what: 'every 50th edit is acknowledged, and not made',
-    edits: [COUNTED, instead(['patch', 'replace', 'edit', 'increment'], 50, 'session')],
+    edits: [COUNTED, instead(['patch', 'replace', 'edits', 'increment'], 50, 'session')],
   },
   {
     name: 'do-not-wait-for-acks',

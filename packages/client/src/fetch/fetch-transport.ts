@@ -6,8 +6,8 @@
 import { SojournError } from '@sojourn/core'
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
 import type { CallDeclaration, Lifetimes, Session } from '@sojourn/core/internal'
-import { callToJson, type JsonServer } from '@sojourn/wire/edge'
-import type { CallTiming, CallTransport, ReadSession } from '../transport.js'
+import { callToJson, type JsonServer, toTwoCopies } from '@sojourn/wire/edge'
+import type { CallTiming, CallTransport, DataChange, ReadSession } from '../transport.js'
 import type { ClientStatus } from '../uplink.js'
 import { BatchSender, type BatchSenderOptions, type PendingCall } from './delivery.js'
 import { listFrom } from './list.js'
@@ -54,10 +54,6 @@ export class FetchTransport implements CallTransport {
   get lifetimes(): Lifetimes {
     const { idleTimeoutMs = 0, maxLifetimeMs = 0, atomic } = this.#server ?? {}
     return { idleTimeoutMs, maxLifetimeMs, ...(atomic && { atomic }) }
-  }
-
-  get supportsArrayEdits(): boolean {
-    return this.#server?.hasLists === true
   }
 
   readonly now = (): number | undefined =>
@@ -109,6 +105,13 @@ export class FetchTransport implements CallTransport {
       const resolveResult = (result: unknown) => resolve(resultOf(call, result, args[0], this.now))
       this.#queued.push({ call, json, bytes, deadline, resolve: resolveResult, reject })
     })
+  }
+
+  edit(id: string, { edit, partRead }: DataChange, options: object | undefined, timing?: CallTiming): Promise<unknown> {
+    const base = partRead()
+    const { next, choices } = toTwoCopies(base, edit)
+    const lists = this.#server?.hasLists ? choices.lists : undefined
+    return this.sendCall(CALLS.replace, [id, next], { ...options, ...choices, lists, base }, timing)
   }
 
   /** The most bytes of calls in one request. */

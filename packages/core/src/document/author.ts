@@ -11,10 +11,13 @@ import {
   addedByOthers,
   arrangeElements,
   elementsRead,
+  holdsSuccessorOf,
   idsByValue,
   mayBeAmong,
   type OrderedElement,
+  successorIn,
   valueOfElement,
+  withLateSuccessorsAdded,
   withoutDuplicateAdds,
 } from './arrays/list-order.js'
 import { fillPositions } from './arrays/position.js'
@@ -211,9 +214,10 @@ export class Author {
   }
 
   /** Applies an array edit element by element. Returns false if the array must be written as one value. */
-  #editElements(visible: VisibleContent, lists: readonly LiveMap[], edit: ListEdit, scope: EditScope): boolean {
+  #editElements(visible: VisibleContent, lists: readonly LiveMap[], asked: ListEdit, scope: EditScope): boolean {
     const current = elementsOf(lists)
-    const read = elementsRead(edit, visible, current)
+    const read = elementsRead(asked, visible, current)
+    const edit = withLateSuccessorsAdded(asked, read)
     const others = addedByOthers(current, read)
     // By index in the array that was read: the element's edits, or undefined if the caller removed it.
     const edits: (readonly Edit[] | undefined)[] = new Array(read.length)
@@ -258,7 +262,20 @@ export class Author {
       edit.path,
       edit.isDeclared ? undefined : idsByValue(lists.map(this.#readRegisters)),
     )
+    this.#writeSuccessors(lists, read, edit)
     return true
+  }
+
+  /** Gives each successor a new map under its element's id, which a concurrent removal of the old map leaves alone. */
+  #writeSuccessors(objects: readonly LiveMap[], read: readonly (Element | undefined)[], edit: ListEdit): void {
+    for (const elementEdit of edit.isDeclared ? edit.elements : []) {
+      const value = successorIn(edit, elementEdit)
+      if (value === undefined) continue
+      const { id: key, maps } = read[elementEdit.from!]!
+      const position = visibleAt(maps.map(this.#readRegisters), POSITION)!.winner.value as string
+      const visible = visibleAt(objects.map(this.#readRegisters), key)
+      this.#set({ objects, key, visible }, elementContent(position, value))
+    }
   }
 
   /** Applies the removals and edits of the elements that the caller read. `removed` has indexes into `read`. */
@@ -274,7 +291,11 @@ export class Author {
     for (const from of removed) {
       const element = read[from]
       if (element === undefined) continue
-      if (!sameValue(valueOfElement(element), (edit.was as unknown[])[from])) conflicts?.add(pattern, 'dropped')
+      const was = (edit.was as unknown[])[from]
+      if (!sameValue(valueOfElement(element), was)) {
+        if (edit.isDeclared && holdsSuccessorOf(element, was)) continue
+        conflicts?.add(pattern, 'dropped')
+      }
       this.#delete(visible.maps!, element.id)
     }
     edit.elements.forEach((elementEdit, index) => {
@@ -283,7 +304,8 @@ export class Author {
       if (element) {
         const scope = scopeOf(edit, outerScope, visible, index, element)
         conflicts?.detectInEdits(elementEdit.edits, valueOfElement(element), scope)
-        for (const childEdit of elementEdit.edits) this.write(childEdit, scope)
+        if (successorIn(edit, elementEdit) === undefined)
+          for (const childEdit of elementEdit.edits) this.write(childEdit, scope)
       } else conflicts?.add(pattern, 'dropped')
     })
   }

@@ -85,14 +85,12 @@ const objectsIn = (data: object): object[] => {
   return objects
 }
 
-/** Returns the pointer and token of each object in `base` that has one, if `part` has an object at that pointer. */
-export const tokensIn = (base: object, part: object, path: Pointer = ''): (readonly [Pointer, string])[] =>
-  Object.entries(part).flatMap(([key, child]) => {
-    const value = Object.hasOwn(base, key) ? (base as Record<string, unknown>)[key] : undefined
-    if (!isPlainObject(value) || !isPlainObject(child)) return []
-    const at = childOf(path, key)
-    const token = tokenFor(value)
-    return [...(token === undefined ? [] : [[at, token] as const]), ...tokensIn(value, child, at)]
+/** Returns the pointer and token of each object in the data that has one, except those in arrays. */
+export const tokensIn = (data: object, parent: Pointer = ''): { readonly path: Pointer; readonly object: string }[] =>
+  Object.entries(data).flatMap(([key, value]) => {
+    if (!isPlainObject(value)) return []
+    const [path, object] = [childOf(parent, key), tokenFor(value)]
+    return [...(object === undefined ? [] : [{ path, object }]), ...tokensIn(value, path)]
   })
 
 /** The reverse of one entry of {@link tokensIn}: gives the object at `path` the token that a client has sent. */
@@ -117,6 +115,9 @@ const ELEMENT_ID = new RegExp(`^[1-9a-f][0-9a-f]{0,${TOKEN_DIGITS - 1}}$`)
 /** Stands for an id that only a forged list can have. */
 const UNKNOWN_ELEMENT = 'f'.repeat(TOKEN_DIGITS)
 
+export const tokenOfElement = (id: string): string =>
+  ELEMENT_ID.test(id) ? id.padStart(TOKEN_DIGITS, '0') : UNKNOWN_ELEMENT
+
 /** The keys of an object that may lead to arrays, sorted, so that sender and receiver agree on the order. */
 const nestedKeysOf = (object: Record<string, unknown>): string[] => {
   const keys: string[] = []
@@ -137,15 +138,18 @@ export const arrayTokensOf = (value: unknown, tokens: string[] = [], isInList = 
     const ids = elementIds.get(value)
     if (ids === undefined && value.length > 0) tokens.push(NO_TOKEN)
     for (const [index, id] of ids?.entries() ?? []) {
-      tokens.push(ELEMENT_ID.test(id) ? id.padStart(TOKEN_DIGITS, '0') : UNKNOWN_ELEMENT)
+      tokens.push(tokenOfElement(id))
       arrayTokensOf(value[index], tokens, true)
     }
   }
   return tokens
 }
 
-/** The reverse of {@link arrayTokensOf}. If the tokens run out, the remaining arrays get no identity. */
-export const identifyArrays = (data: object, received: readonly string[], from = 0): void => {
+/**
+ * The reverse of {@link arrayTokensOf}. If the tokens run out, the remaining arrays get no identity.
+ * @returns the index of the first token that it has not used
+ */
+export const identifyArrays = (data: unknown, received: readonly string[], from = 0, isItem = false): number => {
   let at = from
   const visit = (value: unknown, isInList: boolean): void => {
     if (at >= received.length) return
@@ -166,7 +170,8 @@ export const identifyArrays = (data: object, received: readonly string[], from =
       if (at <= received.length) receivedTokens.set(value, token)
     }
   }
-  visit(data, false)
+  visit(data, isItem)
+  return at
 }
 
 /** The reverse of {@link tokensOf}. An older server sends no tokens of arrays. */

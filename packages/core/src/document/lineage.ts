@@ -4,7 +4,7 @@
  * Matching is by reference where possible, and otherwise by value or by an id field.
  */
 import { isDate } from '../ports/platform.js'
-import { childOf, type Pointer } from './pointer.js'
+import type { Pointer } from './pointer.js'
 import { isPlainObject, sameValue } from './value.js'
 
 /** For each element of a new array, its index in the array that was read, or {@link NEW}. */
@@ -55,7 +55,7 @@ const originsBy = (
 export const selfAsSource: SourceOf = (value) => (isContainer(value) ? value : undefined)
 
 /** An internal option with the origins that a client has found, because references do not survive the network. */
-export const ORIGINS: unique symbol = Symbol('sojourn.origins')
+const ORIGINS: unique symbol = Symbol('sojourn.origins')
 
 /** Builds the {@link IsAssigned} for `replace`, from its `assigned` option and the elements shared with the base. */
 export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | undefined } = {}): IsAssigned => {
@@ -78,36 +78,14 @@ const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Poi
 
 const NOTHING_ASSIGNED = assignedAt(new Set())
 
-/** The results of an {@link IsAssigned}, in a form that can be sent to another process. */
+/** The results of an {@link IsAssigned}, by pointer. */
 export interface Lineage {
-  readonly assigned: Pointer[]
-  readonly origins: (readonly [Pointer, Origins])[]
+  readonly assigned: readonly Pointer[]
+  readonly origins: ReadonlyMap<Pointer, Origins>
 }
 
-/** Asks `isAssigned` about each changed object and array, and collects the answers. `next` must be validated. */
-export const traceLineage = (
-  base: unknown,
-  next: unknown,
-  path: Pointer,
-  isAssigned: IsAssigned,
-  lineage: Lineage,
-): Lineage => {
-  const trace = (was: unknown, current: unknown, key: string): void => {
-    if (!isContainer(was) || sameValue(was, current)) return
-    const at = childOf(path, key)
-    if (isPlainObject(was) && isPlainObject(current) && isAssigned(current, was, at)) lineage.assigned.push(at)
-    traceLineage(was, current, at, isAssigned, lineage)
-  }
-  if (isPlainObject(base) && isPlainObject(next)) {
-    for (const key of Object.keys(next)) if (Object.hasOwn(base, key)) trace(base[key], next[key], key)
-  } else if (Array.isArray(base) && Array.isArray(next)) {
-    const knownOrigins = isAssigned.originsOf?.(next, base, path)
-    if (knownOrigins) lineage.origins.push([path, knownOrigins])
-    for (const [index, from] of matchElements(base, next, knownOrigins).entries())
-      trace(base[from], next[index], `${index}`)
-  }
-  return lineage
-}
+/** Returns the options from which {@link assignedFor} gives these results again. */
+export const lineageOptions = ({ assigned, origins }: Lineage) => ({ assigned, [ORIGINS]: origins })
 
 /**
  * Returns each element's index in `base`, or {@link NEW}. It matches by reference, then by equal value, and then, if

@@ -59,6 +59,11 @@ export class HeldState {
     return this.#store.viewOf(this.#entry)!.data
   }
 
+  /** The size of the encoded record, in bytes. */
+  get size(): number {
+    return this.#entry.size
+  }
+
   get expiresAt(): number {
     return expiresAt(this.#record)
   }

@@ -12,7 +12,7 @@ describe('the identity of nested objects', () => {
     const { data } = await replica.create<UserData>({ user: { name: 'ada' } })
     const [token] = tokensOf(data)
     expect(token).toMatch(/[1-9a-f]/)
-    expect(tokensIn(data, data)).toEqual([['/user', token]])
+    expect(tokensIn(data)).toEqual([{ path: '/user', object: token }])
   })
 
   it('[DOC-7] an edit from another process is dropped if its token names a nested object that has been replaced', async () => {

@@ -3,6 +3,7 @@
  * servers turn them back into calls. On the wire, a call's options are in the field `choices`.
  */
 import {
+  applyEdit,
   BATCH,
   CALL_NAMES,
   CALLER,
@@ -10,8 +11,13 @@ import {
   Call,
   type CallDeclaration,
   type CallName,
+  type Data,
+  type DataEdit,
   type ElevateOptions,
   IF_KNOWN,
+  identifyAll,
+  isPlainObject,
+  lineageOptions,
   MAX_AMR,
   MAX_EXCEPT,
   parseDuration,
@@ -19,17 +25,14 @@ import {
   type ReplaceOptions,
   refuseOption,
   SHARD,
-  tokensIn,
+  tokensOf,
   WRITE_ID,
   withTruncatedLabels,
 } from '@sojourn/core/internal'
-import { NO_FIELDS } from '../shape.js'
-import { decodeData, encodeData } from './data.js'
-import { editedPart, type FieldEdit } from './field-edits.js'
-import type { ClientRequest, EditRequest } from './message.js'
-import { restoreReadIdentities } from './reads.js'
+import { NO_FIELDS, refuse } from '../shape.js'
+import { decodeData, decodeEdit, encodeData, encodeEdit } from './data.js'
+import type { ClientRequest, EditsRequest } from './message.js'
 import {
-  MAX_ASSIGNED,
   MAX_ATOMIC,
   MAX_COUNTERS,
   type WireCreateOptions,
@@ -40,6 +43,7 @@ import {
   type WireRotateOptions,
   type WireSubjectEndOptions,
 } from './shapes.js'
+import { fromTwoCopies, MAX_ASSIGNED } from './two-copies.js'
 
 type RequestType = ClientRequest['type']
 
@@ -47,6 +51,7 @@ type RequestType = ClientRequest['type']
 const CALL_NAME_BY_REQUEST: { readonly [type in Exclude<RequestType, CallName>]: CallName } = {
   patch: 'update',
   edit: 'replace',
+  edits: 'replace',
   scan: 'sessions',
   step: 'sessions',
   stepOf: 'sessionsOf',
@@ -120,10 +125,6 @@ const ENCODINGS: { readonly [option: string]: Encoding } = {
     wireName: 'assigned',
     encode: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('assigned', MAX_ASSIGNED, paths)),
   },
-  within: {
-    wireName: 'within',
-    encode: (within: NonNullable<WireReplaceOptions['within']>) => within.slice(0, MAX_ASSIGNED),
-  },
   // These are sent as fields of the request itself.
   base: { wireName: 'base', encode: () => undefined },
   counters: { wireName: 'counters', encode: () => undefined },
@@ -180,37 +181,89 @@ export const requestOf = (
   for (let index = 0; index < parameters.length; index++)
     request[parameters[index]!] = holdsData(parameters[index]!) ? encodeData(args[index] as object) : args[index]
   if (options.rules.size === 0) return request as ClientRequest
-  const { subject, base, counters = [] } = (callOptions ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
+  const { subject, counters = [] } = (callOptions ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
   if (name === 'elevate') request.subject = subject
-  else if (name === 'replace') {
-    request.base = base === undefined || base === null ? undefined : encodeData(base)
-    request.counters = checkPointerCount('counters', MAX_COUNTERS, counters)
-  }
+  else if (name === 'replace') request.counters = checkPointerCount('counters', MAX_COUNTERS, counters)
   request.choices = wireOptionsOf(callOptions)
   return request as ClientRequest
 }
 
+/** An `edits` that its client can repeat with a base, or convert for an older server. */
+export type PendingEdits = EditsRequest & { readonly withBase: () => EditsRequest }
+
 /**
- * Builds the compact request for a `replace` that changes only a few scalars.
- * @param basePosition the write position of `base`, if the client has that whole state and can apply a delta to it
+ * Builds the request for a `replace` with a base. It has no base itself until `withBase` is called.
+ * @param at the write position of the base, if the client has that whole state
+ * @param partRead returns the part of the base that the edit needs
  * @throws INVALID_OPTION for more than a request can hold
  */
-export const editRequestOf = (
+export const editsRequestOf = (
   id: string,
-  base: object,
-  basePosition: string | undefined,
-  edits: readonly FieldEdit[],
+  at: string | undefined,
+  dataEdit: DataEdit,
+  partRead: () => object,
   options: ReplaceOptions | undefined,
-): EditRequest => {
+): PendingEdits => {
   const counters = checkPointerCount('counters', MAX_COUNTERS, options?.counters ?? [])
-  let choices = wireOptionsOf(options)
-  // `within` says which objects the client has read, so that each edit applies to that object and no replacement.
-  if (choices.assigned || edits.some(({ path }) => path.length > 1)) {
-    const within = tokensIn(base, editedPart(edits, 'was')).map(([path, object]) => ({ path, object }))
-    choices = Object.assign({}, choices, { assigned: undefined, within })
+  // The edit says which objects were assigned.
+  const choices = wireOptionsOf(options?.assigned ? { ...options, assigned: undefined } : options)
+  const edit = encodeEdit(dataEdit)
+  const requestWith = (base: Uint8Array | undefined, objects: readonly string[]): PendingEdits => ({
+    type: 'edits',
+    number: UNNUMBERED,
+    id,
+    at,
+    edit,
+    base,
+    objects,
+    counters,
+    choices,
+    withBase,
+  })
+  const withBase = () => {
+    const part = partRead()
+    return requestWith(encodeData(part), tokensOf(part as Data))
   }
-  return { type: 'edit', number: UNNUMBERED, id, at: basePosition, edits, counters, choices }
+  return requestWith(undefined, [])
 }
+
+/** Returns the base of a request that has one, with its identities. @throws FRAME_INVALID */
+export const baseIn = ({ base, objects }: EditsRequest): Data => {
+  const data = decodeData(base ?? refuse('an edit has no base'))
+  identifyAll(data, objects)
+  return data
+}
+
+/** Builds an object with only the scalars of an `edit`, before (`was`) or after (`is`) it. @throws FRAME_INVALID */
+const editedScalars = ({ edits }: ClientRequest & { type: 'edit' }, side: 'was' | 'is'): Fields => {
+  const part: Fields = {}
+  for (const { path, [side]: value } of edits) {
+    let object = part
+    for (const key of path.slice(0, -1)) {
+      if (!Object.hasOwn(object, key)) object[key] = {}
+      object = isPlainObject(object[key]) ? object[key] : refuse('a path does not lead to an object')
+    }
+    if (value !== undefined) object[path.at(-1)!] = value
+  }
+  return part
+}
+
+/** Returns the new data of a `replace` in any of its forms, and adds what the caller had read to its options. */
+const replacementIn = (request: ReplaceRequest, options: Fields, dataRead: object | undefined): object => {
+  options.counters = request.counters
+  if (request.type === 'edits') {
+    const base = dataRead ?? baseIn(request)
+    const applied = applyEdit(base, decodeEdit(request.edit))
+    Object.assign(options, { base }, lineageOptions(applied))
+    return applied.next
+  }
+  if (request.type === 'edit') options.base = editedScalars(request, 'was')
+  else if (request.base !== undefined) options.base = decodeData(request.base)
+  Object.assign(options, fromTwoCopies(options.base, request.choices))
+  return request.type === 'edit' ? editedScalars(request, 'is') : decodeData(request.next)
+}
+
+type ReplaceRequest = Extract<ClientRequest, { type: 'replace' | 'edit' | 'edits' }>
 
 const OPTION_BY_WIRE_NAME: { readonly [wireName: string]: string | symbol } = Object.fromEntries([
   ...Object.entries(ENCODINGS).map(([option, { wireName }]) => [wireName, option]),
@@ -220,33 +273,25 @@ const OPTION_BY_WIRE_NAME: { readonly [wireName: string]: string | symbol } = Ob
 /**
  * Builds the call that a request stands for.
  * @param caller identifies the client, for a call that may wait for other regions
+ * @param dataRead the base of an `edits` that has none itself
  * @throws FRAME_INVALID for malformed data
  */
-export const callFromRequest = (request: ClientRequest, caller: object | undefined): Call => {
+export const callFromRequest = (request: ClientRequest, caller: object | undefined, dataRead?: object): Call => {
   const { name, parameters } = callOf(request)
-  const fields = request as Fields
-  const args =
-    request.type === 'edit'
-      ? [request.id, editedPart(request.edits, 'is')]
-      : parameters.map((parameter) =>
-          holdsData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter],
-        )
-  if (!('choices' in request)) return new Call(name, args)
-  const choices: WireOptions = request.choices
+  const [fields, choices] = [request as Fields, wireOptionsIn(request)]
   const options: Fields = {}
   for (const wireName in choices)
     if (wireName !== 'within' && wireName !== 'lists')
       options[OPTION_BY_WIRE_NAME[wireName] ?? wireName] = choices[wireName as keyof WireOptions]
   if (caller !== undefined) options[CALLER] = caller
+  if (name === 'replace')
+    return new Call(name, [fields.id, replacementIn(request as ReplaceRequest, options, dataRead), options])
+  const args = parameters.map((parameter) =>
+    holdsData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter],
+  )
   if (request.type === 'elevate') options.subject = request.subject
-  else if (request.type === 'replace' || request.type === 'edit') {
-    options.counters = request.counters
-    if (request.type === 'edit') options.base = editedPart(request.edits, 'was')
-    else if (request.base !== undefined) options.base = decodeData(request.base)
-    Object.assign(options, restoreReadIdentities(options.base, choices))
-  }
   // An empty subject means that the `sid` alone selects the sessions.
   else if (request.type === 'endSubject' && request.subject === '' && choices.sid !== undefined) args[0] = undefined
-  args.push(options)
+  if ('choices' in request) args.push(options)
   return new Call(name, args)
 }

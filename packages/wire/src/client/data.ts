@@ -1,5 +1,13 @@
 /** Encodes session data as MessagePack for the client protocol, so that every valid value arrives unchanged. */
-import { type Data, isBytes, isDate, isPlainObject, SojournError, type Value } from '@sojourn/core/internal'
+import {
+  type Data,
+  type DataEdit,
+  isBytes,
+  isDate,
+  isPlainObject,
+  SojournError,
+  type Value,
+} from '@sojourn/core/internal'
 import { pack, unpack } from '../frame.js'
 import { DATA_GRAMMAR } from '../plain.js'
 
@@ -70,6 +78,22 @@ export const decodeData = (bytes: Uint8Array): Data => {
   const data = Array.isArray(unpacked) && unpacked.length === 1 ? unescapeValue(unpacked[0]) : unpacked
   if (!isPlainObject(data)) throw malformedError('it is not an object')
   return data as Data
+}
+
+export const encodeEdit = (edit: DataEdit): Uint8Array => encodeData({ edit })
+
+/** `applyEdit` validates the result. @throws FRAME_INVALID */
+export const decodeEdit = (bytes: Uint8Array): DataEdit => decodeData(bytes).edit as DataEdit
+
+/** Freezes a decoded value deeply. Returns false if it contains dates or bytes. */
+export const deepFreeze = (value: unknown): boolean => {
+  if (typeof value !== 'object' || value === null) return true
+  if (!Array.isArray(value) && !isPlainObject(value)) return false
+  let isFullyFrozen = true
+  for (const child of Array.isArray(value) ? value : Object.values(value))
+    if (typeof child === 'object' && !deepFreeze(child)) isFullyFrozen = false
+  Object.freeze(value)
+  return isFullyFrozen
 }
 
 const malformedError = (problem: string) =>

@@ -19,7 +19,7 @@ import {
 } from '@sojourn/core/internal'
 import { anything, checkJson, list, maybe, strictStruct, struct, text, wholeNumber } from '../json.js'
 import { holdsData, type JsonError, type JsonSession } from './json-calls.js'
-import { restoreReadIdentities } from './reads.js'
+import { fromTwoCopies } from './two-copies.js'
 
 /** The body of a request. Its calls are validated later, one by one. */
 export const CALLS_BODY = strictStruct({
@@ -71,7 +71,7 @@ const optionsFromJson = ({ base: json, within, lists, ...otherOptions }: Fields)
     ...(within !== undefined && { within: checkJson(WITHIN, within, 'FRAME_INVALID', 'within') }),
     ...(lists !== undefined && { lists: checkJson(LISTS, lists, 'FRAME_INVALID', 'lists') }),
   }
-  return { ...otherOptions, ...(base && { base }), ...restoreReadIdentities(base, identities) }
+  return { ...fromTwoCopies(base, identities), ...otherOptions, ...(base && { base }) }
 }
 
 const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession => {

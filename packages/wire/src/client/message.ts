@@ -11,7 +11,6 @@ import { agreement, type Dialect, type ProtocolOffer, protocolOffer } from '../n
 import { MAX_REGION_BYTES } from '../region-name.js'
 import { flag, int, list, type MessageOf, optional, struct, text, uint, union } from '../shape.js'
 import { MAX_SHARDS } from '../shard-of.js'
-import { fieldEdits } from './field-edits.js'
 import { MAX_TOKEN_BYTES } from './json-calls.js'
 import {
   code,
@@ -31,6 +30,7 @@ import {
   MAX_COUNTERS,
   message,
   number,
+  object,
   patchOptions,
   path,
   positions,
@@ -39,6 +39,8 @@ import {
   replaceOptions,
   revision,
   rotateOptions,
+  scalarEdits,
+  scalarRevision,
   sessionFields,
   sessionWithIdentities,
   subject,
@@ -56,7 +58,7 @@ import {
 /** The versions of the client protocol, and the version that introduced each capability. */
 export const CLIENT_DIALECT = {
   oldest: 1,
-  newest: 9,
+  newest: 10,
   lastNamed: 9,
   capabilities: {
     /** Writes can name objects that are stored as one value (`atomic`), or were replaced whole (`assigned`). */
@@ -79,10 +81,12 @@ export const CLIENT_DIALECT = {
     turns: 7,
     /** Writes can change arrays by element (`lists`, `merge`). */
     lists: 7,
-    /** A write of a few scalars and its answer contain only those (`edit`, `revised`). */
+    /** A write of a few scalars can contain only those (`edit`). */
     edits: 8,
     /** The server lists the sessions that have ended since the client's last poll. */
     recentEnds: 9,
+    /** A write and its answer contain only what has changed (`edits`, `revised`, `pushed`). */
+    dataEdits: 10,
   },
 } as const satisfies Dialect<string>
 
@@ -220,14 +224,14 @@ const fromClient = union({
   /** Takes, renews or releases the lock of a session. See `LockCalls` of @sojourn/core. */
   turn: [25, { number, handle: key, choices: lockOptions }],
 
-  /** A `replace` of a few scalars. `at` is the write position of the client's copy, the base of a `revised`. */
+  /** From clients without `dataEdits`: a `replace` of a few scalars. */
   edit: [
     26,
     {
       number,
       id,
       at: optional(written),
-      edits: fieldEdits,
+      edits: scalarEdits,
       counters: list(path, MAX_COUNTERS),
       choices: replaceOptions,
     },
@@ -235,6 +239,23 @@ const fromClient = union({
 
   /** Lists the sessions that have ended since the last poll. See `RecentEndsCall` of @sojourn/core. */
   recentEnds: [27, { number, choices: recentEndsOptions }],
+
+  /** A `replace`, as a `DataEdit` of @sojourn/core. */
+  edits: [
+    28,
+    {
+      number,
+      id,
+      /** The write position of the data that the caller read, if the client has that state whole. */
+      at: optional(written),
+      edit: data,
+      /** The result of `partRead`, and its identities. Without it, the session must still be at `at`. */
+      base: optional(data),
+      objects: list(object),
+      counters: list(path, MAX_COUNTERS),
+      choices: replaceOptions,
+    },
+  ],
 })
 
 const fromServer = union({
@@ -305,14 +326,20 @@ const fromServer = union({
    */
   shards: [15, { urls: list(text(MAX_URL_CHARS), MAX_SHARDS), owners: list(uint, MAX_SHARDS) }],
 
-  /** Answers an `edit` in place of `foundWho`: the session as a delta from the client's copy at `at`. */
-  revised: [16, { number, watched: flag, opensUntil: optional(uint), revision }],
-
-  /** With {@link VERSION_STAMPS}: a delta that updates the client's copy, if that is at the write position `from`. */
-  pushed: [17, { key, from: written, revision }],
+  /** From servers without `dataEdits`: a `pushed` of scalars, which the client ignores. */
+  pushedScalars: [17, { key, from: written, revision: scalarRevision }],
 
   /** Answers `recentEnds`. The client passes `positions` as `since` in its next poll. */
   ends: [18, { number, positions, handles: optional(endedHandles) }],
+
+  /** Answers `edits` in place of `foundWho`: the session as an edit of the client's copy at `at`. */
+  revised: [19, { number, watched: flag, opensUntil: optional(uint), revision }],
+
+  /** With {@link VERSION_STAMPS}: updates the client's copy, if that is at the write position `from`. */
+  pushed: [20, { key, from: written, revision }],
+
+  /** Answers `edits` without a base, if the session has changed since. Nothing is written. */
+  needsBase: [21, { number }],
 })
 
 export type FromClient = MessageOf<typeof fromClient>
@@ -321,7 +348,7 @@ type ClientMessage<T extends FromClient['type']> = Extract<FromClient, { type: T
 type ServerMessage<T extends FromServer['type']> = Extract<FromServer, { type: T }>
 export type Join = ClientMessage<'join'>
 export type GetRequest = ClientMessage<'get'>
-export type EditRequest = ClientMessage<'edit'>
+export type EditsRequest = ClientMessage<'edits'>
 export type ClientRequest = Exclude<FromClient, { type: 'join' | 'ping' | 'settled' | 'leave' | 'dropped' }>
 export type Welcome = ServerMessage<'welcome'>
 export type ShardOwners = Omit<ServerMessage<'shards'>, 'type'>
@@ -332,7 +359,10 @@ export type PageAnswer = ServerMessage<'page'>
 export type SubjectPageAnswer = ServerMessage<'pageOf'>
 export type ReceiptAnswer = ServerMessage<'receipt'>
 export type FailedAnswer = ServerMessage<'failed'>
-export type Answer = Exclude<FromServer, { type: 'welcome' | 'pong' | 'changed' | 'pushed' | 'drain' | 'shards' }>
+export type Answer = Exclude<
+  FromServer,
+  { type: 'welcome' | 'pong' | 'changed' | 'pushed' | 'pushedScalars' | 'drain' | 'shards' }
+>
 
 /** Appends a message to a frame. */
 export const writeFromClient = (out: ByteWriter, outgoing: FromClient): void => writeMessage(out, fromClient, outgoing)

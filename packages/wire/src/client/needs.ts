@@ -4,10 +4,10 @@
  */
 import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
 import { NO_FIELDS } from '../shape.js'
-import type { WireOptions } from './calls.js'
-import { encodeData } from './data.js'
-import { editBytes, editedPart } from './field-edits.js'
-import type { ClientCapability, ClientRequest, EditRequest, FromClient } from './message.js'
+import { baseIn, type PendingEdits, type WireOptions } from './calls.js'
+import { decodeEdit, encodeData } from './data.js'
+import type { ClientCapability, ClientRequest, FromClient } from './message.js'
+import { toTwoCopies } from './two-copies.js'
 
 const IDENTITY_REQUESTS: ReadonlySet<string> = new Set<ClientRequest['type']>([
   'elevate',
@@ -47,6 +47,7 @@ export const needsCapability = (message: FromClient, capability: ClientCapabilit
   if (message.type === 'turn') return capability === 'turns'
   if (message.type === 'recentEnds') return capability === 'recentEnds'
   if (message.type === 'edit' && capability === 'edits') return true
+  if (message.type === 'edits' && capability === 'dataEdits') return true
   if (!('choices' in message) || message.choices === NO_FIELDS) return false
   const choices: WireOptions = message.choices
   if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true
@@ -71,10 +72,21 @@ export const withoutCapability = (message: FromClient, capability: ClientCapabil
   return { ...message, choices: { ...Object.fromEntries(choices), ...(auth && { auth: adaptedAuth }) } } as FromClient
 }
 
-/** Rewrites an `edit` as the equivalent `replace`, for a server without the capability `edits`. */
-const asReplace = ({ number, id, edits, counters, choices }: EditRequest): FromClient => {
-  const [base, next] = [encodeData(editedPart(edits, 'was')), encodeData(editedPart(edits, 'is'))]
-  return { type: 'replace', number, id, base, next, counters, choices }
+/** Rewrites `edits` as the equivalent `replace`, for a server without the capability `dataEdits`. */
+const asReplace = (request: PendingEdits): FromClient => {
+  const { number, id, edit, counters } = request
+  const complete = request.base ? request : request.withBase()
+  const { next, choices } = toTwoCopies(baseIn(complete), decodeEdit(edit))
+  const { base } = complete
+  return {
+    type: 'replace',
+    number,
+    id,
+    base,
+    next: encodeData(next),
+    counters,
+    choices: { ...request.choices, ...choices },
+  }
 }
 
 /**
@@ -101,7 +113,8 @@ export const adaptToServer = (
   hasCapability: (capability: ClientCapability) => boolean,
 ): FromClient => {
   if (!('choices' in message)) return message
-  let adapted: FromClient = message.type === 'edit' && !hasCapability('edits') ? asReplace(message) : message
+  let adapted: FromClient =
+    message.type === 'edits' && !hasCapability('dataEdits') ? asReplace(message as PendingEdits) : message
   for (const capability of DROPPABLE)
     if (!hasCapability(capability) && needsCapability(adapted, capability))
       adapted = withoutCapability(adapted, capability)
@@ -115,15 +128,17 @@ export const dataBytes = (request: ClientRequest): number => {
       return request.data.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
     case 'patch':
       return request.patch.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
-    case 'replace': {
-      const { base, next, counters, choices } = request
-      const pointers = textBytes(counters) + textBytes(choices.atomic) + textBytes(choices.assigned)
-      return (base?.length ?? 0) + next.length + pointers + textBytes(choices.merge) + listBytes(choices.lists)
-    }
-    case 'edit': {
-      const { edits, counters, choices } = request
-      return editBytes(edits) + textBytes(counters) + textBytes(choices.atomic) + textBytes(choices.merge)
-    }
+    case 'replace':
+      return (request.base?.length ?? 0) + request.next.length + replaceOptionBytes(request)
+    case 'edits':
+      return (
+        (request.base?.length ?? 0) +
+        request.edit.length +
+        TOKEN_BYTES * request.objects.length +
+        replaceOptionBytes(request)
+      )
+    case 'edit':
+      return Buffer.byteLength(JSON.stringify(request.edits)) + replaceOptionBytes(request)
     case 'increment':
       return Buffer.byteLength(request.path)
     case 'endSubject':
@@ -132,6 +147,13 @@ export const dataBytes = (request: ClientRequest): number => {
       return 0
   }
 }
+
+const replaceOptionBytes = ({ counters, choices }: { counters: readonly string[]; choices: WireOptions }): number =>
+  textBytes(counters) +
+  textBytes(choices.atomic) +
+  textBytes(choices.assigned) +
+  textBytes(choices.merge) +
+  listBytes(choices.lists)
 
 /** The packed sizes of an array's identity with its header, and of the largest index. */
 const LISTED_TOKEN_BYTES = TOKEN_BYTES + 2

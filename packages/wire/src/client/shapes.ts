@@ -33,6 +33,7 @@ import {
   optional,
   refuse,
   type Shape,
+  single,
   sparse,
   struct,
   text,
@@ -41,7 +42,7 @@ import {
   word,
 } from '../shape.js'
 import { MAX_SHARDS } from '../shard-of.js'
-import { fieldValues } from './field-edits.js'
+import { MAX_ASSIGNED } from './two-copies.js'
 
 /** Ample, because one UTF-16 code unit takes at most 3 bytes of UTF-8. */
 const MAX_ID_BYTES = 4 * MAX_ID_CHARS
@@ -54,9 +55,8 @@ const MAX_PATH_BYTES = MAX_POINTER_BYTES
 /** The maximum number of regions in one answer. */
 const MAX_REGIONS = 1_024
 
-/** The maximum number of pointers in the options `counters`, `assigned`, and `atomic` or `merge`. */
+/** The maximum number of pointers in the options `counters`, and `atomic` or `merge`. */
 export const MAX_COUNTERS = 1_024
-export const MAX_ASSIGNED = 1_024
 export const MAX_ATOMIC = 64
 
 const LEVELS: readonly Level[] = ['local', 'majority', 'all']
@@ -208,15 +208,38 @@ export const who = sparse({
 })
 export type WireLogin = ValueOf<typeof who>
 
-/** A session's new state, as a delta from a copy that the client has. The login and the ids are unchanged. */
-export const revision = struct({
+const revisedTimes = {
   written,
   expiresAt: uint,
   lastUsedAt: uint,
   idleTimeoutMs: uint,
   now: uint,
   mark: optional(uint),
-  values: fieldValues,
+}
+
+/** A session's new state, as an edit of a copy that the client has (revision.ts). Its login and ids are unchanged. */
+export const revision = struct({ ...revisedTimes, size: uint, edit: data, objects: list(object) })
+
+/** Before `dataEdits`: a scalar, or an empty array for a missing field, and the keys that lead to it. */
+const scalar = single<unknown>(
+  (value) => {
+    if (Array.isArray(value)) return value.length === 0 ? undefined : refuse('a field is not a scalar')
+    return typeof value !== 'object' || value === null ? value : refuse('a field is not a scalar')
+  },
+  (value) => (value === undefined ? [] : value),
+)
+const MAX_SCALAR_EDITS = 32
+const MAX_SCALAR_DEPTH = 8
+const isKey = (key: unknown): boolean => typeof key === 'string' && key !== '__proto__'
+const keys = single<readonly string[]>((value) =>
+  Array.isArray(value) && value.length > 0 && value.length <= MAX_SCALAR_DEPTH && value.every(isKey)
+    ? value
+    : refuse('a path is not a list of keys'),
+)
+export const scalarEdits = list(struct({ path: keys, was: scalar, is: scalar }), MAX_SCALAR_EDITS)
+export const scalarRevision = struct({
+  ...revisedTimes,
+  values: list(struct({ path: keys, is: scalar }), MAX_SCALAR_EDITS),
 })
 export type Revision = ValueOf<typeof revision>
 

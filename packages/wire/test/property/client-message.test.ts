@@ -60,15 +60,17 @@ const field = maybe(
 )
 const path = fc.array(fc.constantFrom('a', '', 'žluť', 'constructor'), { minLength: 1, maxLength: 8 })
 const position = hex.map((feed) => `${feed}.1z`)
-const revision = fc.record({
+const revised = {
   written: position,
   expiresAt: number,
   lastUsedAt: number,
   idleTimeoutMs: number,
   now: number,
   mark: maybe(number),
-  values: fc.array(fc.record({ path, is: field })),
-})
+}
+const tokens = fc.array(object)
+const revision = fc.record({ ...revised, size: number, edit: bytes, objects: tokens })
+const scalarRevision = fc.record({ ...revised, values: fc.array(fc.record({ path, is: field })) })
 
 const fromClient = fc.oneof(
   message('edit', {
@@ -76,6 +78,16 @@ const fromClient = fc.oneof(
     id: text,
     at: maybe(position),
     edits: fc.array(fc.record({ path, was: field, is: field })),
+    counters: pointers,
+    choices: replacements,
+  }),
+  message('edits', {
+    number,
+    id: text,
+    at: maybe(position),
+    edit: bytes,
+    base: maybe(bytes),
+    objects: tokens,
     counters: pointers,
     choices: replacements,
   }),
@@ -198,6 +210,8 @@ const fromServer = fc.oneof(
   message('drain', {}),
   message('revised', { number, watched: fc.boolean(), opensUntil: maybe(number), revision }),
   message('ends', { number, positions: fc.array(position, { maxLength: 3 }), handles: maybe(fc.array(hex)) }),
+  message('needsBase', { number }),
+  message('pushedScalars', { key: hex, from: position, revision: scalarRevision }),
   message('pushed', { key: hex, from: position, revision }),
 )
 

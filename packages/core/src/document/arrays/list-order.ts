@@ -9,9 +9,9 @@ import type { ElementEdit, ListEdit } from '../edit.js'
 import { isArrayThatWasRead } from '../field-slot.js'
 import { isContainer, itemIdOf, matchElements, NEW } from '../lineage.js'
 import { type Registers, scalarHash } from '../live.js'
-import { asScalar, type Content, contentToValue, fromScalar } from '../value.js'
+import { asScalar, type Content, contentToValue, fromScalar, isArrayScalar, isContentMap } from '../value.js'
 import { valueIn } from '../view.js'
-import type { VisibleContent } from '../visible.js'
+import { type VisibleContent, visibleAt } from '../visible.js'
 import { createIndexFinder, type Element, idsOf, registersOf, VALUE } from './list.js'
 
 export const valueOfElement = ({ maps }: Element): unknown => valueIn(registersOf(maps), VALUE)
@@ -44,6 +44,29 @@ export const addedByOthers = (current: readonly Element[], read: readonly (Eleme
 export const mayBeAmong = (values: readonly unknown[], elements: readonly Element[]): boolean => {
   const ids = new Set(values.filter(isContainer).map(itemIdOf))
   return elements.map(valueOfElement).some((value) => isContainer(value) && ids.has(itemIdOf(value)))
+}
+
+/**
+ * In `merge`, a string or number that takes the place of another is its *successor*. The caller may have assigned it, or
+ * removed one item and added another. So it replaces other successors, but stays if the old item is removed.
+ */
+export const successorIn = ({ isDeclared, was }: ListEdit, edit: ElementEdit): Content | undefined => {
+  const [first] = isDeclared && edit.from !== undefined && !isContainer((was as unknown[])[edit.from]) ? edit.edits : []
+  return first?.kind === 'set' && !isContentMap(first.value) && !isArrayScalar(first.value) ? first.value : undefined
+}
+
+/** True if an element that no longer has the value `was` holds a successor, rather than a changed object or count. */
+export const holdsSuccessorOf = ({ maps }: Element, was: unknown): boolean =>
+  !isContainer(was) && visibleAt(registersOf(maps), VALUE)?.winner.increments === undefined
+
+/** Turns the successors of items that are already gone into new elements. */
+export const withLateSuccessorsAdded = (edit: ListEdit, read: readonly (Element | undefined)[]): ListEdit => {
+  if (!edit.isDeclared || !read.includes(undefined)) return edit
+  const elements = edit.elements.map((elementEdit) => {
+    const value = read[elementEdit.from!] ? undefined : successorIn(edit, elementEdit)
+    return value === undefined ? elementEdit : { from: undefined, value }
+  })
+  return { ...edit, elements }
 }
 
 /** Drops the new elements that another writer has already added, so that a double click adds once. */

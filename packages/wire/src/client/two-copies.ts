@@ -1,0 +1,46 @@
+/**
+ * The form of a write in the JSON protocol, and before the capability `dataEdits`: the part of the data that was read
+ * (`base`), the same part as it is now (`next`), and their identities and lineage as options. Edge functions bundle
+ * this file, so it must not need Node.js.
+ */
+import {
+  applyEdit,
+  arrayTokensOf,
+  identifyArrays,
+  identifyAt,
+  isPlainObject,
+  lineageOptions,
+  tokensIn,
+} from '@sojourn/core/edge'
+import type { DataEdit } from '@sojourn/core/internal'
+import type { WireReplaceOptions } from './shapes.js'
+
+/** The most pointers in `assigned` and `within`. Further objects count as edited in place, and have no identity. */
+export const MAX_ASSIGNED = 1_024
+
+/** Converts an edit to this form. @param base the result of `partRead` */
+export const toTwoCopies = (base: object, edit: DataEdit) => {
+  const { next, assigned, origins } = applyEdit(base, edit)
+  const [within, tokens] = [tokensIn(base), arrayTokensOf(base)]
+  // Indexes are counted from 1 on the wire, where 0 is a new element.
+  const indexes = [...origins].map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
+  const choices = {
+    assigned: assigned.length === 0 ? undefined : assigned.slice(0, MAX_ASSIGNED),
+    within: within.length === 0 ? undefined : within.slice(0, MAX_ASSIGNED),
+    lists: tokens.length === 0 ? undefined : { tokens, origins: indexes },
+  }
+  return { next, choices }
+}
+
+/** On the server: gives the objects and arrays of `base` their identities, and returns more options for the call. */
+export const fromTwoCopies = (
+  base: unknown,
+  { within = [], lists, assigned = [] }: Pick<WireReplaceOptions, 'within' | 'lists' | 'assigned'>,
+): object => {
+  if (!isPlainObject(base)) return {}
+  for (const { path, object } of within) identifyAt(base, path, object)
+  if (lists === undefined) return {}
+  identifyArrays(base, lists.tokens)
+  const origins = new Map(lists.origins.map(({ path, from }) => [path, from.map((position) => position - 1)]))
+  return lineageOptions({ assigned, origins })
+}
