@@ -41,7 +41,7 @@ const warnAboutField = ({ pointer, kind }: Conflict, format: number, isMerged: (
     `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSE_TEXTS[kind]}.`,
     isMerged()
       ? 'It already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
-      : 'To keep both edits, declare an array in `merge`, or a number in `counters`.',
+      : 'To keep both edits, declare an array in `merge`, or a number in `counters`. An array that you assign always needs `merge`.',
     'If fields depend on each other, declare their object in `atomic`, or run requests one at a time with `lock`.',
     format < FORMATS.newest && `No array merges while the store has format ${format}; its status says why.`,
     warnedPointers.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',

@@ -62,8 +62,11 @@ const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS
 
+/** A function, so that a bundler can leave out the texts. */
+const meanings = () => Object.fromEntries(Object.entries(ERRORS).map(([code, [, meaning]]) => [code, meaning]))
+
 /** Every code, with its meaning. */
-export const ERROR_CODES = Object.fromEntries(Object.entries(ERRORS).map(([code, [, meaning]]) => [code, meaning])) as {
+export const ERROR_CODES = /* @__PURE__ */ meanings() as {
   readonly [code in ErrorCode]: (typeof ERRORS)[code][1]
 }
 

@@ -2,7 +2,15 @@
  * A proxy between a simulated server and its replica, which records every call that the server makes for a client. The
  * checkers compare these records with the answers that clients returned, and detect writes that were applied twice.
  */
-import type { Call, CallName, CreateOptions, Lifetimes, Session, SessionApi } from '@sojourn/core/internal'
+import type {
+  Call,
+  CallName,
+  CreateOptions,
+  Lifetimes,
+  ReplaceOptions,
+  Session,
+  SessionApi,
+} from '@sojourn/core/internal'
 import { CALLS, isSojournError, SessionCalls } from '@sojourn/core/internal'
 import { canonicalText } from '../world/canonical-text.js'
 import type { ServedCall } from '../world/history.js'
@@ -85,15 +93,22 @@ const idIn = (name: CallName, args: readonly unknown[]): string | undefined => {
 /** Returns the number of the plan's step that made a write. An increment carries it as its amount. */
 const stepNumberIn = (name: CallName, args: readonly unknown[]): number | undefined => {
   if (name === 'increment') return args[2] as number | undefined
-  return name === 'create' || name === 'replace'
-    ? stepNumberInData(args[name === 'create' ? 0 : 1] as object)
-    : undefined
+  if (name === 'create') return stepNumberInData(args[0] as object)
+  return name === 'replace' ? stepNumberInData(args[1] as object, (args[2] as ReplaceOptions).base) : undefined
 }
 
-/** Finds the step that wrote this data. Step 17, for example, writes the value `v17` or the cart item `i17`. */
-const stepNumberInData = (data: object): number | undefined => {
-  const { f0, f1, f2, cart } = data as { readonly [name: string]: unknown }
-  const values = [f0, f1, f2, ...Object.keys((cart as object | undefined) ?? {})]
+/** The values and cart items that name steps. Step 17, for example, writes the value `v17` or the cart item `i17`. */
+const stepMarksIn = ({ f0, f1, f2, cart }: { readonly [name: string]: unknown }): unknown[] => [
+  f0,
+  f1,
+  f2,
+  ...Object.keys(cart ?? {}),
+]
+
+/** Finds the step that wrote this data, by what it has added to the data that it read. */
+const stepNumberInData = (data: object, base: object = {}): number | undefined => {
+  const read = stepMarksIn({ ...base })
+  const values = stepMarksIn({ ...data }).filter((mark) => !read.includes(mark))
   for (const value of values) {
     const [, digits] = (typeof value === 'string' && /^[vi](\d+)$/.exec(value)) || []
     if (digits !== undefined) return Number(digits)

@@ -181,9 +181,12 @@ export const requestOf = (
   for (let index = 0; index < parameters.length; index++)
     request[parameters[index]!] = holdsData(parameters[index]!) ? encodeData(args[index] as object) : args[index]
   if (options.rules.size === 0) return request as ClientRequest
-  const { subject, counters = [] } = (callOptions ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
+  const { subject, base, counters = [] } = (callOptions ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
   if (name === 'elevate') request.subject = subject
-  else if (name === 'replace') request.counters = checkPointerCount('counters', MAX_COUNTERS, counters)
+  else if (name === 'replace') {
+    request.base = base === undefined || base === null ? undefined : encodeData(base)
+    request.counters = checkPointerCount('counters', MAX_COUNTERS, counters)
+  }
   request.choices = wireOptionsOf(callOptions)
   return request as ClientRequest
 }

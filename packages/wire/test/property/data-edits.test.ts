@@ -105,7 +105,7 @@ it('[DOC-7] an invalid item is refused even if the base has it, too, and is neve
   const client = await opened.connect({ url: (await opened.serve()).url })
   const { id, data } = await client.create({})
   const deep = JSON.parse(`${'{"a":'.repeat(3_000)}1${'}'.repeat(3_000)}`)
-  expect(await codeOf(client.replace(id, deep, { base: data }))).toBe('INVALID_DATA')
+  expect(await codeOf(client.replace(id, deep, { base: data }))).toMatchObject({ code: 'INVALID_DATA' })
 })
 
 const DECLARATIONS = [{}, {}, { merge: ['/cart', '/roles'] }, { merge: [''] }, { atomic: ['/user'] }, { atomic: [''] }]
@@ -157,7 +157,7 @@ it('[REC-2] overlapping writes give the same data through every kind of client a
   )
 })
 
-it('[WIRE-6] an edit of one line of a cart takes less than 400 bytes each way', async () => {
+it('[WIRE-5] an edit of one line of a cart takes less than 400 bytes each way', async () => {
   const { url, listener } = await opened.serve()
   const client = await opened.connect({ url })
   const line = (n: number) => ({ sku: `sku-${n}`, name: `Product number ${n}`, quantity: 1, options: { size: 'M' } })
@@ -181,7 +181,7 @@ it('[WIRE-6] an edit of one line of a cart takes less than 400 bytes each way', 
   }
 })
 
-it('[WIRE-6] an edit that the server has to ask about takes effect before later calls', async () => {
+it('[WIRE-5] an edit that the server has to ask about takes effect before later calls', async () => {
   const client = await opened.connect({ url: (await opened.serve()).url })
   const { id, data } = await client.create({ cart: [{ sku: 'tea' }], n: 0 })
   await client.increment(id, '/n')

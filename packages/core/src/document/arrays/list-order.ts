@@ -9,7 +9,15 @@ import type { ElementEdit, ListEdit } from '../edit.js'
 import { isArrayThatWasRead } from '../field-slot.js'
 import { isContainer, itemIdOf, matchElements, NEW } from '../lineage.js'
 import { type Registers, scalarHash } from '../live.js'
-import { asScalar, type Content, contentToValue, fromScalar, isArrayScalar, isContentMap } from '../value.js'
+import {
+  asScalar,
+  type Content,
+  contentToValue,
+  fromScalar,
+  isArrayScalar,
+  isContentMap,
+  type Value,
+} from '../value.js'
 import { valueIn } from '../view.js'
 import { type VisibleContent, visibleAt } from '../visible.js'
 import { createIndexFinder, type Element, idsOf, registersOf, VALUE } from './list.js'
@@ -80,12 +88,19 @@ export const withoutDuplicateAdds = (
   return edits.filter((_, index) => duplicateIndexes[index] === NEW)
 }
 
+/** Returns a value as it will be read, so that the order of its keys does not affect its hash. */
+const withSortedKeys = (content: Content): Value => {
+  if (!isContentMap(content)) return fromScalar(content)
+  const object: Record<string, Value> = {}
+  for (const key of [...content.keys()].sort()) object[key] = withSortedKeys(content.get(key)!)
+  return object
+}
+
 /** Returns a function that derives ids from values, so that equal values added in two regions become one element. */
 export const idsByValue = (lists: readonly Registers[]): ((value: Content) => string) => {
   const lastIdByHash = new Map<string, number>()
   return (value) => {
-    // The round trip through a scalar sorts the keys, so their order does not affect the hash.
-    const hash = scalarHash(asScalar(fromScalar(asScalar(contentToValue(value)))))
+    const hash = scalarHash(asScalar(withSortedKeys(value)))
     // An id has up to 12 hex digits. Starting with 11 leaves room to count up for repeated values and ids in use.
     let id = (lastIdByHash.get(hash) ?? Number.parseInt(hash.slice(0, 11), 16)) + 1
     while (lists.some((list) => list.has(id.toString(16)))) id++

@@ -10,7 +10,7 @@ import { compareOpIds, isInteger } from '../automerge/op.js'
 import { MAX_COUNTER } from '../automerge/operation-columns.js'
 import { type ActorProgress, type FoldedDocument, type Head, MAX_MAP_DEPTH } from '../fold.js'
 import type { LiveMap, LiveOp, Register, Registers, SummaryMap, ValueSummary } from '../live.js'
-import { formatOpId, hasListTag, isInitialOp, isMap, liveOp, MapNode, NOTHING_OVERWRITTEN, TAG_KEY } from '../live.js'
+import { formatOpId, isInitialOp, isMap, liveOp, MapNode, NOTHING_OVERWRITTEN } from '../live.js'
 import { internSegment, segmentFault } from '../pointer.js'
 import { scalarFault } from '../value.js'
 import { DocumentCursor } from './cursor.js'
@@ -23,7 +23,7 @@ export interface DocumentLimits {
   readonly maxKeyBytes: number
 }
 
-/** Decodes a document that was validated before. The elements of its lists are decoded on first access. */
+/** Decodes a document that was validated before. Its nested maps are decoded on first access. */
 export const decodeDocument = (bytes: Uint8Array): FoldedDocument =>
   readDocument(
     new ByteReader(bytes, 'RECORD_INVALID'),
@@ -66,7 +66,7 @@ export const writeDocument = (out: ByteWriter, fold: FoldedDocument): void => {
 
 const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: ActorIndexes, map?: LiveMap): void => {
   out.uint(registers.size)
-  // Unchanged list elements are copied as bytes. `runStart`..`runEnd` collects adjacent ones for a single copy.
+  // Unchanged maps are copied as bytes. `runStart`..`runEnd` collects adjacent ones for a single copy.
   let runStart: EncodedNode | undefined
   let runEnd: EncodedNode | undefined
   registers.forEach((register, key) => {
@@ -98,8 +98,8 @@ export const readDocument = (
 }
 
 /**
- * A list element, or its value, whose fields stay encoded until they are accessed. An edit of a list therefore decodes
- * and encodes only the elements that it changes.
+ * A map whose fields stay encoded until they are accessed. An edit therefore decodes and encodes only the objects and
+ * list elements that it changes.
  */
 class EncodedNode extends MapNode {
   readonly #context: DecodeContext
@@ -237,14 +237,11 @@ const ROOT_MAP: EnclosingMap = { counter: 0, actor: '', end: 0, time: 0, depth: 
 
 const readRegisters = (reader: ByteReader, context: DecodeContext, enclosing: EnclosingMap): Registers => {
   const registers = new Map<string, Register>()
-  let isList = false
   for (let count = reader.uint(reader.left); count > 0; count--) {
     const keyAt = reader.offset
     const key = readKey(reader, context)
     if (!context.trusted && registers.has(key)) reader.fail('a field appears twice')
-    const staysEncoded = context.trusted && (isList || key === VALUE)
-    registers.set(key, readRegister(reader, context, enclosing, staysEncoded ? keyAt : undefined))
-    if (key === TAG_KEY) isList = hasListTag(registers)
+    registers.set(key, readRegister(reader, context, enclosing, context.trusted ? keyAt : undefined))
   }
   return registers
 }
