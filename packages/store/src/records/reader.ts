@@ -10,6 +10,7 @@ import {
   CompactRecord,
   compactRecordOf,
   decodeRecord,
+  decodeTrustedRecord,
   encodeRecord,
   isSojournError,
   NO_RECORD_LIMITS,
@@ -318,8 +319,9 @@ const keysAfter = function* (index: SessionIndex, cursor: FeedCursor): Iterable<
 /** Builds the result of a read from a row. @throws STORE_CORRUPT */
 type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
 
+/** The row's checksum is right, and its document was validated before it was written. */
 const entryOf = ({ encoded, sequence }: RecordRow): Entry => {
-  const record = compactRecordOf(decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT'), encoded)
+  const record = compactRecordOf(decodeTrustedRecord(encoded), encoded)
   return newEntry(record, sequence, encoded.length)
 }
 
