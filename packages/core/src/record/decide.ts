@@ -9,7 +9,6 @@ import type { ActorId } from '../document/automerge/op.js'
 import { type Conflict, ConflictSet } from '../document/conflict.js'
 import { asOneValue, type Edit } from '../document/edit.js'
 import { spliceEdits } from '../document/encoded/splice.js'
-import { spliceText } from '../document/encoded/text.js'
 import { ROOT_SCOPE } from '../document/field-slot.js'
 import { type ChangeDelta, type MutateOptions, mutate } from '../document/mutate.js'
 import type { Data } from '../document/value.js'
@@ -190,11 +189,7 @@ const editRecord = (
   edits: readonly Edit[],
   options: MutateOptions,
 ): EditedRecord | undefined => {
-  const { timeAfter } = options
-  const spliced =
-    current instanceof CompactRecord &&
-    ((edits.length === 1 && spliceText(current.bytes, actorFor, edits[0]!, timeAfter)) ||
-      spliceEdits(current.bytes, actorFor, edits, timeAfter))
+  const spliced = current instanceof CompactRecord && spliceEdits(current.bytes, actorFor, edits, options.timeAfter)
   if (spliced) {
     const { document, change, sets } = spliced
     return { record: new CompactRecord(document, current), changes: [change], sets }

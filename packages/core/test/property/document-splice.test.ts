@@ -31,7 +31,6 @@ import {
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
 import { decodeDocument } from '../../src/document/encoded/codec.js'
-import { spliceText } from '../../src/document/encoded/text.js'
 import { tokensOf } from '../../src/document/identity.js'
 import { sliceEncodedParts } from '../../src/record/codec.js'
 
@@ -101,20 +100,6 @@ const expectSplicedChange = (fold: FoldedDocument, delta: ChangeDelta): boolean 
   return true
 }
 
-/** Returns the next document, or undefined if `spliceText` does not support the edit. */
-const expectSplicedText = (document: Uint8Array, actor: ActorId, edit: Edit, now?: number): Uint8Array | undefined => {
-  const timeAfter = now === undefined ? undefined : (latest: number) => Math.max(latest + 1, now)
-  const spliced = spliceText(document, () => actor, edit, timeAfter)
-  if (spliced) expect(spliced).toEqual(spliceEdits(document, () => actor, [edit], timeAfter))
-  return spliced?.document
-}
-
-/** Around the lengths at which an integer gets another byte, or the way of copying changes. */
-const texts = fc
-  .tuple(fc.constantFrom(0, 7, 47, 126, 191, 1_022, 7_900), fc.string({ unit: 'binary', maxLength: 3 }))
-  .map(([length, end]) => 'x'.repeat(length) + end)
-const times = fc.option(fc.constantFrom(1, 63, 64, 1_800_000_000_000), { nil: undefined })
-
 test('[REC-2] the draft of an update equals the data that was read, and shares no object with it', () => {
   const objectsIn = (value: unknown): object[] =>
     typeof value === 'object' && value !== null ? [value, ...Object.values(value).flatMap(objectsIn)] : []
@@ -129,39 +114,6 @@ test('[REC-2] the draft of an update equals the data that was read, and shares n
     }),
     { numRuns: runs(30) },
   )
-})
-
-describe('the fast path for a text in a top-level field', () => {
-  test('[REC-2] spliceText produces the same change and bytes as spliceEdits', () => {
-    let count = 0
-    fc.assert(
-      fc.property(both(20), texts, times, fc.nat(99), ({ states }, value, now, pick) => {
-        for (const { fold } of states) {
-          const actors = [ACTOR, ...fold.seen.keys()]
-          for (const key of [...fold.registers.keys(), 'new']) {
-            const edit: Edit = { kind: 'set', path: pointerTo([key]), value }
-            if (value.length < 200 || pick === count % 100)
-              count += Number(!!expectSplicedText(bytesOf(fold), actors[(pick + count) % actors.length]!, edit, now))
-          }
-        }
-      }),
-      { numRuns: runs(40) },
-    )
-    expect(count).toBeGreaterThan(runs(40))
-  })
-
-  test('[REC-2] spliceText stays correct over many writes by several writers, and leaves its earlier results intact', () => {
-    const keys = ['value', '', 'a/~', 'k'.repeat(130)]
-    const steps = fc.tuple(fc.constantFrom(...keys), texts, times, fc.constantFrom('0a', '0a', '0a', '0b', 'ff'))
-    const kept: (readonly [Uint8Array, string])[] = []
-    let document = bytesOf(createdFold(Object.fromEntries(keys.map((key) => [key, 1])), '0b'.repeat(16)))
-    for (const [key, text, now, actor] of fc.sample(steps, runs(300))) {
-      const edit: Edit = { kind: 'set', path: pointerTo([key]), value: text.slice(-1_100) }
-      document = expectSplicedText(document, actor.repeat(16), edit, now)!
-      kept.push([document, document.join()])
-    }
-    expect(kept.every(([bytes, joined]) => bytes.join() === joined)).toBe(true)
-  })
 })
 
 describe('editing an encoded document in place', () => {

@@ -21,10 +21,10 @@ const MAGIC = [0x85, 0x6f, 0x4a, 0x83] as const
 const CHUNK_CHANGE = 1
 const CHUNK_DEFLATED = 2
 /** The length of the magic bytes and the checksum, which the hash does not cover. */
-export const UNHASHED_BYTES = 8
+const UNHASHED_BYTES = 8
 const ACTOR_BYTES = 16
 /** The start of a change chunk. The checksum replaces the zeros. */
-export const CHUNK_HEADER = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
+const CHUNK_HEADER = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
 
 const hashOf = (bytes: Uint8Array): ChangeHash => digest('sha256', bytes.subarray(UNHASHED_BYTES), 'hex')
 

@@ -51,4 +51,4 @@ export const MAX_TIMESTAMP = 8.64e15
 export const MAX_COUNTER = 2 ** 31
 
 /** Precedes the single value of a column: `-1`, a run of one value. */
-export const ONE_VALUE = 0x7f
+const ONE_VALUE = 0x7f

@@ -1,6 +1,6 @@
 /**
- * Walks an encoded document to find actors, heads and fields without decoding it. The fast paths in splice.ts and
- * text.ts use it to change a field in place. It validates nothing, so the bytes must be trusted.
+ * Walks an encoded document to find actors, heads and fields without decoding it. The fast path in splice.ts uses
+ * it to change a field in place. It validates nothing, so the bytes must be trusted.
  */
 
 import { hexAt } from '../../encoding/hex.js'

@@ -1,6 +1,6 @@
 /**
  * Locates the fields that a change sets or increments in an encoded document, and decides whether they can be changed
- * in place. It serves the fast paths in splice.ts and text.ts.
+ * in place. It serves the fast path in splice.ts.
  */
 import type { Op } from '../automerge/op.js'
 import type { DocumentCursor, FieldPosition, FieldsPosition, FieldVisitor, MapPosition } from './cursor.js'
