@@ -15,6 +15,18 @@ const OTHERS = {
   },
   address: () => region.address,
   add: (id) => region.update(id, (draft) => void draft.n++),
+  editCart: async (id, from, count, items) => {
+    const { data } = await region.get(id)
+    return region.replace(
+      id,
+      {
+        ...data,
+        n: data.n + Number(count === 0 && items.length === 0),
+        cart: data.cart.toSpliced(from, count, ...items),
+      },
+      { base: data },
+    )
+  },
   push: (id, item, options) => region.update(id, ({ cart }) => void cart.push(item), options),
 }
 

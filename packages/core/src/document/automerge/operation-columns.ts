@@ -49,6 +49,3 @@ export const TIMESTAMP = 9
 export const MAX_TIMESTAMP = 8.64e15
 /** The limit for operation counters, far above those of real sessions. (Automerge stores them in 32 bits.) */
 export const MAX_COUNTER = 2 ** 31
-
-/** Precedes the single value of a column: `-1`, a run of one value. */
-const ONE_VALUE = 0x7f
