@@ -15,6 +15,7 @@ import {
   idsByValue,
   mayBeAmong,
   type OrderedElement,
+  seedOf,
   successorIn,
   valueOfElement,
   withLateSuccessorsAdded,
@@ -41,7 +42,7 @@ import {
 import { FoldDraft } from './fold-draft.js'
 import { elementIdOf, tokenOf } from './identity.js'
 import { checkIncrementable, kindOfData } from './increment.js'
-import { formatOpId, idOf, isList, type LiveMap, type Register, type Registers, scalarHash, TAG_KEY } from './live.js'
+import { formatOpId, idOf, isList, type LiveMap, type Register, type Registers, TAG_KEY } from './live.js'
 import { childOf, type Pointer } from './pointer.js'
 import {
   asScalar,
@@ -323,11 +324,9 @@ export class Author {
     if (entries.every((entry) => entry.element && !entry.isMoved)) return
     const nextToken = () => tokenOf({ counter: this.#draft.next, actor: this.#actor })
     const ids = entries.map((entry) => (entry.element ? undefined : idFor?.(entry.value)))
-    // Equal additions in two regions get equal ids and positions, so they merge into one element whose counters add up.
-    const tag = idFor ? scalarHash(ids.filter(Boolean).join()) : nextToken()
     const positions = fillPositions(
       entries.map((entry) => (entry.element && !entry.isMoved ? entry.element.position : undefined)),
-      Number.parseInt(tag.slice(0, 12), 16),
+      seedOf(idFor && ids.filter((id) => id !== undefined), nextToken),
     )
     entries.forEach((entry, index) => {
       const position = positions[index]!

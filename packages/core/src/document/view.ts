@@ -167,7 +167,7 @@ const elementCacheOf = (array: Value | undefined, before: readonly LiveMap[] | u
 }
 
 /** A field that a fast path (encoded/splice.ts) has set to a scalar. No object on its path consists of merged maps. */
-export interface FieldAssignment {
+export interface ScalarAssignment {
   /** Keys from the top down. */
   readonly path: readonly string[]
   readonly value: Scalar
@@ -175,14 +175,17 @@ export interface FieldAssignment {
   readonly id?: OpId
 }
 
+/** A scalar, or the shareable new view of a list (encoded/list-splice.ts). */
+export type FieldAssignment = ScalarAssignment | { readonly path: readonly string[]; readonly array: readonly Value[] }
+
 /** Returns the view with these fields set, without consulting the document. */
 export const setInView = (view: View, sets: readonly FieldAssignment[]): View => {
   let { data, shareable } = view
-  for (const { path, value, id } of sets) {
-    const visible = fromScalar(value)
-    shareable &&= isShareable(visible)
-    if (id) setIdentity(visible as object, [id])
-    data = withField(data, path, 0, visible)
+  for (const set of sets) {
+    const visible = 'array' in set ? set.array : fromScalar(set.value)
+    if ('value' in set) shareable &&= isShareable(visible)
+    if ('id' in set) setIdentity(visible as object, [set.id!])
+    data = withField(data, set.path, 0, visible)
   }
   return { data, shareable: shareable || isShareable(data) }
 }

@@ -8,6 +8,7 @@ import type { SessionKey } from '../api/session-id.js'
 import type { ActorId } from '../document/automerge/op.js'
 import { type Conflict, ConflictSet } from '../document/conflict.js'
 import { asOneValue, type Edit } from '../document/edit.js'
+import { spliceList } from '../document/encoded/list-splice.js'
 import { spliceEdits } from '../document/encoded/splice.js'
 import { ROOT_SCOPE } from '../document/field-slot.js'
 import { type ChangeDelta, type MutateOptions, mutate } from '../document/mutate.js'
@@ -145,10 +146,15 @@ export const changeSession = (
   const edits = timeAfter ? edit(data) : edit(data).map(toFormat1)
   const conflictSet = new ConflictSet()
   conflictSet.detectInEdits(edits, data, ROOT_SCOPE)
-  let edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet })
+  let edited = editRecord(current, data, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet })
   // Lists take more space than plain arrays. If the record has grown too large, write again without converting arrays.
   if (edited && exceedsHalfOfLimit(edited, maxRecordBytes))
-    edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet, isCrowded: true })
+    edited = editRecord(current, data, writer, edits, {
+      timeAfter,
+      maxKeyBytes,
+      conflicts: conflictSet,
+      isCrowded: true,
+    })
   const conflicts = conflictSet.list
   const idle = touch ? renewIdleDeadline(current.idle, now, writer.stamps, renewal) : current.idle
   const renewedIdle = idle === current.idle ? undefined : idle
@@ -185,11 +191,17 @@ const exceedsHalfOfLimit = ({ record, changes, sets }: EditedRecord, maxRecordBy
 /** Edits the encoded document if possible, and otherwise the decoded one. Undefined if the edits change nothing. */
 const editRecord = (
   current: LiveRecord,
+  data: Data,
   { actorFor }: Writer,
   edits: readonly Edit[],
   options: MutateOptions,
 ): EditedRecord | undefined => {
-  const spliced = current instanceof CompactRecord && spliceEdits(current.bytes, actorFor, edits, options.timeAfter)
+  const [{ timeAfter }, [first]] = [options, edits]
+  const spliced =
+    current instanceof CompactRecord &&
+    (first?.kind === 'list' && edits.length === 1 && timeAfter
+      ? spliceList(current.bytes, actorFor, first, data, timeAfter)
+      : spliceEdits(current.bytes, actorFor, edits, timeAfter))
   if (spliced) {
     const { document, change, sets } = spliced
     return { record: new CompactRecord(document, current), changes: [change], sets }

@@ -15,6 +15,8 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { anyHandler, anySession } from '../../../../test/support/documents/handlers.js'
+import type { Draft } from '../../../../test/support/documents/list-world.js'
 import { mapWorlds } from '../../../../test/support/documents/map-worlds.js'
 import { newRecordOf } from '../../../../test/support/documents/records.js'
 import {
@@ -30,8 +32,12 @@ import {
   worlds,
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import { seeded } from '../../../../test/support/seeded.js'
 import { decodeDocument } from '../../src/document/encoded/codec.js'
+import { spliceList } from '../../src/document/encoded/list-splice.js'
+import { joinFolds } from '../../src/document/fold.js'
 import { tokensOf } from '../../src/document/identity.js'
+import { pointerSet } from '../../src/document/pointer.js'
 import { sliceEncodedParts } from '../../src/record/codec.js'
 
 const ACTOR = '0a'.repeat(16)
@@ -194,5 +200,44 @@ describe('editing an encoded document in place', () => {
     expect(materialize(after).data).toEqual({ cart: { honey: 1 } })
     expect(spliceEdits(bytesOf(after), () => ACTOR, edits)).toBeUndefined()
     expect(mutate(after, ACTOR, edits)).toBeUndefined()
+  })
+})
+
+describe('editing an encoded list in place', () => {
+  const OPTIONS = [{}, {}, { merge: new Set(['/cart', '/roles']) }, { counters: pointerSet(['/cart/*/count']) }]
+
+  test('[REC-2] an edit of a list gives the same change, bytes and data as the general write path', () => {
+    let count = 0
+    fc.assert(
+      fc.property(fc.nat(), fc.constantFrom(...OPTIONS), fc.boolean(), (seed, options, isNested) => {
+        const random = seeded(seed)
+        const session = anySession(random)
+        const folds = [0, 1].map(() => createdFold(isNested ? { shop: session } : session, ACTOR))
+        for (let now = 1; now < 30; now++) {
+          const [region, { run }] = [random.below(2), anyHandler(random)]
+          const fold = rested(random.below(4) === 0 ? joinFolds(folds[region]!, folds[1 - region]!) : folds[region]!)
+          const view = materialize(fold)
+          const { next, isAssigned } = runDraft(view.data, (draft: Draft) => void run(isNested ? draft.shop : draft))
+          const edits = diff(view.data, next, { ...options, maxDepth: MAX_DEPTH, isAssigned })
+          const [actor, timeAfter] = [`0${region + 1}`.repeat(16), (latest: number) => Math.max(latest + 1, now)]
+          const plain = mutate(fold, actor, edits, { timeAfter })
+          folds[region] = plain?.fold ?? fold
+          const [edit, other] = edits
+          const spliced =
+            edit?.kind === 'list' && !other && spliceList(bytesOf(fold), () => actor, edit, view.data, timeAfter)
+          if (!spliced) continue
+          count++
+          expect([spliced.change]).toEqual(plain!.changes)
+          expect(new Uint8Array(spliced.document)).toEqual(new Uint8Array(bytesOf(plain!.fold)))
+          const [derived, whole] = [setInView(view, spliced.sets), materialize(plain!.fold)]
+          expect([JSON.stringify(derived), tokensOf(derived.data)]).toEqual([
+            JSON.stringify(whole),
+            tokensOf(whole.data),
+          ])
+        }
+      }),
+      { numRuns: runs(500) },
+    )
+    expect(count).toBeGreaterThan(runs(500))
   })
 })

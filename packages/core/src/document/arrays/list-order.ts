@@ -97,7 +97,7 @@ const withSortedKeys = (content: Content): Value => {
 }
 
 /** Returns a function that derives ids from values, so that equal values added in two regions become one element. */
-export const idsByValue = (lists: readonly Registers[]): ((value: Content) => string) => {
+export const idsByValue = (lists: readonly Pick<Registers, 'has'>[]): ((value: Content) => string) => {
   const lastIdByHash = new Map<string, number>()
   return (value) => {
     const hash = scalarHash(asScalar(withSortedKeys(value)))
@@ -108,6 +108,13 @@ export const idsByValue = (lists: readonly Registers[]): ((value: Content) => st
     return id.toString(16)
   }
 }
+
+/**
+ * Returns the seed for the positions of new elements. Equal additions in two regions get equal ids and positions, so they
+ * merge into one element whose counters add up. Elements without ids by value get a unique seed.
+ */
+export const seedOf = (ids: readonly string[] | undefined, uniqueToken: () => string): number =>
+  Number.parseInt((ids ? scalarHash(ids.join()) : uniqueToken()).slice(0, 12), 16)
 
 /** An element of the list after the edit. */
 export type OrderedElement =

@@ -269,7 +269,7 @@ const readRegister = (
   return register
 }
 
-const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes, map: LiveMap | undefined): void => {
+export const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes, map: LiveMap | undefined): void => {
   out.uint(actorIndexes.get(op.actor)!).uint(op.counter)
   // The time is omitted if a reader can infer it: the map's time for an operation that came with the map, otherwise 0.
   if (op.time !== (map && isInitialOp(map, op) ? map.time : 0)) out.u8(TIME_PREFIX).uint(op.time)

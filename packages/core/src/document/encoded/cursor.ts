@@ -1,5 +1,5 @@
 /**
- * Walks an encoded document to find actors, heads and fields without decoding it. The fast path in splice.ts uses
+ * Walks an encoded document to find actors, heads and fields without decoding it. The fast paths use
  * it to change a field in place. It validates nothing, so the bytes must be trusted.
  */
 
@@ -141,10 +141,7 @@ export class DocumentCursor {
       if (type === SCALAR.bytes) this.#skipTagged(map)
       else if (type !== SCALAR.map) this.#skipScalar(type)
       else {
-        // A map has a flag (`isFresh`), the end of the change that created it, its overwritten values, and its fields.
-        this.at++
-        const end = counter + this.uint()
-        this.#skipOverwrittenValues()
+        const end = counter + this.enterMap()
         const hasNoRivals = count === 1 && map?.hasNoRivals !== false
         const depth = (map?.depth ?? 0) + 1
         if (map?.isList) this.skipFields()
@@ -179,16 +176,26 @@ export class DocumentCursor {
         this.#skipInt()
         this.#skipInt()
         const type = this.type()
-        if (type === SCALAR.bytes) this.#skipBytes()
-        else if (type !== SCALAR.map) this.#skipScalar(type)
-        else {
-          this.at++
-          this.#skipInt()
-          this.#skipOverwrittenValues()
-          this.skipFields()
-        }
+        if (type === SCALAR.map) this.enterMap()
+        this.skipContent(type)
       }
     }
+  }
+
+  /** Moves from a map's type to its fields. Returns how many more operations the change has that created it. */
+  enterMap(): number {
+    // The flag `isFresh`.
+    this.at++
+    const laterOps = this.uint()
+    this.#skipOverwrittenValues()
+    return laterOps
+  }
+
+  /** Skips a scalar, or the fields of a map. */
+  skipContent(type: number): void {
+    if (type === SCALAR.bytes) this.#skipBytes()
+    else if (type === SCALAR.map) this.skipFields()
+    else this.#skipScalar(type)
   }
 
   /** Skips a bytes value, and notes if its tag marks a list or a session that is stored as one value. */

@@ -1,4 +1,4 @@
-/** The type codes and sizes of an encoded document (SPEC.md), which the codec and the in-place fast path share. */
+/** The type codes and sizes of an encoded document (SPEC.md), which the codec and the in-place fast paths share. */
 import { SCALAR_HASH_DIGITS } from '../live.js'
 
 /** The types of values. An integer is followed by each actor's sum of increments. */

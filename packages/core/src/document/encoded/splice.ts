@@ -15,7 +15,7 @@ import type { ChangeContext, Head } from '../fold.js'
 import type { ChangeDelta, MutateOptions } from '../mutate.js'
 import { keysOf } from '../pointer.js'
 import { isArrayScalar, isContentMap, isFormat2Scalar } from '../value.js'
-import type { FieldAssignment } from '../view.js'
+import type { FieldAssignment, ScalarAssignment } from '../view.js'
 import { writeScalar } from './codec.js'
 import { DocumentCursor } from './cursor.js'
 import { ACTOR_BYTES, HASH_BYTES, TIME_PREFIX } from './layout.js'
@@ -58,7 +58,7 @@ interface ActorRow {
 }
 
 /** The parts of a document before its fields: the table of actors (writers), and the heads (latest changes). */
-interface Preamble {
+export interface Preamble {
   readonly cursor: DocumentCursor
   readonly actors: readonly ActorRow[]
   /** The offsets of the first actor and of the end of the last one. */
@@ -68,7 +68,7 @@ interface Preamble {
   readonly fieldsAt: number
 }
 
-const readPreamble = (document: Uint8Array): Preamble => {
+export const readPreamble = (document: Uint8Array): Preamble => {
   const cursor = new DocumentCursor(document)
   // Allocated with its final length, because V8 reserves 17 slots for a growing array at the first push.
   const actors = new Array<ActorRow>(cursor.uint())
@@ -84,7 +84,7 @@ const readPreamble = (document: Uint8Array): Preamble => {
   return { cursor, actors, actorsAt, actorsEnd, heads, fieldsAt: cursor.at }
 }
 
-const maxOpOf = (actors: readonly ActorRow[]): number => {
+export const maxOpOf = (actors: readonly ActorRow[]): number => {
   let maxOp = 0
   for (const actor of actors) maxOp = Math.max(maxOp, actor.maxOp)
   return maxOp
@@ -95,8 +95,8 @@ const newFieldValues = (
   { cursor }: Preamble,
   targets: readonly FieldTarget[],
   ops: readonly InPlaceOp[],
-): FieldAssignment[] | undefined => {
-  const sets = new Array<FieldAssignment>(targets.length)
+): ScalarAssignment[] | undefined => {
+  const sets = new Array<ScalarAssignment>(targets.length)
   for (let index = 0; index < targets.length; index++) {
     const { found, fields, key } = targets[index]!
     const { action, value } = ops[index]!
@@ -109,7 +109,7 @@ const newFieldValues = (
 }
 
 /** Adds the operation's id to each field that holds an array, because identity.ts identifies an array by that id. */
-const withArrayIds = (sets: FieldAssignment[], { actor, startOp }: Change): FieldAssignment[] => {
+const withArrayIds = (sets: ScalarAssignment[], { actor, startOp }: Operations): ScalarAssignment[] => {
   for (let index = 0; index < sets.length; index++)
     if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
   return sets
@@ -130,7 +130,7 @@ export const spliceEdits = (
 ): SplicedEdits | undefined => {
   if (edits.length === 0 || edits.length > MAX_IN_PLACE_OPS) return undefined
   const preamble = readPreamble(document)
-  const { cursor, actors, heads } = preamble
+  const { cursor, actors } = preamble
   const targets = new Array<FieldTarget>(edits.length)
   for (let index = 0; index < edits.length; index++) {
     const edit = edits[index]!
@@ -152,16 +152,29 @@ export const spliceEdits = (
   }
   const sets = newFieldValues(preamble, targets, ops)
   if (sets === undefined) return undefined
-  const actor = actorFor(actors.map(({ id }) => id))
+  const change = { actor: actorFor(actors.map(({ id }) => id)), startOp, time: timeAfter?.(cursor.latestTime), ops }
+  const patchesFor = (actorIndex: number) => patchesOf(cursor, targets, change, actorIndex)
+  return spliceOps(preamble, change, patchesFor, withArrayIds(sets, change))
+}
+
+type Operations = Pick<Change, 'actor' | 'startOp' | 'time' | 'ops'>
+
+/** Writes the new bytes to `patch`, and returns the patches by offset. It gets the author's index among the actors. */
+type PatchesFor = (actorIndex: number) => readonly Patch[]
+
+/** Encodes operations as the change that follows all heads, and builds the document after it. */
+export const spliceOps = (
+  preamble: Preamble,
+  { actor, startOp, time, ops }: Operations,
+  patchesFor: PatchesFor,
+  sets: readonly FieldAssignment[],
+): SplicedEdits => {
+  const { actors, heads } = preamble
   const seq = (actors.find(({ id }) => id === actor)?.seq ?? 0) + 1
-  const change = { actor, seq, startOp, deps: heads.map(({ hash }) => hash), time: timeAfter?.(cursor.latestTime), ops }
+  const change = { actor, seq, startOp, deps: heads.map(({ hash }) => hash), time, ops }
   const { bytes, hash } = encodeChange(change)
   const context = heads.map(({ actor: headActor, seq: headSeq }) => ({ actor: headActor, seq: headSeq }))
-  return {
-    document: splice(preamble, targets, change, hash),
-    sets: withArrayIds(sets, change),
-    change: { bytes, context },
-  }
+  return { document: splice(preamble, patchesFor, change, hash), sets, change: { bytes, context } }
 }
 
 /** Builds the operation for an edit. Returns undefined if the edit's object has been replaced since it was read. */
@@ -209,7 +222,8 @@ export const spliceChange = (
     if (found && (pred[0]!.counter !== found.counter || pred[0]!.actor !== actors[found.actor]!.id)) return undefined
   }
   const sets = newFieldValues(preamble, targets, ops as readonly InPlaceOp[])
-  return sets && { document: splice(preamble, targets, change, hash), sets: withArrayIds(sets, change) }
+  const patchesFor = (actorIndex: number) => patchesOf(cursor, targets, change, actorIndex)
+  return sets && { document: splice(preamble, patchesFor, change, hash), sets: withArrayIds(sets, change) }
 }
 
 /** True if the change directly follows everything that the document has seen. */
@@ -221,18 +235,18 @@ const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: C
   context.every((dep) => (actors.find(({ id }) => id === dep.actor)?.seq ?? 0) >= dep.seq)
 
 const documentWriter = new ByteWriter(BLOCK_BYTES)
-const patch = new ByteWriter(256)
+export const patch = new ByteWriter(256)
 
 /** Replaces the document's bytes `from`..`to` with the bytes `start`..`end` of `patch`. */
-interface Patch {
+export interface Patch {
   readonly from: number
   readonly to: number
   readonly start: number
   readonly end: number
 }
 
-/** Builds the document after a change that sets the targets in order and has seen all heads. */
-const splice = (preamble: Preamble, targets: readonly FieldTarget[], change: Change, hash: ChangeHash): Uint8Array => {
+/** Builds the document after a change that has seen all heads. */
+const splice = (preamble: Preamble, patchesFor: PatchesFor, change: Change, hash: ChangeHash): Uint8Array => {
   // A failed call may have left partial output.
   documentWriter.clear()
   patch.clear()
@@ -250,7 +264,7 @@ const splice = (preamble: Preamble, targets: readonly FieldTarget[], change: Cha
     .uint(maxOp)
   if (existingIndex >= 0) documentWriter.copy(bytes, actors[actorIndex + 1]?.at ?? actorsEnd, actorsEnd)
   documentWriter.uint(1).uint(actorIndex).uint(change.seq).hex(hash)
-  const patches = patchesOf(cursor, targets, change, actorIndex)
+  const patches = patchesFor(actorIndex)
   let from = preamble.fieldsAt
   for (const { from: until, to, start, end } of patches) {
     documentWriter.copy(bytes, from, until).part(patch, start, end)
@@ -263,7 +277,7 @@ const splice = (preamble: Preamble, targets: readonly FieldTarget[], change: Cha
 const patchesOf = (
   cursor: DocumentCursor,
   targets: readonly FieldTarget[],
-  { startOp, time, ops }: Change,
+  { startOp, time, ops }: Operations,
   actorIndex: number,
 ): Patch[] => {
   const patches: Patch[] = []

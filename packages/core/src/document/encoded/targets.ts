@@ -1,6 +1,6 @@
 /**
  * Locates the fields that a change sets or increments in an encoded document, and decides whether they can be changed
- * in place. It serves the fast path in splice.ts.
+ * in place. It serves splice.ts and list-splice.ts.
  */
 import type { Op } from '../automerge/op.js'
 import type { DocumentCursor, FieldPosition, FieldsPosition, FieldVisitor, MapPosition } from './cursor.js'
@@ -54,7 +54,7 @@ class TargetFinder implements FieldVisitor {
   }
 }
 
-const keyEquals = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
+export const keyEquals = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
   if (keyLength !== key.length) return false
   for (let index = 0; index < keyLength; index++) if (bytes[keyAt + index] !== key.charCodeAt(index)) return false
   return true
@@ -142,8 +142,12 @@ export const pathOf = (bytes: Uint8Array, map: MapPosition | undefined): string[
   return path
 }
 
-/** Finds the fields of the targets. Returns true if all of them can be changed in place. */
-export const findTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[]): boolean => {
+/** Finds the fields of the targets. Returns false if the session is stored as one value, which hides them. */
+export const walkTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[]): boolean => {
   cursor.walk(new TargetFinder(cursor.bytes, targets))
-  return !cursor.hasWholeData && canAllChangeInPlace(targets)
+  return !cursor.hasWholeData
 }
+
+/** Finds the fields of the targets. Returns true if all of them can be changed in place. */
+export const findTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[]): boolean =>
+  walkTargets(cursor, targets) && canAllChangeInPlace(targets)

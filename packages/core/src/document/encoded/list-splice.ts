@@ -1,0 +1,279 @@
+/**
+ * Adds, removes or replaces a few items of a list in an encoded document, and copies the rest. It applies if no other
+ * write has changed the array since the caller read it, so that the view has its ids and their order. The result is that
+ * of author.ts, byte for byte.
+ */
+import { ByteReader } from '../../encoding/bytes.js'
+import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
+import { elementContent, POSITION, VALUE } from '../arrays/list.js'
+import { idsByValue, seedOf } from '../arrays/list-order.js'
+import { fillPositions } from '../arrays/position.js'
+import type { ActorId, Op, OpId } from '../automerge/op.js'
+import { MAX_COUNTER } from '../automerge/operation-columns.js'
+import type { ListEdit } from '../edit.js'
+import { copyIdentity, elementIdOf, elementIdsOf, identifyElements, tokenOf } from '../identity.js'
+import { type LiveMap, type LiveOp, liveOp, MapNode, TAG_KEY } from '../live.js'
+import { keysOf } from '../pointer.js'
+import { type Content, type Data, isContentMap, isShareable, type Value } from '../value.js'
+import { valueIn } from '../view.js'
+import { writeOp } from './codec.js'
+import { SCALAR } from './layout.js'
+import { maxOpOf, type Patch, type Preamble, patch, readPreamble, type SplicedEdits, spliceOps } from './splice.js'
+import { isAscii, isOnPath, keyEquals, targetOf, walkTargets } from './targets.js'
+
+/** Each of these items is found by a scan of the keys. */
+const MAX_CHANGED_ITEMS = 8
+
+/** Thrown and caught in this file, if the edit or the document needs the general path. */
+const NOT_IN_PLACE = Symbol('not in place')
+
+const required = <T>(value: T | undefined | false): T => {
+  if (value === undefined || value === false) throw NOT_IN_PLACE
+  return value
+}
+
+/** An operation and its offsets. A scalar's content begins at `contentAt`, and so do the fields of a map. */
+interface EncodedOp extends OpId {
+  readonly at: number
+  readonly type: number
+  readonly contentAt: number
+  readonly endAt: number
+  /** For a map: the last operation of the change that created it. */
+  readonly end: number
+}
+
+/** The fields of an encoded map. */
+class EncodedMap {
+  readonly id: OpId
+  /** The offset of each field, and that of their end. */
+  readonly offsets: number[] = []
+  readonly #map: EncodedOp
+  readonly #preamble: Preamble
+
+  constructor(preamble: Preamble, map: EncodedOp) {
+    const { cursor } = preamble
+    required(map.type === SCALAR.map)
+    this.id = { counter: map.counter, actor: map.actor }
+    this.#map = map
+    this.#preamble = preamble
+    cursor.at = map.contentAt
+    for (let count = cursor.uint(); this.offsets.push(cursor.at) <= count; ) cursor.skipFields(1)
+  }
+
+  /** Returns the offset of a field, and leaves the cursor after its key. */
+  find(key: string): number | undefined {
+    const { cursor } = this.#preamble
+    for (let index = 0; index < this.offsets.length - 1; index++) {
+      cursor.at = this.offsets[index]!
+      const length = cursor.uint()
+      cursor.at += length
+      if (keyEquals(cursor.bytes, cursor.at - length, length, key)) return this.offsets[index]
+    }
+    return undefined
+  }
+
+  /** Returns the only operation of a field. */
+  opOf(key: string): EncodedOp {
+    required(required(this.find(key)) && this.#preamble.cursor.uint() === 1)
+    return readOp(this.#preamble)
+  }
+
+  /** Like {@link opOf}, but refuses a value that the map was created with, as the general path has to remember it. */
+  opToOverwrite(key: string): EncodedOp {
+    const [op, { actor, counter, end }] = [this.opOf(key), this.#map]
+    return required((isConversion(op) || op.actor !== actor || op.counter <= counter || op.counter > end) && op)
+  }
+}
+
+const readOp = ({ cursor, actors }: Preamble): EncodedOp => {
+  const { at } = cursor
+  const [actor, counter, type] = [actors[cursor.uint()]!.id, cursor.uint(), cursor.type()]
+  const end = type === SCALAR.map ? counter + cursor.enterMap() : counter
+  const contentAt = cursor.at
+  cursor.skipContent(type)
+  return { actor, counter, at, type, contentAt, endAt: cursor.at, end }
+}
+
+/** Returns the operation of the list that an edit names, if it has no concurrent values. */
+const findList = (preamble: Preamble, { within }: ListEdit, path: readonly string[]): EncodedOp => {
+  const { cursor, actors } = preamble
+  const target = targetOf('set', path.at(-1)!, (map) => isOnPath(cursor.bytes, map, path))
+  required(path.every(isAscii) && walkTargets(cursor, [target]))
+  const [{ count, opsAt }, { map }] = [required(target.found), target.fields!]
+  required(!map || (map.hasNoRivals && (within?.({ counter: map.counter, actor: actors[map.actor]!.id }) ?? true)))
+  cursor.at = opsAt
+  const first = readOp(preamble)
+  // A converted array keeps its operation, before that of its list.
+  const list = count === 1 ? first : readOp(preamble)
+  return required((count === 1 || (count === 2 && isConversion(list) && !isConversion(first))) && list)
+}
+
+/** The edit of each item, with the value that is added or that replaces it. Refuses moves, and edits inside items. */
+const itemsOf = ({ elements, path, isDeclared }: ListEdit, oldCount: number) => {
+  const [removed, written]: [number[], Map<number, Content>] = [[], new Map()]
+  let next = 0
+  for (let index = 0; index < elements.length; index++) {
+    const element = elements[index]!
+    if (element.from === undefined) written.set(index, element.value)
+    else {
+      for (required(element.from >= next); next++ < element.from; ) removed.push(next - 1)
+      const [edit, other] = element.edits
+      if (edit === undefined) continue
+      const isItem = edit.kind === 'set' && !edit.joins && !other && !isDeclared && edit.path === `${path}/${index}`
+      written.set(index, required(isItem && edit).value)
+    }
+  }
+  while (next < oldCount) removed.push(next++)
+  required(removed.length + written.size <= MAX_CHANGED_ITEMS)
+  return { removed, written }
+}
+
+/** Collects the operations of one change, and the bytes that they replace. */
+class ListChange {
+  readonly ops: Op[] = []
+  /** Each range is replaced by a new field (with a `key`), a new operation, or nothing. */
+  readonly replaced: { from: number; to: number; key?: string; live?: LiveOp }[] = []
+  readonly #nodes: MapNode[] = []
+  readonly actor: ActorId
+  readonly startOp: number
+  readonly time: number
+
+  constructor(actor: ActorId, startOp: number, time: number) {
+    this.actor = actor
+    this.startOp = startOp
+    this.time = time
+  }
+
+  get nextId(): OpId {
+    return { counter: this.startOp + this.ops.length, actor: this.actor }
+  }
+
+  /** Adds the operations for a value, each map before its fields. */
+  put(obj: OpId, key: string, content: Content, old?: OpId): LiveOp {
+    const [id, pred] = [this.nextId, old ? [{ counter: old.counter, actor: old.actor }] : []]
+    if (!isContentMap(content)) {
+      this.ops.push({ action: 'set', obj, key, value: content, pred })
+      return liveOp(id.counter, id.actor, content, undefined, this.time)
+    }
+    this.ops.push({ action: 'make', obj, key, pred })
+    const registers = new Map<string, LiveOp[]>()
+    for (const [name, value] of content) registers.set(name, [this.put(id, name, value)])
+    this.#nodes.push(new MapNode(registers, old === undefined, 0))
+    return liveOp(id.counter, id.actor, this.#nodes.at(-1)!, undefined, this.time)
+  }
+
+  overwrite(map: EncodedMap, key: string, content: Content): LiveOp {
+    const old = map.opToOverwrite(key)
+    const live = this.put(map.id, key, content, old)
+    this.replaced.push({ from: old.at, to: old.endAt, live })
+    return live
+  }
+
+  patches(actorIndex: number): Patch[] {
+    // Each new map records the last operation of its change, which is known only now.
+    for (const node of this.#nodes) Object.assign(node, { end: this.nextId.counter - 1 })
+    const actorIndexes = new Map([[this.actor, actorIndex]])
+    return this.replaced.map(({ from, to, key, live }) => {
+      const start = patch.length
+      if (key !== undefined) patch.text(key).uint(1)
+      if (live) writeOp(patch, live, actorIndexes, undefined)
+      return { from, to, start, end: patch.length }
+    })
+  }
+}
+
+/**
+ * Applies the edit of an array to an encoded document.
+ * @param data the view of the document
+ * @returns undefined if the edit needs the general path, `mutate`
+ */
+export const spliceList = (
+  document: Uint8Array,
+  actorFor: (actors: readonly ActorId[]) => ActorId,
+  edit: ListEdit,
+  data: Data,
+  timeAfter: (latest: number) => number,
+): SplicedEdits | undefined => {
+  const path = keysOf(edit.path)
+  const was = path.reduce((value: unknown, key) => (value as Data | undefined)?.[key], data)
+  if (was !== edit.was || !Array.isArray(was) || elementIdsOf(was) === undefined) return undefined
+  try {
+    const preamble = readPreamble(document)
+    const actorIds = preamble.actors.map(({ id }) => id)
+    required(!hasMaxConversions(actorIds))
+    const items = itemsOf(edit, was.length)
+    const listOp = findList(preamble, edit, path)
+    const list = new EncodedMap(preamble, listOp)
+    const change = new ListChange(
+      actorFor(actorIds),
+      maxOpOf(preamble.actors) + 1,
+      timeAfter(preamble.cursor.latestTime),
+    )
+    const array = editItems(preamble, list, change, edit, items)
+    required(change.ops.length > 0 && change.nextId.counter <= MAX_COUNTER)
+    const patchesFor = (actorIndex: number) => {
+      patch.uint(list.offsets.length - 1 + array.length - was.length)
+      const count = { from: listOp.contentAt, to: list.offsets[0]!, start: 0, end: patch.length }
+      return [count, ...change.patches(actorIndex)].sort((a, b) => a.from - b.from)
+    }
+    return spliceOps(preamble, change, patchesFor, [{ path, array }])
+  } catch (error) {
+    if (error !== NOT_IN_PLACE) throw error
+    return undefined
+  }
+}
+
+/** Adds the operations in the order of author.ts, and returns the new array of the view. */
+const editItems = (
+  preamble: Preamble,
+  list: EncodedMap,
+  change: ListChange,
+  { was, elements, isDeclared }: ListEdit,
+  { removed, written }: ReturnType<typeof itemsOf>,
+): readonly Value[] => {
+  const oldIds = elementIdsOf(was as object)!
+  const ids = elements.map(({ from }) => oldIds[from!]!)
+  const array = elements.map(({ from }) => (was as Value[])[from!]!)
+  const show = (index: number, live: LiveOp) => {
+    array[index] = valueIn([new Map([[VALUE, [live]]])], VALUE)!
+    required(isShareable(array[index]))
+  }
+  const elementAt = (index: number) => new EncodedMap(preamble, list.opOf(ids[index]!))
+  const contentOf = ({ contentAt }: EncodedOp) =>
+    new ByteReader(preamble.cursor.bytes.subarray(contentAt), 'RECORD_INVALID')
+  for (const key of removed.map((from) => oldIds[from]!)) {
+    const { counter, actor, endAt } = list.opToOverwrite(key)
+    change.ops.push({ action: 'del', obj: list.id, key, pred: [{ counter, actor }] })
+    change.replaced.push({ from: list.find(key)!, to: endAt })
+  }
+  const added = [...written.keys()].filter((index) => elements[index]!.from === undefined)
+  for (const [index, value] of written)
+    if (!added.includes(index)) show(index, change.overwrite(elementAt(index), VALUE, value))
+  if (change.ops.length > 0) change.overwrite(list, TAG_KEY, contentOf(list.opOf(TAG_KEY)).bytes(MAX_COUNTER))
+  if (added.length > 0) {
+    const idFor = isDeclared ? undefined : idsByValue([{ has: (id) => list.find(id) !== undefined }])
+    const newIds = idFor && added.map((index) => idFor(written.get(index)!))
+    // Only the neighbours of new items need their positions, and none of the others may get a new one.
+    const old = elements.map(({ from }, index) => {
+      if (from === undefined || !(added.includes(index - 1) || added.includes(index + 1)))
+        return from === undefined ? undefined : ''
+      const position = elementAt(index).opOf(POSITION)
+      return contentOf(required(position.type === SCALAR.text && position)).text(MAX_COUNTER)
+    })
+    const positions = fillPositions(
+      old,
+      seedOf(newIds, () => tokenOf(change.nextId)),
+    )
+    required(old.every((position, index) => position === undefined || position === positions[index]))
+    for (const [at, index] of added.entries()) {
+      const key = newIds?.[at] ?? elementIdOf(tokenOf(change.nextId))
+      const live = change.put(list.id, key, elementContent(positions[index]!, written.get(index)!)) as LiveMap
+      change.replaced.push({ from: list.offsets.at(-1)!, to: list.offsets.at(-1)!, key, live })
+      ids[index] = key
+      show(index, live.value.registers.get(VALUE)![0]!)
+    }
+  }
+  copyIdentity(array, was as object)
+  identifyElements(array, ids)
+  return Object.freeze(array)
+}
