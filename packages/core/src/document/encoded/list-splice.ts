@@ -37,7 +37,6 @@ interface EncodedOp extends OpId {
   readonly at: number
   readonly type: number
   readonly contentAt: number
-  readonly endAt: number
   /** For a map: the last operation of the change that created it. */
   readonly end: number
 }
@@ -79,19 +78,20 @@ class EncodedMap {
   }
 
   /** Like {@link opOf}, but refuses a value that the map was created with, as the general path has to remember it. */
-  opToOverwrite(key: string): EncodedOp {
+  opToOverwrite(key: string): EncodedOp & { readonly endAt: number } {
     const [op, { actor, counter, end }] = [this.opOf(key), this.#map]
-    return required((isConversion(op) || op.actor !== actor || op.counter <= counter || op.counter > end) && op)
+    required(isConversion(op) || op.actor !== actor || op.counter <= counter || op.counter > end)
+    this.#preamble.cursor.skipContent(op.type)
+    return Object.assign(op, { endAt: this.#preamble.cursor.at })
   }
 }
 
+/** Leaves the cursor at the operation's content. */
 const readOp = ({ cursor, actors }: Preamble): EncodedOp => {
   const { at } = cursor
   const [actor, counter, type] = [actors[cursor.uint()]!.id, cursor.uint(), cursor.type()]
   const end = type === SCALAR.map ? counter + cursor.enterMap() : counter
-  const contentAt = cursor.at
-  cursor.skipContent(type)
-  return { actor, counter, at, type, contentAt, endAt: cursor.at, end }
+  return { actor, counter, at, type, contentAt: cursor.at, end }
 }
 
 /** Returns the operation of the list that an edit names, if it has no concurrent values. */
@@ -104,6 +104,7 @@ const findList = (preamble: Preamble, { within }: ListEdit, path: readonly strin
   cursor.at = opsAt
   const first = readOp(preamble)
   // A converted array keeps its operation, before that of its list.
+  if (count > 1) cursor.skipContent(first.type)
   const list = count === 1 ? first : readOp(preamble)
   return required((count === 1 || (count === 2 && isConversion(list) && !isConversion(first))) && list)
 }
