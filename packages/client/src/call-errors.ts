@@ -44,8 +44,10 @@ const REQUIRED_FEATURES = {
 } as const
 
 /** Returns the server capability that a request may depend on, and its description for the error message. */
-export const featureOf = ({ type }: ClientRequest) =>
-  REQUIRED_FEATURES[type === 'turn' || type === 'recentEnds' ? type : 'other']
+export const featureOf = (request: ClientRequest) =>
+  request.type === 'elevate' && request.choices.rebind
+    ? ({ capability: 'storedLogins', words: 'corrections of logins' } as const)
+    : REQUIRED_FEATURES[request.type === 'turn' || request.type === 'recentEnds' ? request.type : 'other']
 
 /** The error for a call that needs a newer server. It is not sent, because an older server would misinterpret it. */
 export const unsupportedCallError = (call: FailedCall, welcome: Welcome): SojournError => {

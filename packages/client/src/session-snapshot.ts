@@ -63,8 +63,19 @@ export class SessionSnapshot {
   /** Applies a *revision*, the server's difference from this state. @throws FRAME_INVALID if it does not fit */
   withRevision(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
     const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark: versionStamp, size } = revision
-    const { subject, device, auth } = this.#metadata ?? {}
-    const metadata = { lastUsedAt, written, subject, device, auth, opensUntil, idleTimeoutMs, now, mark: versionStamp }
+    const { subject, device, auth, sid } = this.#metadata ?? {}
+    const metadata = {
+      lastUsedAt,
+      written,
+      subject,
+      device,
+      auth,
+      sid,
+      opensUntil,
+      idleTimeoutMs,
+      now,
+      mark: versionStamp,
+    }
     const { data, createdAt } = this
     const revised = new SessionSnapshot(
       { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: metadata },
@@ -159,8 +170,8 @@ class SnapshotSession implements SessionSource {
   }
 
   identity(): LoginInfo {
-    const { subject, device, auth } = this.#metadata!
-    return { subject, device, auth: auth && authOf(auth) }
+    const { subject, device, auth, sid } = this.#metadata!
+    return { subject, device, auth: auth && authOf(auth), sid }
   }
 
   written(): string | undefined {

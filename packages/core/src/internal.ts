@@ -131,7 +131,17 @@ export {
   reportUnsafe,
 } from './errors/unsafe-settings.js'
 export { warnDeprecated, warnOnce } from './errors/warning.js'
-export { formatValue, isThenable, nearestName, quoted, quotedList, withoutPassword } from './errors/wording.js'
+export {
+  formatSetting,
+  formatValue,
+  isThenable,
+  maskedValue,
+  mayBeSecret,
+  nearestName,
+  quoted,
+  quotedList,
+  withoutPassword,
+} from './errors/wording.js'
 export * from './index.js'
 export {
   joinCredentials,
@@ -153,7 +163,14 @@ export {
   type SparedSession,
   withCutoff,
 } from './logins/cutoff.js'
-export { addCutoff, createSuccessorSession, elevateSession, endByCutoff, rotateSecret } from './logins/decide.js'
+export {
+  addCutoff,
+  createSuccessorSession,
+  elevateSession,
+  endByCutoff,
+  rebindSession,
+  rotateSecret,
+} from './logins/decide.js'
 export { deviceName } from './logins/device-name.js'
 export {
   type Authentication,
@@ -165,6 +182,7 @@ export {
   type LoginDetails,
   type LoginLabels,
   type NewIdentity,
+  type ProviderLink,
   type SubjectHash,
   sameIdentity,
   withTruncatedLabels,
@@ -178,14 +196,18 @@ export {
   MAX_SID_CHARS,
   MAX_SUBJECT_CHARS,
 } from './logins/login-limits.js'
+export { oldKeyCookies } from './logins/old-key-cookies.js'
 export {
+  EVERY_SID,
+  everyProviderSession,
   IF_KNOWN,
   type ProviderSession,
+  providerLinkOf,
   providerSessionOf,
   providerSubjectOf,
   providerSubjectRecord,
   requiresKnownSid,
-  withProviderSession,
+  withProviderLink,
 } from './logins/provider-session.js'
 export { headerOf } from './logins/request-headers.js'
 export {

@@ -11,8 +11,8 @@ import {
   type WireLogin,
 } from '@sojourn/wire'
 
-/** The session metadata that a client understands: none, the login (`identity`), or also the `timeouts`. */
-export type SessionDetail = false | 'identity' | 'timeouts'
+/** The session metadata that a client understands: none, the login (`identity`), also the `timeouts`, or all. */
+export type SessionDetail = false | 'identity' | 'timeouts' | 'all'
 
 export interface AnswerOptions {
   readonly detail: SessionDetail
@@ -75,7 +75,7 @@ const NO_TIMEOUTS: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesFor
 const toWireLogin = (session: Session<object>, detail: SessionDetail, versionStamp?: number): WireLogin => {
   const { lastUsedAt, subject, device, auth, written } = session
   const lazySession = session instanceof LazySession ? session : undefined
-  const { idleTimeoutMs, livesForMs } = (detail === 'timeouts' && lazySession) || NO_TIMEOUTS
+  const { idleTimeoutMs, livesForMs } = (detail && detail !== 'identity' && lazySession) || NO_TIMEOUTS
   return {
     lastUsedAt,
     subject,
@@ -87,6 +87,7 @@ const toWireLogin = (session: Session<object>, detail: SessionDetail, versionSta
     now: livesForMs === undefined ? undefined : session.expiresAt - livesForMs,
     // The protocol calls a version stamp `mark`.
     mark: versionStamp,
+    sid: detail === 'all' ? lazySession?.sid : undefined,
   }
 }
 

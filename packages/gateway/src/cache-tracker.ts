@@ -56,7 +56,7 @@ export class CacheTracker {
     this.#sessions = sessions
     this.#subscriber = subscriber
     const { can } = subscriber
-    this.sessionDetail = can('identity') && (can('timeouts') ? 'timeouts' : 'identity')
+    this.sessionDetail = can('identity') && (can('storedLogins') ? 'all' : can('timeouts') ? 'timeouts' : 'identity')
     if (can(VERSION_STAMPS)) {
       this.#stampReader = {
         pushesLeft: new Uint8Array(STAMP_FILE_LENGTH),

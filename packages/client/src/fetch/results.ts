@@ -17,7 +17,7 @@ const sessionOf = (id: string, json: JsonSession, now: ServerClock): Session<obj
       identifyAll(data, json.objects ?? [])
       return data
     },
-    identity: () => ({ subject, device, auth }),
+    identity: () => ({ subject, device, auth, sid: json.sid }),
     written: () => json.written,
     now,
     opensUntil: () => json.opensUntil,

@@ -83,7 +83,7 @@ const nullableLabelRule = (maxBytes: number) =>
     takes: (value) => value === null || typeof value === 'string',
   })
 
-/** An identity provider's session id. It is stored only as a hash, and errors never show it. */
+/** An identity provider's session id. It is never stored in the clear, and errors never show it. */
 const SID_RULE = secretOption(
   textRule(`a string of at most ${MAX_SID_CHARS} characters`, (sid) => sid.length <= MAX_SID_CHARS),
 )
@@ -104,11 +104,7 @@ const AUTH = {
     'The authentication methods (RFC 8176), at most 16',
     'none',
   ),
-  sid: optional(
-    SID_RULE,
-    "The `sid` of the provider's ID token, stored hashed. A back-channel logout with this `sid` ends only this session",
-    'none',
-  ),
+  sid: optional(SID_RULE, "The ID token's `sid`, for back-channel logouts", "the session's"),
 }
 const LOGIN = {
   device: optional(nullableLabelRule(MAX_DEVICE_BYTES), 'A device label for lists of sessions', 'none'),
@@ -145,7 +141,7 @@ export const CALL_OPTIONS = {
     ...LOGIN,
     loggedInAt: optional(
       TIME_RULE,
-      'When the user logged in, for a session from another store; 0 if unknown. If the user has logged out everywhere since, the call fails with `SESSION_EXISTS`',
+      'When the user logged in to another store; 0 if unknown. After a later `endSubject`, the call fails with `SESSION_EXISTS`',
       'now',
     ),
     ...LIFETIMES,
@@ -157,6 +153,7 @@ export const CALL_OPTIONS = {
     ...LOGIN,
     idleTimeout: optional(DURATION_RULE, 'A new idle timeout', 'unchanged'),
     maxLifetime: LIFETIMES.maxLifetime,
+    rebind: option(FLAG_RULE, false, 'Only correct `subject` and `auth.sid`, and keep the id'),
   },
   RotateOptions: {
     ...WRITE,
@@ -179,7 +176,7 @@ export const CALL_OPTIONS = {
     ),
     sid: optional(
       SID_RULE,
-      'End only sessions with this `auth.sid`. If no region knows it, all of the subject end',
+      'End only sessions with this `auth.sid` or, if it is unknown, with none',
       'all sessions of the subject',
     ),
   },

@@ -4,7 +4,13 @@
  */
 
 import type { IsAssigned } from '../document/lineage.js'
-import type { CreateOptions, EndSubjectOptions, ReadOptions, ReplaceOptions } from '../options/options.generated.js'
+import type {
+  CreateOptions,
+  ElevateOptions,
+  EndSubjectOptions,
+  ReadOptions,
+  ReplaceOptions,
+} from '../options/options.generated.js'
 import type { SyncSessionCalls } from './at-once.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
 import type { RecentEndsCall } from './recent-ends.js'
@@ -13,7 +19,11 @@ import { hasHandleForm, type SessionKey, sessionKey } from './session-id.js'
 import type { LockCalls } from './session-lock.js'
 
 /** The options of all calls. They are not validated until a replica or a client executes the call. */
-export type CallOptions = CreateOptions & EndSubjectOptions & ReadOptions & ReplaceOptions
+export type CallOptions = CreateOptions &
+  EndSubjectOptions &
+  ReadOptions &
+  ReplaceOptions &
+  Pick<ElevateOptions, 'rebind'>
 
 /** Converts an integer user id to a string, as middleware's `subject` does. Other values are validated later. */
 export const subjectText = <T>(subject: T | number): T | string =>

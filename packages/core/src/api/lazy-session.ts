@@ -11,6 +11,7 @@ export interface LoginInfo {
   readonly subject: string | undefined
   readonly device: string | undefined
   readonly auth: Authenticated | undefined
+  readonly sid?: string | undefined
 }
 
 /** Supplies a session's values: the cheap ones directly, and the expensive ones through functions. */
@@ -88,6 +89,11 @@ export class LazySession<T extends object> implements Session<T> {
    */
   get opensUntil(): number | undefined {
     return this.#source.opensUntil()
+  }
+
+  /** @internal The login's session at its identity provider; undefined if an earlier version stored or sent it. */
+  get sid(): string | undefined {
+    return this.#source.isNamed ? this.#login.sid : undefined
   }
 
   /** @internal The idle timeout in milliseconds; undefined if it is not known. */

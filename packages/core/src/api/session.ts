@@ -232,7 +232,6 @@ export interface SessionApi {
    * arrived here. With `sid`, it performs a back-channel logout: see `logoutTokens`.
    * @example
    * const { ended, regions } = await sessions.endSubject('ada', { reason: 'revoked', write: 'majority' })
-   * await sessions.endSubject(claims.sub, { sid: claims.sid }) // the claims of a logout token
    */
   endSubject(subject: string | number | undefined, options?: EndSubjectOptions): Promise<EndReceipt>
   /**

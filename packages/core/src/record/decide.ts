@@ -16,7 +16,7 @@ import type { Data } from '../document/value.js'
 import type { FieldAssignment } from '../document/view.js'
 import { SojournError } from '../errors/errors.js'
 import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from '../logins/identity.js'
-import { providerSubjectOf, withProviderSession } from '../logins/provider-session.js'
+import { providerSubjectOf, withProviderLink } from '../logins/provider-session.js'
 import { encodeRecord } from './codec.js'
 import { CompactRecord, sharesDocument, withIdleDeadline } from './compact-record.js'
 import type { Item } from './item.js'
@@ -117,7 +117,7 @@ export const createSession = (
     limit: { createdAt: now, deadline, horizon: deadline + prolongedMs },
     identity: identity && newIdentity(identity, undefined, now, stamps),
   })
-  return { next: withProviderSession(next, identity?.providerSession), item: undefined, event: { name: 'created' } }
+  return { next: withProviderLink(next, identity?.providerLink), item: undefined, event: { name: 'created' } }
 }
 
 /** Changes a session's data, for `update`, `replace` and `increment`. Also renews it, unless `touch` is false. */

@@ -328,7 +328,7 @@ class StoredSession implements SessionSource {
   }
 
   identity(): LoginInfo {
-    return this.#context.logins.decodeLogin(this.#record.identity!.authentication!)
+    return this.#context.logins.loginOf(this.#record)
   }
 
   written(): string {

@@ -36,6 +36,7 @@ import {
   MAX_ATOMIC,
   MAX_COUNTERS,
   type WireCreateOptions,
+  type WireElevateOptions,
   type WireEndReadOptions,
   type WireLockOptions,
   type WireReadOptions,
@@ -71,6 +72,7 @@ export const UNNUMBERED = 0
 /** The wire options of all request types. */
 export type WireOptions = WireReadOptions &
   WireCreateOptions &
+  WireElevateOptions &
   WireReplaceOptions &
   WireRotateOptions &
   WireSubjectEndOptions &
@@ -111,6 +113,7 @@ const ENCODINGS: { readonly [option: string]: Encoding } = {
   // A grace of zero is omitted, because zero is the default of servers of all versions.
   grace: { wireName: 'graceMs', encode: (grace: unknown) => (grace === 0 ? undefined : parseDuration(grace, 'grace')) },
   touch: { wireName: 'touch', encode: (touch: boolean) => (touch ? undefined : false) },
+  rebind: { wireName: 'rebind', encode: (rebind: boolean) => rebind || undefined },
   sid: { wireName: 'sid', encode: (sid: string) => sid || undefined },
   except: {
     wireName: 'except',

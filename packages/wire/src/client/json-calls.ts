@@ -43,6 +43,7 @@ export interface JsonSession extends Omit<Session, 'id' | 'handle' | 'livesForMs
   /** For a rotated id: when it stops working, in epoch milliseconds. */
   readonly opensUntil?: number | undefined
   readonly idleTimeoutMs?: number | undefined
+  readonly sid?: string | undefined
 }
 
 export interface JsonError {

@@ -58,7 +58,7 @@ import {
 /** The versions of the client protocol, and the version that introduced each capability. */
 export const CLIENT_DIALECT = {
   oldest: 1,
-  newest: 10,
+  newest: 11,
   lastNamed: 9,
   capabilities: {
     /** Writes can name objects that are stored as one value (`atomic`), or were replaced whole (`assigned`). */
@@ -87,6 +87,8 @@ export const CLIENT_DIALECT = {
     recentEnds: 9,
     /** A write and its answer contain only what has changed (`edits`, `revised`, `pushed`). */
     dataEdits: 10,
+    /** Sessions show the `sid` of their login, and `elevate` can `rebind` it. */
+    storedLogins: 11,
   },
 } as const satisfies Dialect<string>
 

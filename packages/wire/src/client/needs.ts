@@ -34,6 +34,7 @@ const CAPABILITY_BY_OPTION: { readonly [option in keyof WireOptions]: ClientCapa
   graceMs: 'identity',
   sid: 'providerSessions',
   loggedInAt: 'formerLogins',
+  rebind: 'storedLogins',
   unlessAfter: 'grants',
   ifKnown: 'grants',
   writeId: 'routing',

@@ -151,7 +151,15 @@ export const createOptions = sparse({
   merge,
   batch,
 })
-export const elevateOptions = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId, batch })
+export const elevateOptions = sparse({
+  ...write,
+  ...login,
+  idleTimeoutMs: uint,
+  maxLifetimeMs: uint,
+  writeId,
+  batch,
+  rebind: flag,
+})
 export const rotateOptions = sparse({ ...write, graceMs: uint, writeId, batch })
 /**
  * `except`: the handles of sessions to keep. `sid`: ends only the sessions with this id of an identity provider.
@@ -205,6 +213,7 @@ export const who = sparse({
   now: uint,
   /** With the capability `marks`: a cached copy is valid as long as the session has this version stamp. */
   mark: uint,
+  sid,
 })
 export type WireLogin = ValueOf<typeof who>
 
