@@ -26,6 +26,7 @@ import { FrameCache } from './peering/segments.js'
 import { Succession } from './peering/succession.js'
 import { Reaper } from './reaper.js'
 import { AutomaticEnds } from './subjects/automatic-ends.js'
+import { ForeignLogins } from './subjects/foreign-logins.js'
 import { Logins } from './subjects/logins.js'
 import { Subjects } from './subjects/subjects.js'
 
@@ -54,6 +55,7 @@ export class Runtime {
   readonly automaticEnds: AutomaticEnds
   readonly subjects: Subjects
   readonly logins: Logins
+  readonly foreignLogins: ForeignLogins
   readonly #certificateWatch: CertificateWatch
   /** Undefined without encryption. */
   readonly rekey: Rekey | undefined
@@ -126,6 +128,7 @@ export class Runtime {
       onError,
     })
     this.logins = new Logins(settings, store.actor, this.subjects)
+    this.foreignLogins = new ForeignLogins(store, this.logins.keys, clock)
     this.links = this.#createLinks()
     this.#certificateWatch = new CertificateWatch({ certificates: settings.certificates, clock, onError })
     clock.watch(() => this.#onClockChange())
@@ -208,6 +211,7 @@ export class Runtime {
       ...settings,
       random,
       transport,
+      subjectKeyFingerprint: this.logins.keys?.fingerprint,
       succession: this.#succession,
       createHello: () => ({
         type: 'hello',
@@ -275,6 +279,7 @@ export class Runtime {
       if (events.isOn) await runtime.outbox.start()
       if (settings.listen) await runtime.links.listen(settings.listen)
       await runtime.subjects.start()
+      await runtime.foreignLogins.start()
       await runtime.links.format.start()
       // The `fenced` event had no listeners yet, so throw instead.
       if (runtime.fenced) throw runtime.fenced
@@ -310,6 +315,7 @@ export class Runtime {
     this.outbox.wake()
     if (commits.length === 0) return
     this.subjects.onCommitted(commits)
+    this.foreignLogins.onCommitted(commits)
     for (const { key, entry } of commits) {
       if (entry) this.totals.commits++
       else this.actors.onRecordRemoved(key)

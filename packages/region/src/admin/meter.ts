@@ -1,5 +1,5 @@
 /** Collects the metrics of one process: its calls, shards, links and disk. Servers and apps export the same names. */
-import { type Call, isSojournError, type Level, VERSION } from '@sojourn/core/internal'
+import { type Call, isSojournError, type Level, oldKeyCookies, VERSION } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { byLabel, type Counter, type Histogram, Instruments } from './metrics/instruments.js'
@@ -136,6 +136,11 @@ const addProcessMetrics = (instruments: Instruments, state: () => ProcessState):
     'Expiry of the certificate of a listener, in seconds since 1970',
     expiries,
     'min',
+  )
+  instruments.total(
+    'sojourn_old_key_cookies_total',
+    'Cookies that a key other than the first has signed',
+    () => oldKeyCookies.count,
   )
   instruments.gauge('sojourn_unauthenticated_connections', 'Unauthenticated connections, by listener', connections)
   instruments.total(

@@ -70,7 +70,7 @@ export class AllShards {
     if (subject === undefined || !(this.#refusingLimit || this.#loginQueues.has(subject)))
       return this.#router.perform(shard, call)
     const prepared = Promise.resolve(this.#loginQueues.get(subject)).then(async () => {
-      await this.#refusingLimit?.check(call)
+      if (!call.options?.rebind) await this.#refusingLimit?.check(call)
       return call
     })
     return this.#delayLoginsUntil(subject, this.#router.calls.track(this.#router.performLater(shard, call, prepared)))
@@ -156,8 +156,8 @@ export class AllShards {
 
   /**
    * Ends the sessions that belong to one session (`sid`) of an identity provider. A shard that does not know the `sid`
-   * would end all sessions of the subject, which is right only if no shard knows it. So step 1 asks only for a known
-   * `sid`. Step 2 then ends that `sid` in all shards, or the whole subject if no shard knew it.
+   * would end the subject's sessions without one, which is right only if no shard knows it. So step 1 asks only for a
+   * known `sid`. Step 2 then ends that `sid` in all shards, and also those sessions if no shard knew it.
    */
   async #endProviderSession(call: Call): Promise<EndReceipt> {
     const callIfKnown = call.with({ [IF_KNOWN]: true })
@@ -171,9 +171,7 @@ export class AllShards {
     }
     const endedCounts = (await this.#askAll<number[]>(endIfKnown, (results) => results.some(hasAny))).flat()
     if (!hasAny(endedCounts) && requiresKnownSid(call.options!)) throw notFound().refusal
-    const remainingCall = hasAny(endedCounts)
-      ? new Call('endSubject', [undefined, call.options])
-      : call.with({ sid: undefined })
+    const remainingCall = hasAny(endedCounts) ? new Call('endSubject', [undefined, call.options]) : call
     // Step 2 needs no ordering: step 1 came after all earlier calls, and later logins wait for the whole call.
     const receipts = await this.#askAll<EndReceipt>(
       (shard) => this.#router.performUnordered(shard, remainingCall),

@@ -40,7 +40,8 @@ export class OpenWrites {
     // `settled` is the wire name for the lowest number that is still unanswered.
     const [settled = number] = this.#unanswered
     // The caller chooses any new session id: if the answer is lost, no store could tell it, because none keeps ids.
-    const newId = name !== 'create' && declaration.returns === 'new session' ? this.#newId() : undefined
+    const newId =
+      name !== 'create' && declaration.returns === 'new session' && !options?.rebind ? this.#newId() : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
     const needsId = name === 'create' && options?.id === undefined
     const tagged = call.with(needsId ? { [WRITE_ID]: writeId, id: this.#newId() } : { [WRITE_ID]: writeId })

@@ -151,7 +151,10 @@ export class NonOwners implements FormatHost {
     this.#reportAt = regionSettings && (this.#reportAt ?? this.#clock.monotonic() + REPORT_AFTER_MS)
     if (regionSettings === undefined || this.#clock.monotonic() < this.#reportAt!) return
     this.#reportAt = Number.POSITIVE_INFINITY
-    const text = `other processes of the region have other values for ${differingOptions(this.fingerprints, regionSettings).join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
+    const options = differingOptions(this.fingerprints, regionSettings)
+    // Secrets that accept each other are a step of a rotation.
+    if (options.join() === 'secret' && conflictOf(this.fingerprints, regionSettings, true) === undefined) return
+    const text = `other processes of the region have other values for ${options.join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
     this.#onError(new SojournError('OPTIONS_DIFFER', text))
   }
 

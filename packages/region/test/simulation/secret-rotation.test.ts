@@ -61,11 +61,11 @@ it('[GUEST-2] regions keep serving while their secret is rotated one process at 
     for (const program of world.programs) {
       await restart(program)
       await passUntil(() => program.state === 'open')
-      await world.time.advance(2_000)
+      await world.time.advance(4_000)
       await expectWorking(ids)
     }
   }
-  expect(world.trace.lines.filter((line) => line.includes('cannot open'))).toEqual([])
+  expect(world.trace.lines.filter((line) => /cannot open|OPTIONS_DIFFER/.test(line))).toEqual([])
 })
 
 it('[GUEST-1] a process with another secret is refused and takes no shard, unless the others have crashed', async () => {

@@ -2,7 +2,7 @@
  * The logic of the identity listener's endpoints: token introspection (RFC 7662), revocation (RFC 7009) and OpenID
  * Connect back-channel logout. They let services in any language check and end sessions.
  */
-import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
+import { EVERY_SID, isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
 import type { LogoutClaims, LogoutTokens, SessionTokens, TokenClaims } from '@sojourn/identity'
 
 export interface EndpointsHost {
@@ -53,7 +53,7 @@ export class Endpoints {
 
   /**
    * Ends the sessions that a logout token names: the one with the handle `sid`, or those whose login has this
-   * `auth.sid`. If no region knows the `sid`, it ends all sessions of `sub`, to be safe.
+   * `auth.sid`. If no login gave the `sid`, it ends the sessions of `sub` that have none, to be safe.
    * @throws TOKEN_INVALID; the errors of the session API's ends
    */
   async logout(token: string): Promise<'ended' | 'unknown'> {
@@ -76,7 +76,7 @@ export class Endpoints {
       const { ended } = await sessions.endHandle(sid, options)
       if (ended > 0 || sub !== undefined) return ended > 0 ? 'ended' : 'unknown'
     }
-    const { ended } = await sessions.endSubject(sub, { ...options, sid })
+    const { ended } = await sessions.endSubject(sub, { ...options, sid: sid ?? EVERY_SID })
     return ended > 0 ? 'ended' : 'unknown'
   }
 

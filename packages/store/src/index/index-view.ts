@@ -11,6 +11,7 @@ export type IndexView = Pick<
   | 'originOf'
   | 'keys'
   | 'keysOfSubject'
+  | 'keysWithSubject'
   | 'cutoffKeys'
   | 'latestLive'
   | 'openFeed'

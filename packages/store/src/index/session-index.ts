@@ -242,6 +242,15 @@ export class SessionIndex {
     return this.#subjects.slotsOf(subject).map((slot) => this.#columns.keyAt(slot))
   }
 
+  /** Returns the keys of up to `count` live records that have a subject. */
+  keysWithSubject(count: number): SessionKey[] {
+    const keys: SessionKey[] = []
+    for (let slot = 0; slot < this.#firstUnusedSlot && keys.length < count; slot++)
+      if (this.#subjects.wordAt(slot) !== 0 && (this.#columns.flags[slot]! & FLAG.expired) === 0)
+        keys.push(this.#columns.keyAt(slot))
+    return keys
+  }
+
   clear(): void {
     for (const keys of this.keys()) for (const key of keys) this.remove(key)
   }
