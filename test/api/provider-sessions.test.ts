@@ -1,5 +1,5 @@
 /** Logins with the session of an identity provider, and back-channel logouts that end them. */
-import { systemClock } from '@sojourn/core/internal'
+import { EVERY_SID, type LazySession, systemClock } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions } from '../support/regions/api-regions.js'
 import { isEmbedded } from '../support/regions/entry-point.js'
@@ -41,7 +41,7 @@ describe("logout by the identity provider's sid", () => {
     },
   )
 
-  it('a logout by an unknown sid ends all sessions of the given subject, and none if no subject is given', async () => {
+  it('a logout by an unknown sid ends the sessions of the given subject that have none, and none if no subject is given', async () => {
     const eu = await open({ subjectKey })
     const { handle } = await eu.create({}, { subject: 'ada' })
     expect(await eu.endSubject(undefined, { sid: 'unknown' })).toMatchObject({ ended: 0 })
@@ -50,6 +50,47 @@ describe("logout by the identity provider's sid", () => {
     expect(await eu.isLive(handle)).toBe(false)
     await refuses(eu.endSubject(undefined, {}), 'INVALID_OPTION', { option: 'subject' })
     await refuses(eu.endSubject(undefined, { sid: '' }), 'INVALID_OPTION', { option: 'subject' })
+  })
+
+  it('[LOGOUT-3] a logout by an unknown sid leaves the sessions with another sid alone, also when it is repeated', async () => {
+    const eu = await open({ subjectKey })
+    const [plain, phone] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada', auth })]
+    for (const ended of [1, 0]) expect(await eu.endSubject('ada', { sid: 'forgotten' })).toMatchObject({ ended })
+    expect([await eu.isLive(plain.handle), await eu.isLive(phone.handle)]).toEqual([false, true])
+  })
+
+  it('[LOGOUT-3] a logout at the provider that names only the user ends all sessions, and refuses older logins', async () => {
+    const eu = await open({ subjectKey })
+    const time = systemClock.now() - 5_000
+    for (const login of [{}, { auth }]) await eu.create({}, { subject: 'ada', ...login })
+    await eu.endSubject('bob')
+    expect(await eu.endSubject('ada', { sid: EVERY_SID })).toMatchObject({ ended: 2 })
+    await refuses(eu.create({}, { subject: 'ada', auth: { time } }), 'INVALID_OPTION', { option: 'auth.sid' })
+    for (const login of [{ subject: 'ada' }, { subject: 'bob', auth: { time } }])
+      expect(await eu.get((await eu.create({}, login)).id)).toBeDefined()
+  })
+
+  it('[WEB-15] a step-up without a sid keeps that of the session, which only the middleware can read', async () => {
+    const eu = await open({ subjectKey })
+    const { id } = await eu.create({}, { subject: 'ada', auth })
+    const steppedUp = await eu.elevate(id, { subject: 'ada', auth: { acr: 'gold' } })
+    await eu.update(steppedUp.id, { n: 1 })
+    const found = (await eu.get(steppedUp.id)) as LazySession<object>
+    expect(found.sid).toBe(auth.sid)
+    expect(JSON.stringify(found)).not.toContain(auth.sid)
+    expect(await eu.endSubject(undefined, auth)).toMatchObject({ ended: 1 })
+  })
+
+  it('[WEB-30] rebind keeps the id and the login, and ends a session whose user has been logged out since', async () => {
+    const eu = await open({ subjectKey, session: { maxPerSubject: 1, atLimit: 'refuse' } })
+    const [named, unnamed] = [await eu.create({}, { subject: 'a@shop', device: 'phone', auth }), await eu.create({})]
+    const rebound = await eu.elevate(named.id, { subject: 'ada', rebind: true })
+    expect({ ...rebound }).toEqual({ ...named, subject: 'ada' })
+    expect((await eu.get(named.id))!.subject).toBe('ada')
+    await eu.endSubject('bob')
+    await refuses(eu.elevate(unnamed.id, { subject: 'bob', rebind: true }), 'SESSION_NOT_FOUND')
+    expect(await eu.get(unnamed.id)).toBeUndefined()
+    expect(await eu.endSubject(undefined, auth)).toMatchObject({ ended: 1 })
   })
 
   it('a logout by sid matches only the latest login of a session', async () => {
@@ -164,6 +205,24 @@ describe('logout by sid across regions', () => {
     await until(async () => (await eu.count()) === 1 && (await us.count()) === 1, 'the session to be ended on the disk')
     expect([await eu.isLive(other.handle), await us.isLive(other.handle)]).toEqual([true, true])
   })
+
+  it.each([auth.sid, EVERY_SID])(
+    '[LOGOUT-3] a logout ends an older login that a region stores before it hears of the logout: %#',
+    async (sid) => {
+      await using regions = await openRegions(['eu', 'us'])
+      const { eu, us } = regions
+      await regions.cutAll()
+      const time = systemClock.now() - 5_000
+      await us.endSubject('ada', { sid, timeout: '100ms' })
+      const loggedOutAt = systemClock.now()
+      await until(() => systemClock.now() > loggedOutAt + 1, 'a later millisecond')
+      const older = await eu.create({}, { subject: 'ada', auth: { ...auth, time } })
+      const later = await eu.create({}, { subject: 'ada', auth })
+      regions.healAll()
+      await until(async () => !(await eu.isLive(older.handle)) && (await us.isLive(later.handle)), 'the logout')
+      expect([await us.isLive(older.handle), await eu.isLive(later.handle)]).toEqual([false, true])
+    },
+  )
 
   it('a logout by sid ends no other session of the user, even in a region that has just started', async () => {
     await using regions = await openRegions(['eu', 'us'])

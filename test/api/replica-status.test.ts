@@ -49,7 +49,7 @@ describe('the status of a replica', () => {
           nextTryAt: undefined,
           failures: expect.any(Object),
           version: 3,
-          capabilities: ['digest', 'options', 'events', 'format', 'split'],
+          capabilities: ['digest', 'options', 'events', 'format', 'split', 'subjectKey'],
           differingOptions: [],
         },
       },

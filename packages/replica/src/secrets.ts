@@ -1,9 +1,12 @@
 /** Derives the keys for cookies from a region's secret, and warns about a weak secret or unencrypted links. */
 import { hkdfSync } from 'node:crypto'
-import { isThisMachine, isUnencryptedRemote, reportUnsafe } from '@sojourn/core/internal'
+import { isThisMachine, isUnencryptedRemote, reportUnsafe, warnOnce } from '@sojourn/core/internal'
 import type { ReplicaOptions } from './options.js'
 
-type LinkOptions = Pick<ReplicaOptions, 'secret' | 'acceptedSecret' | 'listen' | 'peers' | 'tls' | 'ports'>
+type LinkOptions = Pick<
+  ReplicaOptions,
+  'secret' | 'acceptedSecret' | 'subjectKey' | 'listen' | 'peers' | 'tls' | 'ports'
+>
 
 const STRONG_SECRET_CHARS = 32
 
@@ -21,7 +24,9 @@ export const cookieKeysOf = ({ secret, acceptedSecret }: LinkOptions): Uint8Arra
  * @internal Adds a weak secret or unencrypted links to the security warning that is printed in production.
  * @example reportUnsafeLinks({ secret, peers: { us: 'ws://us.example.net:7101' } })
  */
-export const reportUnsafeLinks = ({ secret, listen, peers = {}, tls, ports }: LinkOptions): void => {
+export const reportUnsafeLinks = (options: LinkOptions): void => {
+  const { secret, listen, peers = {}, tls, ports } = options
+  warnOfWhiteSpace(options)
   if (secret !== undefined && secret.length < STRONG_SECRET_CHARS)
     reportUnsafe(
       `The secret has fewer than ${STRONG_SECRET_CHARS} characters, so it may be guessed. Make one with \`openssl rand -base64 32\`, and follow "Rotating a secret" in docs/security.md`,
@@ -33,4 +38,15 @@ export const reportUnsafeLinks = ({ secret, listen, peers = {}, tls, ports }: Li
     reportUnsafe(
       'Links to other machines are not encrypted, so the network can read all sessions. Set tls, and give peers wss:// addresses',
     )
+}
+
+/** Trimming a secret would change the keys of a region that has always had the white space, so it only warns. */
+const warnOfWhiteSpace = (options: LinkOptions): void => {
+  for (const name of ['secret', 'acceptedSecret', 'subjectKey'] as const)
+    if (typeof options[name] === 'string' && options[name].trim() !== options[name])
+      warnOnce(
+        'SOJOURN_SECRET_WHITE_SPACE',
+        `${name} has white space around it, such as the line break of a file. That counts as part of it, while servers and commands trim their files. ` +
+          'In a new region, trim it. Otherwise, follow "Rotating a secret" in docs/security.md',
+      )
 }

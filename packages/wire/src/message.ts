@@ -41,6 +41,8 @@ export const LINK_DIALECT = {
     format: 3,
     /** Sends and accepts `split`. */
     split: 3,
+    /** Sends and accepts `subjectKey`. */
+    subjectKey: 3,
   },
 } as const satisfies Dialect<string>
 export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
@@ -231,6 +233,9 @@ const messages = union({
 
   /** On shard 0's links: the sender's region wants this many shards, and is ready once it has copied its sessions. */
   split: [19, { shards: uint, isReady: flag }],
+
+  /** Sent just before `hello` by a side that has a key for subjects. Regions with different keys do not link. */
+  subjectKey: [20, { fingerprint: hash }],
 })
 
 export type Message = MessageOf<typeof messages>

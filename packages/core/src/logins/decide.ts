@@ -14,7 +14,7 @@ import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from
 import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
-import { withProviderSession } from './provider-session.js'
+import { withProviderLink } from './provider-session.js'
 
 /** Logs a user in: a new secret, a subject and a new lifetime in one commit. All previous secrets become invalid. */
 export const elevateSession = (
@@ -37,7 +37,14 @@ export const elevateSession = (
     identity: newIdentity(identity, current.identity?.authentication?.stamp, now, stamps),
     others: current.others,
   })
-  const next = withProviderSession(elevated, identity.providerSession)
+  const next = withProviderLink(elevated, identity.providerLink)
+  return { next, item: undefined, event: { name: 'elevated' } }
+}
+
+/** Replaces the names of a session's login. The session keeps its secrets and deadlines. */
+export const rebindSession = (current: LiveRecord, { authentication, providerLink }: NewIdentity): Decision => {
+  const identity = { authentication, credentials: current.identity?.credentials }
+  const next = withProviderLink(withParts(current, { ...partsOf(current), identity }), providerLink)
   return { next, item: undefined, event: { name: 'elevated' } }
 }
 
@@ -147,7 +154,7 @@ export const createSuccessorSession = (
     others: current.others,
   })
   return {
-    next: withProviderSession(next, login?.identity.providerSession),
+    next: withProviderLink(next, login?.identity.providerLink),
     item: undefined,
     event: { name: 'created' },
   }

@@ -177,14 +177,21 @@ export const identityText = (identity: Identity | undefined): string => {
   return ` identity ${loginText} ${toHex(credentials)}`
 }
 
+/** Links a login to its session at an identity provider: see `provider-session.ts`. */
+export interface ProviderLink {
+  /** The hashed `sid`. */
+  readonly session: SubjectHash
+  /** Undefined for a login that an earlier version has stored. */
+  readonly encryptedSid: Uint8Array | undefined
+}
+
 /** The identity of a new login or session. */
 export interface NewIdentity {
   /** Undefined for an id without a secret. */
   readonly secret: SecretHash | undefined
   /** Undefined if there is no login and no device. */
   readonly authentication: Authentication | undefined
-  /** The identity provider's session of the login: see `provider-session.ts`. */
-  readonly providerSession?: SubjectHash | undefined
+  readonly providerLink?: ProviderLink | undefined
 }
 
 /**

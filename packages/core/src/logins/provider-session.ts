@@ -1,20 +1,20 @@
 /**
  * Supports OpenID Connect back-channel logouts, which name the identity provider's session (`sid`). A session's record
- * stores the hashed `sid` of its login, and a separate record maps each `sid` to its subject (user). That record has
- * the form of a tombstone, so that it is replicated and purged like one.
+ * stores the `sid` of its login, hashed and encrypted, and a separate record maps each `sid` to its subject (user).
+ * That record has the form of a tombstone, so that it is replicated and purged like one.
  *
- * Both are optional parts of a record, which earlier versions keep unread and merge by taking the larger bytes.
+ * All are optional parts of a record, which earlier versions keep unread and merge by taking the larger bytes.
  */
 
-import { KEY_BYTES } from '../api/session-id.js'
+import { KEY_BYTES, sessionKey } from '../api/session-id.js'
 import { withParts } from '../record/compact-record.js'
 import type { EndedRecord, LiveRecord, SessionRecord, UnknownParts } from '../record/record.js'
 import type { Stamp } from '../record/stamp.js'
-import type { Identity, SubjectHash } from './identity.js'
+import type { ProviderLink, SubjectHash } from './identity.js'
 
 /**
  * An option of `endSubject` with `sid`, used between the processes of a region. If no session has this `sid`, the call
- * fails with SESSION_NOT_FOUND instead of ending all sessions of the subject.
+ * fails with SESSION_NOT_FOUND instead of ending the subject's sessions that have none.
  */
 export const IF_KNOWN: unique symbol = Symbol('sojourn.if-known')
 
@@ -24,53 +24,63 @@ export const requiresKnownSid = (options: object): boolean =>
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
 export type ProviderSession = SubjectHash
 
-/** The tag of the part in a session's record: the login's stamp, which decides merges, and then the hashed `sid`. */
-const LOGIN_TAG = 8
+/** The `sid` of a provider's logout that names only the user. An earlier version does not know it, and ends all. */
+export const EVERY_SID = '\0every'
+
+/** The scope of such a logout. No login has it as its `sid`, but it covers all that were granted earlier. */
+export const everyProviderSession = (subject: SubjectHash): ProviderSession => sessionKey(EVERY_SID + subject)
+
+/** The tags of the parts in a session's record: the login's stamp, and then the hashed or the encrypted `sid`. */
+const HASHED_SID_TAG = 8
+const ENCRYPTED_SID_TAG = 11
 /** The tag of the part in a `sid`'s tombstone: the subject, by which the index finds the sessions. */
 const SUBJECT_TAG = 9
 
-// Offsets in the login's part. The stamp comes first and is big endian, so the later login has the larger bytes.
+// Offsets in a login's part. The stamp comes first and is big endian, so the later login has the larger bytes.
 const COUNT_AT = 8
 const ACTOR_AT = COUNT_AT + 4
-const SESSION_AT = ACTOR_AT + KEY_BYTES
+const VALUE_AT = ACTOR_AT + KEY_BYTES
 
-const loginPart = ({ time, count, actor }: Stamp, session: ProviderSession): Uint8Array => {
-  const bytes = Buffer.from(new ArrayBuffer(SESSION_AT + KEY_BYTES))
+const loginPart = ({ time, count, actor }: Stamp, value: Uint8Array): Uint8Array => {
+  const bytes = Buffer.from(new ArrayBuffer(VALUE_AT + value.length))
   bytes.writeBigUInt64BE(BigInt(time))
   bytes.writeUInt32BE(count, COUNT_AT)
   bytes.write(actor, ACTOR_AT, 'hex')
-  bytes.write(session, SESSION_AT, 'hex')
+  bytes.set(value, VALUE_AT)
   return new Uint8Array(bytes.buffer)
 }
 
 const withPart = (others: UnknownParts | undefined, tag: number, bytes: Uint8Array): UnknownParts =>
   new Map([...(others ?? []), [tag, bytes] as const].sort(([a], [b]) => a - b))
 
-export const withProviderSession = (record: LiveRecord, session: ProviderSession | undefined): LiveRecord => {
-  const { idle, limit, identity, others } = record
-  const { authentication } = identity ?? {}
-  if (session === undefined || authentication === undefined) return record
-  return withParts(record, {
-    idle,
-    limit,
-    identity,
-    others: withPart(others, LOGIN_TAG, loginPart(authentication.stamp, session)),
-  })
+export const withProviderLink = (record: LiveRecord, link: ProviderLink | undefined): LiveRecord => {
+  const { idle, limit, identity } = record
+  const stamp = identity?.authentication?.stamp
+  if (link === undefined || stamp === undefined) return record
+  let others = withPart(record.others, HASHED_SID_TAG, loginPart(stamp, Buffer.from(link.session, 'hex')))
+  if (link.encryptedSid) others = withPart(others, ENCRYPTED_SID_TAG, loginPart(stamp, link.encryptedSid))
+  return withParts(record, { idle, limit, identity, others })
 }
 
-/** Returns the provider's session of the last login, ignoring a part that an earlier login left. */
-export const providerSessionOf = ({
-  identity,
-  others,
-}: {
-  readonly identity?: Identity
-  readonly others?: UnknownParts
-}): ProviderSession | undefined => {
-  const part = others?.get(LOGIN_TAG)
-  const { authentication } = identity ?? {}
-  if (part?.length !== SESSION_AT + KEY_BYTES || authentication === undefined) return undefined
-  const session = Buffer.from(part.buffer, part.byteOffset + SESSION_AT, KEY_BYTES).toString('hex')
-  return Buffer.compare(loginPart(authentication.stamp, session), part) === 0 ? session : undefined
+type LoginParts = Pick<LiveRecord, 'identity' | 'others'>
+
+/** Returns the value of a part, unless an earlier login has left it. */
+const valueOfLogin = ({ identity, others }: LoginParts, tag: number): Uint8Array | undefined => {
+  const [part, stamp] = [others?.get(tag), identity?.authentication?.stamp]
+  if (part === undefined || stamp === undefined) return undefined
+  const value = part.subarray(VALUE_AT)
+  return Buffer.compare(loginPart(stamp, value), part) === 0 ? value : undefined
+}
+
+/** Returns the provider's session of the last login. */
+export const providerSessionOf = (record: LoginParts): ProviderSession | undefined => {
+  const session = valueOfLogin(record, HASHED_SID_TAG)
+  return session?.length === KEY_BYTES ? Buffer.from(session).toString('hex') : undefined
+}
+
+export const providerLinkOf = (record: LoginParts): ProviderLink | undefined => {
+  const session = providerSessionOf(record)
+  return session === undefined ? undefined : { session, encryptedSid: valueOfLogin(record, ENCRYPTED_SID_TAG) }
 }
 
 /** The subject of a provider's session, from the record under its key. */

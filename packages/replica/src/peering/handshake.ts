@@ -29,6 +29,8 @@ export interface HandshakeOptions {
   readonly secret: string
   /** A second secret that the other side may use, during a rotation. */
   readonly acceptedSecret: string | undefined
+  /** Undefined if this side has no key for subjects. */
+  readonly subjectKeyFingerprint: string | undefined
   readonly random: Random
   /** The region that this side dialed, or undefined for an incoming connection. */
   readonly dialedRegion: string | undefined
@@ -62,14 +64,14 @@ export interface Peer {
 type HandshakeStep = 'greet' | 'prove' | 'accept' | 'hello' | 'done'
 
 /**
- * Both sides prove that they know the secret, by an HMAC challenge and response in each direction. Then they exchange
- * their state.
+ * Both sides prove that they know the secret, by an HMAC challenge and response in each direction. Then they compare
+ * their keys for subjects, and exchange their state.
  *
  *     dialer                       listener
  *     greet   versions, nonce ──▶
  *                             ◀──   prove   version, nonce, proof
  *     accept  proof           ──▶
- *     hello                   ◀─▶   hello
+ *     subjectKey, hello       ◀─▶   subjectKey, hello
  */
 export class Handshake {
   readonly #options: HandshakeOptions
@@ -99,9 +101,10 @@ export class Handshake {
   /** @throws a LINK_ or FRAME_ error, after which the connection must be closed */
   received(frame: Uint8Array): void {
     const message = this.#decode(frame)
-    if (message.type !== this.#expectedStep)
+    if (message.type === 'subjectKey' && this.#comparesSubjectKeys) this.#checkSubjectKey(message.fingerprint)
+    else if (message.type !== this.#expectedStep)
       throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame while waiting for ${this.#expectedStep}`)
-    if (message.type === 'greet') this.#handleGreet(message)
+    else if (message.type === 'greet') this.#handleGreet(message)
     else if (message.type === 'prove') this.#handleProve(message)
     else if (message.type === 'accept') this.#handleAccept(message)
     else if (message.type === 'hello') {
@@ -143,7 +146,7 @@ export class Handshake {
   }
 
   #handleProve(message: Message & { type: 'prove' }): void {
-    const { region, secret, dialedRegion, createHello, protocolOffer } = this.#options
+    const { region, secret, dialedRegion, protocolOffer } = this.#options
     this.#checkRegion(message.region)
     if (message.region !== dialedRegion)
       throw new SojournError(
@@ -154,14 +157,33 @@ export class Handshake {
     this.#transcript = { dialer: { ...protocolOffer, region, nonce: this.#nonce }, listener: message }
     this.#verifyProof(message.proof, 'listener')
     this.#send({ type: 'accept', proof: computeProof(secret, 'dialer', this.#transcript) })
-    this.#send(createHello())
-    this.#expectedStep = 'hello'
+    this.#sendHello()
   }
 
   #handleAccept(message: Message & { type: 'accept' }): void {
     this.#verifyProof(message.proof, 'dialer')
-    this.#send(this.#options.createHello())
+    this.#sendHello()
+  }
+
+  #sendHello(): void {
+    const { subjectKeyFingerprint: fingerprint, createHello } = this.#options
     this.#expectedStep = 'hello'
+    if (fingerprint !== undefined && this.#comparesSubjectKeys) this.#send({ type: 'subjectKey', fingerprint })
+    this.#send(createHello())
+  }
+
+  get #comparesSubjectKeys(): boolean {
+    return this.#expectedStep === 'hello' && this.#transcript!.listener.capabilities.includes('subjectKey')
+  }
+
+  /** With different keys, a logout in one region would miss the logins of the other. @throws OPTIONS_DIFFER */
+  #checkSubjectKey(peerFingerprint: string): void {
+    const { region, subjectKeyFingerprint = peerFingerprint } = this.#options
+    if (subjectKeyFingerprint === peerFingerprint) return
+    throw new SojournError(
+      'OPTIONS_DIFFER',
+      `${quoted(region)} and ${quoted(this.#peerRegion)} differ in subjectKey. Set it to the first secret, or key, in all regions`,
+    )
   }
 
   #verifyProof(proof: string, role: keyof Transcript): void {

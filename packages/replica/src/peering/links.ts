@@ -28,6 +28,7 @@ export interface LinksOptions
   readonly peers: ReadonlyMap<string, string | null>
   readonly secret: string
   readonly acceptedSecret: string | undefined
+  readonly subjectKeyFingerprint: string | undefined
   readonly protocolOffer: ProtocolOffer
   readonly sharedOptions: OptionHashes
   readonly random: Random
@@ -290,12 +291,13 @@ export class Links {
     dialedRegion: string | undefined,
     onReady: (peer: AuthenticatedPeer) => void,
   ): Handshake {
-    const { region, secret, acceptedSecret, random, peers, createHello } = this.#options
+    const { region, secret, acceptedSecret, subjectKeyFingerprint, random, peers, createHello } = this.#options
     return new Handshake({
       connection,
       region,
       secret,
       acceptedSecret,
+      subjectKeyFingerprint,
       protocolOffer: this.format.protocolOffer,
       random,
       dialedRegion,

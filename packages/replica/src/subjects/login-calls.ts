@@ -25,9 +25,11 @@ import {
   createSuccessorSession,
   cutoffKey,
   elevateSession,
+  isVisible,
   notFound,
   optionalDuration,
   parseDuration,
+  rebindSession,
   resolveId,
   rotateSecret,
   SojournError,
@@ -119,8 +121,29 @@ export class LoginCalls {
     const onCreated = this.#commits.order.protectNewSession()
     this.#commits.fetchIfCatchingUp(resolved.key, options)
     return this.#orderLogin(scopes, resolved.key, options, (orderedOptions) =>
-      this.#elevate<T>(id, resolved, scopes[0]!, orderedOptions, onCreated),
+      options.rebind
+        ? this.#rebind<T>(id, resolved, orderedOptions)
+        : this.#elevate<T>(id, resolved, scopes[0]!, orderedOptions, onCreated),
     )
+  }
+
+  /** Corrects the names of a login. @throws SESSION_NOT_FOUND, also if a logout under the new names has ended it */
+  async #rebind<T extends object>(id: string, resolved: HashedId, options: ElevateOptions): Promise<Session<T>> {
+    const { logins, subjects } = this.#runtime
+    // A session that a cutoff covers is written, too, so that the background task finds and ends it.
+    const session = await this.#commits.write(
+      resolved,
+      options,
+      (record, now) =>
+        record && isVisible(record, now) ? rebindSession(record, logins.reboundIdentity(record, options)) : notFound(),
+      ({ entry }) =>
+        subjects.cutoffFor(resolved.key, entry!.record as LiveRecord)
+          ? undefined
+          : this.#commits.toSession<T>(id, resolved.key, entry!),
+      notFound,
+    )
+    if (session === undefined) throw notFound().refusal
+    return session
   }
 
   /** Runs a login after the earlier logouts of its subject, and before later ones. Other logins run concurrently. */
@@ -158,9 +181,8 @@ export class LoginCalls {
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout')
     const { clock, random } = settings.ports
     const entry = await this.#commits.readHealed(key)
-    const lastLoginStamp = entry?.record.kind === 'live' ? entry.record.identity?.authentication?.stamp : undefined
-    const newIdentity = (secret: SecretHash | undefined) =>
-      logins.createIdentity(secret, options, clock.now(), lastLoginStamp)
+    const current = entry?.record.kind === 'live' ? entry.record : undefined
+    const newIdentity = (secret: SecretHash | undefined) => logins.createIdentity(secret, options, clock.now(), current)
     // A retry must take the same path as the first attempt, which ended the old session only if it made a successor.
     const hasSuccessor = this.#commits.wasApplied(options)
       ? entry?.record.kind !== 'live'

@@ -6,8 +6,10 @@
 import type {
   ActorId,
   Authentication,
+  LiveRecord,
   LoginInfo,
   NewIdentity,
+  ProviderLink,
   ProviderSession,
   SecretHash,
   Stamp,
@@ -19,11 +21,13 @@ import {
   compareStamps,
   decodeDetails,
   encodeDetails,
+  everyProviderSession,
   expiresAt,
   isFarAhead,
   KEY_SUBJECT,
   MAX_AMR,
   nextStamp,
+  providerLinkOf,
   refuseOption,
   SojournError,
   SUBJECT_RULE,
@@ -58,10 +62,12 @@ const timeInSecondsError = (time: number): SojournError =>
     option: 'auth.time',
   })
 
+const timeOf = ({ time }: Stamp): number => time
+
 export class Logins {
-  readonly #region: string
   /** Undefined without a configured key. */
-  readonly #subjectKeys: SubjectKeys | undefined
+  readonly keys: SubjectKeys | undefined
+  readonly #region: string
   readonly #subjects: Subjects
   readonly #actor: ActorId
   readonly #maxClockSkewMs: number
@@ -83,13 +89,13 @@ export class Logins {
     this.#region = region
     this.#actor = actor
     this.#maxClockSkewMs = maxClockSkewMs
-    this.#subjectKeys = subjectKey === undefined ? undefined : new SubjectKeys(subjectKey, ports.random)
+    this.keys = subjectKey === undefined ? undefined : new SubjectKeys(subjectKey, ports.random)
     this.#subjects = subjects
   }
 
   get #requiredKeys(): SubjectKeys {
     const why = 'the replica has no key for subjects. Set `subjectKey`, or `secret`, the same in all regions'
-    return this.#subjectKeys ?? refuseOption('subject', why)
+    return this.keys ?? refuseOption('subject', why)
   }
 
   /** Hashes a subject. One that stands for a Redis or Memcached key needs no subject key. @throws INVALID_OPTION */
@@ -111,10 +117,10 @@ export class Logins {
 
   /**
    * Creates the new identity of a session: the hash of its secret, if its id has one, and the details of its login.
-   * @param lastLoginStamp the stamp of the session's last login
+   * @param current the session to which the user logs in
    * @throws INVALID_OPTION
    */
-  createIdentity(secret: SecretHash | undefined, login: Login, now: number, lastLoginStamp?: Stamp): NewIdentity {
+  createIdentity(secret: SecretHash | undefined, login: Login, now: number, current?: LiveRecord): NewIdentity {
     const { subject, device, auth, loggedInAt } = withTruncatedLabels(login)
     if (subject === undefined && device === undefined && auth === undefined)
       return { secret, authentication: undefined }
@@ -123,34 +129,76 @@ export class Logins {
       refuseOption('auth.time', `is ${auth.time}, and now is ${now}. Give the time at which the user was authenticated`)
     if (auth?.time !== undefined && auth.time < MIN_PLAUSIBLE_TIME_MS && now >= MIN_PLAUSIBLE_TIME_MS)
       throw timeInSecondsError(auth.time)
-    const time = Math.min(auth?.time ?? loggedInAt ?? now, now)
     const amr = auth?.amr ?? []
     if (amr.length > MAX_AMR) refuseOption('auth.amr', `has ${amr.length} methods. Give at most ${MAX_AMR}`)
     const hash = subject === undefined ? undefined : this.hashOf(subject)
-    const encryptedSubject =
-      subject === undefined || subject.startsWith(KEY_SUBJECT) ? undefined : this.#requiredKeys.encrypt(subject)
-    const details = encodeDetails({ encryptedSubject, device, time, acr: auth?.acr, amr, region: this.#region })
-    const providerSession = this.#checkedProviderSession(login)
-    const stamp =
-      loggedInAt === undefined
-        ? this.#nextLoginStamp([hash, providerSession], now, lastLoginStamp)
-        : nextStamp(undefined, Math.min(loggedInAt, now), this.#actor)
-    return { secret, authentication: { stamp, subject: hash, details }, providerSession }
-  }
-
-  /** Returns the hashed provider session of a login. @throws INVALID_OPTION if the provider has already ended it */
-  #checkedProviderSession({ subject, auth: { sid, time } = {} }: Login): ProviderSession | undefined {
-    if (sid === undefined || sid === '') return undefined
-    if (subject === undefined) refuseOption('auth.sid', 'nobody is logged in. Give the `subject`, too')
-    const session = this.hashProviderSession(sid)
-    const logouts = this.#subjects.cutoffOf(session)?.entries ?? []
-    // The provider's logout may have arrived before this login.
-    if (time !== undefined && logouts.some(({ stamp }) => stamp.time >= time))
+    const previous = current?.identity?.authentication
+    // The ID token of a step-up may lack the `sid`, although the provider's session is the same.
+    const isStepUp = current && auth && auth.sid === undefined && previous?.subject === hash
+    const providerLink = isStepUp ? providerLinkOf(current) : this.#providerLinkOf(login)
+    const cutoffs = this.#cutoffsIn(hash)
+    // Each logout at the provider that names only the user also has a cutoff for the subject.
+    const providerCutoffs = this.#cutoffsIn(providerLink?.session, cutoffs[0] && everyProviderSession(hash!))
+    // The provider's logout may have arrived before this login. For a former login, the caller checks all cutoffs.
+    if (
+      loggedInAt === undefined &&
+      providerCutoffs.some(({ time }) => time >= (auth?.time ?? Number.POSITIVE_INFINITY))
+    )
       refuseOption(
         'auth.sid',
         'the provider has ended this session since `auth.time`. Send the user there to log in again',
       )
-    return session
+    const stamp =
+      loggedInAt === undefined
+        ? this.#nextLoginStamp([previous?.stamp, ...cutoffs, ...providerCutoffs], now)
+        : nextStamp(undefined, Math.min(loggedInAt, now), this.#actor)
+    const givenTime = auth?.time ?? loggedInAt
+    // A provider's logout ends all logins with an earlier time, even if the clock of its region is ahead of ours.
+    const time = Math.max(
+      Math.min(givenTime ?? now, now),
+      ...(loggedInAt === undefined ? providerCutoffs : []).map(timeOf),
+    )
+    const encryptedSubject = this.#encryptSubject(subject)
+    const details = encodeDetails({ encryptedSubject, device, time, acr: auth?.acr, amr, region: this.#region })
+    return { secret, authentication: { stamp, subject: hash, details }, providerLink }
+  }
+
+  /**
+   * Creates the identity that gives a session's login other names. Its stamp comes just after that of the stored login,
+   * or is the session's creation, so every logout since then covers it, and every later login wins over it.
+   * @throws INVALID_OPTION
+   */
+  reboundIdentity(current: LiveRecord, login: Login & { readonly subject: string }): NewIdentity {
+    const previous = current.identity?.authentication
+    const stamp = nextStamp(previous?.stamp, previous?.stamp.time ?? current.limit.createdAt, this.#actor)
+    const { device, auth } = withTruncatedLabels(login)
+    const stored = previous && decodeDetails(previous.details)
+    const details = encodeDetails({
+      encryptedSubject: this.#encryptSubject(login.subject),
+      device: stored?.device ?? device,
+      time: stored?.time ?? stamp.time,
+      acr: stored?.acr ?? auth?.acr,
+      amr: stored?.amr.length ? stored.amr : (auth?.amr ?? []).slice(0, MAX_AMR),
+      region: stored?.region ?? this.#region,
+    })
+    const authentication = { stamp, subject: this.hashOf(login.subject), details }
+    return { secret: undefined, authentication, providerLink: this.#providerLinkOf(login) ?? providerLinkOf(current) }
+  }
+
+  #encryptSubject(subject: string | undefined): Uint8Array | undefined {
+    return subject === undefined || subject.startsWith(KEY_SUBJECT) ? undefined : this.#requiredKeys.encrypt(subject)
+  }
+
+  /** @throws INVALID_OPTION */
+  #providerLinkOf({ subject, auth: { sid } = {} }: Login): ProviderLink | undefined {
+    if (sid === undefined || sid === '') return undefined
+    if (subject === undefined) refuseOption('auth.sid', 'nobody is logged in. Give the `subject`, too')
+    return { session: this.hashProviderSession(sid), encryptedSid: this.#requiredKeys.encrypt(sid) }
+  }
+
+  /** Returns the stamps of the cutoffs in some scopes. */
+  #cutoffsIn(...scopes: readonly (SubjectHash | undefined)[]): Stamp[] {
+    return scopes.flatMap((scope) => (scope && this.#subjects.cutoffOf(scope)?.entries.map(({ stamp }) => stamp)) || [])
   }
 
   /**
@@ -158,36 +206,35 @@ export class Logins {
    * in this region. Otherwise, two logins in the same millisecond could have equal stamps, and their order would depend
    * on their keys.
    */
-  #nextLoginStamp(scopes: readonly (SubjectHash | undefined)[], now: number, lastLoginStamp: Stamp | undefined): Stamp {
-    const cutoffs = scopes.flatMap((scope) =>
-      scope === undefined ? [] : (this.#subjects.cutoffOf(scope)?.entries ?? []),
-    )
+  #nextLoginStamp(earlierStamps: readonly (Stamp | undefined)[], now: number): Stamp {
     // Ignore stamps from a wrong clock: a stamp after them would be refused by other regions.
     const regionStamp =
       this.#lastStamp && this.#lastStamp.time <= now + this.#maxClockSkewMs ? this.#lastStamp : undefined
-    const sessionStamps = [lastLoginStamp, ...cutoffs.map(({ stamp }) => stamp)].filter(
-      (stamp) => stamp && !isFarAhead({ stamp }, now),
-    )
+    const sessionStamps = earlierStamps.filter((stamp) => stamp && !isFarAhead({ stamp }, now))
     const candidates = [regionStamp, ...sessionStamps].filter((stamp) => stamp !== undefined)
     this.#lastStamp = nextStamp(candidates.sort(compareStamps).at(-1), now, this.#actor)
     return this.#lastStamp
   }
 
   /** Decodes and decrypts the details of a login. They rarely change, so they are cached as long as their record. */
-  decodeLogin({ details }: Authentication): LoginInfo {
+  loginOf(record: LiveRecord): LoginInfo {
+    const authentication = record.identity!.authentication!
+    const { details } = authentication
     const cached = this.#decodedLogins.get(details)
     if (cached) return cached
-    const decoded = this.#decode(details)
+    const encryptedSid = record.others && providerLinkOf(record)?.encryptedSid
+    const decoded = { ...this.decodeLogin(authentication), sid: encryptedSid && this.keys?.decrypt(encryptedSid) }
     this.#decodedLogins.set(details, decoded)
     return decoded
   }
 
   /** Decrypts a subject. Returns undefined if it was encrypted with a different key. */
   decryptSubject(encrypted: Uint8Array): string | undefined {
-    return this.#subjectKeys?.decrypt(encrypted)
+    return this.keys?.decrypt(encrypted)
   }
 
-  #decode(details: Uint8Array): LoginInfo {
+  /** Like {@link loginOf}, without the `sid`, which operators and other devices must not see. */
+  decodeLogin({ details }: Authentication): LoginInfo {
     const { encryptedSubject, device, time, acr, amr } = decodeDetails(details)
     return {
       subject: encryptedSubject && this.decryptSubject(encryptedSubject),

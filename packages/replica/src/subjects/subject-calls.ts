@@ -23,7 +23,9 @@ import {
   compareStamps,
   cutoffKey,
   DEFAULT_END_REASON,
+  EVERY_SID,
   entryThatEnds,
+  everyProviderSession,
   isFarAhead,
   isSojournError,
   isVisible,
@@ -34,14 +36,24 @@ import {
   regionsNeeded,
   requiresKnownSid,
   resolveId,
+  SojournError,
   subjectText,
 } from '@sojourn/core/internal'
-import type { RecordRead } from '@sojourn/store'
+import type { CommitResult, RecordRead } from '@sojourn/store'
 import { readIfSync } from '../calls/call-order.js'
 import { type Commits, UNREADABLE } from '../calls/commits.js'
 import type { Ends } from '../calls/ends.js'
 import type { Runtime } from '../runtime.js'
+import { FOREIGN_LOGINS_TEXT } from './foreign-logins.js'
 import type { SubjectEntry } from './subjects.js'
+
+type CutoffScope = readonly [scope: SubjectHash, except: readonly SessionKey[]]
+
+interface CutoffWrite {
+  readonly commit: () => CommitResult | Promise<CommitResult>
+  /** The number of live sessions that it ends. */
+  readonly ended: number
+}
 
 export class SubjectCalls {
   readonly #runtime: Runtime
@@ -94,7 +106,7 @@ export class SubjectCalls {
     const subject = entry.record.identity?.authentication?.subject
     return subject === undefined
       ? refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')
-      : this.#writeCutoff(subject, [resolved.key], options)
+      : this.#writeCutoffs(options, [subject, [resolved.key]])
   }
 
   async endSubject(user: string | number | undefined, options: EndSubjectOptions): Promise<EndReceipt> {
@@ -105,35 +117,36 @@ export class SubjectCalls {
     const { logins } = this.#runtime
     const providerSession = sid ? logins.hashProviderSession(sid) : undefined
     const hash = subject === undefined && providerSession ? undefined : logins.hashOf(subject!)
-    return this.#orderLogout((hash ?? providerSession)!, except, options, async (orderedOptions) =>
-      this.#writeCutoff(
-        await this.#chooseScope(hash, providerSession, requiresKnownSid(options)),
-        except,
-        orderedOptions,
-      ),
-    )
+    return this.#orderLogout((hash ?? providerSession)!, except, options, async (orderedOptions) => {
+      if (providerSession === undefined) return this.#writeCutoffs(orderedOptions, [hash!, except])
+      if ((sid !== EVERY_SID && (await this.#isKnown(providerSession, hash))) || hash === undefined)
+        return this.#writeCutoffs(orderedOptions, [providerSession, except])
+      if (requiresKnownSid(options)) throw notFound().refusal
+      if (sid === EVERY_SID)
+        return this.#writeCutoffs(orderedOptions, [everyProviderSession(hash), except], [hash, except])
+      // No login gave this `sid`. So it may belong to a login that is on its way, or to one that gave none.
+      const spared = await this.#withOtherProviderSessions(hash, providerSession, except)
+      return this.#writeCutoffs(orderedOptions, [providerSession, except], [hash, spared])
+    })
   }
 
-  /**
-   * Chooses the scope of the cutoff: the provider's session if any region knows it or no subject is given, and
-   * otherwise the subject. Just after a start, it waits for the links to the regions that may know it.
-   * @throws SESSION_NOT_FOUND if the provider's session must be known, and is not
-   */
-  async #chooseScope(
-    subject: SubjectHash | undefined,
-    providerSession: ProviderSession | undefined,
-    requiresKnownSession: boolean,
-  ): Promise<SubjectHash> {
+  /** Returns true if a login in any region gave this `sid`. Just after a start, it waits for the links. */
+  async #isKnown(providerSession: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
     const { subjects, reads, links, settings } = this.#runtime
     const { clock } = settings.ports
-    if (providerSession === undefined) return subject!
-    if (await subjects.knowsProviderSession(providerSession, subject)) return providerSession
+    if (await subjects.knowsProviderSession(providerSession, subject)) return true
     const deadline = clock.monotonic() + settings.timeoutMs
     await links.firstLinks.waitForLinks(settings.members - 1, deadline)
     await reads.askRegions(cutoffKey(providerSession), 'linked', Math.max(0, deadline - clock.monotonic()))
-    if (subject === undefined || (await subjects.knowsProviderSession(providerSession, subject))) return providerSession
-    if (requiresKnownSession) throw notFound().refusal
-    return subject
+    return subjects.knowsProviderSession(providerSession, subject)
+  }
+
+  /** Adds the subject's sessions with another `sid` to the exceptions. If they do not all fit, the latest stay. */
+  async #withOtherProviderSessions(subject: SubjectHash, ended: ProviderSession, except: readonly SessionKey[]) {
+    const others = (await this.#runtime.subjects.liveSessionsOf(subject)).flatMap(({ key, providerSession = ended }) =>
+      providerSession === ended ? [] : key,
+    )
+    return [...new Set([...except, ...others.reverse()])].slice(0, MAX_EXCEPT).sort()
   }
 
   /** Orders a logout after earlier logins of the subject, and before later calls on its sessions. */
@@ -152,11 +165,33 @@ export class SubjectCalls {
     return this.#commits.order.runUntilCommitted(blockedKeys, options, end, [scope, ...except, ...blockedKeys])
   }
 
-  async #writeCutoff(
+  /**
+   * Writes a cutoff in each scope. With foreign logins, nobody can say that it has reached all sessions of the user.
+   * @throws INVALID_OPTION in that case, if the level is not `local`
+   */
+  async #writeCutoffs(options: EndHandleOptions, ...scopes: readonly CutoffScope[]): Promise<EndReceipt> {
+    const { foreignLogins, settings } = this.#runtime
+    const writes: CutoffWrite[] = []
+    for (const [scope, except] of scopes) writes.push(await this.#prepareCutoff(scope, except, options))
+    const last = writes.pop()!
+    for (const { commit } of writes) await (await commit()).done
+    const receipt = await this.#withReceipt(options, (write, onCommit) =>
+      this.#commits.commitAndWait(write, last.commit, ({ sequence }) => onCommit(sequence, last.ended)),
+    )
+    if (!(await foreignLogins.areLive())) return receipt
+    if ((options.write ?? settings.write) !== 'local')
+      throw new SojournError('INVALID_OPTION', `subjectKey: ${FOREIGN_LOGINS_TEXT}`, {
+        option: 'subjectKey',
+        mayHaveApplied: true,
+      })
+    return { ...receipt, regions: Object.fromEntries(Object.keys(receipt.regions).map((name) => [name, 'pending'])) }
+  }
+
+  async #prepareCutoff(
     subject: SubjectHash,
     except: readonly SessionKey[],
     options: EndHandleOptions,
-  ): Promise<EndReceipt> {
+  ): Promise<CutoffWrite> {
     const { subjects, store } = this.#runtime
     const reason = options.reason ?? DEFAULT_END_REASON
     const liveSessions = await subjects.liveSessionsOf(subject)
@@ -170,13 +205,7 @@ export class SubjectCalls {
       reading.state === 'corrupt'
         ? UNREADABLE
         : addCutoff(reading.state === 'held' ? reading.record : undefined, subject, entry)
-    return this.#withReceipt(options, (write, onCommit) =>
-      this.#commits.commitAndWait(
-        write,
-        () => store.transact(cutoffKey(subject), decide),
-        (commit) => onCommit(commit.sequence, ended + futureLogins.length),
-      ),
-    )
+    return { commit: () => store.transact(cutoffKey(subject), decide), ended: ended + futureLogins.length }
   }
 
   /** Creates a cutoff that is later than every known login, except those with invalid stamps. */

@@ -7,6 +7,7 @@ import { KEY_BYTES, type ProviderSession, type Random, type SubjectHash } from '
 import { decryptBytes, encryptBytes, NONCE_BYTES } from '@sojourn/store/keys'
 
 const DERIVED_BYTES = 32
+const FINGERPRINT_BYTES = 8
 /** An encrypted subject is not bound to a particular record. */
 const NO_ASSOCIATED_DATA = new Uint8Array(0)
 
@@ -21,12 +22,15 @@ const hmac = (key: Uint8Array, text: string): string =>
     .slice(0, 2 * KEY_BYTES)
 
 export class SubjectKeys {
+  /** Lets regions compare their keys. */
+  readonly fingerprint: string
   readonly #random: Random
   readonly #hashKey: Uint8Array
   readonly #encryptionKey: KeyObject
   readonly #sidKey: Uint8Array
 
   constructor(key: string, random: Random) {
+    this.fingerprint = Buffer.from(deriveKey(key, 'fingerprint')).toString('hex', 0, FINGERPRINT_BYTES)
     this.#random = random
     this.#hashKey = deriveKey(key, 'hash')
     this.#encryptionKey = createSecretKey(deriveKey(key, 'seal'))
@@ -43,14 +47,14 @@ export class SubjectKeys {
   }
 
   /**
-   * Encrypts a subject, and returns nonce, ciphertext and tag. Random nonces are safe for 2^32 encryptions (NIST SP
+   * Encrypts a subject or a `sid`, and returns nonce, ciphertext and tag. Random nonces are safe for 2^32 encryptions (NIST SP
    * 800-38D, 8.3), far more than one key will see.
    */
   encrypt(subject: string): Uint8Array {
     return encryptBytes(this.#encryptionKey, this.#random.bytes(NONCE_BYTES), NO_ASSOCIATED_DATA, Buffer.from(subject))
   }
 
-  /** Decrypts a subject. Returns undefined if the bytes are invalid or were encrypted with a different key. */
+  /** Decrypts a subject or a `sid`. Returns undefined if the bytes are invalid or were encrypted with a different key. */
   decrypt(encrypted: Uint8Array): string | undefined {
     return decryptBytes(this.#encryptionKey, NO_ASSOCIATED_DATA, encrypted)?.toString()
   }

@@ -23,8 +23,10 @@ import {
   compareStamps,
   cutoffKey,
   cutoffThatEnds,
+  decodeDetails,
   endByCutoff,
   entryThatEnds,
+  everyProviderSession,
   isVisible,
   joinRecords,
   NO_SESSION,
@@ -188,15 +190,28 @@ export class Subjects {
     const { authentication } = record.identity ?? {}
     if (authentication?.subject === undefined) return undefined
     const cutoff = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
-    const providerSession = cutoff === undefined && record.others ? providerSessionOf(record) : undefined
-    return providerSession === undefined
-      ? cutoff
-      : entryThatEnds(this.#cutoffs.get(providerSession)?.entries ?? [], key, authentication)
+    if (cutoff !== undefined) return cutoff
+    const providerSession = record.others && providerSessionOf(record)
+    // A provider's logout that names only the user also has a cutoff for the subject, which is cheaper to look up.
+    const everySession = this.#cutoffs.has(authentication.subject) && everyProviderSession(authentication.subject)
+    return (
+      this.#providerCutoff(providerSession, key, authentication) ??
+      this.#providerCutoff(everySession || undefined, key, authentication)
+    )
   }
 
-  /** Returns true if this region knows a login or logout with this provider session, which may belong to `subject`. */
+  /** A provider's logout also ends the logins that it had granted earlier, even if they were stored later. */
+  #providerCutoff(scope: ProviderSession | undefined, key: SessionKey, login: Authentication): CutoffEntry | undefined {
+    const entries = scope && this.#cutoffs.get(scope)?.entries
+    if (!entries) return undefined
+    const { time } = decodeDetails(login.details)
+    const grantStamp = { ...login.stamp, time, count: Number.POSITIVE_INFINITY }
+    return entryThatEnds(entries, key, login) ?? entryThatEnds(entries, key, { stamp: grantStamp })
+  }
+
+  /** Returns true if this region knows a login with this provider session, which may belong to `subject`. */
   async knowsProviderSession(session: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
-    if (this.#cutoffs.has(session) || (await this.#subjectOfProviderSession(session)) !== undefined) return true
+    if ((await this.#subjectOfProviderSession(session)) !== undefined) return true
     if (subject === undefined) return false
     const login = (await this.liveSessionsOf(subject)).find(({ providerSession }) => providerSession === session)
     if (login === undefined) return false

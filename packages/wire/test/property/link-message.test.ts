@@ -38,6 +38,7 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
     proof,
   }),
   accept: message('accept', { proof }),
+  subjectKey: message('subjectKey', { fingerprint: hash }),
   hello: message('hello', {
     feed: id,
     lineage: held,

@@ -1,0 +1,79 @@
+/**
+ * Notices *foreign logins*: live sessions whose subject (user) was stored under another `subjectKey`, so that no logout
+ * finds them. They follow a restore or a restart with the wrong key, or come from a peer of an earlier version. The
+ * encrypted subject of each login proves its key, so this also works for data that has no fingerprint (ADR 76).
+ */
+import {
+  type Clock,
+  encryptedSubjectIn,
+  isVisible,
+  type SessionKey,
+  type SessionRecord,
+  warnOnce,
+} from '@sojourn/core/internal'
+import type { Commit, RecordStore } from '@sojourn/store'
+import type { SubjectKeys } from './subject-keys.js'
+
+/** Just after a change of the key, every login is foreign, so a sample is enough. */
+const SESSIONS_SAMPLED_AT_START = 8
+const SESSIONS_SAMPLED_AT_LOGOUT = 256
+
+export const FOREIGN_LOGINS_TEXT =
+  'live sessions were stored under another subjectKey, so sessionsOf and endSubject miss them. Set subjectKey to the previous key, ' +
+  'which is the previous secret if it was not set. If that key is lost, log everybody out with `sojourn end --all`'
+
+export class ForeignLogins {
+  readonly #store: RecordStore
+  readonly #keys: SubjectKeys | undefined
+  readonly #clock: Pick<Clock, 'now'>
+  /** The session of the last foreign login that was found. */
+  #found: SessionKey | undefined
+  #hasSampledAtLogout = false
+
+  constructor(store: RecordStore, keys: SubjectKeys | undefined, clock: Pick<Clock, 'now'>) {
+    this.#store = store
+    this.#keys = keys
+    this.#clock = clock
+  }
+
+  /** Warns if the key has just changed. */
+  start(): Promise<void> {
+    return this.#search(SESSIONS_SAMPLED_AT_START)
+  }
+
+  /** Returns true if a logout may miss a login. After the first logout, it reads only while it knows such a login. */
+  async areLive(): Promise<boolean> {
+    if (this.#found !== undefined || !this.#hasSampledAtLogout) await this.#search(SESSIONS_SAMPLED_AT_LOGOUT)
+    this.#hasSampledAtLogout = true
+    return this.#found !== undefined
+  }
+
+  /** Checks the last foreign login again, and otherwise a sample of the stored logins. */
+  async #search(sampleSize: number): Promise<void> {
+    if (this.#keys === undefined) return
+    const previous = this.#found
+    const keys = [...(previous ? [previous] : []), ...this.#store.index.keysWithSubject(sampleSize)]
+    for (const [index, key] of keys.entries()) {
+      this.#store.readAhead(keys, index)
+      const reading = await this.#store.read(key, 'scan')
+      if (reading.state === 'held' && this.#check(key, reading.record)) return
+    }
+    if (this.#found === previous) this.#found = undefined
+  }
+
+  /** Checks the logins that arrive from peers. */
+  onCommitted(commits: readonly Commit[]): void {
+    for (const { key, entry, event, source } of commits)
+      if (source !== 'local' && entry && (event?.name === 'created' || event?.name === 'elevated'))
+        this.#check(key, entry.record)
+  }
+
+  #check(key: SessionKey, record: SessionRecord): boolean {
+    const details = isVisible(record, this.#clock.now()) && record.identity?.authentication?.details
+    const encrypted = details && encryptedSubjectIn(details)
+    if (!encrypted || encrypted.length === 0 || !this.#keys || this.#keys.decrypt(encrypted) !== undefined) return false
+    this.#found = key
+    warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', FOREIGN_LOGINS_TEXT)
+    return true
+  }
+}
