@@ -59,6 +59,16 @@ describe('the devices page', () => {
     expect(response.headers.get('cache-control')).toBe('no-store')
   })
 
+  it('a list that is too long has this device and the latest logins, and any device can be logged out', async () => {
+    const here = await loggedIn('kim', 'here')
+    const others = []
+    for (let n = 0; n < 105; n++) others.push(await sessions.create({}, { subject: 'kim', device: `${n}` }))
+    const devices = (await listed(here)).sessions.map(({ device }: { device: string }) => device)
+    expect(devices).toEqual(['here', ...others.slice(6).map(({ device }) => device)])
+    for (const { handle } of [others[0]!, others.at(-1)!])
+      expect(await here.json('POST', `${url}/devices?end=${handle}`)).toMatchObject({ ended: 1 })
+  })
+
   it('the devices page logs out one device, or all others', async () => {
     const [here, phone, tablet] = [
       await loggedIn('bob', 'here'),

@@ -1,6 +1,7 @@
 /** The option `auth` of the middleware and of `SojournStore`. */
 import { createServer } from 'node:http'
-import type { AnyData } from '@sojourn/core'
+import { type AnyData, systemClock } from '@sojourn/core'
+import type { Replica } from '@sojourn/replica'
 import express from 'express'
 import expressSession from 'express-session'
 import { SojournStore } from 'sojourn'
@@ -19,13 +20,16 @@ const MOUNTS = {
 }
 
 describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mount) => {
-  const start = async (options: object = {}) => {
-    const { sessions } = await regionOfTest()
+  const start = async (options: object = {}, region?: Replica) => {
+    const sessions = region ?? (await regionOfTest()).sessions
     const app = express().use(express.json(), mount({ sessions, ...LOGINS, ...options }))
     app.post('/', (req: AnyData, res) => {
       Object.assign(req.session, req.body)
       req.session.save((error?: Error) => res.json(error?.message ?? req.session.claims?.sub ?? null))
     })
+    app.post('/regenerated', (req: AnyData, res) =>
+      req.session.regenerate(() => res.json(Object.assign(req.session, req.body).claims.sub)),
+    )
     app.post('/unsaved', (req: AnyData, res) => res.json(Object.assign(req.session, req.body).claims.sub))
     const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
     onTestFinished(async () => void (await stop()))
@@ -85,10 +89,86 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     expect(await devices()).toMatchObject([{ acr: 'gold' }])
   })
 
+  it('a claim that returns after a refresh without it is not a new login', async () => {
+    const { post } = await start()
+    const phone = new Browser()
+    const claims = { sub: 'ada', sid: 'phone', acr: 'gold', amr: ['pwd', 'm'.repeat(100)] }
+    await post(phone, { claims })
+    const before = phone.copy()
+    for (const refreshed of [{ sub: 'ada' }, claims]) await post(phone, { claims: refreshed })
+    expect(await post(before)).toBe('ada')
+  })
+
+  it.each([
+    [
+      { amr: 'pwd', acr: 1 },
+      { amr: ['pwd'], acr: '1' },
+    ],
+    [{ amr: [null, 'otp', {}], acr: {}, sid: 's'.repeat(600), iat: 'noon' }, { amr: ['otp'] }],
+    [{ amr: Array(20).fill('pwd'), sid: 7, iat: 9e9 }, { amr: Array(16).fill('pwd') }],
+  ])('claims of an unusual form do not fail a login: %#', async (claims, auth) => {
+    const { post, devices } = await start()
+    expect(await post(new Browser(), { claims: { sub: 'ada', ...claims } })).toBe('ada')
+    expect(await devices()).toEqual([{ ...auth, time: expect.any(Number) }])
+  })
+
+  it.each([
+    ['', {}],
+    ['', { note: 'x'.repeat(9_000) }],
+    ['/regenerated', {}],
+  ])(
+    'a step-up without `sid` ends with its provider session, also after a refresh without one: %#',
+    async (path, more) => {
+      const { sessions, post } = await start()
+      const [phone, laptop] = [new Browser(), new Browser()]
+      await post(phone, { claims: { sub: 'ada', sid: 'phone', acr: 'silver' } })
+      await post(laptop, { claims: { sub: 'ada', sid: 'laptop' } })
+      await post(phone, { claims: { sub: 'ada', acr: 'silver' } })
+      const before = phone.copy()
+      await post(phone, { claims: { sub: 'ada', acr: 'gold' }, ...more }, path)
+      expect([await post(before), await post(phone)]).toEqual([null, 'ada'])
+      await sessions.endSubject(undefined, { sid: 'phone' })
+      expect([await post(phone), await post(laptop)]).toEqual([null, 'ada'])
+    },
+  )
+
+  it('[LOGOUT-3] a login whose ID token is older than the logout of its `sid` fails', async () => {
+    const { sessions, post, devices } = await start()
+    const claims = { sub: 'ada', sid: 'phone', iat: Math.floor(systemClock.now() / 1_000) - 60 }
+    await sessions.endSubject('ada', { sid: 'phone' })
+    expect(await post(new Browser(), { claims }).catch(String)).toMatch(/provider has ended this session/)
+    expect(await devices()).toEqual([])
+  })
+
+  it.each([
+    ['added', { subject: undefined, auth: undefined }],
+    ['changed', { subject: (data: AnyData) => data.claims && `${data.claims.sub}@shop` }],
+  ])('[WEB-30] after `subject` was %s, a logout reaches active and idle sessions', async (_how, former) => {
+    const before = await start(former)
+    const { sessions, post, devices } = await start({}, before.sessions)
+    const [active, idle, bob] = [new Browser(), new Browser(), new Browser()]
+    for (const [sid, browser] of Object.entries({ active, idle }))
+      await before.post(browser, { claims: { sub: 'ada', sid } })
+    await before.post(bob, { claims: { sub: 'bob' } })
+    const otherTab = active.copy()
+    expect([await post(active), await post(otherTab)]).toEqual(['ada', 'ada'])
+    expect(await devices()).toHaveLength(1)
+    expect(await sessions.endSubject('ada')).toMatchObject({ ended: 1 })
+    expect([await post(active), await post(idle), await post(bob)]).toEqual([null, null, 'bob'])
+  })
+
+  it('[WEB-30] after `auth` was added, a logout by `sid` reaches the session', async () => {
+    const before = await start({ auth: undefined })
+    const { sessions, post } = await start({}, before.sessions)
+    const phone = new Browser()
+    await before.post(phone, { claims: { sub: 'ada', sid: 'phone' } })
+    await sessions.endSubject(undefined, { sid: 'phone' })
+    expect(await post(phone)).toBeNull()
+  })
+
   it.each([
     [(data: AnyData) => data.claims.sid, /auth.*returned a string/],
     [async (data: AnyData) => data.claims, /auth.*returned a promise/],
-    [() => ({ amr: 'pwd' }), /auth\.amr/],
   ])('a login fails, and the error says why, if the `auth` function returns no claims: %s', async (auth, message) => {
     const { post, devices } = await start({ auth })
     const answer = await post(new Browser(), { claims: { sub: 'ada', sid: 'phone' } }).catch(String)

@@ -1,5 +1,5 @@
 /** Detects logins and logouts in a session's data for `SojournStore`, and finds the request and device of a session. */
-import { type Data, SojournError } from '@sojourn/core/internal'
+import { type Data, type Session, SojournError } from '@sojourn/core/internal'
 import { decodeUserAgent, isReauthenticated, type LoginOptions, type SubjectOf, subjectIn } from '@sojourn/middleware'
 
 /** Returns true if the data names a user who was not logged in before. */
@@ -9,8 +9,9 @@ const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): bool
 }
 
 /** Returns true if the change is a login or a logout, either of which needs a new session id. */
-export const needsNewId = (next: Data, base: Data, options: LoginOptions): boolean =>
-  subjectIn(next, options.subject) !== subjectIn(base, options.subject) || isReauthenticated(next, base, options)
+export const needsNewId = (next: Data, base: Data, options: LoginOptions, stored?: Session): boolean =>
+  subjectIn(next, options.subject) !== subjectIn(base, options.subject) ||
+  isReauthenticated(next, base, options, stored)
 
 /**
  * Rejects a login to an existing session, because anyone who knew its id beforehand would be logged in too.
@@ -37,6 +38,15 @@ export const requestOf = (session: { readonly req?: Request }): Request | undefi
   const symbol = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'request')
   return symbol && Reflect.get(session, symbol)
 }
+
+const foundSessions = new WeakMap<object, Session | undefined>()
+
+/** Remembers the session that a request came with, because a login stores a new one that may need its `sid`. */
+export const rememberFound = (request: object, found: Session | undefined, { auth }: LoginOptions): void =>
+  void (auth && foundSessions.set(request, found))
+
+/** Returns the session that the request of this session object came with. Only express-session tells the store. */
+export const foundSessionOf = (session: object): Session | undefined => foundSessions.get(requestOf(session)!)
 
 /** Returns the User-Agent of the session's request. @param context the Koa context, with koa-session */
 export const userAgentOf = (session: object, context: Request | undefined): string | undefined =>

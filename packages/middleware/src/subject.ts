@@ -1,13 +1,27 @@
-/** Detects logins in a session's data, through the app's functions `subject` (who is logged in) and `auth` (how). */
+/**
+ * Detects logins in a session's data, through the app's functions `subject` (who is logged in) and `auth` (how), and
+ * keeps the stored login in line with them, because logouts find a session by its stored login (ADR 77).
+ */
 import { isUtf8 } from 'node:buffer'
 import type { AnyData } from '@sojourn/core'
 import {
+  type Clock,
   type CreateOptions,
   type Data,
   formatValue,
+  isSojournError,
   isThenable,
+  type LazySession,
+  MAX_AMR,
+  MAX_SID_CHARS,
+  type MaybePromise,
   refuseOption,
+  type Session,
+  type SessionApi,
   SojournError,
+  systemClock,
+  warnOnce,
+  withTruncatedLabels,
 } from '@sojourn/core/internal'
 
 /** Returns the user's id, or undefined, null or '' if nobody is logged in. */
@@ -22,19 +36,21 @@ export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string 
   throw new SojournError('INVALID_OPTION', message, { option: 'subject' })
 }
 
-/** Returns the ID token claims of the login at an identity provider. Only `sid`, `acr` and `amr` are used. */
+/** Returns the ID token claims of the login at an identity provider. Only `sid`, `acr`, `amr` and `iat` are used. */
 export type AuthOf = (session: AnyData) => Claims | null | undefined
 
 interface Claims {
   readonly sid?: string | null | undefined
-  readonly acr?: string | null | undefined
-  readonly amr?: readonly string[] | null | undefined
+  readonly acr?: string | number | null | undefined
+  readonly amr?: string | readonly string[] | null | undefined
+  readonly iat?: number | null | undefined
 }
 
 /** The options that read a login from the data. */
 export interface LoginOptions {
   readonly subject?: SubjectOf | undefined
   readonly auth?: AuthOf | undefined
+  readonly clock?: Pick<Clock, 'now'> | undefined
 }
 
 /** @throws INVALID_OPTION */
@@ -42,7 +58,13 @@ export const checkLogins = ({ subject, auth }: LoginOptions): void => {
   if (auth && !subject) refuseOption('auth', 'describes the login of a user. Give `subject`, too')
 }
 
-/** @throws INVALID_OPTION */
+/** An `iat` in 1973, in seconds. A lower one is no time of a login. */
+const MIN_ISSUED_AT = 1e8
+
+const labelOf = (claim: unknown): string | undefined =>
+  (typeof claim === 'string' && claim !== '') || typeof claim === 'number' ? String(claim) : undefined
+
+/** Reads claims as the store would keep them. One that it would refuse counts as missing. @throws INVALID_OPTION */
 const claimsIn = (data: Data, authOf: AuthOf) => {
   const claims = authOf(data) ?? {}
   if (typeof claims !== 'object' || isThenable(claims))
@@ -50,30 +72,87 @@ const claimsIn = (data: Data, authOf: AuthOf) => {
       'auth',
       `the function returned a ${isThenable(claims) ? 'promise' : typeof claims}; return { sid, acr, amr }`,
     )
-  return { sid: claims.sid ?? undefined, acr: claims.acr ?? undefined, amr: claims.amr ?? undefined }
+  const methods = [claims.amr].flat().flatMap((method) => labelOf(method) ?? [])
+  const { acr, amr } = withTruncatedLabels({ auth: { acr: labelOf(claims.acr), amr: methods.slice(0, MAX_AMR) } }).auth
+  return { sid: sidOf(claims), acr, amr, iat: claims.iat }
 }
 
-/** Returns the options of `create` and `elevate` for the user in the data, or undefined if nobody is logged in. */
+const sidOf = (claims: Claims | null | undefined): string | undefined => {
+  const sid = labelOf(claims?.sid)
+  return sid !== undefined && sid.length <= MAX_SID_CHARS && sid.isWellFormed() ? sid : undefined
+}
+
+const storedSidOf = (stored: Session | undefined): string | undefined => (stored as LazySession<Data> | undefined)?.sid
+
+/**
+ * Returns the options of `create` and `elevate` for the user in the data, or undefined if nobody is logged in.
+ * @param previous the request's session before this login. The same user keeps its `sid`, unless the data has one
+ */
 export const loginIn = (
   data: Data,
-  options: LoginOptions,
+  { subject: subjectOf, auth, clock = systemClock }: LoginOptions,
+  previous?: Session,
 ): (Pick<CreateOptions, 'auth'> & { subject: string }) | undefined => {
-  const subject = subjectIn(data, options.subject)
-  return subject === undefined ? undefined : { subject, ...(options.auth && { auth: claimsIn(data, options.auth) }) }
+  const subject = subjectIn(data, subjectOf)
+  if (subject === undefined) return undefined
+  if (!auth) return { subject }
+  const { sid, acr, amr, iat } = claimsIn(data, auth)
+  const earlier =
+    previous && subjectIn(previous.data, subjectOf) === subject ? claimsIn(previous.data, auth) : undefined
+  // With the time of a new ID token, the store refuses a login that the provider's logout has overtaken.
+  const isNewToken = typeof iat === 'number' && iat >= MIN_ISSUED_AT && iat !== earlier?.iat
+  const time = isNewToken && iat * 1_000 <= clock.now() ? Math.floor(iat * 1_000) : undefined
+  return { subject, auth: { sid: sid ?? (earlier && (earlier.sid ?? storedSidOf(previous))), acr, amr, time } }
 }
 
 /**
- * Returns true if the same user has logged in again, or with an additional method. A claim that has merely disappeared
- * does not count, because the ID token of a refresh may lack it.
+ * Returns true if the same user has logged in again, or with an additional method: a claim has a value that neither the
+ * stored login nor the earlier data has. The ID token of a refresh may lack a claim, and the next may have it again.
  */
-export const isReauthenticated = (next: Data, base: Data, { subject, auth }: LoginOptions): boolean => {
+export const isReauthenticated = (
+  next: Data,
+  base: Data,
+  { subject, auth }: LoginOptions,
+  stored?: Session,
+): boolean => {
   const user = auth && subjectIn(next, subject)
   if (!auth || user === undefined || user !== subjectIn(base, subject)) return false
-  const [current, previous] = [claimsIn(next, auth), claimsIn(base, auth)]
-  const hasNewValue = (name: keyof Claims) =>
-    [current[name] ?? []].flat().some((value) => ![previous[name]].flat().includes(value))
+  const [current, earlier] = [claimsIn(next, auth), claimsIn(base, auth)]
+  const login = { ...stored?.auth, sid: storedSidOf(stored) }
+  const hasNewValue = (name: 'sid' | 'acr' | 'amr') =>
+    [current[name] ?? []].flat().some((value) => ![earlier[name], login[name]].flat().includes(value))
   return hasNewValue('sid') || hasNewValue('acr') || hasNewValue('amr')
 }
+
+/**
+ * Returns a session that a request has read, once its stored login has the user and the `sid` of its data. They differ
+ * after the app has added or changed `subject` or `auth`. Returns undefined if that user has been logged out since.
+ */
+export const boundToUser = (
+  stored: Session | undefined,
+  sessions: Pick<SessionApi, 'elevate'>,
+  options: LoginOptions,
+): MaybePromise<Session | undefined> => {
+  if (stored === undefined || options.subject === undefined) return stored
+  try {
+    const user = subjectIn(stored.data, options.subject)
+    const sid = user && sidOf(options.auth?.(stored.data))
+    if (user === undefined || (user === stored.subject && (sid === undefined || sid === storedSidOf(stored))))
+      return stored
+    const { auth } = loginIn(stored.data, options)!
+    return sessions.elevate<Data>(stored.id, { subject: user, auth, rebind: true, write: 'local' }).catch((error) => {
+      if (isSojournError(error, 'SESSION_NOT_FOUND')) return undefined
+      // The next request tries again. A server of an earlier version stores the `sid`, but does not show it.
+      if (user !== stored.subject) warnOnce('SOJOURN_NOT_BOUND', `${NOT_BOUND_TEXT}: ${error.message}`)
+      return stored
+    })
+  } catch {
+    // If a function of the app throws, the save reports that.
+    return stored
+  }
+}
+
+const NOT_BOUND_TEXT = 'a session is not stored under the user that `subject` names, so endSubject misses it'
 
 /** Decodes a User-Agent header, which Node.js reads as Latin-1. */
 export const decodeUserAgent = (userAgent: string | undefined): string | undefined => {

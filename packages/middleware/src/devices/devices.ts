@@ -56,11 +56,8 @@ export const devices = (options: DevicesOptions) => {
   return async (request: DevicesRequest, id: string | undefined, origin?: string): Promise<DevicesAnswer> => {
     const current = id === undefined ? undefined : await sessions.get(id)
     if (current?.subject === undefined) return jsonResponse(401, { error: 'Nobody is logged in' })
-    const userSessions: SubjectSession[] = []
-    for await (const session of sessions.sessionsOf(current.subject)) {
-      userSessions.push(session)
-      if (userSessions.length === maxSessions) break
-    }
+    const allSessions: SubjectSession[] = []
+    for await (const session of sessions.sessionsOf(current.subject)) allSessions.push(session)
     const wantsHtml = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
     if (request.method === 'POST') {
       try {
@@ -70,7 +67,7 @@ export const devices = (options: DevicesOptions) => {
       }
       const target = /[?&]end=(\w+)/.exec(request.url)?.[1] ?? ''
       // Handles are not secret (they appear in logs), so only this user's own may be ended.
-      if (target !== 'others' && userSessions.every(({ handle }) => handle !== target))
+      if (target !== 'others' && allSessions.every(({ handle }) => handle !== target))
         return jsonResponse(404, { error: 'No device of this user has that handle' })
       const receipt = await (target === 'others'
         ? sessions.endOthers(current.id, { reason: 'revoked' })
@@ -79,6 +76,10 @@ export const devices = (options: DevicesOptions) => {
         ? { status: 303, headers: { ...NO_STORE_HEADERS, location: '?' }, body: '' }
         : jsonResponse(200, receipt)
     }
+    // A list that is too long keeps this device and the latest logins.
+    const others = allSessions.filter(({ handle }) => handle !== current.handle)
+    const omitted = new Set(others.slice(0, Math.max(0, allSessions.length - maxSessions)))
+    const userSessions = allSessions.filter((session) => !omitted.has(session))
     if (!wantsHtml) return jsonResponse(200, { current: current.handle, sessions: userSessions })
     const now = sessions.now?.() ?? clock.now()
     const page = { sessions: userSessions, current: current.handle, now, language, texts: { ...TEXTS, ...texts } }
