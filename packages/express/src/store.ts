@@ -15,6 +15,7 @@ import { andThen, callAsPromise, isPlainObject, isSojournError, SojournError, sa
 import {
   type Adopter,
   Adoption,
+  boundToUser,
   changeTracked,
   createTracked,
   type DropReason,
@@ -53,7 +54,14 @@ import { checkOptions, type LockOptions, type SojournStoreOptions } from './opti
 import { isRenewed, newResultObject, RequestRead, RequestReads } from './reads.js'
 import { createErrorReporter, type SaveFailure } from './save-failure.js'
 import { fillSession, hasOnlyCookie, snapshotOf } from './snapshot.js'
-import { needsNewId, rejectLoginWithoutNewId, requestOf, userAgentOf } from './subject.js'
+import {
+  foundSessionOf,
+  needsNewId,
+  rejectLoginWithoutNewId,
+  rememberFound,
+  requestOf,
+  userAgentOf,
+} from './subject.js'
 import { Warnings, warnIfCookieNotSent } from './warnings.js'
 
 /** The argument after the id or data: a callback, or koa-session's `maxAge` or options. */
@@ -155,7 +163,9 @@ export class SojournStore extends session.Store {
 
   #findOrAdopt(sid: string): MaybePromise<StoredSession | undefined> {
     const adopt = () => this.adoption.take(sid, { ...this.#adopter, sessions: this.#sessions })
-    return andThen(getSession(this.#sessions, sid), (found) => found ?? adopt())
+    return andThen(getSession(this.#sessions, sid), (found) =>
+      found ? boundToUser(found, this.#sessions, this.#adopter) : adopt(),
+    )
   }
 
   /**
@@ -207,6 +217,7 @@ export class SojournStore extends session.Store {
     this.#reads.transferRead(data, sessionObject)
     const found = this.#reads.find(sessionObject.id, sessionObject, undefined)?.storedSession
     if (startsRequest) this.#renewAtRequestStart(found)
+    rememberFound(request, found, this.#adopter)
     this.#lifetimes.capCookieExpiry(sessionObject, found?.createdAt)
     this.#rotateBeforeCookie(request)
     return sessionObject
@@ -223,7 +234,7 @@ export class SojournStore extends session.Store {
     try {
       // Most requests keep their user, and need no snapshot.
       const isSameUser = this.#subjectOf!(session) === this.#subjectOf!(read.data)
-      if (isSameUser && !isReauthenticated(session as never, read.data, this.#adopter)) return
+      if (isSameUser && !isReauthenticated(session as never, read.data, this.#adopter, read.storedSession)) return
       const { data } = snapshotOf(session as unknown as SessionData)
       const id = this.#rotateIfUserChanged(read, session!, data)?.session.id
       if (id === undefined || subjectIn(data, this.#subjectOf) !== undefined) return
@@ -244,7 +255,7 @@ export class SojournStore extends session.Store {
    */
   #rotateIfUserChanged(read: RequestRead, session: object, next: Data): RotatedSession | undefined {
     const previous = (read.saving && read.latestSaveData) ?? read.data
-    if (!previous || !needsNewId(next, previous, this.#adopter)) return undefined
+    if (!previous || !needsNewId(next, previous, this.#adopter, read.storedSession)) return undefined
     const rotated = rotateSessionId(session)
     if (rotated) this.#reads.findOrCreate(rotated.session.id, rotated.session, undefined).replaced = read
     return rotated
@@ -275,7 +286,7 @@ export class SojournStore extends session.Store {
     // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
     if (this.#subjectOf && 'encryptedSessionId' in data && !base && !read.saving && hasOnlyCookie(next.data)) return
     const write = () =>
-      andThen(this.#save(read, next, idleTimeoutMs, device), () => {
+      andThen(this.#save(read, next, idleTimeoutMs, device, foundSessionOf(data)), () => {
         if (read.hasEnded) withholdCookie(requestOf(data as object), sid)
       })
     const save = () => this.#locks.saveUnderLock(data, read, next.data, write)
@@ -305,6 +316,7 @@ export class SojournStore extends session.Store {
     next: Snapshot,
     idleTimeoutMs: number | undefined,
     device: string | undefined,
+    found: StoredSession | undefined,
   ): MaybePromise<void> {
     if (idleTimeoutMs !== undefined && idleTimeoutMs <= 0) return this.#end(read.sid)
     const lifetime = idleTimeoutMs === undefined ? {} : { idleTimeout: idleTimeoutMs }
@@ -312,7 +324,7 @@ export class SojournStore extends session.Store {
       rejectLoginWithoutNewId(next.data, read.data, this.#subjectOf)
       return this.#writeChanges(read, next, lifetime)
     }
-    const login = loginIn(next.data, this.#adopter)
+    const login = loginIn(next.data, this.#adopter, found)
     return this.#create(read, next, lifetime, login ? { ...login, device } : {})
   }
 

@@ -191,7 +191,7 @@ const storeAdopted = async (
   return sessions.create(data, {
     id,
     idleTimeout,
-    ...loginIn(data, loginOptions),
+    ...loginIn(data, { ...loginOptions, clock }),
     // The login time is unknown, so it counts as earlier than any logout of this user that Sojourn has recorded.
     loggedInAt: 0,
     // No other region has to confirm the write, because the previous store still has the session.

@@ -52,6 +52,7 @@ export {
 export type { LoginOptions as Logins } from './subject.js'
 export {
   type AuthOf,
+  boundToUser,
   checkLogins,
   decodeUserAgent,
   decodeUserAgent as deviceNamed,

@@ -28,6 +28,7 @@ import { RequestLock } from './request-lock.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
 import { type RequestSessionState, VISITOR } from './request-session-state.js'
 import { getSession, type ResilientSessions } from './sessions.js'
+import { boundToUser } from './subject.js'
 
 /** The request property that holds the cookie name of the middleware that has handled the request. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
@@ -110,7 +111,7 @@ export class SessionMiddleware {
     if (cookieValues.length === 0 && formerId === undefined) return createRequestSession(VISITOR)
     const findSession = () =>
       andThen(this.#findFirstLive(cookieValues), (session) =>
-        session || formerId === undefined ? session : this.#adopt(formerId),
+        session || formerId === undefined ? session : andThen(this.#adopt(formerId), this.#bound),
       )
     const onReadError = (error: unknown, isStoreDown: boolean) => {
       // With this option, the user continues as an anonymous visitor while the store is unreachable ("away").
@@ -150,8 +151,11 @@ export class SessionMiddleware {
   /** Returns the first live session that the cookies name. A browser may send several: see `SessionCookie.readAll`. */
   #findFirstLive([value, ...others]: readonly CookieValue[]): MaybePromise<Session | undefined> {
     if (value === undefined) return undefined
-    return andThen(this.#readSession(value), (session) => session ?? this.#findFirstLive(others))
+    return andThen(andThen(this.#readSession(value), this.#bound), (session) => session ?? this.#findFirstLive(others))
   }
+
+  readonly #bound = (session: Session | undefined): MaybePromise<Session | undefined> =>
+    andThen(this.sessions(), (sessions) => boundToUser(session, sessions, this.#settings))
 
   /** Finds a session of the app's previous session library (`adoptFrom`), and copies it to Sojourn if necessary. */
   #adopt(id: string): MaybePromise<Session | undefined> {

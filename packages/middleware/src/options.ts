@@ -55,7 +55,7 @@ export const DATA_OPTIONS = {
   ),
   auth: optional(
     typedOption<AuthOf>('AuthOf', FUNCTION_RULE),
-    "Returns `{ sid, acr, amr }` of a login at an identity provider from the session's data, such as `(session) => session.claims`. Back-channel logouts of one device need it",
+    "Returns the claims of the login's ID token, such as `(session) => session.claims`. Back-channel logouts of one device need it",
     'none',
   ),
   onDropped: optional(
@@ -83,6 +83,7 @@ export const MIDDLEWARE_OPTIONS = {
   ),
   cookie: option(
     typedOption<SessionCookieOptions | SessionCookie>('SessionCookieOptions | SessionCookie', {
+      isSecret: true,
       allowed: "options of sessionCookie, such as { url: 'https://shop.example' }",
       takes: (value) => typeof value === 'object' && value !== null,
     }),

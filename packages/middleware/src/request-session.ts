@@ -59,6 +59,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   readonly sessions: () => MaybePromise<ResilientSessions>
   readonly settings: MiddlewareSettings
   readonly request: IncomingRequest
+  readonly found: Session | undefined
   readonly #options: RequestSessionOptions
   readonly #browserCookies: BrowserCookies
   readonly #saveOrder: SaveOrder = { saving: undefined }
@@ -85,6 +86,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.sessions = sessions
     this.settings = settings
     this.request = request
+    this.found = found
     this.#options = options
     this.#browserCookies = new BrowserCookies(settings, options, found)
     this.#saver = new Saver(this, state)

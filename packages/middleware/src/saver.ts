@@ -37,6 +37,8 @@ export interface SessionToEnd {
 /** The parts of a request that all its savers share. */
 export interface SaverContext {
   readonly settings: MiddlewareSettings
+  /** The session that the request came with. */
+  readonly found: Session | undefined
   /** Returns the session store (a region or a client), which is opened on first use. */
   readonly sessions: () => MaybePromise<ResilientSessions>
   /** Returns the browser's `User-Agent`, which a login records. */
@@ -75,6 +77,11 @@ export class Saver implements Tracked {
     if (stored.id === this.#reservedId?.id) this.#reservedId = undefined
   }
 
+  /** The stored session whose login a new one is compared with, also after `regenerate`. */
+  get #previous(): Session | undefined {
+    return this.state.name === 'live' ? this.state.stored : this.#context.found
+  }
+
   get hasReservedId(): boolean {
     return this.#reservedId !== undefined
   }
@@ -89,7 +96,7 @@ export class Saver implements Tracked {
     const user = this.userIn(data)
     // Without a login or logout, the session keeps its id.
     if (!reserved?.isUsed && (data === this.base.data || user === this.userIn(this.base.data))) {
-      if (state.name === 'live' && !isReauthenticated(data, this.base.data, this.#context.settings))
+      if (state.name === 'live' && !isReauthenticated(data, this.base.data, this.#context.settings, state.stored))
         return state.stored.id
       if (state.name === 'displaced') return state.id
     }
@@ -135,7 +142,7 @@ export class Saver implements Tracked {
     const { state } = this
     const [user, previousUser] = [this.userIn(next.data), this.userIn(this.base.data)]
     const isEmpty = id === undefined && Object.keys(next.data).length === 0
-    const isRelogin = isReauthenticated(next.data, this.base.data, this.#context.settings)
+    const isRelogin = isReauthenticated(next.data, this.base.data, this.#context.settings, this.#previous)
     const needsNewSession =
       (user !== previousUser || isRelogin) && (id !== undefined || remainingBytes(next.data, SMALL_BYTES) < 0)
     const write = chooseWrite(state, {
@@ -178,7 +185,7 @@ export class Saver implements Tracked {
   }
 
   #loginOptionsFor({ data }: Snapshot) {
-    const login = loginIn(data, this.#context.settings)
+    const login = loginIn(data, this.#context.settings, this.#previous)
     return login && { ...login, device: this.#context.device() ?? null }
   }
 
