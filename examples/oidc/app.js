@@ -34,7 +34,7 @@ const middleware = session({
   sessions,
   cookie: { url: APP_URL },
   subject: (session) => session.claims?.sub,
-  auth: (session) => session.claims, // sid, acr and amr
+  auth: (session) => session.claims, // sid, acr, amr and iat
 })
 
 /** Tokens are refreshed half a minute early, so that none expires on its way. */
@@ -58,31 +58,40 @@ const accessToken = async (session) => {
 const app = express()
 app.get('/', (_req, res) => res.sendFile(fileURLToPath(new URL('index.html', import.meta.url))))
 
-// The provider calls one region, and the logout reaches all.
+// The provider calls one region, and the logout reaches all. After a failure, it can send the token again.
 app.post('/backchannel-logout', express.urlencoded(), async (req, res) => {
-  const { sub, sid } = await logouts.verify(req.body?.logout_token)
-  await sessions.endSubject(sub, { sid })
+  await logouts.end(req.body?.logout_token, sessions)
   res.set('cache-control', 'no-store').end()
 })
 
 app.use(middleware)
 
-app.get('/login', async ({ session }, res) => {
-  session.verifier = oidc.randomPKCECodeVerifier()
+const MAX_OPEN_LOGINS = 5
+
+// With ?step-up, the provider asks for a second factor.
+app.get('/login', async ({ session, query }, res) => {
+  // Each tab has its own state and verifier.
+  const login = { state: oidc.randomState(), verifier: oidc.randomPKCECodeVerifier() }
+  session.logins ??= []
+  if (session.logins.push(login) > MAX_OPEN_LOGINS) session.logins.shift()
   const url = oidc.buildAuthorizationUrl(provider, {
     redirect_uri: `${APP_URL}/callback`,
     scope: 'openid',
-    code_challenge: await oidc.calculatePKCECodeChallenge(session.verifier),
+    state: login.state,
+    code_challenge: await oidc.calculatePKCECodeChallenge(login.verifier),
     code_challenge_method: 'S256',
+    ...('step-up' in query && { acr_values: 'mfa', prompt: 'login' }),
   })
   res.redirect(url.href)
 })
 
-app.get('/callback', async ({ session, originalUrl }, res) => {
-  const pkceCodeVerifier = session.verifier
-  if (!pkceCodeVerifier) return res.redirect('/')
-  delete session.verifier
-  const response = await oidc.authorizationCodeGrant(provider, new URL(originalUrl, APP_URL), { pkceCodeVerifier })
+app.get('/callback', async ({ session, query, originalUrl }, res) => {
+  const index = session.logins?.findIndex(({ state }) => state === query.state) ?? -1
+  if (index < 0) return res.redirect('/')
+  const [{ state, verifier }] = session.logins.splice(index, 1)
+  if (query.error === 'access_denied') return res.redirect('/') // the user has cancelled
+  const checks = { expectedState: state, pkceCodeVerifier: verifier }
+  const response = await oidc.authorizationCodeGrant(provider, new URL(originalUrl, APP_URL), checks)
   session.claims = response.claims() // the login: the session gets a new id
   session.tokens = tokensOf(response)
   res.redirect('/')
@@ -92,7 +101,7 @@ app.use(({ session }, res, next) => (session.claims ? next() : res.status(401).j
 
 app.get('/api/profile', async ({ session }, res) => {
   const profile = await oidc.fetchUserInfo(provider, await accessToken(session), session.claims.sub)
-  res.json({ user: profile.sub, region: REGION, worker: process.pid })
+  res.json({ user: profile.sub, acr: session.claims.acr, region: REGION, worker: process.pid })
 })
 
 app.get('/logout', (_req, res) => res.redirect(oidc.buildEndSessionUrl(provider).href)) // it asks the user first

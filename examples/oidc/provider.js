@@ -23,6 +23,7 @@ const provider = new Provider(ISSUER, {
   jwks: { keys: [{ ...privateKey.export({ format: 'jwk' }), kid: randomUUID() }] },
   cookies: { keys: [randomUUID()] },
   findAccount: (_ctx, sub) => ({ accountId: sub, claims: () => ({ sub }) }),
+  acrValues: ['mfa'],
   issueRefreshToken: () => true,
   rotateRefreshToken: true,
   ttl: {
@@ -32,8 +33,14 @@ const provider = new Provider(ISSUER, {
       ['Grant', 'IdToken', 'Interaction', 'RefreshToken', 'Session'].map((name) => [name, 8 * HOUR]),
     ),
   },
-  // By default, the provider posts logouts only to public addresses. This app is on localhost.
-  fetch: (url, options) => fetch(url, { ...options, dispatcher: undefined }),
+  // By default, the provider posts a logout once, and only to a public address. This app is on localhost.
+  async fetch(url, options) {
+    const post = () => fetch(url, { ...options, dispatcher: undefined })
+    const response = await post()
+    if (response.ok) return response
+    console.log(`repeating the logout after status ${response.status}`)
+    return post()
+  },
   features: {
     devInteractions: { enabled: false },
     backchannelLogout: { enabled: true },
@@ -57,13 +64,17 @@ provider.on('backchannel.error', (_ctx, error) => console.log(`the logout failed
 
 const app = express()
 app.get('/interaction/:uid', (_req, res) => {
-  res.send(page('<form method="post"><label>Name <input name="name" required></label><button>Log in</button></form>'))
+  const buttons = '<button>Log in</button><button name="cancel" value="yes" formnovalidate>Cancel</button>'
+  res.send(page(`<form method="post"><label>Name <input name="name" required></label>${buttons}</form>`))
 })
 app.post('/interaction/:uid', express.urlencoded(), async (req, res) => {
+  if (req.body.cancel) return provider.interactionFinished(req, res, { error: 'access_denied' })
   const accountId = req.body.name
   const grant = new provider.Grant({ accountId, clientId: 'shop' })
   grant.addOIDCScope('openid')
-  const result = { login: { accountId, amr: ['pwd'] }, consent: { grantId: await grant.save() } }
+  const { params } = await provider.interactionDetails(req, res)
+  const factors = params.acr_values === 'mfa' ? { acr: 'mfa', amr: ['pwd', 'otp'] } : { amr: ['pwd'] }
+  const result = { login: { accountId, ...factors }, consent: { grantId: await grant.save() } }
   await provider.interactionFinished(req, res, result)
 })
 app.use(provider.callback())

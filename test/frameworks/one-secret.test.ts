@@ -6,9 +6,11 @@ import { join } from 'node:path'
 import { type AnyData, systemClock } from '@sojourn/core/internal'
 import { type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { openRegion, type Region, type RegionOptions } from '@sojourn/region'
+import { registerMetrics } from '@sojourn/region/admin'
 import express from 'express'
+import { Registry } from 'prom-client'
 import { session } from 'sojourn/express'
-import { beforeEach, expect, it, onTestFinished } from 'vitest'
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { serving } from '../support/adapters/answers.js'
 
 const [OLD, NEW] = ['the secret of the region until today', 'the secret of the region from tomorrow']
@@ -101,4 +103,26 @@ it('[SECRET-3] a rolling rotation of the secret logs no active user out, and the
   expect(await app.usersOf(first, cookies[0]!)).toEqual([null, 'ada'])
   await app.sessions.endSubject('ada')
   expect(await app.usersOf(...cookies)).toEqual(cookies.map(() => null))
+})
+
+it('[SECRET-3] a metric counts each request whose cookie the old secret has signed', async () => {
+  const before = await start({ secret: OLD })
+  const old = await before.login()
+  await before.sessions.close()
+  const app = await start({ secret: NEW, acceptedSecret: OLD, subjectKey: OLD })
+  const registry = new Registry()
+  registerMetrics(app.sessions, registry)
+  const uses = async () => (await registry.getSingleMetric('sojourn_old_key_cookies_total')!.get()).values[0]!.value
+  const [usesBefore, fresh] = [await uses(), await app.login()]
+  expect(await app.usersOf(old, fresh, old, fresh)).toEqual(Array(4).fill('ada'))
+  expect((await uses()) - usesBefore).toBe(2)
+})
+
+it('[SECRET-1] white space around a secret causes a warning that does not show it', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  await start({ secret: `${OLD}\n` })
+  const warnings = warn.mock.calls.map(([message]) => message).join()
+  expect(warnings).toContain('secret has white space around it')
+  expect(warnings).not.toContain(OLD)
 })

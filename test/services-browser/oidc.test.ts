@@ -149,4 +149,48 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     for (const page of [phone, laptop]) await page.context().close()
     for (const app of [eu, us]) expect(await app.stop()).toMatchObject({ code: 0 })
   })
+
+  it('[EXAMPLE-1] [LOGOUT-2] the OIDC example handles two tabs, a cancelled login, a step-up and a repeated logout', async () => {
+    const directory = await copyOfExample()
+    const ports = new Set<number>()
+    while (ports.size < 2) ports.add(await freePort())
+    const [providerPort, PORT] = [...ports].map(String)
+    const [ISSUER, APP_URL] = [`http://127.0.0.1:${providerPort}`, `http://localhost:${PORT}`]
+    const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of the region in this test' }
+    const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/adapters/failing-logout.mjs')}`
+    const provider = await start(directory, 'provider.js', env)
+    await start(directory, 'app.js', { ...env, PORT, NODE_OPTIONS })
+    const goToProvider = async (page: Page, link: string) => {
+      await page.getByRole('link', { name: link }).click()
+      await page.getByLabel('Name').fill('ada')
+    }
+    const answer = async (page: Page, button: string, status: string) => {
+      await page.getByRole('button', { name: button }).click()
+      await shows(page, status)
+    }
+
+    const page = await open(APP_URL, { origins: [ISSUER], expectedErrors: /WebSocket/ })
+    await goToProvider(page, 'Log in')
+    await answer(page, 'Cancel', 'Logged out')
+
+    const [secondTab] = await Promise.all([page.context().waitForEvent('page'), page.evaluate("void window.open('/')")])
+    for (const tab of [page, secondTab]) await goToProvider(tab, 'Log in')
+    for (const tab of [page, secondTab]) await answer(tab, 'Log in', 'Logged in as ada')
+    await secondTab.close()
+
+    const profile = () => page.request.get(`${APP_URL}/api/profile`)
+    await goToProvider(page, 'Add a second factor')
+    await answer(page, 'Log in', 'Logged in as ada')
+    expect(await (await profile()).json()).toMatchObject({ user: 'ada', acr: 'mfa' })
+
+    const [atProvider] = await Promise.all([
+      page.context().waitForEvent('page'),
+      page.getByRole('link', { name: 'Log out at the provider' }).click(),
+    ])
+    await atProvider.getByRole('button', { name: 'Log out' }).click()
+    await shows(page, 'Logged out')
+    expect((await profile()).status()).toBe(401)
+    await until(() => provider.lines(/repeating/).length > 0, 'the provider to report the repetition')
+    expect(provider.lines(/logout/)).toEqual(['repeating the logout after status 500'])
+  })
 })

@@ -2,8 +2,8 @@
  * Encodes and decodes the value of a session cookie. It holds the session id and, optionally, the position of the
  * session's last write (so that another region can wait for it), the time of issue, and a signature.
  */
-import { MAX_ID_CHARS, SojournError } from '@sojourn/core/internal'
-import { isValidMac, MAC_BYTES, type SecretKeys, sign } from './hmac.js'
+import { MAX_ID_CHARS, oldKeyCookies, SojournError } from '@sojourn/core/internal'
+import { MAC_BYTES, type SecretKeys, sign, signerOf } from './hmac.js'
 import { isPosition } from './options.js'
 
 /** The content of a request's session cookie. */
@@ -86,8 +86,11 @@ const parseFields = (name: string, text: string, keys: SecretKeys | undefined): 
   const id = decodeId(encodedId)
   if (id === undefined || extraField !== undefined || (after !== '' && !isPosition(after))) return undefined
   if (!timeFields.every((time) => TIME.test(time))) return undefined
-  if (keys && !isValidMac(keys, decodeMac(signature), PURPOSE, name, encodeURIComponent(id), after, ...timeFields))
-    return undefined
+  const signer = keys
+    ? signerOf(keys, decodeMac(signature), PURPOSE, name, encodeURIComponent(id), after, ...timeFields)
+    : 0
+  if (signer < 0) return undefined
+  if (signer > 0) oldKeyCookies.count++
   return { id, ...(after !== '' && { after }), issuedAt: Number.parseInt(timeFields[0] ?? '0', 36) }
 }
 

@@ -18,9 +18,9 @@ const computeMac = (key: SecretKey, parts: readonly string[]): Buffer =>
 /** @param parts the purpose, followed by the signed values */
 export const sign = (keys: SecretKeys, ...parts: readonly string[]): Buffer => computeMac(keys[0]!, parts)
 
-/** Returns true if any key made the signature. The time taken depends only on the number of keys. */
-export const isValidMac = (keys: SecretKeys, mac: Uint8Array, ...parts: readonly string[]): boolean => {
-  let isValid = false
-  for (const key of keys) if (mac.length === MAC_BYTES && timingSafeEqual(computeMac(key, parts), mac)) isValid = true
-  return isValid
-}
+/** Returns the index of the key that made the signature, or -1. The time taken depends only on the number of keys. */
+export const signerOf = (keys: SecretKeys, mac: Uint8Array, ...parts: readonly string[]): number =>
+  keys.map((key) => mac.length === MAC_BYTES && timingSafeEqual(computeMac(key, parts), mac)).indexOf(true)
+
+export const isValidMac = (keys: SecretKeys, mac: Uint8Array, ...parts: readonly string[]): boolean =>
+  signerOf(keys, mac, ...parts) >= 0

@@ -10,6 +10,7 @@ export interface LogoutClaims {
   readonly iss: string
   readonly jti: string
   readonly iat: number
+  /** For a token without this claim, the end of its `maxAge`. */
   readonly exp: number
   /** The provider's id for one session. */
   readonly sid?: string
@@ -27,7 +28,7 @@ const MESSAGES: { readonly [reason in LogoutReason]: string } = {
   algorithm: 'the alg of the token is not allowed',
   key: 'the issuer has no key, or several, with the kid of the token',
   signature: 'the signature is wrong',
-  claims: 'a claim is missing or invalid. The token needs iat, exp, jti, and sub or sid',
+  claims: 'a claim is missing or invalid. The token needs iat, jti, and sub or sid',
   issuer: 'the token has another issuer',
   audience: 'the token is for another audience',
   'not-yet-valid': 'the token was issued in the future. Compare the clocks of both sides',

@@ -19,6 +19,7 @@ import { AUDIENCE, TEXT } from './token-options.js'
 const ALGORITHMS = Object.keys(KEY_REQUIREMENTS) as TokenAlgorithm[]
 
 const LOGOUT_KEYS = typedOption<LogoutKeys>('LogoutKeys', {
+  isSecret: true,
   allowed: 'a JSON Web Key Set, or a function that returns one',
   takes: (value) => typeof value === 'function' || (typeof value === 'object' && value !== null && 'keys' in value),
 })
@@ -41,7 +42,7 @@ export const LOGOUT_RULES = {
     'Signature algorithms that are accepted',
     'all that are supported',
   ),
-  maxAge: option(DURATION_RULE, '5m', 'Maximum age of a logout token, even if `exp` is later'),
+  maxAge: option(DURATION_RULE, '5m', 'Maximum age of a logout token, even if `exp` is later or missing'),
 }
 
 export const LOGOUT_OPTIONS = {

@@ -2,7 +2,15 @@
  * Verifies the logout tokens that an OpenID provider sends when a user logs out there (Back-Channel Logout 1.0), so
  * that the app can end that user's sessions.
  */
-import { type SettingsOf, settingsReader, systemClock } from '@sojourn/core/internal'
+import {
+  type EndReceipt,
+  EVERY_SID,
+  type SessionApi,
+  type SettingsOf,
+  settingsReader,
+  systemClock,
+  type WriteOptions,
+} from '@sojourn/core/internal'
 import { type errors, jwtVerify } from 'jose'
 import { type IssuerKeys, type Jwks, readIssuerKeys } from './issuer-keys.js'
 import { parseJwtHeader, sanitizeJoseError } from './jwt-faults.js'
@@ -25,7 +33,7 @@ interface Header {
   readonly kid: unknown
 }
 
-/** Verifies the logout tokens of one provider, and rejects replays. Create it with `logoutTokens`. */
+/** Verifies and carries out the logout tokens of one provider. Create it with `logoutTokens`. */
 export class LogoutTokens {
   readonly #settings: SettingsOf<typeof LOGOUT_OPTIONS>
   readonly #seen: SeenTokens
@@ -41,36 +49,67 @@ export class LogoutTokens {
   }
 
   /**
-   * Verifies a logout token and returns its claims. Each token is accepted once: this process remembers it until it
-   * expires.
-   * @example
-   * const { sub, sid } = await logouts.verify(new URLSearchParams(body).get('logout_token'))
-   * await sessions.endSubject(sub, { sid })
+   * Verifies a logout token, and ends the sessions that it names. The provider can repeat the call: after a failure it
+   * tries again, and after a success this process does nothing, so that a replay ends no later login.
+   * @example await logouts.end(new URLSearchParams(body).get('logout_token'), sessions)
+   * @returns the receipt of `endSubject`, or undefined for a repetition
+   * @throws TOKEN_INVALID, with a `reason`; the errors of a `keys` function, and of `endSubject`
+   */
+  async end(
+    jwt: string | null | undefined,
+    sessions: Pick<SessionApi, 'endSubject'>,
+    options: WriteOptions = {},
+  ): Promise<EndReceipt | undefined> {
+    const claims = await this.#claimsOf(jwt)
+    if (this.#seen.has(claims.jti, this.#now)) return undefined
+    const receipt = await sessions.endSubject(claims.sub, { ...options, sid: claims.sid ?? EVERY_SID })
+    this.#remember(claims)
+    return receipt
+  }
+
+  /**
+   * Only verifies a logout token, and returns its claims. Each token is accepted once: this process remembers it until
+   * it expires.
+   * @example const { sub, sid } = await logouts.verify(new URLSearchParams(body).get('logout_token'))
    * @throws TOKEN_INVALID, with a `reason`; the errors of a `keys` function
    */
   async verify(jwt: string | null | undefined): Promise<LogoutClaims> {
-    const { issuer, audience, maxAge, clockTolerance, clock = systemClock, limits } = this.#settings
+    const claims = await this.#claimsOf(jwt)
+    if (!this.#remember(claims)) throw logoutTokenError('replayed')
+    return claims
+  }
+
+  get #now(): number {
+    return (this.#settings.clock ?? systemClock).now()
+  }
+
+  /** Returns false for a replay. */
+  #remember({ jti, exp, iat }: LogoutClaims): boolean {
+    const { maxAge, clockTolerance } = this.#settings
+    const expiresAt = Math.min(exp * 1_000, iat * 1_000 + maxAge) + clockTolerance
+    // The times of a token are compared in whole seconds, so remember it for one second more.
+    return this.#seen.add(jti, expiresAt + 1_000, this.#now)
+  }
+
+  async #claimsOf(jwt: string | null | undefined): Promise<LogoutClaims> {
+    const { issuer, audience, maxAge, clockTolerance, limits } = this.#settings
     if (typeof jwt !== 'string') throw logoutTokenError('malformed')
     if (jwt.length > limits.maxTokenBytes) throw logoutTokenError('too-long')
     const header = this.#checkHeader(jwt)
     const key = await this.#findKey(header)
-    const now = clock.now()
     const { payload } = await jwtVerify(jwt, key, {
       algorithms: [header.alg],
       issuer,
       audience: typeof audience === 'string' ? audience : [...audience],
-      currentDate: new Date(now),
+      currentDate: new Date(this.#now),
       clockTolerance: clockTolerance / 1_000,
       maxTokenAge: maxAge / 1_000,
-      requiredClaims: ['exp', 'iat', 'jti'],
+      requiredClaims: ['iat', 'jti'],
     }).catch((error: unknown) => {
       throw safeErrorOf(error)
     })
-    const claims = readLogoutClaims(payload)
-    const expiresAt = Math.min(claims.exp * 1_000, claims.iat * 1_000 + maxAge) + clockTolerance
-    // The times above are compared in whole seconds, so remember the token for one second more.
-    if (!this.#seen.add(claims.jti, expiresAt + 1_000, now)) throw logoutTokenError('replayed')
-    return claims
+    // The first edition of the standard had no `exp`, and some providers still send none.
+    return readLogoutClaims({ exp: payload.iat! + maxAge / 1_000, ...payload })
   }
 
   /**
@@ -116,12 +155,11 @@ export class LogoutTokens {
 
 /**
  * Verifies logout tokens of an OpenID provider (Back-Channel Logout 1.0): signature, issuer, audience, times and logout
- * event. Each token is accepted once.
+ * event.
  *
  * @example
  * const logouts = logoutTokens({ issuer: 'https://login.example', audience: 'shop', keys: jwks })
- * const { sub, sid } = await logouts.verify(token)
- * await sessions.endSubject(sub, { sid }) // the logins that gave this sid as auth.sid; without one, all of the subject's
+ * await logouts.end(token, sessions)
  * @throws INVALID_OPTION
  */
 export const logoutTokens = (options: LogoutTokensOptions): LogoutTokens => new LogoutTokens(options)

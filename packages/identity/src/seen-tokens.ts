@@ -14,10 +14,14 @@ export class SeenTokens {
     return this.#expiries.size
   }
 
+  has(id: string, now: number): boolean {
+    return (this.#expiries.get(hashId(id)) ?? 0) > now
+  }
+
   /** Records a token. Returns false if it is a replay. @param expiresAt its expiry, in milliseconds since the epoch */
   add(id: string, expiresAt: number, now: number): boolean {
+    if (this.has(id, now)) return false
     const key = hashId(id)
-    if ((this.#expiries.get(key) ?? 0) > now) return false
     this.#expiries.delete(key)
     this.#evict(now)
     this.#expiries.set(key, expiresAt)

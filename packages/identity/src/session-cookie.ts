@@ -9,6 +9,7 @@ import {
   isPositionToken,
   isProduction,
   MAX_ID_CHARS,
+  oldKeyCookies,
   optionTable,
   type RequestHeaders,
   refuseOption,
@@ -247,12 +248,15 @@ const createValueReader = (name: string, keys: SecretKeys | undefined, limits: C
         .flatMap((value) => decodeCookieValue(cookieName, value, keys) ?? [])
         .reverse()
         .sort((one, other) => other.issuedAt - one.issuedAt)
+    const oldKeyCount = oldKeyCookies.count
     const mainValues = valuesOf(name)
     // A bare unsigned value must look like one of Sojourn's ids, because it could also be a malformed Cookie header.
     if (isBareValue && keys === undefined && mainValues.some(({ id }) => resolveId(id).secret === undefined)) return []
     const spareValues = !isBareValue && text.includes(name + SPARE_SUFFIX) ? valuesOf(name + SPARE_SUFFIX) : []
     const values = deduplicate([...mainValues, ...spareValues], spareValues)
-    if (isFromRequest && values.length > 0 && text.length <= MAX_CACHED_CHARS) cache.add(text, values)
+    // A cookie of an old key is not cached, so that each use of it counts.
+    const isCurrent = values.length > 0 && oldKeyCookies.count === oldKeyCount
+    if (isFromRequest && isCurrent && text.length <= MAX_CACHED_CHARS) cache.add(text, values)
     return values
   }
 }

@@ -1,7 +1,8 @@
 /** Verification of an OpenID provider's logout tokens: valid tokens, invalid ones, and replays. */
 import { createSecretKey } from 'node:crypto'
+import { EVERY_SID } from '@sojourn/core/internal'
 import { type Jwks, type LogoutTokensOptions, logoutTokens, readIssuerKeys } from '@sojourn/identity'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import {
   CLIENT_ID,
   jwksOf,
@@ -90,7 +91,8 @@ describe('[LOGOUT-1] verifying a logout token', () => {
       [sign({ iat: iat - 306, exp: iat + 60 }), 'expired'],
       [sign({ iat: iat + 60 }), 'not-yet-valid'],
       [sign({ nbf: iat + 60 }), 'not-yet-valid'],
-      [sign({ exp: undefined }), 'claims'],
+      [sign({ exp: undefined, iat: iat - 306 }), 'expired'],
+      [sign({ exp: undefined }), 'none'],
       [sign({ iat: undefined }), 'claims'],
       [sign({ jti: undefined }), 'claims'],
       [sign({ jti: '' }), 'claims'],
@@ -210,5 +212,27 @@ describe('[LOGOUT-2] replay protection for logout tokens', () => {
     clock.advance(200_000)
     await logouts.verify(await sign())
     expect(logouts.status().rememberedIds).toBe(1)
+  })
+})
+
+describe('[LOGOUT-2] carrying out a logout token', () => {
+  const receipt = { ended: 1, regions: { eu: 'held' } }
+
+  it('a token is carried out again after a failure, and not after a success, even without exp', async () => {
+    const { logouts, sign } = open()
+    const endSubject = vi.fn().mockRejectedValueOnce(new Error('unavailable')).mockResolvedValue(receipt)
+    const token = await sign({ sid: 's1', exp: undefined })
+    const end = () => logouts.end(token, { endSubject }, { write: 'majority' })
+    await expect(end()).rejects.toThrow('unavailable')
+    expect([await end(), await end()]).toEqual([receipt, undefined])
+    expect(endSubject.mock.calls).toEqual(Array(2).fill(['ada', { sid: 's1', write: 'majority' }]))
+  })
+
+  it('a token without sid ends every provider session of its user, and an invalid token none', async () => {
+    const { logouts, claims, sign } = open()
+    const endSubject = vi.fn().mockResolvedValue(receipt)
+    expect(await reasonOf(logouts.end(await logoutToken(other, claims()), { endSubject }))).toBe('signature')
+    await logouts.end(await sign(), { endSubject })
+    expect(endSubject.mock.calls).toEqual([['ada', { sid: EVERY_SID }]])
   })
 })
