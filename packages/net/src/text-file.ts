@@ -3,12 +3,11 @@
  * Windows tools write.
  */
 import { closeSync, openSync, readSync } from 'node:fs'
-import { SojournError } from '@sojourn/core/internal'
+import { formatSetting, mayBeSecret, SojournError } from '@sojourn/core/internal'
 
 /** Larger than any bundle of CA certificates. */
 const MAX_BYTES = 16 * 1024 * 1024
 const CHUNK_BYTES = 64 * 1024
-const MAX_SHOWN_CHARS = 200
 
 /**
  * Reads a text file that an option names.
@@ -18,8 +17,9 @@ const MAX_SHOWN_CHARS = 200
  */
 export const readText = (path: string, option: string, maxBytes = MAX_BYTES, limit?: string): string => {
   const invalidFileError = (problem: string, cause?: unknown) => {
-    const quotedPath = JSON.stringify(path).slice(0, MAX_SHOWN_CHARS)
-    return new SojournError('INVALID_OPTION', `${option} is ${quotedPath}, which ${problem}`, { option, cause })
+    // The system's error quotes the path, which may be the secret that the file should hold.
+    const details = { option, ...(!mayBeSecret(path) && !path.includes('://') && { cause }) }
+    return new SojournError('INVALID_OPTION', `${option} is ${formatSetting(path)}, which ${problem}`, details)
   }
   let bytes: Buffer | undefined
   try {

@@ -1,5 +1,5 @@
 /** Parses the text form of an encryption key ring, as `sojourn keygen` writes it and a file or variable holds it. */
-import { SojournError } from '@sojourn/core/internal'
+import { maskedValue, mayBeSecret, SojournError } from '@sojourn/core/internal'
 import { isKeyId, KEY_IDS, type KeyRing, ringKeyBytes } from '@sojourn/store/keys'
 
 export const KEY_LIST_FORMAT = 'id=key, where key is 32 bytes in base64url or hex, as `sojourn keygen` writes it'
@@ -32,9 +32,13 @@ export const parseKeys = (text: string, active?: string, option = 'encryptionKey
   }
   const lastId = [...keys.keys()].at(-1) ?? fail('there is no key in it. Run `sojourn keygen` to make one')
   if (active !== undefined && !keys.has(active))
-    throw new SojournError('INVALID_OPTION', `encryptionActive is ${active}, and ${option} has no such key`, {
-      option: 'encryptionActive',
-    })
+    throw new SojournError(
+      'INVALID_OPTION',
+      `encryptionActive is ${mayBeSecret(active) ? maskedValue(active) : active}, and ${option} has no such key`,
+      {
+        option: 'encryptionActive',
+      },
+    )
   return { keys: Object.fromEntries(keys), active: active ?? lastId }
 }
 

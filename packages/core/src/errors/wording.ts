@@ -27,6 +27,19 @@ export const maskedValue = (value: unknown): string =>
 export const formatUnknownValue = (value: unknown): string =>
   typeof value === 'string' && value.length > MAX_UNKNOWN_CHARS ? maskedValue(value) : formatValue(value)
 
+/** Keys and tokens have a long run of mixed letters and digits, or many capitals in Base64. */
+const RANDOM_TEXT = /(?=[a-z]{0,64}[A-Z\d])[A-Za-z\d]{16}|^(?=(?:[a-z\d+/]*[A-Z]){6})[A-Za-z\d+/]+=*$/
+
+/** True for a text that is long enough for a secret, unless it reads like a path or an address. */
+export const mayBeSecret = (text: string): boolean => {
+  const shown = withoutPassword(text).slice(0, MAX_SHOWN_CHARS)
+  return text.length > MAX_UNKNOWN_CHARS && (RANDOM_TEXT.test(shown) || !/[/\\]|\.\w/.test(shown))
+}
+
+/** Formats the refused value of an option or a flag, where somebody may have put a secret by mistake. */
+export const formatSetting = (value: unknown): string =>
+  typeof value === 'string' && mayBeSecret(value) ? maskedValue(value) : formatValue(value)
+
 const kindOf = (value: unknown): string => {
   if (typeof value === 'function') return 'a function'
   if (typeof value === 'symbol') return 'a symbol'

@@ -1,7 +1,7 @@
 /** Parses durations such as `'30m'` for options, and warns about numbers that were probably meant in another unit. */
 import { SojournError } from '../errors/errors.js'
 import { warnOnce } from '../errors/warning.js'
-import { formatValue } from '../errors/wording.js'
+import { formatSetting } from '../errors/wording.js'
 
 const SECOND = 1_000
 const MINUTE = 60 * SECOND
@@ -61,7 +61,9 @@ export const durationMs = (value: unknown): number | undefined => {
 export const parseDuration = (value: unknown, option: string): number => {
   const ms = durationMs(value)
   if (ms === undefined)
-    throw new SojournError('INVALID_OPTION', `${option} is ${formatValue(value)}; give ${DURATION_ALLOWED}`, { option })
+    throw new SojournError('INVALID_OPTION', `${option} is ${formatSetting(value)}; give ${DURATION_ALLOWED}`, {
+      option,
+    })
   return ms
 }
 

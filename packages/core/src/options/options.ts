@@ -3,7 +3,7 @@
  * correction for a misspelt name. option-table.ts builds the tables from declarations.
  */
 import { SojournError } from '../errors/errors.js'
-import { formatUnknownValue, formatValue, maskedValue, nearestName } from '../errors/wording.js'
+import { formatSetting, formatUnknownValue, maskedValue, nearestName } from '../errors/wording.js'
 
 /**
  * Refuses a valid value that contradicts another one.
@@ -108,7 +108,7 @@ const checkRequired = (options: { readonly [name: string]: unknown }, table: Opt
 /** Checks one value. @throws INVALID_OPTION */
 export const checkOption = (value: unknown, option: string, rule: OptionRule, owner = option): void => {
   if (rule.takes(value, option, owner)) return
-  const valueText = rule.isSecret ? maskedValue(value) : formatValue(value)
+  const valueText = rule.isSecret ? maskedValue(value) : formatSetting(value)
   const suggestion = typeof value === 'string' && rule.words ? nearestName(value, rule.words) : undefined
   throw new SojournError(
     'INVALID_OPTION',

@@ -3,7 +3,7 @@
  * fetched from a provider such as a KMS.
  */
 import { createSecretKey, type KeyObject } from 'node:crypto'
-import { nearestName, type OptionFault, quoted, quotedList, SojournError } from '@sojourn/core/internal'
+import { formatSetting, nearestName, type OptionFault, quotedList, SojournError } from '@sojourn/core/internal'
 import { KEY_BYTES } from './aes-gcm.js'
 
 /** 32 bytes, or their text in hex or base64url. */
@@ -92,7 +92,7 @@ export const encryptionFault = (value: object): OptionFault | undefined => {
   if (!ids.includes(active))
     return fault(
       'active',
-      `is ${quoted(active)}, and keys has ${quotedList(ids) || 'none'}. Give the id of one of them`,
+      `is ${formatSetting(active)}, and keys has ${quotedList(ids) || 'none'}. Give the id of one of them`,
     )
   return undefined
 }
