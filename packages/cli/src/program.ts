@@ -1,4 +1,5 @@
 /** Builds the commander parser and its help from the declared commands. No other file configures commander. */
+import { mayBeSecret } from '@sojourn/core/internal'
 import { Option, Command as Parser } from 'commander'
 import {
   argumentName,
@@ -85,6 +86,9 @@ const reportUsageErrors = (parser: Parser, path: string): void => {
       const message = text
         .replace(/^error: /, '')
         .trim()
+        // The parser quotes what it does not know, which may be a secret.
+        .replace(/^(unknown option '--[\w-]+=|unknown option '-\w).+'/s, "$1…'")
+        .replace(/^unknown command '(.*)'/s, (all, word) => (mayBeSecret(word) ? 'unknown command' : all))
         .replace('\n(Did you mean ', '; did you mean ')
         .replace(/\?\)$/, '?')
       write(`sojourn: ${message}\n\`${path} --help\` shows the commands and flags.\n`)

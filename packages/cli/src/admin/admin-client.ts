@@ -1,5 +1,5 @@
 /** Creates the HTTP clients with which commands call a server's admin API, from flags and environment variables. */
-import { SojournError } from '@sojourn/core/internal'
+import { formatSetting, SojournError } from '@sojourn/core/internal'
 import { readText, type TlsOptions } from '@sojourn/net'
 import { AdminClient } from '@sojourn/server/parts'
 
@@ -31,7 +31,7 @@ const parseUrl = (text: string): URL => {
   if (URL.canParse(url) && /^https?:$/.test(new URL(url).protocol)) return new URL(url)
   throw new SojournError(
     'INVALID_OPTION',
-    `--admin is ${JSON.stringify(text)}; give an address such as ${DEFAULT_ADMIN_URL}`,
+    `--admin is ${formatSetting(text)}; give an address such as ${DEFAULT_ADMIN_URL}`,
     {
       option: 'admin',
     },

@@ -1,6 +1,6 @@
 /** Chooses the region names and ports for `sojourn dev`. The resulting list is called the plan. */
 import { type AddressInfo, createServer, type Server } from 'node:net'
-import { SojournError } from '@sojourn/core/internal'
+import { formatSetting, SojournError } from '@sojourn/core/internal'
 
 const MAX_REGIONS = 9
 const DEFAULT_NAMES = ['eu', 'us', 'ap', 'sa', 'af', 'me', 'ca', 'in', 'oc']
@@ -26,7 +26,7 @@ export const parseRegions = (text: string, flag: string): readonly string[] => {
   // The pattern is strict, because the names become file names.
   const areNames = names.every((name) => /^[a-z][a-z0-9-]{0,31}$/.test(name))
   if (areNames && names.length <= MAX_REGIONS && new Set(names).size === names.length) return names
-  throw new SojournError('INVALID_OPTION', `${flag} is ${JSON.stringify(text)}; give ${REGIONS_ALLOWED}`, {
+  throw new SojournError('INVALID_OPTION', `${flag} is ${formatSetting(text)}; give ${REGIONS_ALLOWED}`, {
     option: flag.replace('--', ''),
   })
 }

@@ -2,7 +2,14 @@
  * Constructors for each type of flag (text, duration, count, choice and so on), and the flags that many commands share.
  * Each constructor returns a flag with its help text and the parser of its value.
  */
-import { HANDLE_RULE, type Level, type OptionRule, parseDuration, SojournError } from '@sojourn/core/internal'
+import {
+  formatSetting,
+  HANDLE_RULE,
+  type Level,
+  type OptionRule,
+  parseDuration,
+  SojournError,
+} from '@sojourn/core/internal'
 import type { Completions, Flag } from '../commands/command.js'
 
 type FlagHelp = Completions & Pick<Flag, 'about' | 'default' | 'short' | 'group'>
@@ -21,7 +28,7 @@ const valueFlag = <T, const Help extends FlagHelp>(
 })
 
 export const invalidFlagError = (name: string, text: string, allowed: string): SojournError =>
-  new SojournError('INVALID_OPTION', `${name} is ${JSON.stringify(text)}; give ${allowed}`, {
+  new SojournError('INVALID_OPTION', `${name} is ${formatSetting(text)}; give ${allowed}`, {
     option: name.replace('--', ''),
   })
 

@@ -51,7 +51,9 @@ export const normalizeSession = (
   if (!isPlainObject(data)) return refuse('its data is not a JSON object')
   const { expires, ...cookie } = isPlainObject(data.cookie) ? data.cookie : {}
   const idleMs = typeof cookie.originalMaxAge === 'number' ? cookie.originalMaxAge : undefined
-  const expiresAt = parseExpiry(foreign.expiresAt)
+  // Without a `maxAge`, the cookie's `expires` is a fixed end.
+  const expiresAt =
+    parseExpiry(foreign.expiresAt) ?? (idleMs === undefined ? parseExpiry(expires || undefined) : undefined)
   return {
     id,
     // Drop `cookie.expires`. Stores do not renew it, so it may have passed although the session is live.

@@ -6,18 +6,24 @@ import { open } from 'node:fs/promises'
 import { pipeline, Readable } from 'node:stream'
 import { TextDecoder } from 'node:util'
 import { createGunzip } from 'node:zlib'
-import { isPlainObject, SojournError } from '@sojourn/core/internal'
+import { formatSetting, isPlainObject, SojournError } from '@sojourn/core/internal'
 import { encodingOf, tryParseJson } from '@sojourn/net'
 import { STANDARD_INPUT } from '../flags/flags.js'
 import { rethrowIoError } from '../terminal/counted.js'
 import type { ForeignSession, ImportSource } from './source.js'
 
-/** The accepted names of each field, as various stores and export tools write them. */
+/** The accepted names of each field, as stores and export tools write them. Case and underscores do not count. */
 const FIELD_NAMES = {
-  id: ['id', 'sid', '_id', 'session_id'],
-  data: ['data', 'sess', 'session'],
-  expiresAt: ['expiresAt', 'expires', 'expire', 'expires_at'],
+  id: ['id', 'sid', '_id', 'sessionid'],
+  data: ['data', 'sess', 'session', 'sessiondata', 'json'],
+  expiresAt: [
+    ...['expiresat', 'expires', 'expire', 'expired', 'expiredat', 'expireat', 'expiredate', 'expireson'],
+    ...['expiry', 'expirydate', 'expirytime', 'expiration', 'expirationdate', 'expirationtime', 'validuntil'],
+  ],
+  /** Set for a row that a logout has only marked as deleted, as in connect-typeorm. */
+  endedAt: ['destroyedat', 'deletedat'],
 } as const
+const KNOWN_NAMES: readonly string[] = Object.values(FIELD_NAMES).flat()
 
 const MAX_LINE_CHARS = 16 * 1024 * 1024
 /** The first byte of a gzip file, which no text begins with. */
@@ -76,17 +82,23 @@ const splitLines = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGene
 
 const parseLine = (line: string, position: string): ForeignSession => {
   const value = tryParseJson(line)
-  const fields = isPlainObject(value) ? value : {}
-  const findField = (names: readonly string[]) => fields[names.find((name) => fields[name] !== undefined) ?? '']
-  const fault = fields === value ? undefined : explainInvalidLine(line)
-  return {
-    id: findField(FIELD_NAMES.id),
-    data: findField(FIELD_NAMES.data),
-    expiresAt: findField(FIELD_NAMES.expiresAt),
-    position,
-    fault,
-  }
+  if (!isPlainObject(value))
+    return { id: undefined, data: undefined, expiresAt: undefined, position, fault: explainInvalidLine(line) }
+  const fields = new Map(Object.entries(value).map(([name, field]) => [plainName(name), field]))
+  const [id, data, expiresAt, endedAt] = Object.values(FIELD_NAMES).map((names) => {
+    const values = names.map((name) => fields.get(name))
+    return values.find((field) => field !== undefined && field !== null) ?? values.find((field) => field === null)
+  })
+  // A field that is ignored may be the expiry, and the import would then revive a session that expired long ago.
+  const mayHideExpiry = id !== undefined && data !== undefined && expiresAt === undefined
+  const unknownName = mayHideExpiry && Object.keys(value).find((name) => !KNOWN_NAMES.includes(plainName(name)))
+  const fault = unknownName
+    ? `it has no expiresAt, and the unknown field ${formatSetting(unknownName)}. Rename the expiry, or add "expiresAt":null`
+    : undefined
+  return { id, data, expiresAt: endedAt ? 0 : expiresAt, position, fault }
 }
+
+const plainName = (name: string): string => name.toLowerCase().replace(/(?!^)_/g, '')
 
 /** Explains why a line is invalid. The parser's own message is not used, because it quotes the line. */
 const explainInvalidLine = (line: string): string =>

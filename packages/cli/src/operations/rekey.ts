@@ -1,5 +1,5 @@
 /** Implements `sojourn rekey`, which re-encrypts a region with the active key of its key ring, and `sojourn keygen`. */
-import { parseError, type Random, SojournError } from '@sojourn/core/internal'
+import { formatSetting, parseError, type Random, SojournError } from '@sojourn/core/internal'
 import { isKeyId, KEY_BYTES, KEY_IDS } from '@sojourn/store/keys'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
@@ -54,6 +54,6 @@ export const rekey = async (
 export const newKeyLine = (id: string | undefined, now: number, random: Random): string => {
   const name = id ?? `${new Date(now).toISOString().slice(0, 10)}-${Buffer.from(random.bytes(2)).toString('hex')}`
   if (!isKeyId(name))
-    throw new SojournError('INVALID_OPTION', `--id is ${JSON.stringify(name)}; give ${KEY_IDS}`, { option: 'id' })
+    throw new SojournError('INVALID_OPTION', `--id is ${formatSetting(name)}; give ${KEY_IDS}`, { option: 'id' })
   return `${name}=${Buffer.from(random.bytes(KEY_BYTES)).toString('base64url')}`
 }

@@ -55,6 +55,26 @@ describe('[CLI-10] sojourn import', () => {
     expect((await eu.get('a'))!.expiresAt).toBeGreaterThan(inMinutes(29))
   })
 
+  const past = new Date(inMinutes(-10)).toISOString()
+  const sess = { cookie: { originalMaxAge: MINUTE_MS, expires: past } }
+  it.each([
+    { sid: 'a', sess, expired: past },
+    { id: 'a', json: JSON.stringify(sess), expiredAt: inMinutes(-10), destroyedAt: null },
+    { id: 'a', json: JSON.stringify(sess), expiredAt: inMinutes(10), destroyedAt: past },
+    { SESSION_ID: 'a', SESSION_DATA: sess, EXPIRY_DATE: past },
+    { id: 'a', data: sess, expiresAt: null, expires: past },
+    { id: 'a', data: { cookie: { originalMaxAge: null, expires: past } } },
+  ])('an import revives no session that has expired or was deleted: %j', async (line) => {
+    expect(await importing(JSON.stringify(line))).toMatchObject({ code: 0, imported: 0, expired: 1 })
+  })
+
+  it('an import refuses an unknown field, unless the line has an expiry', async () => {
+    const line = { sid: 'a', sess, goodTill: past }
+    const problems = [expect.stringContaining('no expiresAt, and the unknown field "goodTill"')]
+    expect(await importing(JSON.stringify(line))).toMatchObject({ code: 1, imported: 0, problems })
+    expect(await importing(JSON.stringify({ ...line, expiresAt: null }))).toMatchObject({ code: 0, imported: 1 })
+  })
+
   it('an import skips sessions that already exist or have ended, so it can be run again', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const lines = ['a', 'b', 'c']

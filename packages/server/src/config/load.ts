@@ -5,8 +5,11 @@
  */
 import {
   type Duration,
+  defaultsOf,
+  formatSetting,
   type InputOf,
   isSojournError,
+  mayBeSecret,
   messageOf,
   nearestName,
   PROFILES,
@@ -17,13 +20,15 @@ import {
 import { readText } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { linkTlsFaults, optionFaults, tlsFaults, withinLifetime } from '@sojourn/replica/options'
+import { regionIn, tryOrUndefined } from '@sojourn/store'
 import type { KeyRing } from '@sojourn/store/keys'
+import { dataPathsIn } from '../data-paths.js'
 import { pathExists } from '../files.js'
 import { childNamesOf, SETTINGS, type Setting } from './catalogue.js'
 import { SERVER_OPTIONS, type ServerSettings } from './schema.js'
 import { type FormerLocation, readKeyRing, readLocation, readMovedFrom, readSecret, requireTokens } from './secrets.js'
 import { eventOptions, readArchiveUrl } from './sinks.js'
-import { fromEnvironment, fromFlags, fromYaml, type SettingsSource, type SourcedValue } from './sources.js'
+import { fromEnvironment, fromFlags, fromYaml, type SettingsSource, type SourcedValue, unquote } from './sources.js'
 
 /** The configuration of `sojourn serve`. */
 export interface Config {
@@ -99,10 +104,19 @@ const mergeAndValidate = (
   const { source, faults } = fromFile(file)
   const explicitValues = merge(source, fromEnvironment(env), fromFlags(flags))
   const values = merge(defaults, explicitValues)
+  keepCommentedRegion(values, env)
   faults.push(...needed.flatMap((setting) => validateSetting(setting, values)))
   if (file === undefined && !explicitValues.has('region')) faults.push(...unreadFileFaults())
   if (faults.length > 0) throwFaults(faults)
   return values
+}
+
+/** Earlier versions took a comment in an env file for a part of the region's name. Their directories keep that name. */
+const keepCommentedRegion = (values: Map<string, SourcedValue>, { SOJOURN_REGION = '' }: NodeJS.ProcessEnv): void => {
+  const [region, name] = [values.get('region'), unquote(SOJOURN_REGION)]
+  if (region?.from !== 'SOJOURN_REGION' || region.value === name) return
+  const data = `${values.get('data')?.value ?? defaultsOf(SERVER_OPTIONS).data}`
+  if (tryOrUndefined(() => regionIn(dataPathsIn(data).store)) === name) values.set('region', { ...region, value: name })
 }
 
 const settingAt = (path: string): Setting | undefined =>
@@ -271,8 +285,15 @@ const validateSetting = (setting: Setting, values: SettingsSource): string[] => 
   const invalidPath = findInvalidPath(setting, sourced.value)
   if (invalidPath === undefined) return []
   const part = invalidPath === path ? sourced.value : findElement(sourced.value, invalidPath.slice(path.length + 1))
-  return [`${invalidPath} (${sourced.from}) is ${setting.secret ? 'invalid' : formatValue(part)}; give ${allowed}`]
+  // A secret in Base64 ends in `=`, and so reads as an entry of a map.
+  const name = mayBeSecret(invalidPath.slice(path.length + 1)) ? path : invalidPath
+  return [`${name} (${sourced.from}) is ${setting.secret ? 'invalid' : formatPart(part)}; give ${allowed}`]
 }
+
+const MAX_SHOWN_ITEMS = 8
+
+const formatPart = (part: unknown): string =>
+  Array.isArray(part) ? `[${part.slice(0, MAX_SHOWN_ITEMS).map(formatSetting)}]` : formatSetting(part)
 
 /** Returns the path of an invalid value, such as `peers.us` within `peers`. Undefined if the value is valid. */
 const findInvalidPath = ({ option, path }: Setting, value: unknown): string | undefined => {
@@ -289,10 +310,6 @@ const findElement = (value: unknown, name: string): unknown => {
   const entries: [string, unknown][] = Object.entries(Object(value))
   return (entries.find(([key]) => key === name) ?? entries.find(([key]) => key.startsWith(name)))?.[1]
 }
-
-const MAX_SHOWN_CHARS = 200
-
-const formatValue = (value: unknown): string => (JSON.stringify(value) ?? String(value)).slice(0, MAX_SHOWN_CHARS)
 
 /** Applies the timeouts of a session profile where none are given explicitly. */
 const withProfile = (values: SettingsSource): SettingsSource => {

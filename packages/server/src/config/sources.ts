@@ -33,6 +33,13 @@ const VERBATIM_PATHS: readonly string[] = ['secret', 'acceptedSecret', 'subjectK
 const normalize = ({ path }: Setting, text: string): string =>
   VERBATIM_PATHS.includes(path) || (path === 'data' && pathExists(text)) ? text : unquote(text)
 
+/** Matches a value, which may be quoted, and the comment after it. */
+const COMMENTED = /^(\s*"[^"]*"|\s*'[^']*'|(?!\s*["']).*?)\s+#/
+
+/** Removes a comment, which `docker --env-file` and systemd keep. Not from secrets, or a directory that exists. */
+const withoutComment = ({ path, secret }: Setting, text: string): string =>
+  secret || (path === 'data' && pathExists(text)) ? text : (COMMENTED.exec(text)?.[1] ?? text)
+
 /** Matches `7402`, `-1`, and also `4.194304e+06`, which is how Helm writes large numbers. */
 const INTEGER = /^-?\d+(\.\d+)?(e\+?\d+)?$/i
 
@@ -71,7 +78,7 @@ export const fromEnvironment = (originalEnv: NodeJS.ProcessEnv): SettingsSource 
   const env = withCurrentNames(originalEnv)
   const source = new Map<string, SourcedValue>()
   for (const setting of SETTINGS) {
-    const text = normalize(setting, env[setting.env] ?? '')
+    const text = normalize(setting, withoutComment(setting, env[setting.env] ?? ''))
     if (text !== '') source.set(setting.path, { value: fromText(setting, text), from: setting.env })
   }
   return source
@@ -147,7 +154,8 @@ const parseYaml = (text: string, file: string): unknown => {
   try {
     // The library's check for duplicate keys is quadratic, and takes half a minute for 40,000 lines.
     const document = parseDocument(text, { prettyErrors: true, uniqueKeys: false })
-    fault = document.errors[0]?.message ?? duplicateKeyFault(document, text)
+    // The lines after the first quote the file, which may hold a secret.
+    fault = document.errors[0]?.message.replace(/:?\n.*/s, '') ?? duplicateKeyFault(document, text)
     root = document.toJS({ maxAliasCount: 16 })
     if (JSON.stringify(root).includes('\ufffd')) fault ??= 'some of its characters are not in UTF-8. Save it as UTF-8'
   } catch (cause) {
