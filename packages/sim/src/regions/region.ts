@@ -3,7 +3,7 @@
  * apps, it also serves clients.
  */
 import { isSojournError } from '@sojourn/core/internal'
-import { openReplica, type Replica } from '@sojourn/replica'
+import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import type { RegionListener } from '../clients/listener.js'
 import { type Machine, ReplicaProcess } from '../machine/process.js'
 import { Program, REOPEN_DELAY_MS } from '../machine/program.js'
@@ -46,6 +46,8 @@ export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
   readonly machine: Machine
   readonly #host: SimulatedRegionHost
   options: PlannedOptions
+  /** Replaces the usual secret at the next start. */
+  secrets: Pick<ReplicaOptions, 'secret' | 'acceptedSecret' | 'subjectKey'> = {}
   /** The client listener, once the replica is open. */
   listener: RegionListener | undefined
   /** The members that the running process was given. */
@@ -90,6 +92,7 @@ export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
       region: name,
       location: name,
       ...linkOptions(name, this.members),
+      ...this.secrets,
       ports,
     })
   }
