@@ -5,6 +5,7 @@
 import { clientPlanOf } from './clients/swarm.js'
 import { runDirectories } from './directories/world.js'
 import { runEvents } from './events/world.js'
+import { runLogouts } from './logins/logout-world.js'
 import { runLogins } from './logins/world.js'
 import { withMishap } from './moves/mishap-swarm.js'
 import { movePlanOf } from './moves/swarm.js'
@@ -34,7 +35,12 @@ export const PLANS: typeof BASIC_PLANS = {
 export type WorldKind = keyof typeof PLANS
 
 /** For each unplanned kind, the function that runs the world of a seed. */
-export const UNPLANNED_WORLDS = { logins: runLogins, events: runEvents, directories: runDirectories } as const
+export const UNPLANNED_WORLDS = {
+  logins: runLogins,
+  logouts: runLogouts,
+  events: runEvents,
+  directories: runDirectories,
+} as const
 
 export type UnplannedWorldKind = keyof typeof UNPLANNED_WORLDS
 

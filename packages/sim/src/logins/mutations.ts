@@ -1,10 +1,12 @@
 /**
  * Seeded bugs in logins, secrets and cutoffs (`endSubject`). Each is a deliberate edit of the compiled code, which the
- * simulated runs of logins/world.ts must detect (see bugs/mutations.ts).
+ * simulated runs of this folder must detect (see bugs/mutations.ts).
  */
 import { mutation, type SeededBug } from '../bugs/mutations.js'
 
 const loginBug = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'logins' })
+
+const logoutBug = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'logouts' })
 
 export const LOGIN_MUTATIONS: readonly SeededBug[] = [
   loginBug(
@@ -70,5 +72,45 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     'return liveSessions.sort(byLogin);',
     'return liveSessions;',
     40,
+  ),
+  logoutBug(
+    'link-with-any-subject-key',
+    'regions with different keys for subjects link',
+    'replica/dist/peering/handshake.js',
+    'subjectKeyFingerprint === peerFingerprint',
+    'true',
+    60,
+  ),
+  logoutBug(
+    'keep-the-stored-subject',
+    'a session stays under the user that it was stored with, or under none',
+    'middleware/dist/subject.js',
+    'stored === undefined || options.subject === undefined',
+    'true',
+    60,
+  ),
+  logoutBug(
+    'step-up-without-the-sid',
+    'a new session after a step-up lacks the `sid` of the previous one',
+    'middleware/dist/subject.js',
+    'earlier.sid ?? storedSidOf(previous)',
+    'undefined',
+    60,
+  ),
+  logoutBug(
+    'log-in-after-the-logout',
+    'a login ignores the time of its ID token',
+    'middleware/dist/subject.js',
+    'acr, amr, time }',
+    'acr, amr }',
+    60,
+  ),
+  logoutBug(
+    'unknown-sid-ends-all',
+    "a logout with an unknown `sid` ends the user's other provider sessions",
+    'replica/dist/subjects/subject-calls.js',
+    '[hash, spared]',
+    '[hash, except]',
+    60,
   ),
 ]

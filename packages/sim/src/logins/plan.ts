@@ -12,9 +12,10 @@ const MAX_LIFETIME_MS = 3_600_000
 
 const perRegion = <T>(value: T) => Object.fromEntries(REGIONS.map((name) => [name, value]))
 
-export const planOfLogins = (seed: number, random: Prng): Plan => {
+/** @param limits the values of `maxPerSubject` to choose from */
+export const planOfLogins = (seed: number, random: Prng, limits = [undefined, 2, 3]): Plan => {
   const ways = REGIONS.flatMap((from) => REGIONS.filter((to) => to !== from).map((to) => `${from}>${to}`))
-  const maxPerSubject = random.pick([undefined, 2, 3])
+  const maxPerSubject = random.pick(limits)
   const options = {
     purgeGrace: 60_000,
     session: { idleTimeout: IDLE_MS, maxLifetime: MAX_LIFETIME_MS, ...(maxPerSubject && { maxPerSubject }) },

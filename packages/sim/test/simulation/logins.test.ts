@@ -2,14 +2,14 @@
  * Runs the simulations in which users log in, rotate ids and end their sessions on other devices, while regions are cut
  * off and killed.
  */
-import { runLogins } from '@sojourn/sim'
+import { runLogins, runLogouts } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { worldSeeds } from '../../../../test/support/simulation/clean-world.js'
 
-const expectClean = async (seed: number): Promise<void> => {
-  const { violations, transcript } = await runLogins(seed)
+const expectClean = async (seed: number, run = runLogins, flag = 'logins'): Promise<void> => {
+  const { violations, transcript } = await run(seed)
   const broken = violations.slice(0, 3).map(({ rule, what }) => `[${rule}] ${what}`)
-  expect(broken, `npm run sim -- --logins --seed ${seed}\n${transcript.slice(-40).join('\n')}`).toEqual([])
+  expect(broken, `npm run sim -- --${flag} --seed ${seed}\n${transcript.slice(-40).join('\n')}`).toEqual([])
 }
 
 describe('simulated logins', () => {
@@ -17,6 +17,13 @@ describe('simulated logins', () => {
     '[SIM-7] [CRED-1] [CRED-2] [CUT-1] [CUT-2] [SUBJ-1] [SUBJ-2] logins and logouts break no rule under random faults, from seed $first',
     async ({ seeds }) => {
       for (const seed of seeds) await expectClean(seed)
+    },
+  )
+
+  it.each(worldSeeds(30))(
+    '[SIM-7] [CUT-3] [LOGOUT-3] logouts reach every login while keys, regions and claims change, from seed $first',
+    async ({ seeds }) => {
+      for (const seed of seeds) await expectClean(seed, runLogouts, 'logouts')
     },
   )
 
