@@ -269,7 +269,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
         await wait?.()
       })
     const { sessions, get, stopped, go } = await browsing(
-      (req, stop) => attempt(req, stop).catch(({ code }) => code === 'LOCK_LOST' && attempt(req)),
+      (req, stop) => attempt(req, stop).catch(({ code }) => (code === 'LOCK_LOST' ? attempt(req) : undefined)),
       { when: (req: AnyData) => isLocked && req.path === '/slow' },
     )
     const answer = get('/slow')

@@ -42,7 +42,7 @@ describe.runIf(EVERYTHING)('the current build and an earlier one (commit 9d9f78a
       let { id, data: base } = await client.create<AnyData>(anySession(random))
       for (let step = 0; step < 5; step++) {
         // The copy shares the lines of the cart that the handler leaves alone.
-        const next = structuredClone(base)
+        const next: AnyData = structuredClone(base)
         anyHandler(random).run(next)
         next.cart = next.cart.map(
           (line: object) => base.cart.find((old: object) => JSON.stringify(old) === JSON.stringify(line)) ?? line,

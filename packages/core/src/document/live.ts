@@ -94,7 +94,7 @@ export const isMap = (live: LiveOp): live is LiveMap => live.value instanceof Ma
 /** The key that holds a list's tag or, in the root, the data of a session that is stored as one value. */
 export const TAG_KEY = ''
 
-export const hasListTag = (registers: Registers): boolean => isListTag(registers.get(TAG_KEY)?.[0]?.value)
+const hasListTag = (registers: Registers): boolean => isListTag(registers.get(TAG_KEY)?.[0]?.value)
 
 export const isList = (live: LiveOp): boolean => isMap(live) && hasListTag(live.value.registers)
 

@@ -68,7 +68,7 @@ describe('unauthenticated callers', () => {
   ])
   say('versions that are none', 'LINK_VERSION', () => [encodeMessage({ ...greeting('b'), min: 2, max: 1 })])
   say('many capabilities', 'LINK_VERSION', () => [
-    encodeMessage({ ...greeting('b'), capabilities: Array(17).fill('x') }),
+    encodeMessage({ ...greeting('b'), capabilities: Array(65).fill('x') }),
   ])
   say('another protocol', 'LINK_VERSION', () => [encodeMessage({ ...greeting('b'), magic: LINK_MAGIC + 1 })])
   say('the region itself', 'LINK_REGION', () => [encodeMessage(greeting('a'))])

@@ -13,10 +13,18 @@ import {
   tokensIn,
 } from '@sojourn/core/edge'
 import type { DataEdit } from '@sojourn/core/internal'
-import type { WireReplaceOptions } from './shapes.js'
 
 /** The most pointers in `assigned` and `within`. Further objects count as edited in place, and have no identity. */
 export const MAX_ASSIGNED = 1_024
+
+/** The options that tell a server what the two copies do not show. */
+interface CopyOptions {
+  readonly assigned?: readonly string[] | undefined
+  readonly within?: readonly { readonly path: string; readonly object: string }[] | undefined
+  readonly lists?:
+    | { readonly tokens: readonly string[]; readonly origins: readonly { path: string; from: readonly number[] }[] }
+    | undefined
+}
 
 /** Converts an edit to this form. @param base the result of `partRead` */
 export const toTwoCopies = (base: object, edit: DataEdit) => {
@@ -33,10 +41,7 @@ export const toTwoCopies = (base: object, edit: DataEdit) => {
 }
 
 /** On the server: gives the objects and arrays of `base` their identities, and returns more options for the call. */
-export const fromTwoCopies = (
-  base: unknown,
-  { within = [], lists, assigned = [] }: Pick<WireReplaceOptions, 'within' | 'lists' | 'assigned'>,
-): object => {
+export const fromTwoCopies = (base: unknown, { within = [], lists, assigned = [] }: CopyOptions): object => {
   if (!isPlainObject(base)) return {}
   for (const { path, object } of within) identifyAt(base, path, object)
   if (lists === undefined) return {}

@@ -144,7 +144,7 @@ it('[REC-2] overlapping writes give the same data through every kind of client a
         for (let step = 0; step < 6; step++) {
           const written = await save(sessions, id, base, anyHandler(random), options)
           const stored = (await replica.get(id))!.data
-          expect([written.data, tokensOf(written.data)]).toEqual([stored, tokensOf(stored)])
+          expect([written.data, tokensOf(written.data as Data)]).toEqual([stored, tokensOf(stored)])
           states.push(stored)
           if (random.below(2) === 0) base = written.data
         }

@@ -27,7 +27,7 @@ const MAX_CHANGED_ITEMS = 8
 /** Thrown and caught in this file, if the edit or the document needs the general path. */
 const NOT_IN_PLACE = Symbol('not in place')
 
-const required = <T>(value: T | undefined | false): T => {
+const orGiveUp = <T>(value: T | undefined | false): T => {
   if (value === undefined || value === false) throw NOT_IN_PLACE
   return value
 }
@@ -51,7 +51,7 @@ class EncodedMap {
 
   constructor(preamble: Preamble, map: EncodedOp) {
     const { cursor } = preamble
-    required(map.type === SCALAR.map)
+    orGiveUp(map.type === SCALAR.map)
     this.id = { counter: map.counter, actor: map.actor }
     this.#map = map
     this.#preamble = preamble
@@ -73,14 +73,14 @@ class EncodedMap {
 
   /** Returns the only operation of a field. */
   opOf(key: string): EncodedOp {
-    required(required(this.find(key)) && this.#preamble.cursor.uint() === 1)
+    orGiveUp(orGiveUp(this.find(key)) && this.#preamble.cursor.uint() === 1)
     return readOp(this.#preamble)
   }
 
   /** Like {@link opOf}, but refuses a value that the map was created with, as the general path has to remember it. */
   opToOverwrite(key: string): EncodedOp & { readonly endAt: number } {
     const [op, { actor, counter, end }] = [this.opOf(key), this.#map]
-    required(isConversion(op) || op.actor !== actor || op.counter <= counter || op.counter > end)
+    orGiveUp(isConversion(op) || op.actor !== actor || op.counter <= counter || op.counter > end)
     this.#preamble.cursor.skipContent(op.type)
     return Object.assign(op, { endAt: this.#preamble.cursor.at })
   }
@@ -98,15 +98,15 @@ const readOp = ({ cursor, actors }: Preamble): EncodedOp => {
 const findList = (preamble: Preamble, { within }: ListEdit, path: readonly string[]): EncodedOp => {
   const { cursor, actors } = preamble
   const target = targetOf('set', path.at(-1)!, (map) => isOnPath(cursor.bytes, map, path))
-  required(path.every(isAscii) && walkTargets(cursor, [target]))
-  const [{ count, opsAt }, { map }] = [required(target.found), target.fields!]
-  required(!map || (map.hasNoRivals && (within?.({ counter: map.counter, actor: actors[map.actor]!.id }) ?? true)))
+  orGiveUp(path.every(isAscii) && walkTargets(cursor, [target]))
+  const [{ count, opsAt }, { map }] = [orGiveUp(target.found), target.fields!]
+  orGiveUp(!map || (map.hasNoRivals && (within?.({ counter: map.counter, actor: actors[map.actor]!.id }) ?? true)))
   cursor.at = opsAt
   const first = readOp(preamble)
   // A converted array keeps its operation, before that of its list.
   if (count > 1) cursor.skipContent(first.type)
   const list = count === 1 ? first : readOp(preamble)
-  return required((count === 1 || (count === 2 && isConversion(list) && !isConversion(first))) && list)
+  return orGiveUp((count === 1 || (count === 2 && isConversion(list) && !isConversion(first))) && list)
 }
 
 /** The edit of each item, with the value that is added or that replaces it. Refuses moves, and edits inside items. */
@@ -117,15 +117,15 @@ const itemsOf = ({ elements, path, isDeclared }: ListEdit, oldCount: number) => 
     const element = elements[index]!
     if (element.from === undefined) written.set(index, element.value)
     else {
-      for (required(element.from >= next); next++ < element.from; ) removed.push(next - 1)
+      for (orGiveUp(element.from >= next); next++ < element.from; ) removed.push(next - 1)
       const [edit, other] = element.edits
       if (edit === undefined) continue
       const isItem = edit.kind === 'set' && !edit.joins && !other && !isDeclared && edit.path === `${path}/${index}`
-      written.set(index, required(isItem && edit).value)
+      written.set(index, orGiveUp(isItem && edit).value)
     }
   }
   while (next < oldCount) removed.push(next++)
-  required(removed.length + written.size <= MAX_CHANGED_ITEMS)
+  orGiveUp(removed.length + written.size <= MAX_CHANGED_ITEMS)
   return { removed, written }
 }
 
@@ -201,7 +201,7 @@ export const spliceList = (
   try {
     const preamble = readPreamble(document)
     const actorIds = preamble.actors.map(({ id }) => id)
-    required(!hasMaxConversions(actorIds))
+    orGiveUp(!hasMaxConversions(actorIds))
     const items = itemsOf(edit, was.length)
     const listOp = findList(preamble, edit, path)
     const list = new EncodedMap(preamble, listOp)
@@ -211,7 +211,7 @@ export const spliceList = (
       timeAfter(preamble.cursor.latestTime),
     )
     const array = editItems(preamble, list, change, edit, items)
-    required(change.ops.length > 0 && change.nextId.counter <= MAX_COUNTER)
+    orGiveUp(change.ops.length > 0 && change.nextId.counter <= MAX_COUNTER)
     const patchesFor = (actorIndex: number) => {
       patch.uint(list.offsets.length - 1 + array.length - was.length)
       const count = { from: listOp.contentAt, to: list.offsets[0]!, start: 0, end: patch.length }
@@ -237,7 +237,7 @@ const editItems = (
   const array = elements.map(({ from }) => (was as Value[])[from!]!)
   const show = (index: number, live: LiveOp) => {
     array[index] = valueIn([new Map([[VALUE, [live]]])], VALUE)!
-    required(isShareable(array[index]))
+    orGiveUp(isShareable(array[index]))
   }
   const elementAt = (index: number) => new EncodedMap(preamble, list.opOf(ids[index]!))
   const contentOf = ({ contentAt }: EncodedOp) =>
@@ -259,13 +259,13 @@ const editItems = (
       if (from === undefined || !(added.includes(index - 1) || added.includes(index + 1)))
         return from === undefined ? undefined : ''
       const position = elementAt(index).opOf(POSITION)
-      return contentOf(required(position.type === SCALAR.text && position)).text(MAX_COUNTER)
+      return contentOf(orGiveUp(position.type === SCALAR.text && position)).text(MAX_COUNTER)
     })
     const positions = fillPositions(
       old,
       seedOf(newIds, () => tokenOf(change.nextId)),
     )
-    required(old.every((position, index) => position === undefined || position === positions[index]))
+    orGiveUp(old.every((position, index) => position === undefined || position === positions[index]))
     for (const [at, index] of added.entries()) {
       const key = newIds?.[at] ?? elementIdOf(tokenOf(change.nextId))
       const live = change.put(list.id, key, elementContent(positions[index]!, written.get(index)!)) as LiveMap
