@@ -17,6 +17,7 @@ export {
   type TaggedWithCaller,
 } from './api/calls.js'
 export type { LoginInfo, SessionSource } from './api/lazy-session.js'
+export { callOpener, closeShared, isShared, openShared } from './api/open-regions.js'
 export {
   type QuorumTally,
   type QuorumVerdict,
@@ -250,6 +251,7 @@ export {
   throwFirstFault,
 } from './options/options.js'
 export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule } from './options/sink-options.js'
+export { captureContext, detached, isLongLived, type RunInContext } from './ports/async-context.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './ports/event-sink.js'
 export { base64, isBytes, isDate, node, sha256Of } from './ports/platform.js'
 export { CONNECTION_FAULTS } from './ports/ports.js'

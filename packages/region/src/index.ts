@@ -1,5 +1,6 @@
 /** The entry point of `@sojourn/region`: `openRegion` for apps, and internal exports for the server and commands. */
 /// <reference types="node" preserve="true" />
+import { openShared } from '@sojourn/core/internal'
 import { reportUnsafeLinks } from '@sojourn/replica'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
@@ -15,7 +16,7 @@ import type { Region } from './region.js'
  * ENCRYPTION_KEY, UNAVAILABLE
  */
 export const openRegion = async (options: RegionOptions): Promise<Region> => {
-  const region = await hostRegion(options, {})
+  const region = await openShared('region', options, () => hostRegion(options, {}))
   reportUnsafeLinks(options)
   if (!options.tls && !options.ports?.processes) reportPublicCalls(region.member.address)
   return region

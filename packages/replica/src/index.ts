@@ -3,7 +3,7 @@
  * of other regions.
  */
 /// <reference types="node" preserve="true" />
-import { withTraces } from '@sojourn/core/internal'
+import { openShared, withTraces } from '@sojourn/core/internal'
 import type { ReplicaOptions, ShardRole } from './options.js'
 import { resolveOptions } from './options.js'
 import { Replica } from './replica.js'
@@ -18,9 +18,10 @@ import { reportUnsafeLinks } from './secrets.js'
  * @throws INVALID_OPTION, STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED, ENCRYPTION_KEY
  */
 export const openReplica = async (options: ReplicaOptions): Promise<Replica> => {
-  const replica = new Replica(await Runtime.open(resolveOptions(options)))
+  const open = async () => withTraces(new Replica(await Runtime.open(resolveOptions(options))))
+  const replica = await openShared('replica', options, open)
   reportUnsafeLinks(options)
-  return withTraces(replica)
+  return replica
 }
 
 /**

@@ -1,4 +1,5 @@
 /** The real clock and random source. Only this file may use them directly, so that a simulator can replace them. */
+import { detached } from './async-context.js'
 import { node } from './platform.js'
 import type { Clock, Random } from './ports.js'
 
@@ -9,6 +10,7 @@ const randomBytes =
   ((count: number) => crypto.getRandomValues(new Uint8Array(count)))
 const nextTick = node?.nextTick ?? queueMicrotask
 
+/** Its callbacks serve many requests, such as a batch of writes, so they run in the async context of none. */
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
@@ -22,7 +24,7 @@ export const systemClock: Clock = {
   },
   after(delayMs, callback) {
     // Node.js changes longer delays to 1 ms, and warns about negative ones.
-    const timer = setTimeout(callback, Math.max(0, Math.min(delayMs, 2 ** 31 - 1)))
+    const timer = detached(() => setTimeout(callback, Math.max(0, Math.min(delayMs, 2 ** 31 - 1))))
     timer.unref?.()
     return {
       cancel: () => clearTimeout(timer),
@@ -30,8 +32,8 @@ export const systemClock: Clock = {
       release: () => void timer.unref?.(),
     }
   },
-  soon: (callback) => void setImmediate(callback),
-  endOfTurn: (callback) => nextTick(callback),
+  soon: (callback) => void detached(() => setImmediate(callback)),
+  endOfTurn: (callback) => detached(() => nextTick(callback)),
 }
 
 /** Sleeps and keeps the process alive meanwhile, unlike the clock's timers. Meant for CLI commands. */

@@ -1,0 +1,114 @@
+/**
+ * The regions and replicas that adapters have opened in this process (ADR 74). Bundlers, hot reloads and tenants call
+ * the app's `sessions` function several times, and all of these calls get the same member of the region.
+ */
+import { isPlainObject } from '../document/value.js'
+import { SojournError } from '../errors/errors.js'
+import { warnOnce } from '../errors/warning.js'
+import { asyncHooks, detached, isLongLived } from '../ports/async-context.js'
+import { isBytes, node } from '../ports/platform.js'
+
+interface Closable {
+  close(): Promise<void>
+}
+
+interface PlaceOptions {
+  readonly region?: unknown
+  readonly location?: unknown
+  readonly ports?: { readonly storage?: unknown; readonly shared?: unknown } | undefined
+}
+
+/** The folders that the builds of Next.js, Nitro, Nuxt and SvelteKit delete. */
+const BUILD_OUTPUT = /[\\/](\.(?:next|output|nuxt|svelte-kit))[\\/]/
+
+/** Marks the calls of an app's `sessions` function, also after an `await` in it. */
+const adapterCall = isLongLived ? new asyncHooks!.AsyncLocalStorage<{ isRunning: boolean }>() : undefined
+let runningCalls = 0
+
+/** By kind, name and location. An entry leaves when its region closes, or fails to open. */
+const registered = new Map<string, { readonly settings: string; readonly opening: Promise<Closable> }>()
+const sharedRegions = new WeakSet<object>()
+let isStopped = false
+
+/** Calls the app's `sessions` function. Meanwhile, {@link openShared} returns the regions that are open already. */
+export const callOpener = async <T>(open: () => T | PromiseLike<T>): Promise<T> => {
+  const call = { isRunning: true }
+  runningCalls++
+  try {
+    return await (adapterCall ? adapterCall.run(call, open) : open())
+  } finally {
+    call.isRunning = false
+    // Before Node.js 24, an enabled storage slows down every promise of the process.
+    if (--runningCalls === 0) adapterCall?.disable()
+  }
+}
+
+/** Returns a directory's absolute path, or the addresses of a database. Undefined if no other call can mean the place. */
+const placeOf = ({ location, ports }: PlaceOptions): string | undefined => {
+  if (!location || location === ':memory:' || ports?.storage || ports?.shared) return undefined
+  const text = String(location)
+  if (text.includes('://')) return text
+  const directory = node!.getBuiltinModule('node:path').resolve(text)
+  const [, output] = BUILD_OUTPUT.exec(directory) ?? []
+  if (output)
+    warnOnce(
+      'SOJOURN_BUILD_OUTPUT',
+      `the sessions are in ${directory}, so the next build deletes them with ${output}. Give an absolute \`location\` outside of it`,
+    )
+  return directory
+}
+
+/** The options as a text. It omits functions and instances, which differ between the copies of a module. */
+const settingsOf = (options: object): string =>
+  JSON.stringify({ ...options, location: undefined, ports: undefined }, (_, value: unknown) => {
+    if (typeof value === 'bigint') return String(value)
+    return typeof value !== 'object' || Array.isArray(value) || isPlainObject(value) || isBytes(value) ? value : null
+  })
+
+/**
+ * Opens a region or a replica, outside the caller's async context. Within {@link callOpener}, it returns the one that
+ * is open with the same options.
+ * @throws REPLICA_CLOSED after {@link closeShared}
+ */
+export const openShared = <T extends Closable>(kind: string, options: PlaceOptions, open: () => Promise<T>) => {
+  const place = placeOf(options ?? {})
+  if (place === undefined || !adapterCall?.getStore()?.isRunning) return detached(open)
+  if (isStopped) throw new SojournError('REPLICA_CLOSED', 'the process is stopping, and opens no more sessions')
+  const [name, settings] = [JSON.stringify([kind, options.region, place]), settingsOf(options)]
+  const first = registered.get(name)
+  const key = first && first.settings !== settings ? name + settings : name
+  if (key !== name)
+    warnOnce(
+      'SOJOURN_OPENED_TWICE',
+      `the region ${JSON.stringify(options.region)} is open with other options, so this process joins it again. If you have edited them, restart the app`,
+    )
+  if (!registered.has(key)) registered.set(key, { settings, opening: register(key, detached(open)) })
+  return registered.get(key)!.opening as Promise<T>
+}
+
+const register = async (key: string, opening: Promise<Closable>): Promise<Closable> => {
+  const opened = await opening.catch((error: unknown) => {
+    registered.delete(key)
+    throw error
+  })
+  const { close } = opened
+  sharedRegions.add(opened)
+  return Object.defineProperty(opened, 'close', {
+    configurable: true,
+    writable: true,
+    value() {
+      if (sharedRegions.delete(opened)) registered.delete(key)
+      return close.call(opened)
+    },
+  })
+}
+
+/** Returns true for an open region or replica that an app's `sessions` function has opened. */
+export const isShared = (sessions: object): boolean => sharedRegions.has(sessions)
+
+/** Closes all of them, when the process stops. */
+export const closeShared = async (): Promise<void> => {
+  isStopped = true
+  const opened = await Promise.allSettled([...registered.values()].map(({ opening }) => opening))
+  await Promise.all(opened.map((result) => result.status === 'fulfilled' && result.value.close()))
+}
