@@ -141,6 +141,11 @@ export class RequestSession implements SessionOwner, SaverContext {
     return this.#storedSession?.id
   }
 
+  /** True if the session differs from the data that was last read or saved. */
+  get hasChanges(): boolean {
+    return !hasSameData(this.#session, this.#saver.base.data)
+  }
+
   get handle() {
     return this.#storedSession?.handle
   }
