@@ -1,4 +1,12 @@
 /** Parses Cookie headers and formats Set-Cookie headers (RFC 6265), for the session cookie. */
+import { warnOnce } from '@sojourn/core/internal'
+
+/** Reports that a request's session cookie was not read. */
+export const warnIgnored = (limit: 'maxHeaderBytes' | 'maxSameName'): void =>
+  warnOnce(
+    `SOJOURN_COOKIE_IGNORED: ${limit}`,
+    `a request was treated as logged out, because its Cookie header exceeds limits.${limit} of the session cookie`,
+  )
 
 /** Returns the raw values of all cookies with this name, in order, or undefined if they exceed `maxSameName`. */
 export const findCookieValues = (header: string, name: string, maxSameName: number): string[] | undefined => {
@@ -8,7 +16,7 @@ export const findCookieValues = (header: string, name: string, maxSameName: numb
     const end = semicolon < 0 ? header.length : semicolon
     const equals = header.indexOf('=', start)
     if (equals >= 0 && equals < end && header.slice(start, equals).trim() === name) {
-      if (values.length === maxSameName) return undefined
+      if (values.length === maxSameName) return void warnIgnored('maxSameName')
       values.push(header.slice(equals + 1, end).trim())
     }
     start = end + 1

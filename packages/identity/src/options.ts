@@ -130,7 +130,10 @@ export const COOKIE_OPTIONS = {
   ),
   clock: STORE_CLOCK,
   limits: group({
-    maxHeaderBytes: limit(16_384, 'Bytes of a Cookie header. A longer one is ignored'),
+    maxHeaderBytes: limit(
+      16_384,
+      "Bytes of a Cookie header from the first to the last of the session's cookies. With more, they are ignored",
+    ),
     maxSameName: limit(4, 'Cookies of this name in one header. A header with more is ignored'),
     maxRemembered: limit(8_192, 'Cookie headers whose signature is not checked again'),
   }),

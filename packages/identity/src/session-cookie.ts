@@ -25,7 +25,13 @@ import {
   warnInsecure,
   withoutPrefix,
 } from './cookie-checks.js'
-import { type CookieAttributes, cookiesContaining, findCookieValues, formatSetCookie } from './cookie-header.js'
+import {
+  type CookieAttributes,
+  cookiesContaining,
+  findCookieValues,
+  formatSetCookie,
+  warnIgnored,
+} from './cookie-header.js'
 import { type CookieValue, decodeCookieValue, encodeCookieValue, type IssuedValue } from './cookie-value.js'
 import type { SecretKeys } from './hmac.js'
 import { LruCache } from './lru-cache.js'
@@ -233,11 +239,15 @@ const createValueReader = (name: string, keys: SecretKeys | undefined, limits: C
   const cache = new LruCache<readonly CookieValue[]>(limits.maxRemembered)
   return (source: CookieSource): readonly CookieValue[] => {
     const sourceText = cookieTextOf(source)
-    if (sourceText === undefined || sourceText.length > limits.maxHeaderBytes) return []
+    if (sourceText === undefined) return []
     // A string may be a whole Cookie header or just this cookie's value. Only headers of a request object are cached.
     const isFromRequest = sourceText !== source
     // Leave other cookies out of the cache key. Those of analytics, for example, are long and change often.
     const relevantText = isFromRequest ? cookiesContaining(sourceText, name) : sourceText
+    if (relevantText.length > limits.maxHeaderBytes) {
+      warnIgnored('maxHeaderBytes')
+      return []
+    }
     const cached = relevantText === '' ? [] : isFromRequest ? cache.get(relevantText) : undefined
     if (cached !== undefined) return cached
     // Copy the text, because a cached slice would keep the whole header in memory.
