@@ -1,7 +1,7 @@
 /** Sojourn's own session middleware for Express, Connect and plain Node.js servers. It needs no express-session. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { refuseOption, rejectOnThrow } from '@sojourn/core/internal'
+import { type AnyData, refuseOption, rejectOnThrow } from '@sojourn/core/internal'
 import { holdResponse, type MiddlewareOptions, type RequestSession, SessionMiddleware } from '@sojourn/middleware'
 import { useDictionaryMode } from './dictionary-mode.js'
 import { isHandshake, isSocket } from './handshake.js'
@@ -21,13 +21,13 @@ interface SessionRequest extends IncomingMessage {
  * @example app.use(session({ sessions: await openRegion({ region: 'eu', location: './data/eu' }) }))
  * @throws INVALID_OPTION
  */
-export const session = (options: MiddlewareOptions) => {
+export const session = <T extends object = AnyData>(options: MiddlewareOptions<NoInfer<T>>) => {
   const middleware = new SessionMiddleware(options, ExpressSession)
   const { counters, atomic, merge, subject, auth, clock, adoptFrom } = options
   const adoptionOptions = { adoptFrom: adoptFrom?.from, adoptTimeout: adoptFrom?.timeoutMs }
   // Becomes `request.sessionStore`, for apps that read or end other sessions by their ids.
   const sessionStore = new SojournStore({
-    sessions: middleware.sessions,
+    sessions: middleware.source.get,
     counters,
     atomic,
     merge,
@@ -36,7 +36,7 @@ export const session = (options: MiddlewareOptions) => {
     clock,
     ...adoptionOptions,
   })
-  return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
+  return middleware.source.handOut((request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const sessionRequest: SessionRequest = request
     useDictionaryMode(request)
     if (!middleware.tagOnce(request)) {
@@ -61,5 +61,5 @@ export const session = (options: MiddlewareOptions) => {
     const opened = rejectOnThrow(() => middleware.open(request, setSession, undefined, isSocket(request, response)))
     if (types.isPromise(opened)) opened.then(onOpened, next)
     else onOpened(opened)
-  }
+  })
 }

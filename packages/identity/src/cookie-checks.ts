@@ -2,6 +2,7 @@
 import { refuseOption, reportUnsafe, warnOnce } from '@sojourn/core/internal'
 
 const PREFIX = /^__(?:Host|Secure)-/
+const RENAMING = 'A new name logs all users out'
 
 interface CookieSettings {
   readonly name: string
@@ -23,13 +24,14 @@ export const checkAttributeCombination = (
   if (domain !== undefined && isHostOnly)
     refuseOption(
       'domain',
-      `a __Host- cookie has no domain; leave it out, or name the cookie __Secure-${withoutPrefix(name)}`,
+      `a __Host- cookie has no domain; leave it out, or name the cookie __Secure-${withoutPrefix(name)}. ${RENAMING}`,
     )
   if (path !== '/' && isHostOnly)
     refuseOption(
       'path',
-      `a __Host- cookie has the path /; leave it out, or name the cookie __Secure-${withoutPrefix(name)}`,
+      `a __Host- cookie has the path /; leave it out, or name the cookie __Secure-${withoutPrefix(name)}. ${RENAMING}`,
     )
+  if (domain !== undefined && url !== undefined) warnIfOutside(domain.toLowerCase(), new URL(url).hostname)
   if (sameSite === 'none' && isLocalhost)
     refuseOption(
       'sameSite',
@@ -46,6 +48,15 @@ export const checkAttributeCombination = (
     return
   }
   refuseOption('insecureLocalhost', 'it contradicts url; leave one of them out. It is for http://localhost only')
+}
+
+/** Only warns, because the pages at `url` may call an API in the cookie's domain. */
+const warnIfOutside = (domain: string, host: string): void => {
+  if (host !== domain && !host.endsWith(`.${domain}`))
+    warnOnce(
+      'SOJOURN_COOKIE_DOMAIN',
+      `browsers discard a session cookie for the domain ${domain} that comes from ${host}, so nobody can log in there. Leave the cookie's domain out, or correct its url`,
+    )
 }
 
 /** Removes `__Host-` or `__Secure-` from a cookie's name. */
@@ -71,7 +82,7 @@ export const reportUnsafeCookie = (cookie: Record<'isLocal' | 'isSigned' | 'acce
     )
   if (!cookie.isSigned)
     reportUnsafe(
-      'The session cookie is not signed, so an id from a log opens its session. Set cookie: { keys: sessions.cookieKeys }, which needs a secret of 32 characters in openRegion({ secret }), or give other keys. To keep users logged in, use cookie: { keys, acceptUnsigned: true } for one idle timeout',
+      'The session cookie is not signed, so an id from a log opens its session. Set signed: true or cookie: { keys: sessions.cookieKeys }, which need a secret of 32 characters in openRegion({ secret }), or give other keys. To keep users logged in, use cookie: { keys, acceptUnsigned: true } for one idle timeout',
     )
   else if (cookie.acceptUnsigned)
     reportUnsafe(

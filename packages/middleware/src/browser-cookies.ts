@@ -6,7 +6,7 @@
  * would log the user out. So its anonymous session goes into the spare cookie, which is read only if the main one names
  * no live session (ADR 36).
  */
-import type { Session } from '@sojourn/core/internal'
+import type { Session, SessionApi } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
 import type { MiddlewareSettings } from './options.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
@@ -41,10 +41,13 @@ export interface SessionUse {
 export interface SentCookies {
   readonly request: IncomingRequest
   readonly values: readonly CookieValue[]
+  /** Set if cookies are not renewed, but last for the maximum lifetime of this store's sessions. */
+  readonly lastingIn?: { readonly store: SessionApi | undefined } | undefined
 }
 
 export class BrowserCookies {
   readonly #settings: MiddlewareSettings
+  readonly #lastingIn: SentCookies['lastingIn']
   /** Set for a request without session cookies, until it is clear whether the browser withheld any. */
   #cookielessRequest: IncomingRequest | undefined
   #hasMainCookie: boolean
@@ -59,9 +62,10 @@ export class BrowserCookies {
   #lastWritePosition: string | undefined
 
   /** @param found the request's session, even if it was found through the cookie of a previous store */
-  constructor(settings: MiddlewareSettings, { request, values }: SentCookies, found: Session | undefined) {
+  constructor(settings: MiddlewareSettings, { request, values, lastingIn }: SentCookies, found: Session | undefined) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
+    this.#lastingIn = lastingIn
     this.#cookielessRequest = found || values.length > 0 ? undefined : request
     // `values` lists the main cookies first, and the spare ones last.
     this.#hasMainCookie = values.length > 0 && !values[0]!.isSpare
@@ -79,9 +83,14 @@ export class BrowserCookies {
 
   /** Returns the cookie for a session that is not saved yet. The next response corrects its estimated lifetime. */
   issueBeforeSave(id: string, lifetimeMs: number | undefined, use: SessionUse): readonly string[] {
-    const livesForMs = lifetimeMs || MAX_COOKIE_MS
     this.forceResend()
-    return this.issue({ id, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt: 0 }, use)
+    return this.issue(this.#withLifetime({ id }, lifetimeMs), use)
+  }
+
+  /** A cookie whose expiry is not its session's has 0 as its time of issue. */
+  #withLifetime({ id, written }: Pick<CookieFields, 'id' | 'written'>, lifetimeMs: number | undefined): CookieFields {
+    const livesForMs = Math.min(lifetimeMs || MAX_COOKIE_MS, MAX_COOKIE_MS)
+    return { id, written, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt: 0 }
   }
 
   get #isRenewalOverdue(): boolean {
@@ -92,9 +101,10 @@ export class BrowserCookies {
   /** Returns true if the browser lacks this session's cookie, would expire it too early, or has a stale spare one. */
   needsUpdate({ id, expiresAt, lastUsedAt }: CookieFields): boolean {
     const lastSent = this.#lastSent
-    return (
-      id !== lastSent?.id || expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt || this.#hasStaleSpare
-    )
+    if (id !== lastSent?.id || this.#hasStaleSpare) return true
+    // A cookie that expires with its session, as from another framework, is replaced once.
+    if (this.#lastingIn) return this.#renewedAt !== 0
+    return expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt
   }
 
   /** Forces the next {@link issue} to return the cookie. */
@@ -117,7 +127,10 @@ export class BrowserCookies {
   }
 
   /** Returns the headers that set this session's cookie, or none if the browser's cookie is already current. */
-  issue(session: CookieFields, { isLogin, hasWritten }: SessionUse): readonly string[] {
+  issue(stored: CookieFields, { isLogin, hasWritten }: SessionUse): readonly string[] {
+    const session = this.#lastingIn
+      ? this.#withLifetime(stored, this.#lastingIn.store?.lifetimes().maxLifetimeMs)
+      : stored
     const { cookie, follow } = this.#settings
     const writePosition = follow ? session.written : undefined
     // If neither the id nor the write position has changed, the cookie is at most a renewal.

@@ -2,7 +2,14 @@
  * Creates the AbortSignal behind `endSignal`, which aborts when a request's session ends (ADR 66). A signal is tied to
  * the request's socket, so it is garbage collected with it, and its session is then no longer watched.
  */
-import { type Clock, type MaybePromise, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'
+import {
+  type Clock,
+  captureContext,
+  type MaybePromise,
+  refuseOption,
+  type SessionKey,
+  SojournError,
+} from '@sojourn/core/internal'
 import { EndWatch } from './end-watch.js'
 import type { ResilientSessions } from './sessions.js'
 
@@ -19,11 +26,17 @@ class EndController extends AbortController {
   readonly handle: SessionKey
   /** The previous controller of the same socket or request. They form a linked list, with one entry per session. */
   readonly previous: EndController | undefined
+  readonly #runInRequest = captureContext()
 
   constructor(handle: SessionKey, previous: EndController | undefined) {
     super()
     this.handle = handle
     this.previous = previous
+  }
+
+  /** Runs the listeners in the async context of the request that asked for the signal. */
+  override abort(reason?: unknown): void {
+    this.#runInRequest(() => super.abort(reason))
   }
 }
 

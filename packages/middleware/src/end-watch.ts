@@ -4,6 +4,7 @@
  */
 import {
   type Clock,
+  detached,
   isSojournError,
   type MaybePromise,
   type RecentEnds,
@@ -48,7 +49,7 @@ export class EndWatch {
     this.#controllers.set(handle, (this.#controllers.get(handle) ?? []).concat(new WeakRef(controller)))
     this.#finalizer.register(controller, handle)
     this.#unchecked.add(handle)
-    if (!this.#isRunning) void this.#pollLoop()
+    if (!this.#isRunning) void detached(() => this.#pollLoop())
   }
 
   /** Returns the signal that all callers without a socket share. It is kept until the session ends. */

@@ -8,6 +8,7 @@
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { type MaybePromise, rejectOnThrow, systemClock } from '@sojourn/core/internal'
+import { abortResponse, saveAfterAbort } from './late-saves.js'
 import { withStatus } from './middleware.js'
 import { makePrivate, type ResponseHeaders, shouldSkipCookies } from './shared-caches.js'
 
@@ -188,10 +189,19 @@ class ResponseHold {
   #release(state: State, cookies: readonly string[], name: QueuedCall[0], args: unknown[]): unknown {
     this.#state = state
     const response = this.#response
+    if (state === STREAMING && name !== 'end') this.#saveIfAborted()
     if (cookies.length === 0 || response.headersSent) return this.intercept(name, args)
     const remainingArgs = name === 'writeHead' ? applyWriteHeadHeaders(response, args) : args
     addCookies(response, cookies)
     return this.intercept(name, remainingArgs)
+  }
+
+  /** A stream that fails, or whose client leaves, may never call `end`. */
+  #saveIfAborted(): void {
+    const save = () => this.#state === STREAMING && this.#save(true)
+    const onClose = () => this.#state === STREAMING && void saveAfterAbort(save, this.#options.report)
+    if (this.#response.destroyed) onClose()
+    else this.#response.on('close', onClose)
   }
 
   /** Waits for the save, and then replays the queued calls. */
@@ -235,7 +245,7 @@ class ResponseHold {
       this.#options.failed(withStatus(error))
     } finally {
       // Once the headers are sent, aborting the body is the only way to signal the failure.
-      if (headersSent) response.destroy()
+      if (headersSent) abortResponse(response, error)
       state.isAppWriting = calls.every(([name]) => name !== 'end')
       for (const [name, args] of calls) this.#discardCall(name, args)
     }
@@ -286,7 +296,7 @@ export const holdResponse = (
   return () => hold.saveEarly()
 }
 
-const headersOf = (response: ServerResponse): ResponseHeaders => ({
+export const headersOf = (response: ServerResponse): ResponseHeaders => ({
   get: (name) => response.getHeader(name)?.toString() ?? null,
   set: (name, value) => response.setHeader(name, value),
   delete: (name) => response.removeHeader(name),
@@ -305,7 +315,7 @@ export const addCookies = (response: ServerResponse, cookies: readonly string[])
 
 /** Responds with the status of a failed save, where no framework handles errors. */
 export const answerFailure = (response: ServerResponse, error: unknown): void => {
-  if (response.headersSent) response.destroy()
+  if (response.headersSent) abortResponse(response, error)
   else response.writeHead((error as { status?: number }).status ?? 500, { 'content-length': 0 }).end()
 }
 

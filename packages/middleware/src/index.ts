@@ -11,15 +11,24 @@ export {
   type SessionMethods,
   type SessionOwner,
 } from './app-session.js'
+export { isRenewal } from './browser-cookies.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
 export type { DeviceTexts } from './devices/page.js'
 export { signalOf, type Watchable } from './end-signal.js'
 export { formerSessions } from './former-sessions.js'
-export { addCookies, answerFailure, holdResponse } from './held-response.js'
+export { addCookies, answerFailure, headersOf, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
+export { savingAtEnd } from './late-saves.js'
 export { type Lockable, runLocked, sessionEnded, writesAllFields } from './lockable.js'
 export { isUpgrade, SessionMiddleware, withStatus } from './middleware.js'
-export { openOnce, SESSIONS_RULE, type SessionsOption } from './opening.js'
+export {
+  isBuilding,
+  openOnce,
+  SESSIONS_RULE,
+  type SessionsAccess,
+  type SessionsOption,
+  SessionsSource,
+} from './opening.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {
   DATA_OPTIONS,
@@ -37,9 +46,10 @@ export { checkPeer } from './peers.js'
 export { plainFields, toPlain } from './plain.js'
 export { isAborted, RequestLock, RequestLock as Turn } from './request-lock.js'
 export type { RequestSession, RequestSession as Visit } from './request-session.js'
-export { refusal, respond, savingAtEnd } from './response.js'
+export { refusal, respond, withCookies } from './response.js'
 export type { ResilientSessions as Sessions } from './sessions.js'
 export { getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
+export { makePrivate, shouldSkipCookies } from './shared-caches.js'
 export {
   NO_DATA,
   overwritesAChange,

@@ -3,11 +3,20 @@
  * own keys, and may set a key again after deleting it, which a session id does not allow (see `value-sessions.ts`).
  */
 import { type Data, isPlainObject, isSojournError, SojournError } from '@sojourn/core/internal'
-import { openOnce } from './opening.js'
+import { SessionsSource } from './opening.js'
 import { type KeyValueOptions, readKeyValueOptions } from './options.js'
-import { currentTime, type ValueSession, type ValueSessionData, ValueSessions } from './value-sessions.js'
+import type { ResilientSessions } from './sessions.js'
+import {
+  currentTime,
+  ignoreNotFound,
+  lifetimeFor,
+  type ValueSession,
+  type ValueSessionData,
+  ValueSessions,
+} from './value-sessions.js'
 
 const MAX_LISTED_KEYS = 10_000
+const MAX_COUNTER_RESTARTS = 32
 
 /** A map of numbers that a key can hold instead of a value, such as the expiry time of each of a user's logins. */
 export type Entries = ReadonlyMap<string, number>
@@ -23,19 +32,25 @@ const encodeValue = (text: string): ValueSessionData => {
 const decodeValue = ({ data }: ValueSession): string | null =>
   data.fields ? JSON.stringify(data.fields) : (data.text ?? null)
 
+/** Creates the session of a counter, unless its id has been used. @param ttl in seconds */
+const createCounter = (sessions: ResilientSessions, id: string, ttl: number): Promise<unknown> =>
+  sessions.create({}, { id, idleTimeout: lifetimeFor(sessions, ttl) }).catch((error: unknown) => {
+    if (!isSojournError(error, 'SESSION_EXISTS')) throw error
+  })
+
 /**
  * Stores each key's value in a session. Concurrent writers that find no value each create such a session. The newest
  * one holds the value, and each write ends the others, so that an older value never reappears.
  */
 export class KeyValues {
   readonly #settings
-  readonly #openSessions
+  readonly source: SessionsSource
 
   /** @param base the default prefix of all keys @throws INVALID_OPTION */
   constructor(options: KeyValueOptions, base: string) {
     const settings = readKeyValueOptions(options)
     this.#settings = { ...settings, base: settings.base ?? base }
-    this.#openSessions = openOnce(this.#settings.sessions)
+    this.source = SessionsSource.of(this.#settings.sessions)
   }
 
   #subjectOf(key: string): string {
@@ -43,7 +58,7 @@ export class KeyValues {
   }
 
   async #sessionsOf(key: string): Promise<ValueSessions> {
-    return new ValueSessions(await this.#openSessions(), this.#subjectOf(key))
+    return new ValueSessions(await this.source.get(), this.#subjectOf(key))
   }
 
   async get(key: string): Promise<string | null> {
@@ -129,20 +144,18 @@ export class KeyValues {
    * @param ttl the length of the window, in seconds
    */
   async increment(key: string, ttl: number): Promise<number> {
-    const sessions = await this.#openSessions()
-    const now = currentTime(sessions)
-    const id = `${this.#subjectOf(key)}:${Math.floor(now / (ttl * 1_000))}`
-    const incrementCount = async () =>
-      (await sessions.increment<{ count: number }>(id, '/count', 1, { touch: false })).data.count
-    try {
-      return await incrementCount()
-    } catch (error) {
-      if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
+    const sessions = await this.source.get()
+    const window = `${this.#subjectOf(key)}:${Math.floor(currentTime(sessions) / (ttl * 1_000))}`
+    const incrementCount = (id: string) =>
+      sessions.increment<{ count: number }>(id, '/count', 1, { touch: false }).catch(ignoreNotFound)
+    // An ended id cannot be used again, so after `endAll` the window starts over under the next one.
+    for (let restarts = 0; restarts <= MAX_COUNTER_RESTARTS; restarts++) {
+      const id = restarts === 0 ? window : `${window}#${restarts}`
+      const counter =
+        (await incrementCount(id)) ?? (await createCounter(sessions, id, ttl).then(() => incrementCount(id)))
+      if (counter) return counter.data.count
     }
-    await sessions.create({}, { id, idleTimeout: ttl * 1_000 }).catch((error: unknown) => {
-      if (!isSojournError(error, 'SESSION_EXISTS')) throw error
-    })
-    return incrementCount()
+    throw new SojournError('OVERLOADED', `a counter was ended over ${MAX_COUNTER_RESTARTS} times within its ttl`)
   }
 
   /** Lists keys by prefix. @throws INVALID_OPTION if key names are not stored, OVERLOADED if there are over 10,000 */
@@ -150,7 +163,7 @@ export class KeyValues {
     if (!this.#settings.listed)
       throw new SojournError('INVALID_OPTION', 'listed: names of keys are not stored; set it to list them')
     const keys = new Set<string>()
-    for await (const { data } of (await this.#openSessions()).sessions()) {
+    for await (const { data } of (await this.source.get()).sessions()) {
       const { key } = data as ValueSessionData
       if (key?.startsWith(this.#subjectOf(base))) keys.add(key.slice(this.#subjectOf('').length))
       if (keys.size > MAX_LISTED_KEYS)

@@ -18,9 +18,9 @@ import {
   type Session,
   SojournError,
 } from '@sojourn/core/internal'
-import type { CookieValue } from '@sojourn/identity'
+import { type CookieValue, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { BaseSession, type SessionClass, withOverridableMembers } from './app-session.js'
-import { openOnce } from './opening.js'
+import { SessionsSource } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from './options.js'
 import { type IncomingRequest, rejectCrossSiteWrite } from './other-sites.js'
 import { plainFields } from './plain.js'
@@ -37,22 +37,51 @@ const COOKIE_NAME = Symbol.for('sojourn.cookie')
 const isOutage = (error: unknown): boolean =>
   isSojournError(error) && ['UNAVAILABLE', 'TIMEOUT', 'CONNECTION_LOST'].includes(error.code)
 
+/** Stands for a cookie that cannot be verified, because the region with its keys does not open. */
+const UNVERIFIED: readonly CookieValue[] = [{ id: '' }]
+
 export class SessionMiddleware {
   readonly #settings: MiddlewareSettings
+  readonly source: SessionsSource
   /** Returns the session store (a region or a client), which is opened on first use. */
   readonly sessions: () => MaybePromise<ResilientSessions>
   readonly #Session: SessionClass
+  /** With the option `signed`: the options of the cookie, until the open region has provided its keys. */
+  #keylessCookie: SessionCookieOptions | undefined
+  readonly #hasLastingCookies: boolean
 
   /**
    * @param Session the class of session objects, with any extra members that the framework's users expect
+   * @param hasLastingCookies true if the adapter cannot see a response leave, and so cannot safely renew a cookie
    * @throws INVALID_OPTION
    */
-  constructor(options: MiddlewareOptions, Session: SessionClass = BaseSession) {
+  constructor(options: MiddlewareOptions, Session: SessionClass = BaseSession, { hasLastingCookies = false } = {}) {
     this.#settings = checkOptions(options)
-    this.sessions = openOnce(this.#settings.sessions)
+    this.#hasLastingCookies = hasLastingCookies
+    this.source = SessionsSource.of(this.#settings.sessions)
+    this.sessions = this.source.get
+    if (this.#settings.signed) {
+      this.#keylessCookie = { ...(options.cookie as SessionCookieOptions) }
+      this.sessions = () => andThen(this.source.get(), this.#takeKeys)
+      if (this.source.store) this.#takeKeys(this.source.store)
+    }
     this.#Session = withOverridableMembers(Session, this.#settings.fields)
     // With an open store, the app's setup is complete, so print the collected warnings about unsafe settings.
     if (typeof options.sessions !== 'function' && !isThenable(options.sessions)) printUnsafe()
+  }
+
+  /** @throws INVALID_OPTION if the store has no keys */
+  readonly #takeKeys = (sessions: ResilientSessions): ResilientSessions => {
+    if (this.#keylessCookie === undefined) return sessions
+    const { cookieKeys: keys } = sessions as { readonly cookieKeys?: Uint8Array[] }
+    if (keys === undefined)
+      refuseOption(
+        'signed',
+        'needs a region with a `secret` of 32 characters or more. With a client, give cookie: { keys } instead',
+      )
+    this.#settings.cookie = sessionCookie({ ...this.#keylessCookie, keys })
+    this.#keylessCookie = undefined
+    return sessions
   }
 
   get cookieName(): string {
@@ -81,7 +110,8 @@ export class SessionMiddleware {
   }
 
   /**
-   * Reads the session that the request's cookie names. Without a cookie, nothing is read.
+   * Reads the session that the request's cookie names. Without a cookie, nothing is read, and the store opens in
+   * the background.
    * @param expose attaches the session object to the request, and later its replacement after `destroy`
    * @param send receives the cookies after `save` and `destroy`, for frameworks that have no hook before the response
    * @param isExempt true for a request that takes no lock, because it stays open or runs within another one
@@ -94,7 +124,8 @@ export class SessionMiddleware {
     isExempt = false,
   ): MaybePromise<RequestSession> {
     const settings = this.#settings
-    const cookieValues = settings.cookie.readAll(request)
+    const lacksKeys = this.#keylessCookie && headerOf(request.headers, 'cookie', '; ')?.includes(this.cookieName)
+    let cookieValues = lacksKeys ? UNVERIFIED : settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
     const createRequestSession = (state: RequestSessionState, lock?: RequestLock) =>
       new RequestSession({
@@ -107,10 +138,19 @@ export class SessionMiddleware {
         expose,
         send,
         lock,
+        lastingIn: this.#hasLastingCookies ? this.source : undefined,
       })
-    if (cookieValues.length === 0 && formerId === undefined) return createRequestSession(VISITOR)
+    if (cookieValues.length === 0 && formerId === undefined) {
+      // Nitro's build marks its requests with this header.
+      if (!this.source.store && !headerOf(request.headers, 'x-nitro-prerender')) this.source.start()
+      return createRequestSession(VISITOR)
+    }
+    const findWithKeys = () => {
+      cookieValues = settings.cookie.readAll(request)
+      return this.#findFirstLive(cookieValues)
+    }
     const findSession = () =>
-      andThen(this.#findFirstLive(cookieValues), (session) =>
+      andThen(lacksKeys ? andThen(this.sessions(), findWithKeys) : this.#findFirstLive(cookieValues), (session) =>
         session || formerId === undefined ? session : andThen(this.#adopt(formerId), this.#bound),
       )
     const onReadError = (error: unknown, isStoreDown: boolean) => {

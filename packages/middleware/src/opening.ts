@@ -1,17 +1,19 @@
 /**
  * Resolves the option `sessions` to a session store: a region or a client. The app may pass the store, a promise of it,
- * or a function that opens it at the first request. This file also handles hot reloads, which call that function again.
+ * or a function that opens it. This file decides when that function is called, and when its result is closed (ADR 74).
  */
 import {
+  callOpener,
+  isLongLived,
+  isShared,
   isThenable,
   type MaybePromise,
-  type Member,
   node,
   portRule,
-  type Roster,
   refuseOption,
-  rejectOnThrow,
   type SessionApi,
+  SojournError,
+  systemClock,
   typedOption,
   warnOnce,
 } from '@sojourn/core/internal'
@@ -21,6 +23,22 @@ import type { ResilientSessions } from './sessions.js'
 export type SessionsOption = SessionApi | PromiseLike<SessionApi> | (() => MaybePromise<SessionApi>)
 
 type Opener = () => MaybePromise<ResilientSessions>
+
+type OpenStore = ResilientSessions & { close?(): Promise<void> }
+
+/** The functions with which every adapter hands out its store. They need no `this`. */
+export interface SessionsAccess<Default extends SessionApi = SessionApi> {
+  /**
+   * Returns the region or client, for health checks, metrics and the session API. It opens it if necessary.
+   * @example await (await sessions()).endSubject('ada')
+   */
+  readonly sessions: <S extends SessionApi = Default>() => Promise<S>
+  /**
+   * Closes the region or client, so that other processes take over at once. Call it after the last request.
+   * @example server.close(close)
+   */
+  readonly close: () => Promise<void>
+}
 
 const OPEN_SESSIONS_RULE = {
   ...portRule('create', 'get', 'replace', 'touch', 'end'),
@@ -33,82 +51,126 @@ export const SESSIONS_RULE = typedOption<SessionsOption>('SessionsOption', {
     typeof value === 'function' || isThenable(value) || OPEN_SESSIONS_RULE.takes(value, name, owner),
 })
 
-/** The results of `openOnce`, which adapters may pass as `sessions` again. */
-const openers = new WeakSet<object>()
+/** After a failure, requests that need no session leave this much time between their attempts to open the store. */
+const RETRY_PAUSE_MS = 1_000
 
-/** Returns a function that opens the store on its first call, and then caches it. A failure is not cached. */
-export const openOnce = (option: SessionsOption): Opener => {
-  if (openers.has(option)) return option as Opener
-  const open = createOpener(option)
-  openers.add(open)
-  return open
-}
+/** Returns true while Next.js, SvelteKit or React Router build an app, for which they load it and send it requests. */
+export const isBuilding = (): boolean =>
+  node?.env.NEXT_PHASE === 'phase-production-build' || !!(node?.env.SVELTEKIT_FORK || node?.env.IS_RR_BUILD_REQUEST)
 
-const createOpener = (option: SessionsOption): Opener => {
-  if (typeof option === 'function') return memoizeOpener(option)
-  if (!isThenable(option)) return () => option
-  const promise = Promise.resolve(option)
-  promise.catch((error: unknown) =>
-    warnOnce('SOJOURN_NOT_OPENED', `the promise in \`sessions\` was rejected, so requests fail: ${error}`),
-  )
-  return memoizeOpener(() => promise, false)
-}
+/** For each store, the number of apps that close it when they stop. The last of them does. */
+const holders = new WeakMap<object, number>()
 
-/** A mutable reference to an open store, so that a hot reload can swap the store for everyone who holds it. */
-interface SessionsRef {
-  sessions: ResilientSessions & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
-}
+/** The sources by their `get`, which adapters may pass as `sessions` again. */
+const sources = new WeakMap<object, SessionsSource>()
 
-/** @param ownsSessions false if the app opened the store itself, in which case a hot reload must not close it */
-const memoizeOpener = (open: () => MaybePromise<SessionApi>, ownsSessions = true): Opener => {
-  let cachedRef: SessionsRef | undefined
-  let opening: Promise<ResilientSessions> | undefined
-  const validateAndCache = async (sessions: SessionApi) => {
-    if (!OPEN_SESSIONS_RULE.takes(sessions, 'sessions', 'session'))
+/** Opens a store once, and closes it. A failure to open is not cached. */
+export class SessionsSource {
+  readonly #option: SessionsOption
+  #store: OpenStore | undefined
+  #opening: Promise<OpenStore> | undefined
+  #isClosed = false
+  #isHolder = false
+  /** By the monotonic clock. */
+  #retryAtMs = 0
+
+  static of(option: SessionsOption): SessionsSource {
+    return sources.get(option) ?? new SessionsSource(option)
+  }
+
+  private constructor(option: SessionsOption) {
+    this.#option = isThenable(option) ? Promise.resolve(option) : option
+    sources.set(this.get, this)
+    if (isThenable(option)) this.#openInBackground()
+    else if (typeof option !== 'function') this.#store = option
+  }
+
+  /** The store, if it is open. */
+  get store(): ResilientSessions | undefined {
+    return this.#store
+  }
+
+  readonly get: Opener = () => {
+    if (this.#store) return this.#store
+    this.#opening ??= this.#open().finally(() => {
+      this.#opening = undefined
+    })
+    return this.#opening
+  }
+
+  readonly sessions = async <S extends SessionApi>(): Promise<S> => (await this.get()) as SessionApi as S
+
+  /** Adds `sessions` and `close` to the object that an adapter returns. */
+  handOut<H extends object, S extends SessionApi = SessionApi>(adapter: H): H & SessionsAccess<S> {
+    return Object.assign(adapter, { sessions: this.sessions, close: this.close })
+  }
+
+  async #open(): Promise<OpenStore> {
+    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the sessions were closed')
+    const option = this.#option
+    const store = await (typeof option === 'function' ? callOpener(option) : option)
+    if (!OPEN_SESSIONS_RULE.takes(store, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')
-    cachedRef = ownsSessions ? await replaceAfterReload(open, sessions) : { sessions }
-    return cachedRef.sessions
+    if (typeof option === 'function') warnIfReopened(option, store)
+    if (this.#isHolder) holders.set(store, (holders.get(store) ?? 0) + 1)
+    this.#store = store
+    return store
   }
-  return () => {
-    if (cachedRef) return cachedRef.sessions
-    opening ??= Promise.resolve(rejectOnThrow(open))
-      .then(validateAndCache)
-      .finally(() => {
-        opening = undefined
-      })
-    return opening
+
+  /** Begins to open the store for a request that needs no session, so that a standby region replicates, too. */
+  start(): void {
+    if (this.#store || this.#opening || this.#isClosed || !isLongLived || isBuilding()) return
+    if (this.#retryAtMs === 0 || systemClock.monotonic() >= this.#retryAtMs) this.#openInBackground()
+  }
+
+  #openInBackground(): void {
+    this.sessions().catch((error: unknown) => {
+      this.#retryAtMs = systemClock.monotonic() + RETRY_PAUSE_MS
+      warnOnce('SOJOURN_NOT_OPENED', `\`sessions\` did not open, so requests that need a session fail: ${error}`)
+    })
+  }
+
+  readonly close = async (): Promise<void> => (await this.#stopOpening())?.close?.()
+
+  async #stopOpening(): Promise<OpenStore | undefined> {
+    this.#isClosed = true
+    return this.#store ?? this.#opening?.catch(() => undefined)
+  }
+
+  /**
+   * For a framework with a shutdown hook. Call it before the store opens.
+   * @param closesAny false to close only a region that the app's function has opened itself
+   * @returns the hook, which closes the function's result unless another app in this process still uses it
+   */
+  hold(closesAny: boolean): () => Promise<void> {
+    if (typeof this.#option !== 'function' || this.#isHolder) return async () => {}
+    this.#isHolder = true
+    return async () => {
+      const store = this.#isClosed ? undefined : await this.#stopOpening()
+      if (store === undefined) return
+      holders.set(store, holders.get(store)! - 1)
+      if (holders.get(store) === 0 && (closesAny || isShared(store))) await store.close?.()
+    }
   }
 }
 
-/** After this many reopenings of one store by one function, the app probably has a bug, and gets a warning. */
+/** Returns a function that opens the store on its first call, and then caches it. */
+export const openOnce = (option: SessionsOption): Opener => SessionsSource.of(option).get
+
+/** After one function has opened this many clients or regions in memory, the app probably has a bug. */
 const REOPEN_WARNING_THRESHOLD = 10
 
-/** By the source text of each opening function: its latest result, and how often it has reopened the same store. */
-const lastOpenBySource = new Map<string, { readonly opened: SessionsRef; readonly repeats: number }>()
+/** By the source text of each function: its latest result, and the number of results before it. */
+const lastOpenBySource = new Map<string, { readonly store: WeakRef<object>; readonly repeats: number }>()
 
-/**
- * A hot reload evaluates the app's module again, so the process joins the same region twice. In development, this
- * closes the previous instance, and redirects the requests that still run in the previous module to the new one.
- */
-const replaceAfterReload = async (
-  open: { readonly name: string },
-  sessions: SessionsRef['sessions'],
-): Promise<SessionsRef> => {
-  const source = String(open)
-  const lastOpen = lastOpenBySource.get(source)
-  const previous = lastOpen?.opened.sessions
-  const isSameRegion = sessions.roster?.members.some(({ id }) => id === previous?.member?.id)
-  const isReload = lastOpen && isSameRegion && node?.env.NODE_ENV === 'development'
-  const opened = isReload ? Object.assign(lastOpen.opened, { sessions }) : { sessions }
-  // A client has no list of the region's processes (`roster`), so assume that it connects to the same region.
-  const isRepeat = lastOpen && previous !== sessions && isSameRegion !== false
-  const repeats = (lastOpen?.repeats ?? 0) + (isRepeat ? 1 : 0)
-  lastOpenBySource.set(source, { opened, repeats })
-  if (isReload && isRepeat) await previous?.close?.()
-  else if (repeats >= REOPEN_WARNING_THRESHOLD)
+const warnIfReopened = (open: () => unknown, store: object): void => {
+  if (isShared(store) || !isLongLived) return
+  const last = lastOpenBySource.get(String(open))
+  const repeats = last ? last.repeats + Number(last.store.deref() !== store) : 0
+  lastOpenBySource.set(String(open), { store: new WeakRef(store), repeats })
+  if (repeats >= REOPEN_WARNING_THRESHOLD)
     warnOnce(
       `SOJOURN_OPENED_AGAIN: ${open.name}`,
-      'each middleware or store calls the function in `sessions`, and one function has now opened many regions or clients. If you make a middleware for each request or tenant, open the sessions once, and give all of them that result',
+      'each middleware or store calls the function in `sessions`, and one function has now opened many clients or regions. If you make a middleware for each request or tenant, open the sessions once, and give all of them that result',
     )
-  return opened
 }

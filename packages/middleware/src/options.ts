@@ -16,6 +16,7 @@ import {
   pointersRule,
   portRule,
   type Random,
+  refuseOption,
   required,
   type SessionApi,
   secretOption,
@@ -30,10 +31,23 @@ import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionC
 import type { FormerSessions, LegacyStore } from './adoption.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
 import { SESSIONS_RULE } from './opening.js'
+import type { MiddlewareOptions as DeclaredOptions } from './options.generated.js'
 import { type AuthOf, checkLogins, type SubjectOf } from './subject.js'
 import type { DropReason } from './tracking.js'
 
-export type { KeyValueOptions, MiddlewareOptions } from './options.generated.js'
+export type { KeyValueOptions } from './options.generated.js'
+
+/** Data without a declared type may have any field. */
+type DataOf<T> = string extends keyof T ? AnyData : T
+
+/**
+ * The options of the session middleware. `T` is the type of the session's data, which `subject` and `auth` receive.
+ * @example const options: MiddlewareOptions<{ user?: string }> = { sessions, subject: (session) => session.user }
+ */
+export interface MiddlewareOptions<T extends object = AnyData> extends DeclaredOptions {
+  readonly subject?: ((session: DataOf<T>) => ReturnType<SubjectOf>) | undefined
+  readonly auth?: ((session: DataOf<T>) => ReturnType<AuthOf>) | undefined
+}
 
 /** The options that decide how a session's data merges, and which user it belongs to. */
 export const DATA_OPTIONS = {
@@ -79,7 +93,7 @@ const COOKIE_METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
 export const MIDDLEWARE_OPTIONS = {
   sessions: required(
     SESSIONS_RULE,
-    'An open region or a client, a promise of it, or a function that opens it at the first request',
+    'An open region or a client, a promise of it, or a function that opens it at the first request of any kind',
   ),
   cookie: option(
     typedOption<SessionCookieOptions | SessionCookie>('SessionCookieOptions | SessionCookie', {
@@ -90,6 +104,7 @@ export const MIDDLEWARE_OPTIONS = {
     {},
     'The options of `sessionCookie`, or its result',
   ),
+  signed: option(FLAG_RULE, false, "Sign the cookie with the region's `cookieKeys`, which follow from its `secret`"),
   ...DATA_OPTIONS,
   lock: option(
     typedOption<boolean | ((request: AnyData) => boolean)>('boolean | ((request: AnyData) => boolean)', {
@@ -170,7 +185,8 @@ export const FORMER_OPTIONS = {
 const COOKIE_OPTION_HINT = 'It is an option of `cookie`'
 
 const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
-  secret: 'Give secrets that sign the cookie as cookie: { keys: [secret] }, or use the cookieKeys of the region',
+  secret:
+    'Give secrets that sign the cookie as cookie: { keys: [secret] }, or set signed: true for the keys of the region',
   keys: COOKIE_OPTION_HINT,
   acceptUnsigned: COOKIE_OPTION_HINT,
   name: COOKIE_OPTION_HINT,
@@ -182,16 +198,22 @@ const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
   saveUninitialized: 'A session is stored when there is something to keep',
 })
 
+/** With `signed`, this stands in until the region is open. No cookie is read before then. */
+const PLACEHOLDER_KEY = new Uint8Array(32)
+
 /** Validates the options, and returns them with their defaults. @throws INVALID_OPTION */
 export const checkOptions = (options: InputOf<typeof MIDDLEWARE_OPTIONS>) => {
   const { cookie, clock = systemClock, random = systemRandom, ...settings } = readMiddlewareOptions(options)
   checkLogins(settings)
   const isSessionCookie = !isPlainObject(cookie) || COOKIE_METHODS.every((name) => typeof cookie[name] === 'function')
+  if (settings.signed && (isSessionCookie || (cookie as SessionCookieOptions).keys !== undefined))
+    refuseOption('signed', 'takes the keys from the region, but `cookie` has its own. Give only one of the two')
+  const cookieOptions = { ...cookie, ...(settings.signed && { keys: [PLACEHOLDER_KEY] }) } as SessionCookieOptions
   return {
     ...settings,
     clock,
     random,
-    cookie: isSessionCookie ? (cookie as SessionCookie) : sessionCookie(cookie as SessionCookieOptions),
+    cookie: isSessionCookie ? (cookie as SessionCookie) : sessionCookie(cookieOptions),
   }
 }
 

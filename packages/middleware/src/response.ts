@@ -1,12 +1,15 @@
 /** Runs a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. */
-import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/internal'
+import type { ServerResponse } from 'node:http'
+import { httpStatusOf, isSojournError, type MaybePromise, warnOnce } from '@sojourn/core/internal'
 import { type AppSession, BaseSession } from './app-session.js'
+import { saveBeforeEnd, savingAtEnd } from './late-saves.js'
 import type { SessionMiddleware } from './middleware.js'
+import type { MiddlewareSettings } from './options.js'
 import type { RequestSession } from './request-session.js'
 import { makePrivate, shouldSkipCookies } from './shared-caches.js'
 
 /** Adds the cookies to a copy, because the app may return the same response object to all users. */
-const withCookies = (response: Response, cookies: readonly string[]): Response => {
+export const withCookies = (response: Response, cookies: readonly string[]): Response => {
   if (shouldSkipCookies(response.headers, cookies)) return response
   const copy = withBody(response, response.body)
   makePrivate(copy.headers)
@@ -17,18 +20,7 @@ const withCookies = (response: Response, cookies: readonly string[]): Response =
 const withBody = ({ status, statusText, headers }: Response, body: ReadableStream | null): Response =>
   new Response(body, { status, statusText, headers: new Headers(headers) })
 
-/** Guesses from the headers. Reading `body` would turn a string or file into a stream, which is slower to send. */
-const isLikelyStream = ({ headers }: Response, mayStream: boolean): boolean => {
-  if (headers.has('content-length')) return false
-  const type = headers.get('content-type')
-  return mayStream || type === null || headers.has('transfer-encoding') || /event-stream|ndjson|jsonl/i.test(type)
-}
-
-/** Returns a body that ends only after a final save of the session, and fails if that save fails. */
-export const savingAtEnd = (body: ReadableStream, save: () => unknown): ReadableStream =>
-  body.pipeThrough(new TransformStream({ flush: async () => void (await save()) }))
-
-/** Describes how a framework holds the session of a request. */
+/** Describes how a framework holds the session of a request, and how its requests end. */
 export interface FrameworkBinding {
   /** The object that identifies the request across all its middleware. */
   readonly context?: object
@@ -38,23 +30,32 @@ export interface FrameworkBinding {
   refused?(response: Response, error: Error): Response
   /** True for a request that does not take the session's lock. */
   readonly isExempt?: boolean | undefined
-  /** True if the framework streams any response that has no `Content-Length`. */
+  /** @deprecated Has no effect, because every body is followed to its end. */
   readonly mayStream?: boolean
+  /** The server's bindings. If they have its Node.js response, the body needs no wrapper, which is much faster. */
+  readonly server?: unknown
+  /** Returns true for something that the app throws in order to answer, such as a redirect. */
+  isAnswer?(thrown: unknown): boolean
+  /** Sends the cookies of a request that has no `Response`. A result replaces the thrown answer. */
+  sendCookies?(cookies: readonly string[], thrown?: unknown): Response | undefined
 }
 
 /** The sessions that are open for each request, so that middleware that is mounted twice reuses them. */
 const openSessions = new WeakMap<object, readonly RequestSession[]>()
 
+type Handler = (session: AppSession) => MaybePromise<Response | undefined>
+
 /**
- * Runs a handler, and adds the session's cookie to its response. The session is saved when the handler returns, and
- * again at the end of a stream. A cross-site write, or a request during an outage, gets a {@link refusal}.
+ * Runs a handler, and adds the session's cookie to its response. The session is saved when the handler answers, and
+ * again at the end of the body. A cross-site write, or a request during an outage, gets a {@link refusal}.
  */
 export const respond = async (
   middleware: SessionMiddleware,
   request: Request,
-  handler: (session: AppSession) => MaybePromise<Response | undefined>,
-  { context = request, held, refused = (response) => response, isExempt, mayStream = false }: FrameworkBinding = {},
+  handler: Handler,
+  binding: FrameworkBinding = {},
 ): Promise<Response> => {
+  const { context = request, refused = (response) => response, isExempt } = binding
   const outerSessions = openSessions.get(context) ?? []
   const alreadyOpen = outerSessions.find(({ settings }) => settings.cookie.name === middleware.cookieName)
   if (alreadyOpen) return (await handler(alreadyOpen.session)) as Response
@@ -62,26 +63,7 @@ export const respond = async (
   try {
     requestSession = await middleware.open(request, undefined, undefined, isExempt)
     openSessions.set(context, [...outerSessions, requestSession])
-    const response = await handler(requestSession.session)
-    const opened = requestSession
-    const close = (isLate: boolean) => {
-      const finalSession = held ? ((held() ?? null) as object | null) : opened.session
-      // Middleware with another cookie name may have put its own session there, which is not ours to save.
-      return opened.close((BaseSession.ownerOf(finalSession) ?? opened) === opened ? finalSession : undefined, isLate)
-    }
-    const cookies = await close(false)
-    // After a WebSocket upgrade, Deno returns a response that cannot be copied, and Bun returns none.
-    if (!response?.headers || response.status < 200) return response as Response
-    const body = isLikelyStream(response, mayStream) && response.body
-    return withCookies(
-      body
-        ? withBody(
-            response,
-            savingAtEnd(body, () => close(true)),
-          )
-        : response,
-      cookies,
-    )
+    return (await runAndSave(requestSession, handler, binding)) as Response
   } catch (error) {
     return refused(withCookies(refusal(error), requestSession?.failureCookies() ?? []), error as Error)
   } finally {
@@ -90,6 +72,47 @@ export const respond = async (
     const releasing = requestSession?.leave()
     if (releasing) await releasing
   }
+}
+
+const runAndSave = async (
+  opened: RequestSession,
+  handler: Handler,
+  { held, server, isAnswer, sendCookies }: FrameworkBinding,
+): Promise<Response | undefined> => {
+  const close = (isLate: boolean) => {
+    const finalSession = held ? ((held() ?? null) as object | null) : opened.session
+    // Middleware with another cookie name may have put its own session there, which is not ours to save.
+    return opened.close((BaseSession.ownerOf(finalSession) ?? opened) === opened ? finalSession : undefined, isLate)
+  }
+  let response: Response | undefined
+  try {
+    response = await handler(opened.session)
+  } catch (thrown) {
+    if (isAnswer?.(thrown)) {
+      const replacement = sendCookies!(await close(false), thrown)
+      if (replacement) return replacement
+    } else if (opened.hasChanges || (held && held() !== opened.session)) reportUnsaved(opened.settings)
+    throw thrown
+  }
+  const cookies = await close(false)
+  // After a WebSocket upgrade, Deno returns a response that cannot be copied, and Bun returns none.
+  if (!response?.headers || response.status < 200) return sendCookies?.(cookies) ?? response
+  const { outgoing } = Object(server) as { readonly outgoing?: ServerResponse }
+  if (typeof outgoing?.on === 'function') saveBeforeEnd(outgoing, () => close(true))
+  else if (response.body?.locked === false)
+    response = withBody(
+      response,
+      savingAtEnd(response.body, () => close(true)),
+    )
+  return withCookies(response, cookies)
+}
+
+const reportUnsaved = ({ onDropped }: MiddlewareSettings): void => {
+  warnOnce(
+    'SOJOURN_DROPPED_UNSAVED',
+    'changes were dropped: a handler changed the session, and then threw an error. To keep them, call save() first. onDropped reports each case',
+  )
+  onDropped?.('late')
 }
 
 /**

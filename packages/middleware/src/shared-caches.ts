@@ -14,14 +14,17 @@ export interface ResponseHeaders {
 }
 
 /** Headers that a CDN or a proxy obeys instead of `Cache-Control`. */
-const PROXY_HEADER = /^(?:surrogate-control|x-accel-expires|(?:.+-)?cdn-cache-control)$/
+const PROXY_HEADER = /^(?:surrogate-control|edge-control|x-accel-expires|.+-cache-control)$/
 /** A directive of `Cache-Control`. Its argument may contain commas. */
 const DIRECTIVE = /[^\s,=]+(?:\s*=\s*(?:"[^"]*"|[^,]*))?/g
 const SHARED_CACHE_DIRECTIVE = /^(?:public$|s-maxage\b)/i
 const PRIVATE_DIRECTIVE = /^(?:private|no-store)$/i
 const NO_SHARED_AGE = /^s-maxage\s*=\s*"?0+"?\s*$/i
+const MUST_REVALIDATE = /^(?:no-cache|max-age\s*=\s*"?0+"?\s*)$/i
+/** Directives that let a shared cache answer without the app, whatever `max-age` says. */
+const SHARED_AGE = /^(?:s-maxage|stale-while-revalidate)\b/i
 /** Directives that let a proxy cache the response. `X-Accel-Expires` is just seconds, or a time after `@`. */
-const CACHEABLE = /^(?:public$|(?:(?:max-age|s-maxage)\s*=\s*"?|@)?0*[1-9])/i
+const CACHEABLE = /^(?:public$|(?:(?:max-age|s-maxage|cache-maxage)\s*=\s*"?|@)?0*[1-9])/i
 
 const directivesOf = (headers: ResponseHeaders, name: string): readonly string[] =>
   headers.get(name)?.match(DIRECTIVE) ?? []
@@ -34,11 +37,17 @@ const forbidsSharing = (directives: readonly string[]): boolean =>
     (directive) => PRIVATE_DIRECTIVE.test(directive) || NO_SHARED_AGE.test(directive) || directive === '0',
   )
 
-/** Returns true if the app allows some shared cache to store the response. */
+/** True if a cache must ask the app each time, as with the `public, max-age=0` of Express's `sendFile`. */
+const isAlwaysRevalidated = (directives: readonly string[]): boolean =>
+  directives.some((directive) => MUST_REVALIDATE.test(directive)) &&
+  !directives.some((directive) => SHARED_AGE.test(directive))
+
+/** Returns true if the app allows some shared cache to answer with the response. */
 const isPublic = (headers: ResponseHeaders): boolean => {
   const allowsSharing = (name: string, pattern: RegExp) => {
     const directives = directivesOf(headers, name)
-    return !forbidsSharing(directives) && directives.some((directive) => pattern.test(directive))
+    if (forbidsSharing(directives) || isAlwaysRevalidated(directives)) return false
+    return directives.some((directive) => pattern.test(directive))
   }
   return (
     allowsSharing('cache-control', SHARED_CACHE_DIRECTIVE) ||

@@ -2,7 +2,7 @@
  * The sessions that store the value of one key for `KeyValues`. The key is their subject, not their id, because a key
  * can be set again after it was deleted, while the id of an ended session cannot be reused.
  */
-import { type Data, isSojournError, type Session, systemClock, systemRandom } from '@sojourn/core/internal'
+import { type Data, isSojournError, type Session, systemClock, systemRandom, warnOnce } from '@sojourn/core/internal'
 import type { ResilientSessions } from './sessions.js'
 
 const ID_BYTES = 16
@@ -33,7 +33,21 @@ interface KeyState {
 /** Returns the time on the clock by which sessions expire. */
 export const currentTime = (sessions: ResilientSessions): number => sessions.now?.() ?? systemClock.now()
 
-const ignoreNotFound = (error: unknown): undefined => {
+/** Returns a time to live in milliseconds, and warns if no session can last that long. @param ttl in seconds */
+export const lifetimeFor = (sessions: ResilientSessions, ttl: number): number => {
+  const [askedMs, { maxLifetimeMs }] = [Math.round(ttl * 1_000), sessions.lifetimes()]
+  if (askedMs <= maxLifetimeMs) return askedMs
+  const [code, asked] = Number.isFinite(ttl)
+    ? ['SOJOURN_TTL', `has a ttl of ${ttl} seconds`]
+    : ['SOJOURN_NO_TTL', 'such as an API key has no ttl']
+  warnOnce(
+    code,
+    `a stored value ${asked}, but expires after the region's session.maxLifetime of ${maxLifetimeMs / 1_000} seconds. Raise that, or keep such values in your database`,
+  )
+  return maxLifetimeMs
+}
+
+export const ignoreNotFound = (error: unknown): undefined => {
   if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
 }
 
@@ -65,7 +79,7 @@ export class ValueSessions {
 
   #idleTimeoutMs(ttl: number | undefined): number {
     const { idleTimeoutMs, maxLifetimeMs } = this.sessions.lifetimes()
-    return Math.min(ttl === undefined ? idleTimeoutMs : Math.round(ttl * 1_000), maxLifetimeMs)
+    return ttl === undefined ? Math.min(idleTimeoutMs, maxLifetimeMs) : lifetimeFor(this.sessions, ttl)
   }
 
   /** @param ttl in seconds */

@@ -3,6 +3,7 @@
  * overwrites a user's whole list of sessions. This storage keeps each entry separately, so concurrent logins merge.
  */
 import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
+import { withRegion } from './region-access.js'
 
 /** Better Auth keeps the list of a user's sessions under this key, followed by the user's id. */
 const LIST_PREFIX = 'active-sessions-'
@@ -65,10 +66,10 @@ const deleteSession = async (store: KeyValues, token: string): Promise<void> => 
  */
 export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) => {
   const store = new KeyValues(options, 'better-auth')
-  return {
+  return withRegion(store, {
     get: (key: string) => (key.startsWith(LIST_PREFIX) ? readList(store, key) : store.get(key)),
-    /** @param ttl in seconds */
-    set: async (key: string, value: string, ttl?: number) =>
+    /** @param ttl in seconds. Without one, Better Auth expects the value to last */
+    set: async (key: string, value: string, ttl = options.ttl ?? Number.POSITIVE_INFINITY) =>
       key.startsWith(LIST_PREFIX) ? writeList(store, key, JSON.parse(value), ttl) : store.set(key, value, ttl),
     delete(key: string) {
       if (key.startsWith(LIST_PREFIX)) return writeList(store, key, [])
@@ -76,5 +77,5 @@ export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) =
     },
     getAndDelete: (key: string) => store.take(key),
     increment: (key: string, ttl: number) => store.increment(key, ttl),
-  }
+  })
 }

@@ -11,6 +11,7 @@ import {
   SessionMiddleware,
 } from '@sojourn/middleware'
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } from 'fastify'
+import { type RegionAccess, withRegion } from './region-access.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
 export type { AppSession, MiddlewareOptions }
@@ -30,6 +31,10 @@ declare module 'fastify' {
   /** The fields of `request.session`. Apps add theirs. */
   interface Session {}
   interface FastifyRequest extends SessionRequest {}
+  interface FastifyInstance {
+    /** Hands out the region of Sojourn's plugin. */
+    readonly sojourn: RegionAccess
+  }
 }
 
 type Fields = Record<string, unknown>
@@ -108,6 +113,8 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
   const saveHooks = new WeakMap<FastifyRequest, ReturnType<typeof createSaveHook>>()
   // If @fastify/session is registered too, this fails with Fastify's own error.
   if (!app.hasRequestDecorator('session') || app.hasRequestDecorator('sessionStore')) app.decorateRequest('session')
+  if (!app.hasDecorator('sojourn')) app.decorate('sojourn', withRegion(middleware, {}))
+  app.addHook('onClose', middleware.source.hold(false))
   app.addHook('onRequest', async (request, reply) => {
     if (!middleware.tagOnce(request.raw)) return
     const requestSession = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
@@ -123,7 +130,8 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
 }
 
 /**
- * A plugin that gives each request its session as `request.session`, and saves the changes before the response.
+ * A plugin that gives each request its session as `request.session`, and saves the changes before the response. A
+ * region that the function in `sessions` opens is closed with the app.
  *
  * @example await app.register(session, { sessions })
  */

@@ -1,6 +1,7 @@
 /** The entry point `sojourn/fetch`: sessions for functions that take a `Request` and return a `Response`. */
 import type { AnyData } from '@sojourn/core'
 import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
+import { type RegionAccess, withRegion } from './region-access.js'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -12,14 +13,17 @@ export type { AppSession, MiddlewareOptions }
  * @throws INVALID_OPTION
  */
 export const sessionHandler = <T extends object = { [key: string]: AnyData }, ExtraArgs extends unknown[] = []>(
-  options: MiddlewareOptions,
+  options: MiddlewareOptions<NoInfer<T>>,
   handler: (
     request: Request,
     session: AppSession<T>,
     ...extraArgs: ExtraArgs
   ) => Response | undefined | Promise<Response | undefined>,
-): ((request: Request, ...extraArgs: ExtraArgs) => Promise<Response>) => {
+): ((request: Request, ...extraArgs: ExtraArgs) => Promise<Response>) & RegionAccess => {
   const middleware = new SessionMiddleware(options)
-  return (request, ...extraArgs) =>
-    respond(middleware, request, (session) => handler(request, session as AppSession<T>, ...extraArgs))
+  return withRegion(middleware, (request: Request, ...extraArgs: ExtraArgs) =>
+    respond(middleware, request, (session) => handler(request, session as AppSession<T>, ...extraArgs), {
+      server: extraArgs[0],
+    }),
+  )
 }

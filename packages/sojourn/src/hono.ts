@@ -3,6 +3,7 @@ import type { AnyData } from '@sojourn/core'
 import { type AppSession, checkPeer, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
 import type { MiddlewareHandler } from 'hono'
 import { HTTPException } from 'hono/http-exception'
+import { type RegionAccess, withRegion } from './region-access.js'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -27,10 +28,10 @@ const throwHttpException = (res: Response, cause: Error): never => {
  * @throws INVALID_OPTION
  */
 export const session = <T extends object = { [key: string]: AnyData }>(
-  options: MiddlewareOptions,
-): MiddlewareHandler<{ Variables: SessionVariables<T> }> => {
+  options: MiddlewareOptions<NoInfer<T>>,
+): MiddlewareHandler<{ Variables: SessionVariables<T> }> & RegionAccess => {
   const middleware = new SessionMiddleware(options)
-  return async (c, next) => {
+  return withRegion<MiddlewareHandler<{ Variables: SessionVariables<T> }>>(middleware, async (c, next) => {
     const response = await respond(
       middleware,
       c.req.raw,
@@ -39,11 +40,11 @@ export const session = <T extends object = { [key: string]: AnyData }>(
         await next()
         return c.res
       },
-      { context: c, held: () => c.get('session'), refused: throwHttpException },
+      { context: c, held: () => c.get('session'), refused: throwHttpException, server: c.env },
     )
     if (response === c.res) return
     // Clear it first. Otherwise, Hono copies the headers of the old response into the new one.
     c.res = undefined
     c.res = response
-  }
+  })
 }

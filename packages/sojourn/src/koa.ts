@@ -8,6 +8,7 @@ import {
   SessionMiddleware,
 } from '@sojourn/middleware'
 import type { DefaultState, Middleware } from 'koa'
+import { type RegionAccess, withRegion } from './region-access.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
 export type { AppSession, MiddlewareOptions }
@@ -21,10 +22,10 @@ checkPeer('koa')
  * @throws INVALID_OPTION
  */
 export const session = <T extends object = { [key: string]: AnyData }>(
-  options: MiddlewareOptions,
-): Middleware<DefaultState, { session: AppSession<T> }> => {
+  options: MiddlewareOptions<NoInfer<T>>,
+): Middleware<DefaultState, { session: AppSession<T> }> & RegionAccess => {
   const middleware = new SessionMiddleware(options)
-  return async (ctx, next) => {
+  return withRegion<Middleware<DefaultState, { session: AppSession<T> }>>(middleware, async (ctx, next) => {
     // Skip a request that already has a session, as when the middleware is mounted twice.
     if (!middleware.tagOnce(ctx.req)) return next()
     const requestSession = await middleware.open(ctx.req, (session) => {
@@ -40,5 +41,5 @@ export const session = <T extends object = { [key: string]: AnyData }>(
     )
     await next()
     await save()
-  }
+  })
 }

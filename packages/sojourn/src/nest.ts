@@ -3,7 +3,7 @@ import { ConfigurableModuleBuilder, Inject, type NestModule, type OnApplicationS
 import { HttpAdapterHost } from '@nestjs/core'
 import type { SessionApi } from '@sojourn/core'
 import { session as expressMiddleware } from '@sojourn/express'
-import { checkPeer, type MiddlewareOptions } from '@sojourn/middleware'
+import { checkPeer, type MiddlewareOptions, SessionsSource } from '@sojourn/middleware'
 import { session as fastifyPlugin } from './fastify.js'
 
 export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
@@ -17,6 +17,17 @@ checkPeer('@nestjs/core')
 export const SESSIONS = 'sojourn sessions'
 
 const OPTIONS_TOKEN = 'sojourn options'
+const STORE_TOKEN = 'sojourn store'
+
+interface HeldStore {
+  readonly sessions: SessionApi
+  readonly release: () => Promise<void>
+}
+
+const openStore = async ({ sessions }: MiddlewareOptions): Promise<HeldStore> => {
+  const source = SessionsSource.of(sessions)
+  return { release: source.hold(true), sessions: await source.sessions() }
+}
 
 const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOptions>({
   optionsInjectionToken: OPTIONS_TOKEN,
@@ -27,11 +38,8 @@ const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOpti
     global: true,
     providers: [
       ...(definition.providers ?? []),
-      {
-        provide: SESSIONS,
-        inject: [OPTIONS_TOKEN],
-        useFactory: ({ sessions }: MiddlewareOptions) => (typeof sessions === 'function' ? sessions() : sessions),
-      },
+      { provide: STORE_TOKEN, inject: [OPTIONS_TOKEN], useFactory: openStore },
+      { provide: SESSIONS, inject: [STORE_TOKEN], useFactory: ({ sessions }: HeldStore) => sessions },
     ],
     exports: [SESSIONS],
   }))
@@ -45,14 +53,16 @@ const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOpti
  */
 export class SessionModule extends ConfigurableModuleClass implements NestModule, OnApplicationShutdown {
   readonly #options: MiddlewareOptions
-  readonly #sessions: SessionApi & { close?(): Promise<void> }
+  readonly #sessions: SessionApi
+  readonly #release: () => Promise<void>
   readonly #host: HttpAdapterHost
   #isMounted = false
 
-  constructor(options: MiddlewareOptions, sessions: SessionApi, host: HttpAdapterHost) {
+  constructor(options: MiddlewareOptions, sessions: SessionApi, host: HttpAdapterHost, store?: HeldStore) {
     super()
     this.#options = options
     this.#sessions = sessions
+    this.#release = store?.release ?? (async () => {})
     this.#host = host
     // Mount at once, and so before any middleware that the app adds, such as Passport's.
     this.#mount()
@@ -75,10 +85,10 @@ export class SessionModule extends ConfigurableModuleClass implements NestModule
   }
 
   async onApplicationShutdown() {
-    if (typeof this.#options.sessions === 'function') await this.#sessions.close?.()
+    await this.#release()
   }
 }
 
 // Applies the constructor's parameter decorators by hand, because this package is compiled without them.
-for (const [index, token] of [OPTIONS_TOKEN, SESSIONS, HttpAdapterHost].entries())
+for (const [index, token] of [OPTIONS_TOKEN, SESSIONS, HttpAdapterHost, STORE_TOKEN].entries())
   Inject(token)(SessionModule, undefined, index)

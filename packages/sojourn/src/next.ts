@@ -1,8 +1,21 @@
 /** The entry point `sojourn/next`: sessions for the App Router of Next.js. */
-import { resolve } from 'node:path'
-import { type AnyData, isSojournError, type SessionApi } from '@sojourn/core'
-import { type AppSession, checkPeer, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
-import type { Replica } from '@sojourn/replica'
+import type { ServerResponse } from 'node:http'
+import { type AnyData, node } from '@sojourn/core/internal'
+import {
+  type AppSession,
+  BaseSession,
+  checkPeer,
+  headersOf,
+  isBuilding,
+  type MiddlewareOptions,
+  makePrivate,
+  type RequestSession,
+  respond,
+  SessionMiddleware,
+} from '@sojourn/middleware'
+import { closeWithServer, pendingSaves, watchRequests } from './framework-server.js'
+import { parseSetCookie } from './parsed-cookie.js'
+import { type RegionAccess, withRegion } from './region-access.js'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -14,46 +27,19 @@ interface Cookies {
   set(cookie: object): unknown
 }
 
-export interface NextSessions<T extends object> {
+export interface NextSessions<T extends object> extends RegionAccess {
   /**
-   * Returns the session of this request, the same object at each call. Server components can read it. Route handlers
-   * and server actions may also change it, and must then call `session.save()`, which also sets the cookie.
+   * Returns the session of this request, the same object at each call. After a change, call `session.save()` in
+   * a route handler or server action, which also sets the cookie. Other changes are saved after the response.
    * @example const session = await getSession()
    */
   getSession(): Promise<AppSession<T>>
   /**
-   * Renews the session and its cookie, and refuses cross-site writes (CSRF).
+   * Renews the session, and refuses cross-site writes (CSRF).
    * @example export { proxy } from '@/sessions' // in proxy.js
    */
   proxy(request: Request): Promise<Response>
 }
-
-type OpenSessions = () => SessionApi | Promise<SessionApi>
-
-/** The open replicas, by their directory. */
-const replicas = new Map<string, SessionApi>()
-
-/**
- * Calls the app's `open`. Bundlers load the app's module several times, and each copy calls its own `open`. A region or
- * a client can be opened twice, but a replica locks its directory, so on that error the open replica is reused.
- */
-const openOrReuse = async (open: OpenSessions): Promise<SessionApi> => {
-  try {
-    const sessions = await open()
-    const location = (sessions as Partial<Replica> | undefined)?.runtime?.settings.location
-    if (location) replicas.set(resolve(location), sessions)
-    return sessions
-  } catch (error) {
-    for (const [directory, replica] of replicas)
-      if (isSojournError(error, 'STORE_LOCKED') && error.message.includes(` ${directory} is open already`))
-        return replica
-    throw error
-  }
-}
-
-/** Wraps `open`, but keeps its source text, by which a hot reload recognizes the function. */
-const withReplicaReuse = (open: OpenSessions): OpenSessions =>
-  Object.assign(() => openOrReuse(open), { toString: () => String(open) })
 
 /** Matches Next.js's own static files, and those in `public` by their usual extensions. */
 const STATIC_FILE =
@@ -63,33 +49,56 @@ const STATIC_FILE =
 const isStaticFileRequest = ({ method, url }: Request): boolean =>
   (method === 'GET' || method === 'HEAD') && STATIC_FILE.test(new URL(url).pathname)
 
-/** Parses a Set-Cookie header into the object that Next.js expects, because it writes the header itself. */
-const parseSetCookie = (header: string): object => {
-  const [pair = '', ...attributes] = header.split('; ')
-  const [name, value] = pair.split('=')
-  const attributesByName = Object.fromEntries(attributes.map((attribute) => attribute.split('=')))
-  const { Domain: domain, Path: path, 'Max-Age': maxAge, SameSite: sameSite } = attributesByName
-  const flags = { httpOnly: true, secure: 'Secure' in attributesByName, partitioned: 'Partitioned' in attributesByName }
-  return { name, value, domain, path, maxAge: Number(maxAge), sameSite: sameSite.toLowerCase(), ...flags }
+// @ts-expect-error: the app installs `next`, and this package does not.
+const importServer = () => import('next/server.js')
+
+/** True in `next start`, `next dev` and a standalone build, but not in a custom server or a serverless function. */
+const isOwnServer = (): boolean => node?.title?.startsWith('next-server') === true
+
+/** The names of the session cookies of this process. */
+const cookieNames = new Set<string>()
+
+/** False for the request that makes Next.js load the app's module. */
+let seesResponses = false
+
+function writePrivateHead(this: ServerResponse, writeHead: ServerResponse['writeHead'], ...args: unknown[]) {
+  const cookies = this.getHeader('set-cookie')?.toString()
+  if (cookies && !this.headersSent && [...cookieNames].some((name) => cookies.includes(name)))
+    makePrivate(headersOf(this))
+  return Reflect.apply(writeHead, this, args)
 }
 
-/**
- * Creates the session helpers for an app. Pass `sessions` as a function, so that `next build` opens nothing.
- *
- * @example
- * export const { getSession, proxy } = session({
- *   sessions: () => openRegion({ region: 'eu', location: './data/eu' }),
- * })
- * @throws INVALID_OPTION
- */
-export const session = <T extends object = { [key: string]: AnyData }>(options: MiddlewareOptions): NextSessions<T> => {
-  const { sessions } = options
-  const middleware = new SessionMiddleware({
-    ...options,
-    sessions: typeof sessions === 'function' ? withReplicaReuse(sessions) : sessions,
-  })
-  const sessionsByCookies = new WeakMap<Cookies, Promise<AppSession>>()
+/** `cookies()` can set a cookie but no other header, so this adds `Cache-Control: private` when the headers leave. */
+const keepCookiesPrivate = ({ response }: { readonly response: ServerResponse }): void => {
+  seesResponses = true
+  response.writeHead = writePrivateHead.bind(response, response.writeHead)
+}
 
+let isExitDelayed = false
+
+/** At SIGTERM, Next.js closes its server, waits for the work that `after` was given, and exits. */
+const closeBeforeExit = (after: (work: Promise<void>) => void, headers: Headers): void => {
+  const closing = closeWithServer(headers.get('host'))
+  if (closing === undefined || isExitDelayed || !isOwnServer()) return
+  isExitDelayed = true
+  after(closing)
+}
+
+/** Saves the changes for which the app has not called `save`, and releases the lock. */
+const saveAfterResponse = (after: (work: () => Promise<void>) => void, requestSession: RequestSession): void => {
+  after(async () => {
+    try {
+      await requestSession.close(undefined, true)
+    } finally {
+      await requestSession.leave()
+      pendingSaves.leave()
+    }
+  })
+  pendingSaves.enter()
+}
+
+const createGetSession = (middleware: SessionMiddleware) => {
+  const sessionsByCookies = new WeakMap<Cookies, Promise<AppSession>>()
   /**
    * The requests that took the lock, by their headers. The page that is rendered after a server action has new
    * `cookies` but the same headers, and must not wait for the lock that its own request holds.
@@ -97,6 +106,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
   const lockingRequests = new WeakSet<Headers>()
 
   const open = async (cookies: Cookies, headers: Headers) => {
+    const { after } = await importServer()
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
     // The method is not known here, so `proxy` checks the origin of writes.
     const request = { headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) } }
@@ -106,31 +116,60 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
     const skipsLock = lockingRequests.has(headers)
     lockingRequests.add(headers)
     const requestSession = await middleware.open(request, undefined, setCookies, skipsLock)
-    if (options.lock && !skipsLock) {
-      // @ts-expect-error: the app installs `next`, and this package does not.
-      const { after } = await import('next/server.js')
-      after(() => requestSession.leave())
-    }
+    // Version 15.0 has no `after`.
+    if (after) saveAfterResponse(after, requestSession)
+    if (after) closeBeforeExit(after, headers)
     return requestSession.session
   }
 
-  return {
-    async getSession() {
-      // @ts-expect-error: the app installs `next`, and this package does not.
-      const nextHeaders = await import('next/headers.js')
-      const [cookies, headers] = [await nextHeaders.cookies(), await nextHeaders.headers()]
-      const sessionPromise = sessionsByCookies.get(cookies) ?? open(cookies, headers)
-      sessionsByCookies.set(cookies, sessionPromise)
-      return (await sessionPromise) as AppSession<T>
-    },
-    async proxy(request) {
-      // @ts-expect-error: the app installs `next`, and this package does not.
-      const { NextResponse } = await import('next/server.js')
-      if (isStaticFileRequest(request)) return NextResponse.next()
-      const response = await respond(middleware, request, () => NextResponse.next(), { isExempt: true })
-      // Keep the cookie out of shared caches. This header replaces the one that Next.js would give the page.
-      if (response.headers.has('set-cookie')) response.headers.set('cache-control', 'private, no-store')
-      return response
-    },
+  return async (): Promise<AppSession> => {
+    // @ts-expect-error: the app installs `next`, and this package does not.
+    const [nextHeaders, nextCache] = await Promise.all([import('next/headers.js'), import('next/cache.js')])
+    const [cookies, headers] = [await nextHeaders.cookies(), await nextHeaders.headers()]
+    // With `cacheComponents`, this keeps the session, and our use of the clock, out of prerendered and prefetched pages.
+    await nextCache.io?.()
+    const sessionPromise = sessionsByCookies.get(cookies) ?? open(cookies, headers)
+    sessionsByCookies.set(cookies, sessionPromise)
+    return sessionPromise
   }
+}
+
+const runProxy = async (middleware: SessionMiddleware, request: Request): Promise<Response> => {
+  const { NextResponse, after } = await importServer()
+  if (after) closeBeforeExit(after, request.headers)
+  if (isStaticFileRequest(request)) {
+    middleware.source.start()
+    return NextResponse.next()
+  }
+  const response = await respond(middleware, request, () => NextResponse.next(), { isExempt: true })
+  // Keep the cookie out of shared caches. This header replaces the one that Next.js would give the page.
+  const maySetCookie = response.headers.has('set-cookie') || (isOwnServer() && !seesResponses)
+  if (maySetCookie) response.headers.set('cache-control', 'private, no-store')
+  return response
+}
+
+/**
+ * Creates the session helpers for an app. Pass `sessions` as a function, so that `next build` opens nothing, and the
+ * region closes with the server.
+ *
+ * @example
+ * export const { getSession, proxy, sessions } = session({
+ *   sessions: () => openRegion({ region: 'eu', location: './data/eu' }),
+ * })
+ * @throws INVALID_OPTION
+ */
+export const session = <T extends object = { [key: string]: AnyData }>(
+  options: MiddlewareOptions<NoInfer<T>>,
+): NextSessions<T> => {
+  // A build has no requests, and often no secrets, so it does without the cookie's keys.
+  const usedOptions =
+    isBuilding() && typeof options.sessions === 'function' ? { ...options, cookie: {}, signed: true } : options
+  const middleware = new SessionMiddleware(usedOptions, BaseSession, { hasLastingCookies: true })
+  cookieNames.add(middleware.cookieName)
+  watchRequests()
+  if (isOwnServer()) watchRequests(keepCookiesPrivate)
+  return withRegion(middleware, {
+    getSession: createGetSession(middleware) as NextSessions<T>['getSession'],
+    proxy: (request: Request) => runProxy(middleware, request),
+  })
 }

@@ -1,6 +1,7 @@
-/** The entry point `sojourn/nuxt`: server middleware for Nuxt, Nitro 2 and h3 1. */
+/** The entry point `sojourn/nuxt`: server middleware for Nuxt, Nitro 2 and 3, and h3 1 and 2. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
+import { type AnyData, headerOf, warnOnce } from '@sojourn/core/internal'
 import {
   type AppSession,
   addCookies,
@@ -8,15 +9,21 @@ import {
   holdResponse,
   type MiddlewareOptions,
   type RequestSession,
+  refusal,
   SessionMiddleware,
   savingAtEnd,
 } from '@sojourn/middleware'
+import { type FetchEvent, type Next, respondInH3 } from './h3-fetch.js'
+import { withRegion } from './region-access.js'
 
 export type { AppSession, MiddlewareOptions }
 
 /** The part of `H3Event` that is used here. */
 interface RequestEvent {
-  readonly node: { readonly req: IncomingMessage; readonly res: ServerResponse }
+  /** In h3 2, it exists only for a request from a Node.js server. */
+  readonly node?: { readonly req: AnyData; readonly res?: AnyData } | undefined
+  /** A `Request` in h3 2. */
+  readonly req?: AnyData
   readonly context: { session?: object | null; [name: string]: unknown }
   /** Reports an error to Nitro's `error` hooks. */
   readonly captureError?: (error: Error, context: object) => void
@@ -78,48 +85,93 @@ const saveInBackground = (
 }
 
 /**
+ * Returns true while a cached handler runs, whose result all users get. Nitro hides the cookie from it: version 2 marks
+ * the context, and version 3 replaces the request with one that has only the headers of the cache key.
+ */
+const isCached = ({ context, req }: RequestEvent, original: Request, cookieName: string): boolean => {
+  const { options } = Object(context.cache) as { readonly options?: { readonly varies?: readonly string[] } }
+  if (options) return !options.varies?.some((name) => name.toLowerCase() === 'cookie')
+  if (req === original || headerOf(req.headers, 'cookie')?.includes(cookieName)) return false
+  const isHidden = (name: string) => headerOf(original.headers, name) !== headerOf(req.headers, name)
+  return isHidden('cookie') || isHidden('user-agent')
+}
+
+/** Defines `context.session`, which is an empty one in a cached handler. @returns a function that reads the real one */
+const defineSession = (event: RequestEvent, middleware: SessionMiddleware): (() => object | null) => {
+  const original = event.req
+  let [real, empty]: (object | null | undefined)[] = []
+  const get = () => {
+    if (!isCached(event, original, middleware.cookieName)) return real
+    warnOnce(
+      'SOJOURN_CACHED_ROUTE',
+      'a cached route uses the session. All users get its result, so it sees an empty session, whose changes are not saved',
+    )
+    empty ??= (middleware.open({ headers: {} }) as RequestSession).session
+    return empty
+  }
+  const set = (session: object | null) => {
+    real = session
+  }
+  Object.defineProperty(event.context, 'session', { configurable: true, enumerable: true, get, set })
+  return () => real ?? null
+}
+
+/**
  * Middleware that gives each request its session as `event.context.session`, and saves the changes before the response.
  * Give `sessions` as a function, so that a build opens nothing.
  *
  * @example export default defineEventHandler(session({ sessions: () => openRegion({ region: 'eu', location: './data/eu' }) }))
  * @throws INVALID_OPTION
  */
-export const session = (options: MiddlewareOptions) => {
+export const session = <T extends object = AnyData>(options: MiddlewareOptions<NoInfer<T>>) => {
   const middleware = new SessionMiddleware(options)
   /** Saves whose responses have already been sent, at most one for each request. Later requests must wait for them. */
   const pendingSaves = new Set<Promise<unknown>>()
   /** In a server with sockets, a socketless call comes from the app itself, whose outer request may hold the lock. */
   let hasSockets = false
-  return async (event: RequestEvent): Promise<void> => {
-    const { node, context } = event
-    if (!middleware.tagOnce(node.req)) return
-    if (pendingSaves.size > 0 && node.req.headers.cookie) await Promise.all(pendingSaves)
-    const isSocketless = '__unenv__' in node.res
+  const handleInNode = async (event: RequestEvent, req: IncomingMessage, res: ServerResponse): Promise<void> => {
+    if (!middleware.tagOnce(req)) return
+    if (pendingSaves.size > 0 && req.headers.cookie) await Promise.all(pendingSaves)
+    const isSocketless = '__unenv__' in res
     hasSockets ||= !isSocketless
-    const attachSession = (session: object) => Object.assign(context, { session })
-    const requestSession = await middleware.open(node.req, attachSession, undefined, isSocketless && hasSockets)
+    const held = defineSession(event, middleware)
+    const attachSession = (session: object) => Object.assign(event.context, { session })
+    const requestSession = await middleware.open(req, attachSession, undefined, isSocketless && hasSockets)
     // h3 does not handle errors once a handler has responded.
     const report = (error: unknown) => {
       console.error(error)
       event.captureError?.(error as Error, { tags: ['session'] })
     }
-    const close = (isLate: boolean) => requestSession.close(context.session ?? null, isLate)
+    const close = (isLate: boolean) => requestSession.close(held(), isLate)
     if (isSocketless) {
+      // The cookie is signed before the save, so its keys must be there. The save reports a failure to open.
+      if (options.signed && !req.headers['x-nitro-prerender']) await Promise.allSettled([middleware.sessions()])
       await requestSession.openAhead()
       const closeAhead = () => {
-        const closed = requestSession.closeAhead(context.session ?? null)
+        const closed = requestSession.closeAhead(held())
         if (!types.isPromise(closed.saved)) return closed
         const pendingSave: Promise<unknown> = closed.saved.catch(report).finally(() => pendingSaves.delete(pendingSave))
         pendingSaves.add(pendingSave)
         event.waitUntil?.(pendingSave)
         return closed
       }
-      return saveInBackground(node.res, closeAhead, () => close(true))
+      return saveInBackground(res, closeAhead, () => close(true))
     }
     const onError = (error: unknown) => {
       report(error)
-      answerFailure(node.res, error)
+      answerFailure(res, error)
     }
-    holdResponse(node.res, close, onError, () => requestSession.failureCookies(), report)
+    holdResponse(res, close, onError, () => requestSession.failureCookies(), report)
   }
+  // h3 2 passes `next` only to a function that declares two parameters.
+  return withRegion(middleware, (event: RequestEvent, next?: Next): Promise<AnyData> => {
+    const { node, req } = event
+    if (!node?.res) {
+      const define = () => defineSession(event, middleware)
+      return respondInH3(middleware, event as RequestEvent & FetchEvent, next, define, hasSockets)
+    }
+    const handling = handleInNode(event, node.req, node.res)
+    // h3 2 would log a refusal as an unhandled error.
+    return typeof req?.headers?.get === 'function' ? handling.catch(refusal) : handling
+  })
 }

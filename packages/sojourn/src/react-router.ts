@@ -11,6 +11,8 @@ import {
 import type { Session, SessionData, SessionStorage } from 'react-router'
 // Version 6 lacks `createSession`, and a named import would fail before the version is checked.
 import * as router from 'react-router'
+import { closeWithServer, watchRequests } from './framework-server.js'
+import { withRegion } from './region-access.js'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -40,19 +42,22 @@ interface MiddlewareArgs {
  */
 export const session = <T extends object = { [key: string]: AnyData }>(
   context: SessionContext<T>,
-  options: MiddlewareOptions,
+  options: MiddlewareOptions<NoInfer<T>>,
 ) => {
   const middleware = new SessionMiddleware(options)
-  return (args: MiddlewareArgs, next: () => Promise<Response>): Promise<Response> =>
-    respond(
+  watchRequests()
+  return withRegion(middleware, (args: MiddlewareArgs, next: () => Promise<Response>): Promise<Response> => {
+    void closeWithServer(args.request.headers.get('host'))
+    return respond(
       middleware,
       args.request,
       (session) => {
         args.context.set(context, session as AppSession<T>)
         return next()
       },
-      { held: () => args.context.get(context), mayStream: true },
+      { held: () => args.context.get(context) },
     )
+  })
 }
 
 /** How long a session lives after its last use. Other cookie options belong in the storage's `cookie` option. */
@@ -83,7 +88,7 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
     if (!requestSessions.has(session)) requestSessions.set(session, middleware.open({ headers: {} }) as RequestSession)
     return requestSessions.get(session)!
   }
-  return {
+  return withRegion(middleware, {
     async getSession(cookie?: string | null): Promise<Session<Data, FlashData>> {
       const requestSession = await middleware.open({ headers: cookie ? { cookie } : {} })
       // Renew here, because apps commit only when they have changed something.
@@ -108,5 +113,5 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       for (const key of Object.keys(session.data)) session.unset(key as keyof Data & string)
       return (await requestSessionOf(session).close(null)).at(-1) ?? ''
     },
-  } satisfies SessionStorage<Data, FlashData>
+  } satisfies SessionStorage<Data, FlashData>)
 }

@@ -1,5 +1,15 @@
 /** The entry point `sojourn/sveltekit`: a hook for SvelteKit. */
-import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
+import { type AnyData, closeShared, node } from '@sojourn/core/internal'
+import {
+  type AppSession,
+  isRenewal,
+  type MiddlewareOptions,
+  respond,
+  SessionMiddleware,
+  withCookies,
+} from '@sojourn/middleware'
+import { parseSetCookie } from './parsed-cookie.js'
+import { withRegion } from './region-access.js'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -7,6 +17,9 @@ export type { AppSession, MiddlewareOptions }
 interface RequestEvent {
   readonly request: Request
   readonly locals: object
+  readonly cookies?: { set(name: string, value: string, options: AnyData): void }
+  /** True for `__data.json`, which the browser fetches when it navigates within the app. */
+  readonly isDataRequest?: boolean
   /** True for an `event.fetch` within the app, whose outer request may hold the session's lock. */
   readonly isSubRequest?: boolean
 }
@@ -16,18 +29,57 @@ interface HandleInput<E extends RequestEvent> {
   readonly resolve: (event: E) => Response | Promise<Response>
 }
 
+/** What `redirect()` throws has a `location`, and what `error()` throws has a `body`. Neither is an `Error`. */
+interface ThrownAnswer {
+  readonly status: number
+  readonly location?: string
+  readonly body?: { readonly message?: string }
+}
+
+const isAnswer = (thrown: unknown): boolean => {
+  const { status, location, body } = Object(thrown) as ThrownAnswer
+  return !(thrown instanceof Error) && typeof status === 'number' && (location ?? body) !== undefined
+}
+
+/** SvelteKit adds `event.cookies` to a thrown redirect, but nothing to an error, so this answers in its place. */
+const sendCookies = (event: RequestEvent, cookies: readonly string[], thrown: unknown): Response | undefined => {
+  // A renewal can wait for a response whose `Cache-Control` we can set.
+  if (thrown === undefined || cookies.length === 0 || isRenewal(cookies)) return undefined
+  const { status, location, body } = thrown as ThrownAnswer
+  if (location !== undefined) {
+    for (const { name, value, ...options } of cookies.map(parseSetCookie)) event.cookies?.set(name, value, options)
+    return undefined
+  }
+  const wantsJson = event.isDataRequest || event.request.headers.get('accept')?.startsWith('application/json')
+  return withCookies(wantsJson ? Response.json(body, { status }) : new Response(body?.message, { status }), cookies)
+}
+
+/** For `__data.json`, SvelteKit turns a returned redirect into JSON without its headers. This keeps the cookie. */
+const asDataResponse = (response: Response): Response => {
+  const { status, headers } = response
+  const location = headers.get('location')
+  if (status < 300 || status > 308 || location === null || !headers.has('set-cookie')) return response
+  const json = Response.json({ type: 'redirect', status, location }, { headers: { 'cache-control': 'no-store' } })
+  return withCookies(json, headers.getSetCookie())
+}
+
+/** adapter-node emits this event after its last request. */
+const SHUTDOWN = 'sveltekit:shutdown'
+const onShutdown = () => void closeShared().catch(console.error)
+
 /**
  * A `handle` hook that gives each request its session as `event.locals.session`, and saves the changes before the
- * response. Give `sessions` as a function, so that a build opens nothing. Declare the data in `src/app.d.ts`:
- * `interface Locals { session: AppSession<{ user?: string }> }`.
+ * response. Give `sessions` as a function, so that a build opens nothing, and the region closes with the server. Declare
+ * the data in `src/app.d.ts`: `interface Locals { session: AppSession<{ user?: string }> }`.
  *
  * @example export const handle = session({ sessions: () => openRegion({ region: 'eu', location: './data/eu' }) })
  * @throws INVALID_OPTION
  */
-export const session = (options: MiddlewareOptions) => {
+export const session = <T extends object = AnyData>(options: MiddlewareOptions<NoInfer<T>>) => {
   const middleware = new SessionMiddleware(options)
-  return <E extends RequestEvent>({ event, resolve }: HandleInput<E>): Promise<Response> =>
-    respond(
+  node?.off?.(SHUTDOWN, onShutdown).on(SHUTDOWN, onShutdown)
+  return withRegion(middleware, async <E extends RequestEvent>({ event, resolve }: HandleInput<E>) => {
+    const response = await respond(
       middleware,
       event.request,
       (session) => {
@@ -38,8 +90,11 @@ export const session = (options: MiddlewareOptions) => {
         context: event.locals,
         // A sub-request must not wait for the lock that its outer request holds.
         isExempt: event.isSubRequest,
-        mayStream: true,
         held: () => (event.locals as { session?: unknown }).session,
+        isAnswer,
+        sendCookies: (cookies, thrown) => sendCookies(event, cookies, thrown),
       },
     )
+    return event.isDataRequest ? asDataResponse(response) : response
+  })
 }

@@ -1,5 +1,6 @@
 /** The entry point `sojourn/unstorage`: a driver for unstorage, the storage of Astro's sessions, Nuxt and Nitro. */
 import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
+import { withRegion } from './region-access.js'
 
 /**
  * A driver for unstorage.
@@ -9,7 +10,7 @@ import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
  */
 export const sojournDriver = (options: KeyValueOptions) => {
   const values = new KeyValues(options, 'unstorage')
-  return {
+  return withRegion(values, {
     name: 'sojourn',
     options,
     hasItem: async (key: string) => (await values.get(key)) !== null,
@@ -19,5 +20,5 @@ export const sojournDriver = (options: KeyValueOptions) => {
       values.set(key, value, itemOptions?.ttl),
     removeItem: (key: string) => values.delete(key),
     getKeys: (base: string) => values.keys(base),
-  }
+  })
 }

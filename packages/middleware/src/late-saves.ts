@@ -1,0 +1,74 @@
+/**
+ * The saves after a response has begun. A stream can finish, fail, or be cancelled by the client, and the session is
+ * compared at each of these ends (ADR 75).
+ */
+import type { ServerResponse } from 'node:http'
+import { types } from 'node:util'
+import { rejectOnThrow, sleep, systemClock } from '@sojourn/core/internal'
+
+/** Saves the session if it has changed. */
+type Save = () => unknown
+
+/** A handler may go on after its stream has broken off, and gives no sign when it is done. */
+const PAUSES_AFTER_ABORT_MS = [1_000, 2_000, 4_000, 8_000, 15_000, 30_000]
+
+/** Saves at once, and then the changes of the next minute. No response is left to report a failure. */
+export const saveAfterAbort = async (save: Save, report: (error: unknown) => void = console.error): Promise<void> => {
+  try {
+    await save()
+    for (const pauseMs of PAUSES_AFTER_ABORT_MS) {
+      await sleep(systemClock, pauseMs)
+      await save()
+    }
+  } catch (error) {
+    report(error)
+  }
+}
+
+/** Returns a body that ends only after a final save of the session, and fails if that save fails. */
+export const savingAtEnd = (body: ReadableStream, save: Save): ReadableStream => {
+  const reader = body.getReader()
+  let isCancelled = false
+  const read = () =>
+    reader.read().catch((error: unknown) => {
+      void saveAfterAbort(save)
+      throw error
+    })
+  const pull = async (controller: ReadableStreamDefaultController) => {
+    const { done, value } = await read()
+    if (done && !isCancelled) await save()
+    if (isCancelled) return
+    if (done) controller.close()
+    else controller.enqueue(value)
+  }
+  const cancel = (reason: unknown) => {
+    isCancelled = true
+    const cancelling = reader.cancel(reason)
+    void saveAfterAbort(save)
+    return cancelling
+  }
+  return new ReadableStream({ pull, cancel })
+}
+
+/** Breaks a response off. Without an error, HTTP/2 would end the stream as if it were complete. */
+export const abortResponse = (response: ServerResponse, error: unknown): void =>
+  void response.destroy('stream' in response ? (error as Error) : undefined)
+
+/** Like {@link savingAtEnd}, for the Node.js response to which a server will write a Fetch `Response`. */
+export const saveBeforeEnd = (response: ServerResponse, save: Save): void => {
+  const { end } = response
+  let hasEnded = false
+  response.end = (...args: unknown[]) => {
+    hasEnded = true
+    const saved = rejectOnThrow(save)
+    if (!types.isPromise(saved)) return Reflect.apply(end, response, args)
+    const onError = (error: unknown) => {
+      console.error(error)
+      abortResponse(response, error)
+    }
+    saved.then(() => Reflect.apply(end, response, args)).catch(onError)
+    return response
+  }
+  if (response.destroyed) void saveAfterAbort(save)
+  else response.on('close', () => hasEnded || void saveAfterAbort(save))
+}
