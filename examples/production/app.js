@@ -17,7 +17,7 @@ registerMetrics(sessions, register)
 
 const app = express()
 let isStopping = false
-app.get('/health', async (_req, res) => res.sendStatus(!isStopping && (await sessions.isCaughtUp()) ? 200 : 503))
+app.get('/health', (_req, res) => res.sendStatus(!isStopping && sessions.health().isHealthy ? 200 : 503))
 app.get('/metrics', async (_req, res) => res.type(register.contentType).send(await register.metrics()))
 
 const cookie = { keys: sessions.cookieKeys }

@@ -131,7 +131,7 @@ export {
   printUnsafe,
   reportUnsafe,
 } from './errors/unsafe-settings.js'
-export { warnDeprecated, warnOnce } from './errors/warning.js'
+export { printWarning, warnDeprecated, warnOnce } from './errors/warning.js'
 export {
   formatSetting,
   formatValue,

@@ -74,6 +74,7 @@ export {
 export type { CreateServer, TlsOptions } from '@sojourn/net'
 export type { Encryption, EncryptionStatus, KeyProvider, KeyRing, RingKey } from '@sojourn/store'
 export type { EventsStatus, LinkFailure, LinkReason, LinkStatus, ReplicaStatus, SinkStatus } from '@sojourn/wire'
+export { isRefusal } from './calls/catch-up.js'
 export type { HeldState } from './calls/held-states.js'
 export type { Fault, ReplicaEvents, SessionEvent } from './events.js'
 /** @internal */

@@ -15,6 +15,7 @@ export {
   withLock,
 } from '@sojourn/express'
 export {
+  type Health,
   type MoveStatus,
   openRegion,
   type ProcessSockets,
