@@ -15,11 +15,19 @@ export interface RegionHost {
   readonly around?: (engine: StorageEngine) => StorageEngine
   /** True if the host itself serves nobody while the region `isRestored`. Default: opening such a region fails. */
   readonly awaitsRestored?: boolean
+  /** A server's own conditions for being healthy. */
+  readonly readiness?: {
+    /** How long to wait for an absent peer. Default: as long as the shards do. */
+    readonly peerWaitMs: number
+    /** True to wait for every peer if the region `isRestored`. */
+    readonly awaitsAllIfRestored: boolean
+    readonly isRemoved: () => boolean
+  }
   /** True for a command, which runs shards only while no app does. */
   readonly isCommand?: boolean
   /** Set for a command that runs the shards in place of an app. */
   readonly visit?: Visit
-  /** Logs that the region starts empty. Default: a line on standard error. */
+  /** Logs that the region starts empty, and faults that have no listener. Default: a line on standard error. */
   readonly notice?: (text: string) => void
   /** Called for each shard that this process opens. */
   readonly shardHost?: (shard: number, storage: SharedStorage, failed: (error: unknown) => void) => ShardHost

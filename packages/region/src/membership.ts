@@ -250,6 +250,12 @@ export class Membership {
     this.shards.notify()
   }
 
+  /** False while the storage does not answer, because others may then have taken this process's shards. */
+  get hasStorage(): boolean {
+    // Right after a switch, the new membership has not read a roster yet.
+    return !this.router.isForwarding && (this.shards.areLeasesValid() || this.shards.changeCount === 0)
+  }
+
   get hasWaitingCalls(): boolean {
     return this.router.hasWaitingCalls || this.#allShards?.hasWaitingLogins === true
   }

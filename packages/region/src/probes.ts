@@ -1,5 +1,5 @@
 /** The hooks through which `admin/meter.ts` measures a region's calls and writes. Unset hooks cost nothing. */
-import type { Call, Clock, StorageEngine } from '@sojourn/core/internal'
+import type { Call, Clock, ErrorCode, StorageEngine } from '@sojourn/core/internal'
 import { completeStorage, withOverrides } from '@sojourn/store'
 
 type DiskWork = 'append' | 'sync' | 'rows'
@@ -9,6 +9,8 @@ export interface Probes {
   meter: { time(call: Call, perform: (call: Call) => unknown): unknown } | undefined
   /** Called after each journal append, sync and batch of rows. */
   onWrite: ((what: DiskWork, seconds: number, ok: boolean) => void) | undefined
+  /** Counts a fault. Unlike a listener, it does not keep the fault from being printed. */
+  onFault: ((code: ErrorCode) => void) | undefined
   /** Called when the region has closed. */
   readonly onClose: (() => void)[]
 }

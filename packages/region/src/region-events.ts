@@ -1,15 +1,18 @@
 /** Implements `Region.on`: it emits the events of this process's shards, the region's faults, and a move's progress. */
 import {
-  type Clock,
   checkOption,
   choiceRule,
   FUNCTION_RULE,
   isSojournError,
+  printWarning,
   quoted,
   warnOnce,
 } from '@sojourn/core/internal'
 import { EVENT_NAMES, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { type MoveStatus, moveText } from '@sojourn/wire'
+import type { RegionHost } from './host.js'
+import type { RegionSettings } from './options.js'
+import type { Probes } from './probes.js'
 
 export interface RegionEventMap extends ReplicaEvents {
   /** A move or split has changed its state or its reasons to wait, or has copied another tenth of the records. */
@@ -18,19 +21,30 @@ export interface RegionEventMap extends ReplicaEvents {
 
 type Listener = readonly [name: keyof RegionEventMap, listener: (...event: never) => void]
 
+type RegionFault = ReplicaEvents['fault'][0]
+
 const TENTHS = 10
+/** Without a listener, each kind of fault is printed once in this period, up to a number of kinds. */
+const FAULT_PERIOD_MS = 3_600_000
+const MAX_PRINTED_FAULTS = 32
 const NAME_RULE = choiceRule([...EVENT_NAMES, 'move'])
 
 export class RegionEvents {
   readonly #listeners: Listener[] = []
-  readonly #clock: Clock
+  readonly #settings: RegionSettings
+  readonly #host: RegionHost
+  readonly #probes: Probes
   readonly #replicas: () => Iterable<Replica>
   /** Lets {@link emitMove} skip a status that says nothing new. */
   #lastMoveSummary = ''
+  /** The monotonic time at which each kind of fault was printed. */
+  readonly #printedAt = new Map<string, number>()
 
   /** @param replicas returns the replicas that run now. Call {@link watch} for each later one */
-  constructor(clock: Clock, replicas: () => Iterable<Replica>) {
-    this.#clock = clock
+  constructor(settings: RegionSettings, host: RegionHost, probes: Probes, replicas: () => Iterable<Replica>) {
+    this.#settings = settings
+    this.#host = host
+    this.#probes = probes
     this.#replicas = replicas
   }
 
@@ -49,19 +63,35 @@ export class RegionEvents {
   }
 
   watch(replica: Replica): void {
+    replica.on('fault', this.#recordFault)
     for (const [name, listener] of this.#listeners) if (name !== 'move') replica.on(name, listener as never)
   }
 
   readonly emitFault = (error: unknown): void => {
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
-    this.#emit('fault', { code, message: error instanceof Error ? error.message : String(error) })
+    const fault = { code, message: error instanceof Error ? error.message : String(error) }
+    this.#recordFault(fault)
+    this.#emit('fault', fault)
+  }
+
+  /** Counts a fault, and prints it if the app has no listener. Faults that differ only in numbers are of one kind. */
+  readonly #recordFault = ({ code, message }: RegionFault): void => {
+    this.#probes.onFault?.(code)
+    if (this.#host.isCommand || this.#listeners.some(([name]) => name === 'fault')) return
+    const now = this.#settings.clock.monotonic()
+    for (const [kind, at] of this.#printedAt) if (now - at >= FAULT_PERIOD_MS) this.#printedAt.delete(kind)
+    const kind = message.replace(/[\w-]*\d[\w-]*/g, '')
+    if (this.#printedAt.has(kind) || this.#printedAt.size >= MAX_PRINTED_FAULTS) return
+    this.#printedAt.set(kind, now)
+    const { notice = (text) => printWarning('SOJOURN_FAULT', text) } = this.#host
+    notice(`region ${quoted(this.#settings.region)}: ${message}`)
   }
 
   /** Calls the listeners asynchronously, and rethrows their errors outside the region's code, as a replica does. */
   #emit<K extends keyof RegionEventMap>(name: K, event: RegionEventMap[K][0]): boolean {
     const listeners = this.#listeners.flatMap(([eventName, listener]) => (eventName === name ? listener : []))
     const rethrow = (error: unknown) =>
-      this.#clock.soon(() => {
+      this.#settings.clock.soon(() => {
         throw error
       })
     for (const listener of listeners)
@@ -71,9 +101,11 @@ export class RegionEvents {
     return listeners.length > 0
   }
 
-  /** Emits `move` if the status changed. @param mayPrint true to print the main states if the app has no listener */
-  emitMove(region: string, status: MoveStatus | undefined, mayPrint: boolean): void {
+  /** Emits `move` if the status changed, and prints the main states if the app has no listener. */
+  emitMove(status: MoveStatus | undefined): void {
     if (status === undefined) return
+    const { region } = this.#settings
+    const mayPrint = !this.#host.reportsMoves && !this.#host.isCommand
     const { state, shards, copied, total, reasons } = status
     const summary = `${state} ${shards} ${reasons} ${state === 'copying' && Math.floor((TENTHS * copied) / (total || 1))}`
     if (summary === this.#lastMoveSummary) return

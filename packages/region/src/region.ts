@@ -4,7 +4,6 @@ import {
   Call,
   hasTracer,
   type IsAssigned,
-  isSojournError,
   type Lifetimes,
   type Limits,
   type MaybePromise,
@@ -23,30 +22,34 @@ import {
 } from '@sojourn/core/internal'
 import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { DesiredSettings } from './desired.js'
+import { type Health, HealthCheck } from './health/health-check.js'
 import type { RegionHost } from './host.js'
-import type { Membership } from './membership.js'
+import type { Membership, RegionContext } from './membership.js'
 import type { RegionSettings } from './options.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
+import { isRestored } from './restored-region.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
-import { collectShardStatuses, type RegionStatus } from './status.js'
+import type { RegionStatus } from './status.js'
 
 export class Region extends SessionCalls implements SyncSessionCalls, AsyncDisposable {
   /** @internal */
-  readonly probes: Probes = { meter: undefined, onWrite: undefined, onClose: [] }
+  readonly probes: Probes = { meter: undefined, onWrite: undefined, onFault: undefined, onClose: [] }
   readonly #settings: RegionSettings
   readonly #placement: Placement
   readonly #events: RegionEvents
   readonly #desired: DesiredSettings
-  #isCaughtUp = false
+  readonly #context: RegionContext
+  /** Set once the region is open. */
+  #healthCheck: HealthCheck | undefined
   #closing: Promise<void> | undefined
 
   private constructor(settings: RegionSettings, host: RegionHost) {
     super((call) => this.#perform(call))
     this.#settings = settings
-    const events = new RegionEvents(settings.clock, () => this.replicas.values())
+    const events = new RegionEvents(settings, host, this.probes, () => this.replicas.values())
     const desired = new DesiredSettings(settings, events.emitFault)
     const onShardOpened = (ownShard: OwnShard) => {
       events.watch(ownShard.replica)
@@ -54,10 +57,9 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     }
     this.#events = events
     this.#desired = desired
-    this.#placement = new Placement(
-      { settings, host, replicaOptions: () => desired.replicaOptions, onShardOpened, onError: events.emitFault },
-      (status) => events.emitMove(settings.region, status, !host.reportsMoves && !host.isCommand),
-    )
+    const replicaOptions = () => desired.replicaOptions
+    this.#context = { settings, host, replicaOptions, onShardOpened, onError: events.emitFault }
+    this.#placement = new Placement(this.#context, (status) => events.emitMove(status))
   }
 
   /** @internal Use `openRegion`. */
@@ -65,6 +67,9 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     const region = new Region(settings, host)
     try {
       await region.#placement.open()
+      const awaitsAll = host.readiness?.awaitsAllIfRestored === true && (await isRestored(region.storage))
+      region.#healthCheck = new HealthCheck(region.#context, () => region.membership, awaitsAll)
+      if (!host.isCommand) region.#healthCheck.start()
       return region
     } catch (error) {
       await region.close()
@@ -144,18 +149,31 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   }
 
   /**
-   * For health checks. False after a start, until every shard in every process has the sessions of all peers that it
-   * can reach. It then stays true, even during a takeover.
+   * For health checks: tells whether this process can serve a session now, and otherwise why not.
+   * @example app.get('/health', (_req, res) => res.sendStatus(sessions.health().isHealthy ? 200 : 503))
    */
-  async isCaughtUp(): Promise<boolean> {
-    try {
-      const statuses = this.#isCaughtUp ? [] : (await collectShardStatuses(this.#placement.current, 0)).values()
-      // Processes of earlier versions do not report this.
-      this.#isCaughtUp ||= [...statuses].every(({ isCaughtUp }) => isCaughtUp !== false)
-    } catch (error) {
-      if (!isSojournError(error)) throw error
-    }
-    return this.#isCaughtUp
+  health(): Health {
+    const reason = this.unhealthyReasons().join('; ')
+    return reason === '' ? { isHealthy: true } : { isHealthy: false, reason }
+  }
+
+  /** @internal */
+  unhealthyReasons(): string[] {
+    if (this.#placement.movedAwayError) return ['the region has moved to a location that this process does not know']
+    return this.readiness.reasons()
+  }
+
+  /** @internal */
+  get readiness(): HealthCheck['readiness'] {
+    return this.#healthCheck!.readiness
+  }
+
+  /**
+   * False after a start, until every shard in every process has the sessions of all peers that it can reach. It then
+   * stays true, even during a takeover.
+   */
+  isCaughtUp(): Promise<boolean> {
+    return this.#healthCheck!.isCaughtUp()
   }
 
   /** @internal The progress of a move, without the cost of {@link status}. */
@@ -181,6 +199,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
 
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */
   close(): Promise<void> {
+    this.#healthCheck?.close()
     this.#closing ??= this.#close()
     return this.#closing
   }
@@ -246,13 +265,6 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#shards.requestStep()
     if (!this.#placement.movedAwayError) await this.#shards.nextChange()
     if (this.#placement.movedAwayError) throw this.#placement.movedAwayError
-  }
-
-  /** @internal False while the storage does not answer, because others may then have taken this process's shards. */
-  get isMember(): boolean {
-    const { shards, router } = this.membership
-    // Right after a switch, the new membership has not read a roster yet.
-    return !router.isForwarding && (shards.areLeasesValid() || shards.changeCount === 0)
   }
 
   /** @internal */

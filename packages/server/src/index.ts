@@ -1,6 +1,7 @@
 /** The entry point of `@sojourn/server`, which runs a region as a standalone process with listeners for clients. */
 /// <reference types="node" preserve="true" />
 
+export { Readiness, type ReadinessOptions } from '@sojourn/region'
 export {
   allows,
   type Bearer,
@@ -24,6 +25,5 @@ export { settingsTable } from './config/reference.js'
 export { SERVER_OPTIONS } from './config/schema.js'
 export { openLog } from './log.js'
 export { LogThrottle } from './log-throttle.js'
-export { Readiness, type ReadinessOptions } from './readiness.js'
 export { logReplica } from './replica-log.js'
 export { type RunningServer, type RunningServer as Running, type ServeOptions, serve } from './serve.js'

@@ -27,14 +27,11 @@ import { MembershipPart } from './members/membership.js'
 import { Metrics } from './metrics.js'
 import { type Part, startParts } from './part.js'
 import { ProtocolListeners } from './protocols/listeners.js'
-import { Readiness } from './readiness.js'
 import { Reloader } from './reloader.js'
 import { logMoves, logReplica, type ReplicaLog } from './replica-log.js'
 import { type OpenedRegion, openServerRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
-import { OwnerReadiness } from './shards/owners.js'
 import { rekeyShards } from './shards/server-calls.js'
-import { ShardStatusCache } from './shards/shard-status-cache.js'
 import { StateLog } from './state-log.js'
 import { reportMemory, warnIfRestored, warnOfRiskySettings } from './warnings.js'
 
@@ -98,7 +95,6 @@ export const serve = async ({
 
 /** The state that exists only once the store is open. */
 interface OpenState extends OpenedRegion {
-  readonly readiness: Readiness
   readonly addresses: OwnerAddresses
 }
 
@@ -159,7 +155,7 @@ class Server {
     this.#protocols = new ProtocolListeners({ ...commonOptions, settings, tls: this.#tls })
     this.#clientGate = new ClientGate({
       clock,
-      mayOpen: () => this.#opened.readiness.mayOpen,
+      mayOpen: () => this.#opened.region.readiness.mayOpen,
       listen: () => this.#openClientListeners(),
       onOpened: () => log.info({ listeners: this.status().listeners }, 'ready'),
       onError: onFatalError,
@@ -172,7 +168,7 @@ class Server {
       createServer: this.#tls.identity.createServer,
       replica: () => this.#opened.region,
       sessions: () => this.#opened.sessions,
-      isCaughtUp: () => this.#opened.readiness.mayOpen,
+      isCaughtUp: () => this.#opened.region.readiness.mayOpen,
       onError: (error) => this.#throttle.unexpected(error),
     })
     this.#reloader = new Reloader({
@@ -205,7 +201,7 @@ class Server {
       this.#reloader,
       this.#stateLog,
       // Stops first, so that load balancers send requests elsewhere.
-      { name: 'readiness', start: () => {}, stop: () => this.#opened.readiness.stop() },
+      { name: 'readiness', start: () => {}, stop: () => this.#opened.region.readiness.stop() },
     ]
   }
 
@@ -220,8 +216,8 @@ class Server {
   }
 
   status(): AdminStatus {
-    const { region, meter, readiness } = this.#opened
-    const reasons = readiness.reasons()
+    const { region, meter } = this.#opened
+    const reasons = region.unhealthyReasons()
     this.#stateLog.updateReadiness(reasons)
     const listener = this.#clientGate.listener
     return {
@@ -284,6 +280,7 @@ class Server {
       tls: this.#tls.links,
       clock,
       log: this.#log,
+      isRemoved: () => members.isRemoved,
       state: () => this.status(),
       // This server will miss changes to the shard that it hands over, so its clients must drop their caches.
       onLeaving: () => this.#clientGate.listener?.takeCopiesBack(),
@@ -302,26 +299,11 @@ class Server {
         rekey: () => rekeyShards(region, readKeys, this.#log),
       }),
     })
-    const ownerReadiness = new OwnerReadiness(opened.region, opened.wholeRegion, clock)
-    // A restored region must wait for all its shards to catch up, including those on other servers.
-    const restoredShards = (await isRestored(opened.region.storage))
-      ? await ShardStatusCache.load(opened.wholeRegion, clock)
-      : undefined
-    if (restoredShards) warnIfRestored(this.#config, this.#log)
-    this.#isRestored = restoredShards !== undefined
-    const readiness = new Readiness({
-      clock,
-      replica: () => opened.meter.ownShards.snapshot(),
-      shards: restoredShards && (() => restoredShards.statuses),
-      peerWaitMs: settings.readyPeerWait,
-      awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,
-      isRemoved: () => members.isRemoved,
-      isMember: () => opened.region.isMember,
-      owners: () => ownerReadiness.notReadyReasons(),
-    })
+    this.#isRestored = await isRestored(opened.region.storage)
+    if (this.#isRestored) warnIfRestored(this.#config, this.#log)
     const listener = () => this.#clientGate.listener
     const addresses = new OwnerAddresses({ ...opened, config: this.#config, tls: this.#tls.clients, listener })
-    return { ...opened, readiness, addresses }
+    return { ...opened, addresses }
   }
 
   async #listenForAdmin(): Promise<void> {
@@ -381,7 +363,7 @@ class Server {
       clock: this.#clock,
       throttle: this.#throttle,
       region: () => this.#opened.region,
-      reasons: () => this.#opened.readiness.reasons(),
+      reasons: () => this.#opened.region.unhealthyReasons(),
       onShardLost: () => this.#replicaLog?.update(),
       hasOpened: () => this.#clientGate.hasOpened,
     })

@@ -1,5 +1,6 @@
 /** The warnings that a server logs at startup about risky settings, a restored store and too little memory. */
 import { readText } from '@sojourn/net'
+import { RESTORED_WITHOUT_PEERS } from '@sojourn/region'
 import { memoryLimits } from '@sojourn/region/admin'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
@@ -7,7 +8,6 @@ import { unquote } from './config/sources.js'
 import { ACCESS_MASK, exposureOf, pathExists } from './files.js'
 import type { Logger } from './log.js'
 import { describeMemory, memoryNeed, memoryShortages } from './memory.js'
-import { RESTORED_WITHOUT_PEERS } from './readiness.js'
 
 /** Logs the settings that are valid but risky or have no effect. `sojourn config check` prints the same. */
 export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {

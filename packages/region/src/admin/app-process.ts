@@ -53,14 +53,12 @@ export class AppProcess {
 
   #status(): AdminStatus {
     const { ownShards, totals } = this.meter
-    const { region, address, peers, isMember, move } = this.#region
+    const { region, address, peers, move } = this.#region
     const regionStatus = this.#region.status()
     const replica = ownShards.status()
     const reasons = [
       ...(this.#role === 'command' ? ['no app or server is running'] : []),
-      ...(isMember ? [] : ['the storage of the region does not answer']),
-      ...(replica.isCaughtUp === false ? ['catching up with its peers'] : []),
-      ...(replica.clock.isTrusted ? [] : ['its clock has jumped, or most regions disagree with it']),
+      ...this.#region.unhealthyReasons(),
     ]
     return {
       region,

@@ -117,7 +117,7 @@ const addStorageMetrics = (instruments: Instruments, region: Region): void => {
   const faults = instruments.counter('sojourn_faults_total', 'Faults that the replica survived, by code', {
     code: FAULT_CODES,
   })
-  region.on('fault', ({ code }) => faults.inc({ code }))
+  region.probes.onFault = (code) => faults.inc({ code })
   const diskBytes = (directory = directoryOf(region)) => (directory === undefined ? 0 : directoryBytes(directory))
   instruments.gauge('sojourn_disk_bytes', 'Size of the store on disk, in bytes', () => diskBytes(), 'max')
 }

@@ -2,8 +2,9 @@
  * Keeps a replica from serving stale sessions just after it opens, when it still lacks the writes that it missed while
  * it was down. Until it has caught up, each call first does a *lookup*: it fetches its session from the peers (ADR 9).
  */
-import type { Duration, FeedId, Pause, SessionKey } from '@sojourn/core/internal'
+import type { Duration, ErrorCode, FeedId, Pause, SessionKey } from '@sojourn/core/internal'
 import { pause, SojournError, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
+import type { LinkFailure } from '@sojourn/wire'
 import { callTimeoutMs } from '../options.js'
 import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
@@ -18,9 +19,30 @@ const POLL_MS = 20
 /** Other processes hold calls back until a new owner has answered one. This is their time to send them. */
 const HELD_CALLS_MS = 250
 
+/** Link errors that mean that the peer is reachable, but one side is misconfigured. */
+const REFUSAL_CODES: ReadonlySet<ErrorCode> = new Set([
+  'LINK_VERSION',
+  'LINK_SECRET',
+  'LINK_REGION',
+  'LINK_SKEW',
+  'LINK_TLS',
+  'LINK_CERTIFICATE',
+  'OPTIONS_DIFFER',
+  'FRAME_INVALID',
+  'FRAME_UNEXPECTED',
+  'FRAME_TOO_LARGE',
+  'RECORD_INVALID',
+  'CHANGE_INVALID',
+])
+
+/** @internal True if a link's error shows that the peer runs, and so may have sessions and logouts that we lack. */
+export const isRefusal = (failure: LinkFailure | undefined): failure is LinkFailure =>
+  failure !== undefined && REFUSAL_CODES.has(failure.code)
+
 /**
  * A replica has caught up once it has each peer's *feed* (its numbered writes) up to where that ended when the link
- * opened. A peer that has no link after `links.timeout` counts as down. The catch-up happens once per start.
+ * opened. A peer that has no link after `links.timeout` counts as down, unless it refuses the link: then only the
+ * sessions of another peer can stand in for its own. The catch-up happens once per start.
  */
 export class CatchUp {
   readonly #runtime: Runtime
@@ -55,12 +77,14 @@ export class CatchUp {
 
   get isComplete(): boolean {
     if (this.#isComplete) return true
-    const { links, settings } = this.#runtime
+    const { links, settings, store } = this.#runtime
     const pendingRegions = [...settings.peers.keys()].filter((region) => !this.#latestLinks.get(region)?.hasCaughtUp)
     for (const link of links)
       if (pendingRegions.includes(link.peer.region)) this.#latestLinks.set(link.peer.region, link)
-    const isPastLinkTimeout = this.#ageMs >= settings.linkTimeoutMs
-    this.#isComplete = pendingRegions.every((region) => links.get(region)?.hasCaughtUp ?? isPastLinkTimeout)
+    const hasOtherSource = pendingRegions.length < settings.peers.size && store.index.size > 0
+    const isDown = (region: string) =>
+      this.#ageMs >= settings.linkTimeoutMs && (hasOtherSource || !isRefusal(links.failuresOf(region).lastError))
+    this.#isComplete = pendingRegions.every((region) => links.get(region)?.hasCaughtUp ?? isDown(region))
     if (this.#isComplete) this.#latestLinks.clear()
     return this.#isComplete
   }

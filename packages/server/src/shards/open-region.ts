@@ -40,6 +40,8 @@ export interface OpenRegionOptions {
   readonly tls: TlsFiles
   readonly clock: Clock
   readonly log: Logger
+  /** Returns true if this region has been removed from the member list. */
+  readonly isRemoved: () => boolean
   /** Returns the server's state, for the metrics. */
   readonly state: () => ProcessState
   /** Called when this server begins to hand a shard over. */
@@ -59,13 +61,14 @@ export const openServerRegion = async ({
   tls,
   clock,
   log,
+  isRemoved,
   state,
   onLeaving,
   onRosterRead,
   calls,
 }: OpenRegionOptions): Promise<OpenedRegion> => {
   let wholeRegion: ServerRegion | undefined
-  const { shards, processes } = config.settings
+  const { shards, processes, readyPeerWait, restoredDangerouslyServeAtOnce } = config.settings
   // The region moves from a database, or from the store inside a data directory.
   const { data: formerData, location: movedFrom = formerData && dataPathsIn(formerData).store } = config.movedFrom ?? {}
   const region = await hostRegion(
@@ -86,6 +89,7 @@ export const openServerRegion = async ({
       // The server itself keeps clients away from a restored region, and logs moves.
       awaitsRestored: true,
       reportsMoves: true,
+      readiness: { peerWaitMs: readyPeerWait, awaitsAllIfRestored: !restoredDangerouslyServeAtOnce, isRemoved },
       leaving: onLeaving,
       changed: onRosterRead,
       answer(request) {

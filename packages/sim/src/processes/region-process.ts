@@ -79,6 +79,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     const pendingRegion = this.opener(regionOptions, {
       awaitsRestored: role === 'server',
       isCommand: role === 'command',
+      notice() {},
     })
     return pendingRegion.then((region) => {
       if (!process.isAlive()) return region

@@ -1,6 +1,7 @@
 /** The conditions under which a server reports that it is ready. */
+
+import { Readiness } from '@sojourn/region'
 import type { ErrorCode, LinkStatus } from '@sojourn/replica'
-import { Readiness } from '@sojourn/server'
 import { expect, it } from 'vitest'
 import { steppedClock } from '../../../../test/support/regions/region.js'
 

@@ -1,44 +1,28 @@
 /**
- * Decides whether a server should receive requests. `/readyz` reports the result, and the client listener waits for it
- * before it opens.
+ * Decides whether a process should receive requests, from the status of its region's shards. `Region.health` and a
+ * server's `/readyz` report the result, and a server's client listener waits for it before it opens.
  */
-import type { Clock, ErrorCode } from '@sojourn/core/internal'
-import type { LinkStatus, ReplicaStatus } from '@sojourn/replica'
+import type { Clock } from '@sojourn/core/internal'
+import { isRefusal, type LinkStatus, type ReplicaStatus } from '@sojourn/replica'
+
+export type ShardProgress = Pick<ReplicaStatus, 'links' | 'isCaughtUp'>
 
 export interface ReadinessOptions {
   readonly clock: Clock
   readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt'>
   /** Returns the status of each shard that must catch up, always in the same order. Default: `replica` alone. */
-  readonly shards?: (() => readonly Pick<ReplicaStatus, 'links'>[]) | undefined
+  readonly shards?: (() => readonly ShardProgress[]) | undefined
   /** A peer without a link after this time counts as offline. */
   readonly peerWaitMs: number
   /** True for a restored store, which must wait until every peer has reported the logouts since the backup. */
   readonly awaitsAll: boolean
   /** Returns true if this region has been removed from the member list. */
   readonly isRemoved: () => boolean
-  /** Returns false if the server has dropped out of its region because the storage does not answer. Default: true. */
+  /** Returns false if the process has dropped out of its region because the storage does not answer. Default: true. */
   readonly isMember?: () => boolean
-  /** On a server that runs no shard, returns why the shards' owners are not ready. Otherwise it returns undefined. */
+  /** Returns why the status of some shards is unknown, or undefined if `shards` has them all. */
   readonly owners?: () => readonly string[] | undefined
 }
-
-/**
- * Link errors that mean the peer is reachable but one side is misconfigured. If all peers fail with them, the problem
- * is on this side.
- */
-const MISCONFIGURATION_CODES: ReadonlySet<ErrorCode> = new Set([
-  'LINK_VERSION',
-  'LINK_SECRET',
-  'LINK_REGION',
-  'LINK_SKEW',
-  'LINK_TLS',
-  'LINK_CERTIFICATE',
-  'FRAME_INVALID',
-  'FRAME_UNEXPECTED',
-  'FRAME_TOO_LARGE',
-  'RECORD_INVALID',
-  'CHANGE_INVALID',
-])
 
 /** The not-ready reason of a restored region that has no peers. Only the operator can resolve it. */
 export const RESTORED_WITHOUT_PEERS =
@@ -50,8 +34,8 @@ export const RESTORED_WITHOUT_PEERS =
  * do not make it unready, because after a long partition all regions would become unready together. Only its own faults
  * do: an untrusted clock, another process with its name, or being refused by all of several peers.
  *
- * The replica's `isCaughtUp` is not enough here. It gives up on a peer after `links.timeout`, while a server waits for
- * `readyPeerWait`, and a restored one waits without limit.
+ * A replica gives up on an absent peer after `links.timeout`, while a server waits for `readyPeerWait`, and a restored
+ * one waits without limit.
  * @example
  * const readiness = new Readiness({ replica, clock, peerWaitMs: 5_000, awaitsAll: false, isRemoved: () => false })
  * if (!readiness.isCaughtUp) answer(503)
@@ -66,7 +50,8 @@ export class Readiness {
   #isCaughtUp = false
   /** True if another process uses this region's name, and the peers link with that process instead. */
   #isNameTaken = false
-  #isStopping = false
+  /** Set by {@link stop}. */
+  #stopReason: string | undefined
 
   constructor(options: ReadinessOptions) {
     this.#options = options
@@ -78,9 +63,9 @@ export class Readiness {
     return this.#isCaughtUp
   }
 
-  /** Returns the reasons why the server is not ready, or an empty list if it is. */
+  /** Returns the reasons why the process is not ready, or an empty list if it is. */
   reasons(): string[] {
-    if (this.#isStopping) return ['the server is stopping']
+    if (this.#stopReason) return [this.#stopReason]
     if (this.#options.isRemoved()) return ['this region was removed from the others']
     if (this.#options.isMember?.() === false) return ['the storage of the region does not answer']
     return [...this.#ownFaults(), ...(this.isCaughtUp ? [] : this.#catchUpReasons())]
@@ -125,24 +110,22 @@ export class Readiness {
   #refusals(): readonly string[] {
     const links = Object.entries(this.#options.replica().links)
     const refusals = links.flatMap(([region, { state, lastError }]) =>
-      state === 'down' && lastError && MISCONFIGURATION_CODES.has(lastError.code)
-        ? [`${region}: ${lastError.code}`]
-        : [],
+      state === 'down' && isRefusal(lastError) ? [`${region}: ${lastError.code}`] : [],
     )
     return refusals.length === links.length ? refusals : []
   }
 
-  stop(): void {
-    this.#isStopping = true
+  stop(reason = 'the server is stopping'): void {
+    this.#stopReason ??= reason
   }
 
-  /** Describes what the server is still waiting for before it has caught up. */
+  /** Describes what the process is still waiting for before it has caught up. */
   #catchUpReasons(): string[] {
     const { clock, replica, shards = () => [replica()], peerWaitMs, awaitsAll, owners } = this.#options
     const ownerReasons = owners?.()
     if (ownerReasons) return [...ownerReasons]
     const waitsForOfflinePeers = awaitsAll || clock.monotonic() - this.#startedAt < peerWaitMs
-    const shardStatuses = shards()
+    const shardStatuses: readonly ShardProgress[] = shards()
     const peers = [...new Set(shardStatuses.flatMap(({ links }) => Object.keys(links)))]
     if (awaitsAll && peers.length === 0) return [RESTORED_WITHOUT_PEERS]
     return peers.flatMap((region) => {
@@ -152,6 +135,8 @@ export class Readiness {
       const commits = backlogs.reduce((sum, { commits }) => sum + commits, 0)
       if (!backlogs.some(({ isDown }) => isDown))
         return `catching up with ${quotedRegion}${commits ? `, ${commits} commits to come` : ''}`
+      const refusal = shardStatuses.map((status) => awaitedRefusal(status, region)).find(Boolean)
+      if (refusal) return `cannot catch up with ${quotedRegion}, because the link is refused: ${refusal.code}`
       if (!waitsForOfflinePeers) return []
       return awaitsAll
         ? `restored from a backup, and ${quotedRegion} has not reported what ended since`
@@ -178,4 +163,10 @@ export class Readiness {
     this.#targetSequences.set(linkKey, target)
     return Math.max(0, target - lastReceived)
   }
+}
+
+/** Returns the error of a refused link, if the shard cannot catch up without that peer. */
+export const awaitedRefusal = ({ links, isCaughtUp }: ShardProgress, region: string) => {
+  const { state, lastError } = links[region] ?? {}
+  return isCaughtUp === false && state === 'down' && isRefusal(lastError) ? lastError : undefined
 }
