@@ -251,7 +251,7 @@ export {
   throwFirstFault,
 } from './options/options.js'
 export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule } from './options/sink-options.js'
-export { captureContext, detached, isLongLived, type RunInContext } from './ports/async-context.js'
+export { type AsyncContext, captureContext, detached, isLongLived } from './ports/async-context.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './ports/event-sink.js'
 export { base64, isBytes, isDate, node, sha256Of } from './ports/platform.js'
 export { CONNECTION_FAULTS } from './ports/ports.js'

@@ -45,7 +45,7 @@ export const callOpener = async <T>(open: () => T | PromiseLike<T>): Promise<T> 
 
 /** Returns a directory's absolute path, or the addresses of a database. Undefined if no other call can mean the place. */
 const placeOf = ({ location, ports }: PlaceOptions): string | undefined => {
-  if (!location || location === ':memory:' || ports?.storage || ports?.shared) return undefined
+  if (!isLongLived || !location || location === ':memory:' || ports?.storage || ports?.shared) return undefined
   const text = String(location)
   if (text.includes('://')) return text
   const directory = node!.getBuiltinModule('node:path').resolve(text)

@@ -4,7 +4,9 @@
  */
 import { node } from './platform.js'
 
-export type RunInContext = <T>(work: () => T) => T
+export interface AsyncContext {
+  runInAsyncScope<T>(work: () => T): T
+}
 
 export const asyncHooks = node?.getBuiltinModule?.('node:async_hooks')
 
@@ -13,10 +15,12 @@ const { navigator } = globalThis as { readonly navigator?: { readonly userAgent?
 /** Cloudflare Workers imitate Node.js, but allow timers and I/O only within the context of a request. */
 export const isLongLived = asyncHooks !== undefined && navigator?.userAgent !== 'Cloudflare-Workers'
 
-const runInPlace: RunInContext = (work) => work()
+const ANY_CONTEXT: AsyncContext = { runInAsyncScope: (work) => work() }
 
-/** Returns a function that runs work in the caller's present context. */
-export const captureContext = (): RunInContext => (isLongLived ? asyncHooks!.AsyncLocalStorage.snapshot() : runInPlace)
+/** Returns the caller's present context. */
+export const captureContext = (): AsyncContext => (isLongLived ? new asyncHooks!.AsyncResource('sojourn') : ANY_CONTEXT)
+
+const loadingContext = captureContext()
 
 /** Runs work in the context in which Sojourn was loaded. */
-export const detached = captureContext()
+export const detached = <T>(work: () => T): T => loadingContext.runInAsyncScope(work)
