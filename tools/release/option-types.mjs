@@ -164,7 +164,7 @@ const PACKAGES = [
       "import type { AuthOf, SubjectOf } from './subject.js'",
     ],
     tables: {
-      MiddlewareOptions: MIDDLEWARE_OPTIONS,
+      UntypedMiddlewareOptions: MIDDLEWARE_OPTIONS,
       DevicesOptions: DEVICES_OPTIONS,
       KeyValueOptions: KEY_VALUE_OPTIONS,
       FormerSessionsOptions: FORMER_OPTIONS,
