@@ -16,6 +16,9 @@ import { reportDrop } from './tracking.js'
 /** Browsers cap the lifetime of a cookie at 400 days. */
 const MAX_COOKIE_MS = 34_560_000_000
 
+/** The time of issue that marks a cookie which lasts for the maximum lifetime. 0 means that the time is unknown. */
+const LASTING = 1
+
 export const NO_COOKIES: readonly string[] = []
 
 /** Marks the `Set-Cookie` lists that only extend the expiry. The value is true if that renewal is overdue. */
@@ -87,10 +90,11 @@ export class BrowserCookies {
     return this.issue(this.#withLifetime({ id }, lifetimeMs), use)
   }
 
-  /** A cookie whose expiry is not its session's has 0 as its time of issue. */
+  /** Describes a cookie whose expiry is not that of the stored session. */
   #withLifetime({ id, written }: Pick<CookieFields, 'id' | 'written'>, lifetimeMs: number | undefined): CookieFields {
+    const lastUsedAt = this.#lastingIn ? LASTING : 0
     const livesForMs = Math.min(lifetimeMs || MAX_COOKIE_MS, MAX_COOKIE_MS)
-    return { id, written, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt: 0 }
+    return { id, written, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt }
   }
 
   get #isRenewalOverdue(): boolean {
@@ -103,7 +107,7 @@ export class BrowserCookies {
     const lastSent = this.#lastSent
     if (id !== lastSent?.id || this.#hasStaleSpare) return true
     // A cookie that expires with its session, as from another framework, is replaced once.
-    if (this.#lastingIn) return this.#renewedAt !== 0
+    if (this.#lastingIn) return this.#renewedAt !== LASTING
     return expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt
   }
 

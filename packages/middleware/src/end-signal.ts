@@ -26,7 +26,7 @@ class EndController extends AbortController {
   readonly handle: SessionKey
   /** The previous controller of the same socket or request. They form a linked list, with one entry per session. */
   readonly previous: EndController | undefined
-  readonly #runInRequest = captureContext()
+  readonly #context = captureContext()
 
   constructor(handle: SessionKey, previous: EndController | undefined) {
     super()
@@ -36,7 +36,7 @@ class EndController extends AbortController {
 
   /** Runs the listeners in the async context of the request that asked for the signal. */
   override abort(reason?: unknown): void {
-    this.#runInRequest(() => super.abort(reason))
+    this.#context.runInAsyncScope(() => super.abort(reason))
   }
 }
 

@@ -2,6 +2,8 @@
  * The entry point of `@sojourn/middleware`: the framework-independent handling of a request's session, on which all
  * adapters and `SojournStore` are built.
  */
+
+export { warnOnce } from '@sojourn/core/internal'
 export { type Adopter, Adoption, type FormerSessions, type LegacyStore } from './adoption.js'
 export {
   type AppSession,
@@ -16,6 +18,7 @@ export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devi
 export type { DeviceTexts } from './devices/page.js'
 export { signalOf, type Watchable } from './end-signal.js'
 export { formerSessions } from './former-sessions.js'
+export { closeAtEvent, closeWithServer, pendingSaves, watchRequests } from './framework-server.js'
 export { addCookies, answerFailure, headersOf, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
 export { savingAtEnd } from './late-saves.js'

@@ -31,6 +31,7 @@ export interface SessionsAccess<Default extends SessionApi = SessionApi> {
   /**
    * Returns the region or client, for health checks, metrics and the session API. It opens it if necessary.
    * @example await (await sessions()).endSubject('ada')
+   * @throws INVALID_OPTION during a build; the errors of opening
    */
   readonly sessions: <S extends SessionApi = Default>() => Promise<S>
   /**
@@ -98,7 +99,11 @@ export class SessionsSource {
     return this.#opening
   }
 
-  readonly sessions = async <S extends SessionApi>(): Promise<S> => (await this.get()) as SessionApi as S
+  readonly sessions = async <S extends SessionApi>(): Promise<S> => {
+    if (typeof this.#option === 'function' && isBuilding())
+      refuseOption('sessions', 'does not open during a build. Ask for it only while the app serves requests')
+    return (await this.get()) as SessionApi as S
+  }
 
   /** Adds `sessions` and `close` to the object that an adapter returns. */
   handOut<H extends object, S extends SessionApi = SessionApi>(adapter: H): H & SessionsAccess<S> {

@@ -31,7 +31,7 @@ import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionC
 import type { FormerSessions, LegacyStore } from './adoption.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
 import { SESSIONS_RULE } from './opening.js'
-import type { MiddlewareOptions as DeclaredOptions } from './options.generated.js'
+import type { UntypedMiddlewareOptions } from './options.generated.js'
 import { type AuthOf, checkLogins, type SubjectOf } from './subject.js'
 import type { DropReason } from './tracking.js'
 
@@ -44,7 +44,7 @@ type DataOf<T> = string extends keyof T ? AnyData : T
  * The options of the session middleware. `T` is the type of the session's data, which `subject` and `auth` receive.
  * @example const options: MiddlewareOptions<{ user?: string }> = { sessions, subject: (session) => session.user }
  */
-export interface MiddlewareOptions<T extends object = AnyData> extends DeclaredOptions {
+export interface MiddlewareOptions<T extends object = AnyData> extends UntypedMiddlewareOptions {
   readonly subject?: ((session: DataOf<T>) => ReturnType<SubjectOf>) | undefined
   readonly auth?: ((session: DataOf<T>) => ReturnType<AuthOf>) | undefined
 }
@@ -93,7 +93,7 @@ const COOKIE_METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
 export const MIDDLEWARE_OPTIONS = {
   sessions: required(
     SESSIONS_RULE,
-    'An open region or a client, a promise of it, or a function that opens it at the first request of any kind',
+    'An open region or a client, a promise of it, or a function that opens it at the first request',
   ),
   cookie: option(
     typedOption<SessionCookieOptions | SessionCookie>('SessionCookieOptions | SessionCookie', {

@@ -1,5 +1,5 @@
 /** Runs a request of h3 2 that has no Node.js response: in a serverless function, a test, or a call within the app. */
-import { refuseOption } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core'
 import { makePrivate, respond, type SessionMiddleware, shouldSkipCookies } from '@sojourn/middleware'
 
 export type Next = () => unknown
@@ -32,7 +32,8 @@ export const respondInH3 = async (
   defineSession: () => () => object | null,
   isExempt: boolean,
 ): Promise<unknown> => {
-  if (next === undefined) return refuseOption('session', 'was called without `next`. Mount it as middleware')
+  if (next === undefined)
+    throw new SojournError('INVALID_OPTION', 'session: h3 passed no `next`. Mount it as middleware, not as a route')
   if (!middleware.tagOnce(event)) return next()
   const held = defineSession()
   let value: unknown

@@ -14,6 +14,7 @@ export {
   type SubjectOf,
   withLock,
 } from '@sojourn/express'
+export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
 export {
   type Health,
   type MoveStatus,

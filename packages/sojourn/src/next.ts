@@ -1,19 +1,22 @@
 /** The entry point `sojourn/next`: sessions for the App Router of Next.js. */
 import type { ServerResponse } from 'node:http'
-import { type AnyData, node } from '@sojourn/core/internal'
+import type { AnyData } from '@sojourn/core'
 import {
   type AppSession,
   BaseSession,
   checkPeer,
+  closeWithServer,
   headersOf,
   isBuilding,
   type MiddlewareOptions,
   makePrivate,
+  pendingSaves,
   type RequestSession,
   respond,
   SessionMiddleware,
+  warnOnce,
+  watchRequests,
 } from '@sojourn/middleware'
-import { closeWithServer, pendingSaves, watchRequests } from './framework-server.js'
 import { parseSetCookie } from './parsed-cookie.js'
 import { type RegionAccess, withRegion } from './region-access.js'
 
@@ -53,7 +56,7 @@ const isStaticFileRequest = ({ method, url }: Request): boolean =>
 const importServer = () => import('next/server.js')
 
 /** True in `next start`, `next dev` and a standalone build, but not in a custom server or a serverless function. */
-const isOwnServer = (): boolean => node?.title?.startsWith('next-server') === true
+const isOwnServer = (): boolean => globalThis.process?.title?.startsWith('next-server') === true
 
 /** The names of the session cookies of this process. */
 const cookieNames = new Set<string>()
@@ -77,24 +80,31 @@ const keepCookiesPrivate = ({ response }: { readonly response: ServerResponse })
 let isExitDelayed = false
 
 /** At SIGTERM, Next.js closes its server, waits for the work that `after` was given, and exits. */
-const closeBeforeExit = (after: (work: Promise<void>) => void, headers: Headers): void => {
+const closeBeforeExit = (after: ((work: Promise<void>) => void) | undefined, headers: Headers): void => {
   const closing = closeWithServer(headers.get('host'))
   if (closing === undefined || isExitDelayed || !isOwnServer()) return
   isExitDelayed = true
-  after(closing)
+  after?.(closing)
 }
 
 /** Saves the changes for which the app has not called `save`, and releases the lock. */
 const saveAfterResponse = (after: (work: () => Promise<void>) => void, requestSession: RequestSession): void => {
-  after(async () => {
+  const save = async () => {
     try {
       await requestSession.close(undefined, true)
     } finally {
       await requestSession.leave()
       pendingSaves.leave()
     }
-  })
-  pendingSaves.enter()
+  }
+  try {
+    after(save)
+    pendingSaves.enter()
+  } catch (error) {
+    // Version 15.0 has no `after`, and some hosts do not support it.
+    if (requestSession.settings.lock) throw error
+    warnOnce('SOJOURN_NO_AFTER', `changes of a session are lost unless the app calls save(), because of: ${error}`)
+  }
 }
 
 const createGetSession = (middleware: SessionMiddleware) => {
@@ -116,9 +126,8 @@ const createGetSession = (middleware: SessionMiddleware) => {
     const skipsLock = lockingRequests.has(headers)
     lockingRequests.add(headers)
     const requestSession = await middleware.open(request, undefined, setCookies, skipsLock)
-    // Version 15.0 has no `after`.
-    if (after) saveAfterResponse(after, requestSession)
-    if (after) closeBeforeExit(after, headers)
+    saveAfterResponse(after, requestSession)
+    closeBeforeExit(after, headers)
     return requestSession.session
   }
 
@@ -136,7 +145,7 @@ const createGetSession = (middleware: SessionMiddleware) => {
 
 const runProxy = async (middleware: SessionMiddleware, request: Request): Promise<Response> => {
   const { NextResponse, after } = await importServer()
-  if (after) closeBeforeExit(after, request.headers)
+  closeBeforeExit(after, request.headers)
   if (isStaticFileRequest(request)) {
     middleware.source.start()
     return NextResponse.next()

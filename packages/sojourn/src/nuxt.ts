@@ -1,7 +1,7 @@
 /** The entry point `sojourn/nuxt`: server middleware for Nuxt, Nitro 2 and 3, and h3 1 and 2. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { type AnyData, headerOf, warnOnce } from '@sojourn/core/internal'
+import type { AnyData } from '@sojourn/core'
 import {
   type AppSession,
   addCookies,
@@ -12,6 +12,7 @@ import {
   refusal,
   SessionMiddleware,
   savingAtEnd,
+  warnOnce,
 } from '@sojourn/middleware'
 import { type FetchEvent, type Next, respondInH3 } from './h3-fetch.js'
 import { withRegion } from './region-access.js'
@@ -90,9 +91,11 @@ const saveInBackground = (
  */
 const isCached = ({ context, req }: RequestEvent, original: Request, cookieName: string): boolean => {
   const { options } = Object(context.cache) as { readonly options?: { readonly varies?: readonly string[] } }
-  if (options) return !options.varies?.some((name) => name.toLowerCase() === 'cookie')
-  if (req === original || headerOf(req.headers, 'cookie')?.includes(cookieName)) return false
-  const isHidden = (name: string) => headerOf(original.headers, name) !== headerOf(req.headers, name)
+  // An app may keep its own cache client under this name, which has more members.
+  if (options && Object.keys(context.cache!).length === 1)
+    return !options.varies?.some((name) => name.toLowerCase() === 'cookie')
+  if (req === original || req.headers.get('cookie')?.includes(cookieName)) return false
+  const isHidden = (name: string) => original.headers.get(name) !== req.headers.get(name)
   return isHidden('cookie') || isHidden('user-agent')
 }
 

@@ -3,15 +3,16 @@ import { type AnyData, SojournError, systemClock } from '@sojourn/core'
 import {
   type AppSession,
   checkPeer,
+  closeWithServer,
   type MiddlewareOptions,
   type RequestSession,
   respond,
   SessionMiddleware,
+  watchRequests,
 } from '@sojourn/middleware'
 import type { Session, SessionData, SessionStorage } from 'react-router'
 // Version 6 lacks `createSession`, and a named import would fail before the version is checked.
 import * as router from 'react-router'
-import { closeWithServer, watchRequests } from './framework-server.js'
 import { withRegion } from './region-access.js'
 
 export type { AppSession, MiddlewareOptions }

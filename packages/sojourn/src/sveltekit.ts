@@ -1,7 +1,8 @@
 /** The entry point `sojourn/sveltekit`: a hook for SvelteKit. */
-import { type AnyData, closeShared, node } from '@sojourn/core/internal'
+import type { AnyData } from '@sojourn/core'
 import {
   type AppSession,
+  closeAtEvent,
   isRenewal,
   type MiddlewareOptions,
   respond,
@@ -63,10 +64,6 @@ const asDataResponse = (response: Response): Response => {
   return withCookies(json, headers.getSetCookie())
 }
 
-/** adapter-node emits this event after its last request. */
-const SHUTDOWN = 'sveltekit:shutdown'
-const onShutdown = () => void closeShared().catch(console.error)
-
 /**
  * A `handle` hook that gives each request its session as `event.locals.session`, and saves the changes before the
  * response. Give `sessions` as a function, so that a build opens nothing, and the region closes with the server. Declare
@@ -77,7 +74,8 @@ const onShutdown = () => void closeShared().catch(console.error)
  */
 export const session = <T extends object = AnyData>(options: MiddlewareOptions<NoInfer<T>>) => {
   const middleware = new SessionMiddleware(options)
-  node?.off?.(SHUTDOWN, onShutdown).on(SHUTDOWN, onShutdown)
+  // adapter-node emits this after its last request.
+  closeAtEvent('sveltekit:shutdown')
   return withRegion(middleware, async <E extends RequestEvent>({ event, resolve }: HandleInput<E>) => {
     const response = await respond(
       middleware,

@@ -1,9 +1,9 @@
 /**
- * Finds the HTTP server of a framework that hides it and has no shutdown hook (Next.js, React Router), so that the
- * process's regions close after the server's last request (ADR 74). Node.js announces each request with its server.
+ * Closes the process's regions after the last request, where the framework owns the HTTP server (ADR 74). SvelteKit
+ * emits an event. Next.js and React Router hide their server, but Node.js announces it with each request.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import { closeShared, isLongLived, isProduction, node, WorkCounter } from '@sojourn/core/internal'
+import { closeShared, isLongLived, isProduction, node, pause, systemClock, WorkCounter } from '@sojourn/core/internal'
 
 interface RequestStart {
   readonly request: IncomingMessage
@@ -11,8 +11,17 @@ interface RequestStart {
   readonly server: Server
 }
 
+const MAX_WAIT_FOR_SAVES_MS = 10_000
+
 /** Counts the saves that follow their responses, for which the closing waits. */
 export const pendingSaves = new WorkCounter()
+
+const closeRegions = () => closeShared().catch(console.error)
+
+/** Closes the regions when `process` emits this event. Repeating this does nothing. */
+export const closeAtEvent = (name: string): void => {
+  if (isLongLived) node!.off(name, closeRegions).on(name, closeRegions)
+}
 
 /** The latest request. A process may have other servers, such as one for metrics. */
 let latest: { readonly host: string | undefined; readonly server: Server } | undefined
@@ -31,6 +40,13 @@ export const watchRequests = (listener: (start: RequestStart) => void = remember
   node!.getBuiltinModule('node:diagnostics_channel').subscribe('http.server.request.start', listener as () => void)
 }
 
+const waitForSaves = async (): Promise<void> => {
+  const limit = pause(systemClock, MAX_WAIT_FOR_SAVES_MS)
+  limit.timer.hold()
+  await Promise.race([pendingSaves.idle(), limit.over])
+  limit.end()
+}
+
 /**
  * In production, closes the regions when the server of this request has closed. It needs {@link watchRequests}.
  * @param host the request's `Host` header
@@ -39,9 +55,6 @@ export const watchRequests = (listener: (start: RequestStart) => void = remember
 export const closeWithServer = (host: string | null): Promise<void> | undefined => {
   if (closing || latest?.host !== host || !isProduction()) return closing
   const { server } = latest
-  closing = new Promise((resolve) => server.once('close', resolve))
-    .then(() => pendingSaves.idle())
-    .then(closeShared)
-    .catch(console.error)
+  closing = new Promise((resolve) => server.once('close', resolve)).then(waitForSaves).then(closeRegions)
   return closing
 }
