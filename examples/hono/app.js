@@ -3,18 +3,31 @@ import cluster from 'node:cluster'
 import net from 'node:net'
 import { serve } from '@hono/node-server'
 import { Hono } from 'hono'
+import { register } from 'prom-client'
 import { openRegion } from 'sojourn'
 import { session } from 'sojourn/hono'
+import { registerMetrics } from 'sojourn/metrics'
 
 // The address in the browser. For any but localhost, the cookie needs HTTPS.
 const { APP_URL = 'http://localhost:3000', PORT = 3000 } = process.env
+// In production, set these, too. A `postgres://` address needs the package pg.
+const { DATABASE_URL = './data/eu', SOJOURN_SECRET, HOST } = process.env
 
 // Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
 const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
 
-const sessions = await openRegion({ region: 'eu', location: './data/eu' })
+const sessions = await openRegion({
+  region: 'eu',
+  location: DATABASE_URL,
+  secret: SOJOURN_SECRET,
+  processes: { host: HOST },
+})
+registerMetrics(sessions, register)
+
 const app = new Hono()
-app.use(session({ sessions, ...merging, cookie: { url: APP_URL } }))
+app.get('/health', (c) => c.body(null, sessions.health().isHealthy ? 200 : 503))
+app.get('/metrics', async (c) => c.body(await register.metrics(), 200, { 'content-type': register.contentType }))
+app.use(session({ sessions, ...merging, cookie: { url: APP_URL }, signed: SOJOURN_SECRET !== undefined }))
 
 app.get('/', (c) => {
   const { session } = c.var
@@ -35,7 +48,9 @@ app.post('/logout', async (c) => {
   return c.json({})
 })
 
-const server = serve({ fetch: app.fetch, port: Number(PORT) }, ({ port }) => console.log(`eu http://localhost:${port}`))
+const server = serve({ fetch: app.fetch, port: Number(PORT), hostname: HOST }, ({ port }) =>
+  console.log(`eu http://localhost:${port}`),
+)
 
 const stop = () => {
   // Proxies keep using their connections until a response closes them.

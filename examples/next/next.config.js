@@ -1,1 +1,1 @@
-export default { serverExternalPackages: ['sojourn'] }
+export default { serverExternalPackages: ['sojourn', 'prom-client'], cacheComponents: true }

@@ -1,8 +1,13 @@
 import { session } from 'sojourn/next'
 import { openRegion } from 'sojourn/region'
 
-export const { getSession, proxy } = session({
-  sessions: () => openRegion({ region: 'eu', location: './data/eu' }),
+// In production, set these. A `postgres://` address needs the package pg.
+const { APP_URL = 'http://localhost:3000', DATABASE_URL = './data/eu', SOJOURN_SECRET, HOST } = process.env
+
+export const { getSession, proxy, sessions } = session({
+  sessions: () =>
+    openRegion({ region: 'eu', location: DATABASE_URL, secret: SOJOURN_SECRET, processes: { host: HOST } }),
   merge: ['/cart'], // also joins two carts that requests begin at the same time
-  cookie: { url: process.env.APP_URL ?? 'http://localhost:3000' },
+  cookie: { url: APP_URL },
+  signed: SOJOURN_SECRET !== undefined,
 })

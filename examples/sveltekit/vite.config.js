@@ -1,3 +1,4 @@
+import adapter from '@sveltejs/adapter-node'
 import { sveltekit } from '@sveltejs/kit/vite'
 
-export default { plugins: [sveltekit()], server: { port: Number(process.env.PORT ?? 3000) } }
+export default { plugins: [sveltekit({ adapter: adapter() })], server: { port: Number(process.env.PORT ?? 3000) } }

@@ -1,3 +1,4 @@
+import { Suspense } from 'react'
 import { getSession } from '../sessions.js'
 
 const add = async (form) => {
@@ -8,12 +9,16 @@ const add = async (form) => {
   await session.save()
 }
 
-export default async () => {
+const Cart = async () => {
   const { cart = [] } = await getSession()
-  return (
-    <form action={add}>
-      <p>Cart: {cart.join(', ')}</p>
-      <input name="item" /> <button type="submit">Add</button>
-    </form>
-  )
+  return <p>Cart: {cart.join(', ')}</p>
 }
+
+export default () => (
+  <form action={add}>
+    <Suspense>
+      <Cart />
+    </Suspense>
+    <input name="item" /> <button type="submit">Add</button>
+  </form>
+)
