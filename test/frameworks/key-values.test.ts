@@ -2,7 +2,8 @@
 
 import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { regionOfTest } from '../support/adapters/session-app.js'
 import { openRegions, steppedClock } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
@@ -183,5 +184,30 @@ describe('[KV-1] key-value storage in two regions', () => {
     await storage.delete(phone!.token)
     await storage.set(phone!.token, '{"late":1}', 600)
     expect(await storage.get(phone!.token)).toBe(null)
+  })
+})
+
+describe("[KV-1] the lifetime of Better Auth's values", () => {
+  it('a value without a ttl outlasts the idle timeout, and a warning names its limit', async () => {
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warned.mockRestore())
+    const { sessions, clock } = await regionOfTest()
+    // A process prints each warning only once.
+    vi.resetModules()
+    const storage = (await import('sojourn/better-auth')).secondaryStorage({ sessions })
+    await storage.set('api-key:nightly', 'key')
+    clock.advance(1_440 * MINUTE_MS)
+    expect(await storage.get('api-key:nightly')).toBe('key')
+    expect(warned.mock.calls.join()).toMatch(/has no ttl.*session.maxLifetime/)
+  })
+
+  it('a rate limit starts over after each endAll', async () => {
+    const { sessions, clock } = await regionOfTest()
+    const count = () => secondaryStorage({ sessions }).increment('sign-in', 100_000_000)
+    for (let round = 0; round < 3; round++) {
+      expect([await count(), await count()]).toEqual([1, 2])
+      await sessions.endAll()
+      clock.advance(MINUTE_MS)
+    }
   })
 })

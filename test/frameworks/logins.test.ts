@@ -258,6 +258,12 @@ describe('the session cookie', () => {
     [{ 'Cache-Control': 'Public, max-age=9, immutable' }, 'private, max-age=9, immutable', false],
     [{ 'cache-control': 's-maxage=60' }, 'private', false],
     [{ 'cdn-cache-control': 'max-age=60' }, 'private', false],
+    [{ 'akamai-cache-control': 'max-age=60' }, 'private', false],
+    [{ 'edge-control': 'cache-maxage=60s' }, 'private', false],
+    [{ 'x-litespeed-cache-control': 'public,max-age=60' }, 'private', false],
+    [{ 'cache-control': 'public, max-age=0' }, 'private, max-age=0', true],
+    [{ 'cache-control': 'public, no-cache' }, 'private, no-cache', true],
+    [{ 'cache-control': 'public, max-age=0, s-maxage=60' }, 'private, max-age=0', false],
   ])(
     '[WEB-11] the cookie is never sent in a response that a shared cache may store: %j',
     async (headers, control, isRenewed) => {
@@ -265,8 +271,8 @@ describe('the session cookie', () => {
       const browser = new Browser()
       const get = (path: string) => browser.request('GET', `${url + path}?headers=${JSON.stringify(headers)}`)
       const first = await get('/cart')
-      const shown = ['cache-control', 'cdn-cache-control'].map((name) => first.headers.get(name))
-      expect([pairsOf(first).length, ...shown]).toEqual([1, control, null])
+      const shown = [...first.headers].filter(([name]) => name.endsWith('-control'))
+      expect([pairsOf(first).length, shown]).toEqual([1, [['cache-control', control]]])
       clock.advance(10 * MINUTE_MS)
       const file = await get('/file')
       expect(pairsOf(file)).toHaveLength(Number(isRenewed))

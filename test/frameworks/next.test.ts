@@ -3,13 +3,18 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openReplica, type Replica } from '@sojourn/replica'
+import { sessionHandler } from 'sojourn/fetch'
 import { session } from 'sojourn/next'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
+import { regionOfTest } from '../support/adapters/session-app.js'
 
 vi.mock('next/headers.js', () => ({
   cookies: async () => ({ getAll: () => [], set() {} }),
   headers: async () => new Headers(),
 }))
+vi.mock('next/cache.js', () => ({ io: undefined }))
+vi.mock('next/server.js', () => ({ after() {}, NextResponse: { next: () => new Response() } }))
 
 it("[WEB-14] each tenant has its own sessions, which all copies of the tenant's module share", async () => {
   const root = await mkdtemp(join(tmpdir(), 'sojourn-next-'))
@@ -25,5 +30,24 @@ it("[WEB-14] each tenant has its own sessions, which all copies of the tenant's 
     }
     await Object.assign(await session({ sessions: open }).getSession(), { tenant }).save()
   }
-  expect(await Promise.all(opened.map((replica) => replica.count()))).toEqual([2, 3])
+  expect(await Promise.all([...new Set(opened)].map((replica) => replica.count()))).toEqual([2, 3])
+})
+
+it('[WEB-3] Next.js replaces a cookie that expires with the idle timeout once, with one that lasts', async () => {
+  const options = { sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS }
+  const cookieOf = (response: Response) => response.headers.getSetCookie()[0] ?? ''
+  const send = (handle: (request: Request) => Promise<Response>, setCookie = '') =>
+    handle(new Request('http://localhost', { headers: { cookie: setCookie.split(';')[0]! } })).then(cookieOf)
+  const short = await send(sessionHandler(options, (_, data) => Response.json(Object.assign(data, { user: 'ada' }))))
+  const { proxy } = session(options)
+  const lasting = await send(proxy, short)
+  expect([lasting, await send(proxy, lasting)]).toEqual([expect.stringContaining('Max-Age=2592000'), ''])
+})
+
+it('[OPEN-2] `next build` needs no keys, and opens nothing', async () => {
+  vi.stubEnv('NEXT_PHASE', 'phase-production-build')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const open = vi.fn()
+  await expect(session({ sessions: open, cookie: { keys: [undefined!] } }).sessions()).rejects.toThrow('during a build')
+  expect(open).not.toHaveBeenCalled()
 })

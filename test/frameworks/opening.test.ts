@@ -66,7 +66,7 @@ describe('[OPEN-1] the option `sessions` of SojournStore', () => {
 })
 
 describe('[OPEN-1] hot reloads', () => {
-  it("a hot reload replaces the app's previous member of the region, and the previous module keeps working", async () => {
+  it("a hot reload keeps the app's member of the region, and the previous module keeps working", async () => {
     vi.stubEnv('NODE_ENV', 'development')
     const open = await regionsInDirectory()
     const load = () => openOnce(() => open('eu'))
@@ -100,13 +100,13 @@ describe('[OPEN-1] hot reloads', () => {
   })
 })
 
-it('[OPEN-1] a `sessions` function that joins a region repeatedly causes a warning, and one that reuses its region does not', async () => {
+it('[OPEN-1] a `sessions` function that opens many regions in memory causes a warning, and one that reuses its region does not', async () => {
   const open = await regionsInDirectory()
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warned.mockRestore())
   const warnings = () => warned.mock.calls.filter(([text]) => /open the sessions once/.test(`${text}`))
   const region = await open('eu')
-  const [same, another] = [() => region, () => open('eu')]
+  const [same, another] = [() => region, () => openRegion({ region: 'eu', location: ':memory:' })]
   for (let n = 0; n < 12; n++) await openOnce(same)()
   expect(warnings()).toEqual([])
   for (let n = 0; n < 12; n++) await openOnce(another)()

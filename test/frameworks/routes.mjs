@@ -58,3 +58,67 @@ export const answer = async (url, session) => {
   const result = await ROUTES[pathname](session, query)
   return { before, handle: session.handle ?? null, ...result }
 }
+
+/** Counts in the process, because Next.js has several copies of this module. */
+globalThis.droppedCount ??= 0
+export const onDropped = () => globalThis.droppedCount++
+ROUTES['/dropped'] = () => ({ count: globalThis.droppedCount })
+
+/** Streams HTML: a first chunk, and the rest once the test has seen it and has come to the gate. */
+const streamed = (gate, rest) => {
+  const start = (controller) => {
+    const write = (text) => controller.enqueue(new TextEncoder().encode(text))
+    write('<p>')
+    together(gate, 2)
+      .then(() => rest(controller, write))
+      .catch((error) => controller.error(error))
+  }
+  return new Response(new ReadableStream({ start }), { headers: { 'content-type': 'text/html' } })
+}
+
+/** The ways in which a request can end. `change` writes to the session, and `throws` has the framework's own answers. */
+const ENDINGS = {
+  return: ({ change }) => {
+    change()
+    return Response.json({})
+  },
+  'thrown-error': ({ change }) => {
+    change()
+    throw new Error('a bug of the app')
+  },
+  'thrown-redirect': ({ change, throws }) => {
+    change()
+    throws.redirect()
+  },
+  'thrown-refusal': ({ change, throws }) => {
+    change()
+    throws.refusal()
+  },
+  'finished-stream': ({ change, gate }) =>
+    streamed(gate, (controller) => {
+      change()
+      controller.close()
+    }),
+  'failed-stream': ({ change, gate }) =>
+    streamed(gate, () => {
+      change()
+      throw new Error('a bug of the app')
+    }),
+  'cancelled-stream': ({ change, gate }) =>
+    streamed(gate, (_controller, write) => {
+      change()
+      write('changed')
+    }),
+  'after-cancel': ({ change, gate }) => streamed(gate, change),
+}
+
+export const isEnding = (url) => new URL(url, 'http://localhost').pathname.startsWith('/end/')
+
+/** Like {@link answer}, as a `Response`. `/end/NAME` ends in that way, after a change or, with `?logout`, a logout. */
+export const respondTo = async (url, session, throws) => {
+  if (!isEnding(url)) return Response.json(await answer(url, session))
+  const { pathname, searchParams } = new URL(url, 'http://localhost')
+  const gate = pathname.slice('/end/'.length)
+  const change = () => (searchParams.has('logout') ? delete session.user : Object.assign(session, { mark: gate }))
+  return ENDINGS[gate]({ change, gate, throws })
+}

@@ -237,7 +237,7 @@ describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) 
 describe.each(marked('run: framework'))("the manual's app %s", (_name, snippet) => {
   it("[README-1] the manual's app logs a user in under a new id, and recognizes the user in later requests", async () => {
     const secret = 'a secret of the tests, at length'
-    const env = { APP_URL: 'http://localhost:3000', COOKIE_SECRET: secret, COOKIE_KEY: secret, SUBJECT_KEY: secret }
+    const env = { APP_URL: 'http://localhost:3000', SOJOURN_SECRET: secret }
     await using running = await runSnippet(javaScriptOf(snippet), { env, files: filesOf(snippet) })
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()

@@ -14,11 +14,12 @@ const OLDEST_FILES = {
 }
 const LAST_2 = { '@sveltejs/kit': '2.70.4' }
 const NEWEST = { '@sveltejs/kit': '3.5.3', '@sveltejs/adapter-node': '6.0.6', ...NODE_24 }
+const endings = { 'thrown-error': 'reported', 'thrown-redirect': 'saved', 'thrown-refusal': 'saved' } as const
 
-await describeProject('SvelteKit 3', 'sveltekit', NEWEST)
+await describeProject('SvelteKit 3', 'sveltekit', NEWEST, { endings })
 
 await inFullRun('SvelteKit 2, and the example', async () => {
-  await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST, OLDEST_FILES)
-  await describeProject('SvelteKit 2', 'sveltekit', LAST_2)
-  await describeExample('sveltekit', LAST_2)
+  await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST, { files: OLDEST_FILES })
+  await describeProject('SvelteKit 2', 'sveltekit', LAST_2, { endings })
+  await describeExample('sveltekit', NEWEST, { restarts: true })
 })

@@ -1,6 +1,7 @@
 /** TypeScript knows the fields of a session in each framework, and keeps the types of other session libraries. */
 import { expect, it } from 'vitest'
 import { compile } from '../support/pages/compiled.js'
+import { snippetsOfPage } from '../support/pages/snippets.js'
 
 const HEAD = `import fastify, { type FastifyRequest } from 'fastify'
 import type { MiddlewareOptions } from 'sojourn/fastify'
@@ -55,6 +56,27 @@ createApp().use(defineEventHandler(session(options))).use(defineEventHandler(({ 
   return context.session.user
 }))`,
 }
+
+const { code: manualOptions } = snippetsOfPage('docs/frameworks.md').find(({ mark }) => mark === 'file: session.mjs')!
+/** The manual's options, with the type of their comment as an annotation. */
+const OPTIONS = manualOptions.replace(/\/\*\* @type \{(.*)\} \*\/\nexport const options/, 'export const options: $1')
+
+it.each(['express', 'hono', 'koa', 'next', 'nuxt', 'sveltekit'])(
+  "the manual's options compile for sojourn/%s, and a misspelt field in `subject` does not",
+  async (adapter) => {
+    const app = `${OPTIONS}
+import { session } from 'sojourn/${adapter}'
+type Shop = { user?: string; cart: string[] }
+export const { sessions, close } = session<Shop>(options)
+session({ ...options, subject: (session) => session.passport?.user })
+session({ ...options, subject: (session: Shop) => session.user })
+// @ts-expect-error
+session<Shop>({ ...options, subject: (session) => session.typo })
+// @ts-expect-error
+export const wrong: typeof options = { ...options, subject: (session) => session.typo }`
+    expect(await compile([app], 'bundler')).toEqual({ errors: '', emitted: [] })
+  },
+)
 
 it.each(Object.entries(APPS))('TypeScript checks the declared session fields of an app on %s', async (_name, app) => {
   expect(await compile([app], 'bundler')).toEqual({ errors: '', emitted: [] })

@@ -3,13 +3,14 @@ import { serve } from '@hono/node-server'
 import { Hono } from 'hono'
 import { connect } from 'sojourn/client'
 import { session } from 'sojourn/hono'
-import { answer } from './routes.mjs'
+import { onDropped, respondTo } from './routes.mjs'
 
 const options = {
   sessions: () => connect({ url: process.env.SOJOURN_URL }),
   subject: (data) => data.user,
   counters: ['/views'],
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
+  onDropped,
 }
-const app = new Hono().use(session(options)).all('*', async (c) => c.json(await answer(c.req.url, c.var.session)))
-serve({ fetch: app.fetch, port: Number(process.env.PORT) })
+const app = new Hono().use(session(options)).all('*', (c) => respondTo(c.req.url, c.var.session))
+serve({ fetch: app.fetch, hostname: process.env.HOST, port: Number(process.env.PORT) })

@@ -11,4 +11,4 @@ const options = {
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
 }
 const app = await createApp(answer, options, fastify && new fastify.FastifyAdapter())
-await app.listen(process.env.PORT)
+await app.listen(process.env.PORT, process.env.HOST)

@@ -9,11 +9,23 @@ export class Browser {
     return copy
   }
 
-  /** @param body sent as JSON */
-  async request(method: string, url: string, body?: object, more: Record<string, string> = {}): Promise<Response> {
+  /** @param body sent as JSON, unless it is a form */
+  async request(
+    method: string,
+    url: string,
+    body?: object,
+    more: Record<string, string> = {},
+    redirect: 'follow' | 'manual' = 'follow',
+  ): Promise<Response> {
     const cookie = [...this.#cookies].map(([name, value]) => `${name}=${value}`).join('; ')
-    const headers = { ...more, ...(cookie && { cookie }), ...(body && { 'content-type': 'application/json' }) }
-    const response = await fetch(url, { method, headers, ...(body && { body: JSON.stringify(body) }) })
+    const isJson = body && !(body instanceof FormData)
+    const headers = { ...more, ...(cookie && { cookie }), ...(isJson && { 'content-type': 'application/json' }) }
+    const response = await fetch(url, {
+      method,
+      headers,
+      redirect,
+      ...(body && { body: isJson ? JSON.stringify(body) : body }),
+    })
     for (const set of response.headers.getSetCookie()) {
       const [pair = ''] = set.split(';')
       const at = pair.indexOf('=')

@@ -42,8 +42,11 @@ const awayable = (sessions: SessionApi) => {
   return { api, state }
 }
 
-/** @param name the framework and its version */
-export const describeFramework = (name: string, start: StartApp): void => {
+/**
+ * @param name the framework and its version
+ * @param hasLastingCookies true if the adapter does not renew cookies
+ */
+export const describeFramework = (name: string, start: StartApp, hasLastingCookies = false): void => {
   describe(name, () => {
     const clock: SteppedClock = steppedClock()
     let regions: Awaited<ReturnType<typeof openRegions<'eu'>>>
@@ -153,14 +156,40 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect((await get(remembered, '/')).before).toEqual({ user: 'ada' })
     })
 
-    it('[WEB-11] a response that renews the cookie is marked as private for caches', async () => {
-      const browser = await loggedIn()
+    it('[WEB-11] a response that sets or renews the cookie is marked as private for caches', async () => {
+      const browser = new Browser()
+      const responses = [await browser.request('GET', `${app.url}/login?name=ada`)]
       clock.advance(10 * MINUTE_MS)
-      const { headers } = await browser.request('GET', app.url)
-      expect([headers.has('set-cookie'), headers.get('cache-control')]).toEqual([
-        true,
-        expect.stringMatching(/private/),
-      ])
+      if (!hasLastingCookies) responses.push(await browser.request('GET', app.url))
+      for (const { headers } of responses)
+        expect([headers.has('set-cookie'), headers.get('cache-control')]).toEqual([
+          true,
+          expect.stringMatching(/private/),
+        ])
+    })
+
+    it('[WEB-3] an active user stays logged in for longer than the idle timeout', async () => {
+      const browser = new Browser()
+      const login = await browser.request('GET', `${app.url}/login?name=ada`)
+      expect(login.headers.getSetCookie().join()).toMatch(hasLastingCookies ? /Max-Age=2592000/i : /Max-Age=1800/i)
+      for (let visit = 0; visit < 3; visit++) {
+        clock.advance(20 * MINUTE_MS)
+        const response = await browser.request('GET', app.url)
+        expect(response.headers.has('set-cookie')).toBe(!hasLastingCookies)
+        expect(await response.json()).toMatchObject({ before: { user: 'ada' } })
+      }
+    })
+
+    it('[WEB-6] a slow request from before a login does not bring the previous cookie back', async () => {
+      const browser = new Browser()
+      await get(browser, '/add?name=tea')
+      clock.advance(10 * MINUTE_MS)
+      const slow = get(browser, '/?of=2&gate=here,go')
+      await get(new Browser(), '/?of=2&gate=here')
+      await get(browser, '/login?name=ada')
+      await get(new Browser(), '/?of=2&gate=go')
+      await slow
+      expect((await get(browser, '/')).before).toEqual({ user: 'ada', fields: { tea: 1 } })
     })
 
     it('a flash message is shown once', async () => {

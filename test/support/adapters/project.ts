@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import type { Replica } from '@sojourn/replica'
 import { listenForClients } from '@sojourn/server'
-import { describe, inject, it } from 'vitest'
+import { afterAll, describe, inject, it } from 'vitest'
 import { freePort } from '../free-port.js'
 import { outputOf } from '../processes/child-output.js'
 import { output, run } from '../processes/program.js'
@@ -16,7 +16,8 @@ import { ANYBODY } from '../regions/entry-point.js'
 import { EVERYTHING } from '../runs.js'
 import { filesBelow, ROOT } from '../sources.js'
 import { until } from '../until.js'
-import { describeFramework } from './contract.js'
+import { describeFramework, type StartApp } from './contract.js'
+import { describeEndings, type Endings } from './endings.js'
 
 /** Exact versions or ranges, by package. */
 export type Versions = { readonly [name: string]: string }
@@ -37,7 +38,13 @@ export const NODE_24: Versions = {
 
 /** Installed frameworks, kept between runs. */
 const CACHE = join(tmpdir(), 'sojourn-frameworks')
-const NPM = { npm_config_update_notifier: 'false', npm_config_fund: 'false', npm_config_audit: 'false' }
+const NPM = {
+  npm_config_update_notifier: 'false',
+  npm_config_fund: 'false',
+  npm_config_audit: 'false',
+  NEXT_TELEMETRY_DISABLED: '1',
+  ASTRO_TELEMETRY_DISABLED: '1',
+}
 const NO_REGISTRY = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ENETUNREACH|ETIMEDOUT|ERR_SOCKET_TIMEOUT)\b/
 
 const manifestOf = (folder: string): Manifest => JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
@@ -108,6 +115,7 @@ export const buildProject = async (
   const installed = await install(name, { ...manifestOf(ROOT).dependencies, ...dependencies })
   if (installed === undefined) return undefined
   const project = await mkdtemp(join(tmpdir(), `sojourn-${name}-`))
+  afterAll(() => rm(project, { recursive: true }))
   // Hard links are much faster than copies. Not every `cp` makes them.
   for (const modules of [join(installed, 'node_modules'), await ourModules()])
     if ((await run('cp', ['-al', modules, project])).code !== 0) await output('cp', ['-R', modules, project])
@@ -125,7 +133,7 @@ export const buildProject = async (
 export const startProject = async (project: string, more: NodeJS.ProcessEnv = {}) => {
   const port = await freePort()
   // Astro serves no pages if it finds VITEST.
-  const env = { ...process.env, VITEST: undefined, ...NPM, PORT: String(port), ...more }
+  const env = { ...process.env, VITEST: undefined, ...NPM, HOST: '127.0.0.1', PORT: String(port), ...more }
   // In a group of its own, because npm and frameworks start further processes.
   const child = spawn('npm', ['start'], { cwd: project, env, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
   const said = outputOf(child)
@@ -141,7 +149,6 @@ export const startProject = async (project: string, more: NodeJS.ProcessEnv = {}
     const ended = child.exitCode === null ? once(child, 'close') : undefined
     if (ended) process.kill(-child.pid!, 'SIGKILL')
     await ended
-    await rm(project, { recursive: true })
   }
   await until(isUp, 'the app to listen').catch(async (error: Error) => {
     await stop()
@@ -150,31 +157,44 @@ export const startProject = async (project: string, more: NodeJS.ProcessEnv = {}
   return { url: address, stop }
 }
 
+interface ProjectOptions {
+  readonly files?: Files
+  /** For an app that answers with `respondTo`: the outcomes in which its framework differs. */
+  readonly endings?: Endings
+  /** True if the adapter does not renew cookies. */
+  readonly hasLastingCookies?: boolean
+}
+
 /**
- * Tests the contract of frameworks with an app of `test/frameworks`, which reaches the test's region at SOJOURN_URL.
+ * Tests the contracts of frameworks with an app of `test/frameworks`, which reaches the test's region at SOJOURN_URL.
  * @param versions those of the framework
+ * @returns a function that starts the app, or undefined if the registry cannot be reached
  */
 export const describeProject = async (
   name: string,
   folder: string,
   versions: Versions,
-  files?: Files,
-): Promise<void> => {
+  { files, endings, hasLastingCookies }: ProjectOptions = {},
+): Promise<StartApp | undefined> => {
   const project = await buildProject(`test/frameworks/${folder}`, versions, files)
-  if (project === undefined)
+  if (project === undefined) {
     describe.skip(name, () => it('the framework passes the contract tests of session middleware', () => {}))
-  else
-    describeFramework(name, async (sessions) => {
-      const listener = await listenForClients({ replica: sessions as Replica, tokens: ANYBODY, listen: { port: 0 } })
-      const app = await startProject(project, { SOJOURN_URL: `ws://127.0.0.1:${listener.address.port}` })
-      return {
-        url: app.url,
-        async stop() {
-          await app.stop()
-          await listener.close()
-        },
-      }
-    })
+    return undefined
+  }
+  const start: StartApp = async (sessions) => {
+    const listener = await listenForClients({ replica: sessions as Replica, tokens: ANYBODY, listen: { port: 0 } })
+    const app = await startProject(project, { SOJOURN_URL: `ws://127.0.0.1:${listener.address.port}` })
+    return {
+      url: app.url,
+      async stop() {
+        await app.stop()
+        await listener.close()
+      },
+    }
+  }
+  describeFramework(name, start, hasLastingCookies)
+  if (endings) describeEndings(name, start, endings)
+  return start
 }
 
 /** For older versions and second builds of a framework, which only `npm run test:all` installs. */

@@ -285,6 +285,11 @@ describe('[COOKIE-6] reading a Cookie header', () => {
     expect(signed.read(`${good}; __Host-sid=fixed`)).toEqual({ id: ID })
   })
 
+  it("read() finds the cookie among other apps' long cookies", () => {
+    const others = `other=${'x'.repeat(20_000)}`
+    expect(sessionCookie().read({ cookie: `${others}; ${value}; ${others}` })).toEqual({ id: ID })
+  })
+
   it('read() obeys the limits maxHeaderBytes and maxSameName', () => {
     const narrow = sessionCookie({ limits: { maxHeaderBytes: value.length + 4, maxSameName: 1 } })
     expect(narrow.read(`${value}; a=`)).toEqual({ id: ID })

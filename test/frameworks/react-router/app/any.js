@@ -1,6 +1,11 @@
-import { answer } from '../routes.mjs'
+import { redirect } from 'react-router'
+import { respondTo } from '../routes.mjs'
 import { sessionContext } from './session.server.js'
 
-export const loader = async ({ request, context }) =>
-  Response.json(await answer(request.url, context.get(sessionContext)))
+const raise = (response) => {
+  throw response
+}
+const throws = { redirect: () => raise(redirect('/')), refusal: () => raise(new Response(null, { status: 403 })) }
+
+export const loader = ({ request, context }) => respondTo(request.url, context.get(sessionContext), throws)
 export const action = loader

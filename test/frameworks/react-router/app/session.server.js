@@ -1,6 +1,7 @@
 import { createContext } from 'react-router'
 import { connect } from 'sojourn/client'
 import { session } from 'sojourn/react-router'
+import { onDropped } from '../routes.mjs'
 
 export const sessionContext = createContext()
 export const sessionMiddleware = session(sessionContext, {
@@ -8,4 +9,5 @@ export const sessionMiddleware = session(sessionContext, {
   subject: (data) => data.user,
   counters: ['/views'],
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
+  onDropped,
 })

@@ -1,10 +1,11 @@
-import { answer } from '../../routes.mjs'
+import { notFound, redirect } from 'next/navigation'
+import { isEnding, respondTo } from '../../routes.mjs'
 import { getSession } from '../../sessions.js'
 
 export const GET = async (request) => {
   const session = await getSession()
-  const result = await answer(request.url, session)
-  await session.save()
-  return Response.json(result)
+  const response = await respondTo(request.url, session, { redirect: () => redirect('/'), refusal: notFound })
+  if (!isEnding(request.url)) await session.save()
+  return response
 }
 export const POST = GET

@@ -1,5 +1,4 @@
-import { json } from '@sveltejs/kit'
-import { answer } from '../../../routes.mjs'
+import { respondTo } from '../../../routes.mjs'
 
-export const GET = async ({ url, locals }) => json(await answer(url, locals.session))
+export const GET = ({ url, locals }) => respondTo(url, locals.session)
 export const POST = GET

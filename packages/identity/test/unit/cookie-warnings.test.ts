@@ -1,0 +1,29 @@
+/** Settings and requests with which users would be logged out without a word. */
+import { expect, it, onTestFinished, vi } from 'vitest'
+
+/** Loads the package again, because a process prints each warning only once. */
+const load = async () => {
+  vi.resetModules()
+  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warned.mockRestore())
+  const { sessionCookie } = await import('../../src/index.js')
+  return { sessionCookie, warnings: () => warned.mock.calls.join() }
+}
+
+it("[COOKIE-2] a url outside the cookie's domain causes a warning", async () => {
+  const { sessionCookie, warnings } = await load()
+  const cookie = { name: '__Secure-sid', domain: 'Shop.test' }
+  for (const url of ['https://shop.test', 'https://www.shop.test']) sessionCookie({ ...cookie, url })
+  expect(warnings()).toBe('')
+  sessionCookie({ ...cookie, url: 'https://myshop.test' })
+  expect(warnings()).toContain('shop.test that comes from myshop.test')
+})
+
+it.each(['maxHeaderBytes', 'maxSameName'])(
+  '[COOKIE-6] a cookie that limits.%s hides causes a warning',
+  async (limit) => {
+    const { sessionCookie, warnings } = await load()
+    expect(sessionCookie({ limits: { [limit]: 1 } }).read({ cookie: '__Host-sid=a; __Host-sid=b' })).toBeUndefined()
+    expect(warnings()).toContain(`limits.${limit}`)
+  },
+)

@@ -1,0 +1,1 @@
+export default ({ context }) => ({ user: context.session.user ?? null })
