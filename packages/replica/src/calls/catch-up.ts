@@ -35,7 +35,10 @@ const REFUSAL_CODES: ReadonlySet<ErrorCode> = new Set([
   'CHANGE_INVALID',
 ])
 
-/** @internal True if a link's error shows that the peer runs, and so may have sessions and logouts that we lack. */
+/**
+ * @internal True if a link's error shows that the peer runs, and so may have sessions and logouts that we lack.
+ * @example isRefusal(replica.status().links.us?.lastError)
+ */
 export const isRefusal = (failure: LinkFailure | undefined): failure is LinkFailure =>
   failure !== undefined && REFUSAL_CODES.has(failure.code)
 
