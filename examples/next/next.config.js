@@ -1,1 +1,1 @@
-export default { serverExternalPackages: ['sojourn', 'prom-client'], cacheComponents: true }
+export default { serverExternalPackages: ['sojourn', 'prom-client'], cacheComponents: true, partialPrefetching: true }

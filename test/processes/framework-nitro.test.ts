@@ -20,6 +20,6 @@ const describeNitro = async (name: string, versions: Versions, directory: string
 }
 
 await inFullRun('Nitro', async () => {
-  await describeNitro('Nitro 3', { nitro: '3.0.261103-rc', ...NODE_24 }, 'serverDir')
+  await describeNitro('Nitro 3', { nitro: '3.0.261103-rc', rolldown: '1.2.19', ...NODE_24 }, 'serverDir')
   await describeNitro('Nitro 2', { nitropack: '2.14.0', ...NODE_24 }, 'srcDir')
 })

@@ -196,9 +196,9 @@ class ResponseHold {
     return this.intercept(name, remainingArgs)
   }
 
-  /** A stream that fails, or whose client leaves, may never call `end`. */
+  /** A stream that fails, or whose client leaves, may never call `end`, or call it before its handler is done. */
   #saveIfAborted(): void {
-    const save = () => this.#state === STREAMING && this.#save(true)
+    const save = () => this.#failure ?? this.#save(true)
     const onClose = () => this.#state === STREAMING && void saveAfterAbort(save, this.#options.report)
     if (this.#response.destroyed) onClose()
     else this.#response.on('close', onClose)

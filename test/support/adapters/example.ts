@@ -1,14 +1,14 @@
 /** The examples for frameworks that must be installed. Each has a page with a form that adds to the cart. */
 import { describe, expect, it } from 'vitest'
 import { buildProject, startProject, type Versions } from './project.js'
-import { describeRestart, withLongLease } from './restart.js'
+import { describeRestart, withCloseReport } from './restart.js'
 
 /** @param versions those of the framework */
 export const describeExample = async (folder: string, versions: Versions, { restarts = false } = {}): Promise<void> => {
   const project = await buildProject(
     `examples/${folder}`,
     { ...versions, ...(restarts && { pg: '8.23.1' }) },
-    restarts ? withLongLease(folder) : {},
+    restarts ? withCloseReport(folder) : {},
   )
   if (restarts) describeRestart(folder, project)
   describe.skipIf(!project)(`[EXAMPLE-1] examples/${folder}`, () => {

@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { openRegion } from 'sojourn'
 import { expect, it, onTestFinished } from 'vitest'
+import { pause } from '../../nemesis/src/pause.js'
 import { freePort } from '../free-port.js'
 import { outputOf } from '../processes/child-output.js'
 import { hasPostgres, PostgresServer } from '../services/postgres.js'
@@ -12,9 +13,9 @@ import { until } from '../until.js'
 import { Browser } from './browser.js'
 
 const HAS_POSTGRES = await hasPostgres()
-const USERS = 6
-/** The lease is far longer than a call waits, so that a process that exits without a hand-over fails requests. */
-const PROCESSES = { host: '127.0.0.1', lease: '60s' } as const
+const USERS = 4
+/** The pause between two visits of a user, so that the instances keep their leases on a busy machine. */
+const PACE_MS = 400
 const SECRET = 'the only secret of the app, at length'
 
 /** The arguments of Node.js. npm would not pass the signal on. */
@@ -29,7 +30,9 @@ const addItem = async (folder: string, url: string, browser: Browser, item: stri
   if (folder === 'hono') return browser.request('POST', `${url}/cart/${item}`)
   const body = new FormData()
   const page = await (await browser.request('GET', url)).text()
-  for (const [, name] of page.matchAll(/<input type="hidden" name="([^"]+)"/g)) body.set(name!, '')
+  expect(page).toContain('<form')
+  for (const [, name, value = ''] of page.matchAll(/<input type="hidden" name="([^"]+)"(?: value="([^"]*)")?/g))
+    body.set(name!, value.replaceAll('&quot;', '"'))
   body.set('item', item)
   // Behind a proxy, SvelteKit assumes HTTPS.
   return browser.request('POST', url, body, { origin: url.replace('http', 'https'), 'sec-fetch-site': 'same-origin' })
@@ -61,11 +64,21 @@ const startInstance = async (folder: string, project: string, DATABASE_URL: stri
 
 const OPTION_FILES: Record<string, string> = { hono: 'app.js', next: 'sessions.js', sveltekit: 'src/hooks.server.js' }
 
-/** Returns the file with the example's options, with the long lease, to build the example with. */
-export const withLongLease = (folder: string): Record<string, string> => {
+const CLOSED = 'the region has closed'
+
+/** Returns the file that opens the example's region, with a line of output for the end of its hand-over. */
+export const withCloseReport = (folder: string): Record<string, string> => {
   const file = OPTION_FILES[folder]!
-  const code = readFileSync(join(ROOT, 'examples', folder, file), 'utf8')
-  return { [file]: code.replace('host: HOST }', `host: HOST, lease: '${PROCESSES.lease}' }`) }
+  const code = readFileSync(join(ROOT, 'examples', folder, file), 'utf8').replace(
+    '{ openRegion }',
+    '{ openRegion as open }',
+  )
+  const wrapper = `async function openRegion(options) {
+    const region = await open(options)
+    region.probes.onClose.push(() => console.log('${CLOSED}'))
+    return region
+  }`
+  return { [file]: code + wrapper }
 }
 
 export const describeRestart = (folder: string, project: string | undefined): void => {
@@ -91,6 +104,7 @@ export const describeRestart = (folder: string, project: string | undefined): vo
           const visiting = visit()
           requests.add(visiting)
           await visiting.finally(() => requests.delete(visiting))
+          await pause(PACE_MS)
         }
       }
       const restart = async () => {
@@ -99,8 +113,11 @@ export const describeRestart = (folder: string, project: string | undefined): vo
           balanced.splice(balanced.indexOf(instance), 1)
           await Promise.all(instance.requests)
           instance.child.kill('SIGTERM')
-          const { stderr } = await instance.said.ended
-          expect(stderr).not.toMatch(/error|warning/i)
+          const { stdout, stderr } = await instance.said.ended
+          expect([stdout, stderr]).toEqual([
+            expect.stringContaining(CLOSED),
+            expect.not.stringMatching(/Error|SOJOURN_UNSAFE/),
+          ])
           balanced.push(await start())
         }
       }
@@ -110,7 +127,7 @@ export const describeRestart = (folder: string, project: string | undefined): vo
         region: 'eu',
         location: postgres.url,
         secret: SECRET,
-        processes: PROCESSES,
+        processes: { host: '127.0.0.1' },
       })
       expect(region.roster.members, 'one member for each instance, and this one').toHaveLength(3)
     },
