@@ -216,7 +216,7 @@ describe('[OPEN-2] one region for each process', () => {
   })
 })
 
-it("[SIGNAL-2] listeners of signals and of the region never run in another request's async context", async () => {
+it("[CONTEXT-1] listeners of signals and of the region never run in another request's async context", async () => {
   const user = new AsyncLocalStorage<string>()
   const { options } = await appOptions()
   const signals = new Map<string, AbortSignal>()

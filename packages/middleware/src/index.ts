@@ -3,7 +3,6 @@
  * adapters and `SojournStore` are built.
  */
 
-export { warnOnce } from '@sojourn/core/internal'
 export { type Adopter, Adoption, type FormerSessions, type LegacyStore } from './adoption.js'
 export {
   type AppSession,
@@ -21,7 +20,7 @@ export { formerSessions } from './former-sessions.js'
 export { closeAtEvent, closeWithServer, pendingSaves, watchRequests } from './framework-server.js'
 export { addCookies, answerFailure, headersOf, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
-export { savingAtEnd } from './late-saves.js'
+export { savingAtEnd, warnNoLateSave } from './late-saves.js'
 export { type Lockable, runLocked, sessionEnded, writesAllFields } from './lockable.js'
 export { isUpgrade, SessionMiddleware, withStatus } from './middleware.js'
 export {
@@ -52,7 +51,7 @@ export type { RequestSession, RequestSession as Visit } from './request-session.
 export { refusal, respond, withCookies } from './response.js'
 export type { ResilientSessions as Sessions } from './sessions.js'
 export { getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
-export { makePrivate, shouldSkipCookies } from './shared-caches.js'
+export { makePrivate, shouldSkipCookies, warnCachedRoute } from './shared-caches.js'
 export {
   NO_DATA,
   overwritesAChange,

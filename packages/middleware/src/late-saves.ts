@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { rejectOnThrow, sleep, systemClock } from '@sojourn/core/internal'
+import { rejectOnThrow, sleep, systemClock, warnOnce } from '@sojourn/core/internal'
 
 /** Saves the session if it has changed. */
 type Save = () => unknown
@@ -72,3 +72,7 @@ export const saveBeforeEnd = (response: ServerResponse, save: Save): void => {
   if (response.destroyed) void saveAfterAbort(save)
   else response.on('close', () => hasEnded || void saveAfterAbort(save))
 }
+
+/** Reports that the framework cannot tell us when a response has ended. */
+export const warnNoLateSave = (cause: unknown): void =>
+  warnOnce('SOJOURN_NO_LATE_SAVE', `changes of a session are lost unless the app calls save(), because of: ${cause}`)

@@ -78,3 +78,10 @@ export const makePrivate = (headers: ResponseHeaders): void => {
     (kept.some((directive) => PRIVATE_DIRECTIVE.test(directive)) ? kept : ['private', ...kept]).join(', '),
   )
 }
+
+/** Tells the developer why a route whose result the framework caches gets no session. */
+export const warnCachedRoute = (): void =>
+  warnOnce(
+    'SOJOURN_CACHED_ROUTE',
+    'a cached route uses the session. All users get its result, so it sees an empty session, whose changes are not saved',
+  )

@@ -14,7 +14,7 @@ import {
   type RequestSession,
   respond,
   SessionMiddleware,
-  warnOnce,
+  warnNoLateSave,
   watchRequests,
 } from '@sojourn/middleware'
 import { parseSetCookie } from './parsed-cookie.js'
@@ -103,7 +103,7 @@ const saveAfterResponse = (after: (work: () => Promise<void>) => void, requestSe
   } catch (error) {
     // Version 15.0 has no `after`, and some hosts do not support it.
     if (requestSession.settings.lock) throw error
-    warnOnce('SOJOURN_NO_AFTER', `changes of a session are lost unless the app calls save(), because of: ${error}`)
+    warnNoLateSave(error)
   }
 }
 

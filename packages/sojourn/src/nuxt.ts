@@ -12,7 +12,7 @@ import {
   refusal,
   SessionMiddleware,
   savingAtEnd,
-  warnOnce,
+  warnCachedRoute,
 } from '@sojourn/middleware'
 import { type FetchEvent, type Next, respondInH3 } from './h3-fetch.js'
 import { withRegion } from './region-access.js'
@@ -105,10 +105,7 @@ const defineSession = (event: RequestEvent, middleware: SessionMiddleware): (() 
   let [real, empty]: (object | null | undefined)[] = []
   const get = () => {
     if (!isCached(event, original, middleware.cookieName)) return real
-    warnOnce(
-      'SOJOURN_CACHED_ROUTE',
-      'a cached route uses the session. All users get its result, so it sees an empty session, whose changes are not saved',
-    )
+    warnCachedRoute()
     empty ??= (middleware.open({ headers: {} }) as RequestSession).session
     return empty
   }
