@@ -32,10 +32,13 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
     const now = () => c.process.clock.now()
     const faultMs = random.below(3_000)
     const fault = world.after(faultMs).then(() => (random.below(2) === 0 ? a.process.kill(true) : a.region.close()))
+    // Otherwise, only its own signal would refer to a waiting socket, and the garbage collector could take both.
+    const held: object[] = []
     const live = async (n: number) => {
       const { region } = random.below(2) === 0 ? b : c
       const { id, handle } = await region.create({}, { subject: `user ${n}` })
       const socket = await openers[random.below(2)]!(id)
+      held.push(socket)
       await world.after(random.below(3_000))
       expect(socket.signal.aborted).toBe(false)
       const ends = [
@@ -53,6 +56,7 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
     }
     const sockets = await Promise.all(Array.from({ length: 16 }, (_, n) => live(n)))
     await fault
+    expect(held).toHaveLength(sockets.length)
     await world.after(SECOND_MS)
     expect(sockets.map(({ signal }) => signal.aborted)).toEqual(sockets.map((_, n) => n % 4 !== 3))
   },
