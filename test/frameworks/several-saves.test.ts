@@ -1,4 +1,5 @@
 /** Requests that save, reload and lock several times, beside the same handlers on express-session's memory store. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { createServer } from 'node:http'
 import type { AnyData, SessionApi } from '@sojourn/core'
 import express from 'express'
@@ -145,6 +146,26 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
       },
     )
   })
+
+  it.each(['the owner', 'a client'])(
+    '[WEB-12] a handler in %s keeps its async context across the read and a save',
+    async (place) => {
+      const { replica, url } = await opened.serve()
+      const requestNumber = new AsyncLocalStorage<number>()
+      let count = 0
+      const numbered = (_request: object, _response: object, next: () => void) => requestNumber.run(++count, next)
+      const visit = (
+        await site([numbered, mount(place === 'a client' ? await opened.connect({ url }) : replica, {})])
+      )()
+      const handler = ({ session: held }: AnyData) => {
+        const atStart = requestNumber.getStore()
+        return new Promise((resolve) =>
+          Object.assign(held, { count }).save(() => resolve([atStart, requestNumber.getStore()])),
+        )
+      }
+      for (const number of [1, 2, 3]) expect(await visit(handler)).toEqual([number, number])
+    },
+  )
 
   it('[EXPR-13] an object that the app holds stays its session after a saved login', async () => {
     const { replica } = await opened.serve({ region: { subjectKey: 'names the users of several saves' } })

@@ -3,7 +3,14 @@
  * fails a call that makes no progress within the timeout.
  */
 import { types } from 'node:util'
-import { type Clock, type MaybePromise, rejectOnThrow, SojournError, type Timer } from '@sojourn/core/internal'
+import {
+  type Clock,
+  captureContext,
+  type MaybePromise,
+  rejectOnThrow,
+  SojournError,
+  type Timer,
+} from '@sojourn/core/internal'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
@@ -48,13 +55,13 @@ export class ResultDelivery {
     }
     const result = rejectOnThrow(() => work(onProgress))
     if (!types.isPromise(result)) {
-      if (callback && isNextTick) this.#clock.soon(() => this.#invokeCallback(callback, null, result))
+      if (callback && isNextTick) this.#soon(() => this.#invokeCallback(callback, null, result))
       else if (callback) this.#invokeCallback(callback, null, result)
       return Promise.resolve(result)
     }
     if (callback) waits?.()
     const outcome = isTimed ? this.#withTimeout(result, progress) : result
-    if (failed) outcome.catch((error: unknown) => this.#clock.soon(() => failed(error)))
+    if (failed) outcome.catch((error: unknown) => this.#soon(() => failed(error)))
     if (!callback) return outcome
     return outcome.then(
       (value) => {
@@ -66,6 +73,12 @@ export class ResultDelivery {
         return undefined as T
       },
     )
+  }
+
+  /** Runs the app's code in a later tick, and in the async context of its request, which the clock does not keep. */
+  #soon(work: () => void): void {
+    const context = captureContext()
+    this.#clock.soon(() => context.runInAsyncScope(work))
   }
 
   /**

@@ -93,6 +93,11 @@ export class ShardCopy {
     this.#runtime.writes.close()
   }
 
+  /** @deprecated Use {@link stopWaitingForPeers}. */
+  hurry(): void {
+    this.stopWaitingForPeers()
+  }
+
   /** Gives linked regions and working sinks a moment to receive the last commits. */
   async drain(): Promise<void> {
     const { store, links, outbox, settings } = this.#runtime
