@@ -167,6 +167,46 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     },
   )
 
+  describe.each([false, true])('a step-up that has read its new id: %s', (readsId) => {
+    const stepUpAfter = async (overlap: (visit: Visit, sessions: SessionApi) => unknown) => {
+      const { replica } = await opened.serve({ region: { subjectKey: 'names the users of several saves' } })
+      const dropped: string[] = []
+      const login = { subject: (data: AnyData) => data.user, auth: (data: AnyData) => data.claims }
+      const visit = (await site(mount(replica, { ...login, onDropped: (reason: string) => dropped.push(reason) })))()
+      await visit(
+        ({ session: held }) => void Object.assign(held, { user: 'ada', claims: { acr: '1' }, roles: ['admin'] }),
+      )
+      await visit(async ({ session: held }) => {
+        await overlap(visit, replica)
+        held.claims = { acr: '2' }
+        return readsId && held.id.length
+      })
+      const data = await visit(({ session: { user, claims, roles } }) => ({ user, claims, roles }))
+      return { data, dropped: [...new Set(dropped)], count: await replica.count() }
+    }
+
+    it('[WEB-15] does not undo a logout', async () => {
+      const result = await stepUpAfter((_visit, sessions) => sessions.endSubject('ada'))
+      expect(result).toEqual({ data: {}, dropped: ['ended'], count: 0 })
+    })
+
+    it('[WEB-15] keeps the fields that another request has changed', async () => {
+      const { data } = await stepUpAfter((visit) => visit(({ session: held }) => held.roles.pop()))
+      expect(data).toEqual({ user: 'ada', claims: { acr: '2' }, roles: [] })
+    })
+  })
+
+  it('[TURN-8] an array that the app holds, and its unchanged items, stay in use after withLock', async () => {
+    const visit = (await site(mount((await opened.serve()).replica, { merge: ['/cart'] })))()
+    await visit((request) => void Object.assign(request.session, { cart: [{ sku: 'tea' }] }))
+    await visit(async ({ session: held }) => {
+      const [{ cart }, [tea]] = [held, held.cart]
+      await visit((other) => other.session.cart.push({ sku: 'pot' }))
+      await withLock(held, () => cart.push({ sku: 'cup' }) && Object.assign(tea, { isGift: true }))
+    })
+    expect(await dataOf(visit)).toEqual({ cart: [{ sku: 'tea', isGift: true }, { sku: 'pot' }, { sku: 'cup' }] })
+  })
+
   it('[EXPR-13] an object that the app holds stays its session after a saved login', async () => {
     const { replica } = await opened.serve({ region: { subjectKey: 'names the users of several saves' } })
     const visit = (await site(mount(replica, { subject: (data: AnyData) => data.user })))()

@@ -205,7 +205,7 @@ export class StoreLocks {
       },
       hasEnded: async () => {
         const read = findRead(currentSession())
-        return read?.storedSession !== undefined && !(await this.#readAgain(request, read))
+        return read?.hasEnded || (read?.storedSession !== undefined && !(await this.#readAgain(request, read)))
       },
       refresh: async (dropsEdits) => {
         const sessionObject = currentSession()

@@ -31,6 +31,7 @@ import {
   type SubjectOf,
   saveInOrder,
   subjectIn,
+  successorData,
   touchSession,
   writeTracked,
 } from '@sojourn/middleware'
@@ -333,9 +334,16 @@ export class SojournStore extends session.Store {
    * @throws SESSION_EXISTS if a session with this id has ended: a save must not restore a session that was logged out
    */
   async #create(read: RequestRead, next: Snapshot, lifetime: IdleTimeoutOption, login: CreateOptions): Promise<void> {
-    const [sessions, id] = [this.#sessions, read.sid]
+    const [sessions, { sid: id, replaced }] = [this.#sessions, read]
+    const rules = { subject: this.#subjectOf, ...this.#atomicOption }
+    const data =
+      replaced?.data && login.subject !== undefined
+        ? await successorData(sessions, replaced.sid, [replaced.data, next.data], rules)
+        : next.data
+    read.hasEnded = data === undefined
+    if (data === undefined) return reportDrop('ended', this.#onDropped)
     try {
-      return await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomicOption })
+      return await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomicOption }, data)
     } catch (error) {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       const { state = 'ended' } = error

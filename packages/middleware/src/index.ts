@@ -82,6 +82,7 @@ export {
   reportDrop,
   type SaveOrder,
   saveInOrder,
+  successorData,
   type Tracked,
   writeTracked,
 } from './tracking.js'

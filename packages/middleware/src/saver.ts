@@ -16,7 +16,15 @@ import { chooseWrite, ENDED, type RequestSessionState } from './request-session-
 import { type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
 import { NO_DATA, type Snapshot } from './snapshot.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
-import { changeTracked, createTracked, type DropReason, reportDrop, type Tracked, writeTracked } from './tracking.js'
+import {
+  changeTracked,
+  createTracked,
+  type DropReason,
+  reportDrop,
+  successorData,
+  type Tracked,
+  writeTracked,
+} from './tracking.js'
 
 /** Data within this size and depth is assumed to fit the store's limits. Each field is charged `FIELD_BYTES` extra. */
 const SMALL_BYTES = 8_192
@@ -189,17 +197,17 @@ export class Saver implements Tracked {
     return login && { ...login, device: this.#context.device() ?? null }
   }
 
-  async #create(next: Snapshot, reservedId: string | undefined): Promise<void> {
+  async #create(next: Snapshot, reservedId: string | undefined, data = next.data): Promise<void> {
     const { atomic, random } = this.#context.settings
     const login = this.#loginOptionsFor(next)
     // Choose the id here, so that retrying a login whose response was lost creates no second device.
     const id = reservedId ?? (login && newSessionId(random))
     const sessions = await this.#context.sessions()
     const options = { ...this.#idleTimeoutOption(sessions), atomic }
-    await createTracked(sessions, this, next, { ...options, ...login, id }).catch((error: unknown) => {
+    await createTracked(sessions, this, next, { ...options, ...login, id }, data).catch((error: unknown) => {
       if (id === undefined || !isSojournError(error, 'SESSION_EXISTS') || error.state !== 'live') throw error
       // An earlier save of this request created the session, but timed out.
-      return writeTracked(this, next, () => sessions.replace(id, next.data, options))
+      return writeTracked(this, next, () => sessions.replace(id, data, options))
     })
   }
 
@@ -209,10 +217,13 @@ export class Saver implements Tracked {
       changeTracked(sessions, this, id, next, { counters, atomic, merge, ...this.#idleTimeoutOption(sessions) }),
     )
     return andThen(changed, (isWritten) => {
-      if (isWritten) return
-      this.state = { name: 'displaced', id }
-      this.#dropChanges(next)
+      if (!isWritten) this.#onEnded(id, next)
     })
+  }
+
+  #onEnded(id: string, next: Snapshot): void {
+    this.state = { name: 'displaced', id }
+    this.#dropChanges(next)
   }
 
   /** Logs in. The data is written only after the id has changed, so that the previous id can never read it. */
@@ -223,8 +234,8 @@ export class Saver implements Tracked {
       await writeTracked(this, this.base, () => retryIfResponseLost(() => sessions.elevate(id, options)))
     } catch (error) {
       if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
-      // The anonymous session ended meanwhile, which must not undo the login.
-      return this.#create(next, undefined)
+      // The end of an anonymous session must not undo a login, but a step-up must not undo a logout either.
+      return this.userIn(this.base.data) === undefined ? this.#create(next, undefined) : this.#onEnded(id, next)
     }
     const { stored } = this.state as RequestSessionState & { name: 'live' }
     // A new handle means a new stored document, in which the ids of the old one's objects and arrays mean nothing.
@@ -243,11 +254,20 @@ export class Saver implements Tracked {
   async #replaceSession(next: Snapshot, id: string | undefined): Promise<void> {
     const { state } = this
     const previous = state.name === 'live' ? state.stored : undefined
+    const data = previous
+      ? await successorData(
+          await this.#context.sessions(),
+          previous.id,
+          [this.base.data, next.data],
+          this.#context.settings,
+        )
+      : next.data
+    if (data === undefined) return this.#onEnded(previous!.id, next)
     // Keep a "remember me" timeout, unless the session passes from one user to another.
     if (previous instanceof LazySession && [undefined, this.userIn(next.data)].includes(this.userIn(this.base.data)))
       this.idleTimeout ??= previous.idleTimeoutMs
     try {
-      await this.#create(next, id)
+      await this.#create(next, id, data)
     } finally {
       // End the previous session even if too few regions have confirmed the new one.
       if (this.state !== state) await this.#context.end({ state, reason: 'rotated' })

@@ -15,6 +15,7 @@ import {
   isPlainObject,
   matchElements,
   mutableCopy,
+  NEW,
   type Session,
   sameValue,
   tokenFor,
@@ -95,7 +96,7 @@ export const hasSameData = (sessionObject: object, base: Data): boolean => {
   )
 }
 
-const fieldOf = (object: unknown, key: string): unknown =>
+export const fieldOf = (object: unknown, key: string): unknown =>
   isPlainObject(object) && Object.hasOwn(object, key) ? object[key] : undefined
 
 /**
@@ -152,6 +153,19 @@ export const asStored = (snapshot: Snapshot): Snapshot => {
  */
 export const refreshFields = (sessionObject: Fields, written: Snapshot, data: Data): Snapshot => {
   const [base, sources] = [asStored(written), new Sources()]
+  // An array stays the same object, and so do its unchanged items. Objects do not: apps compare old tokens with new ones.
+  const refilled = (own: unknown, was: unknown, theirs: unknown): unknown[] | undefined => {
+    if (!Array.isArray(own) || !Array.isArray(was) || !Array.isArray(theirs) || Object.isFrozen(own)) return undefined
+    const items = matchElements(was, theirs, [], false).map((from, index) => {
+      if (from === NEW) return mutableCopy(theirs[index], sources.add)
+      sources.inherit(theirs[index], was[from], base.sources)
+      return own[from]
+    })
+    own.length = 0
+    for (const item of items) own.push(item)
+    sources.add(own, theirs)
+    return own
+  }
   const refresh = (object: Fields, read: Fields, stored: Fields): Fields => {
     let result = stored
     for (const key of new Set([...Object.keys(read), ...Object.keys(stored)])) {
@@ -161,7 +175,7 @@ export const refreshFields = (sessionObject: Fields, written: Snapshot, data: Da
       if (sameValue(was, theirs)) sources.inherit(theirs, was, base.sources)
       else if (sameValue(was, toPlain(own))) {
         if (theirs === undefined) delete object[key]
-        else object[key] = mutableCopy(theirs, sources.add)
+        else object[key] = refilled(own, was, theirs) ?? mutableCopy(theirs, sources.add)
       } else if (
         isPlainObject(was) &&
         isPlainObject(theirs) &&

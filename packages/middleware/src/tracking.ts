@@ -17,10 +17,19 @@ import {
   type ReplaceOptions,
   rejectOnThrow,
   type Session,
+  sameValue,
   warnOnce,
 } from '@sojourn/core/internal'
-import { type ResilientSessions, replaceSession, retryIfResponseLost, withAtomicArrays } from './sessions.js'
-import { asStored, assignedBetween, type Snapshot, Sources } from './snapshot.js'
+import { writesAllFields } from './lockable.js'
+import {
+  getSession,
+  type ResilientSessions,
+  replaceSession,
+  retryIfResponseLost,
+  withAtomicArrays,
+} from './sessions.js'
+import { asStored, assignedBetween, fieldOf, type Snapshot, Sources } from './snapshot.js'
+import { type SubjectOf, subjectIn } from './subject.js'
 
 /** The queue of one request's saves. */
 export interface SaveOrder {
@@ -67,16 +76,44 @@ export const writeTracked = (
   })
 }
 
-/** Creates a session, and retries if the response is lost. @throws SESSION_EXISTS if the id is or was in use */
+/**
+ * Returns the data of the session that succeeds a stored one at a login: `next`, with the fields that only other
+ * requests have changed. Undefined if the same user was logged in and that session has ended, because a step-up or a
+ * refresh must not undo a logout.
+ */
+export const successorData = async (
+  sessions: ResilientSessions,
+  id: string,
+  [base, next]: readonly [Data, Data],
+  { subject, atomic }: { readonly subject?: SubjectOf | undefined; readonly atomic?: readonly string[] | undefined },
+): Promise<Data | undefined> => {
+  const previousUser = subjectIn(base, subject)
+  if (previousUser !== undefined && previousUser !== subjectIn(next, subject)) return next
+  const stored = (await getSession(sessions, id))?.data
+  if (stored === undefined) return previousUser === undefined ? next : undefined
+  if (writesAllFields(sessions, atomic)) return next
+  const fields = Object.keys({ ...stored, ...next }).map((key) => [
+    key,
+    fieldOf(sameValue(fieldOf(base, key), fieldOf(next, key)) ? stored : next, key),
+  ])
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
+}
+
+/**
+ * Creates a session, and retries if the response is lost.
+ * @param data the result of {@link successorData}
+ * @throws SESSION_EXISTS if the id is or was in use
+ */
 export const createTracked = async (
   sessions: ResilientSessions,
   tracked: Tracked,
   next: Snapshot,
   options: CreateOptions,
+  data = next.data,
 ): Promise<void> => {
   let attempts = 0
   const create = () =>
-    sessions.create(next.data, options).catch(async (error: unknown) => {
+    sessions.create(data, options).catch(async (error: unknown) => {
       const mayBeOwnAttempt = attempts++ > 0 && isSojournError(error, 'SESSION_EXISTS') && options.id !== undefined
       const found = mayBeOwnAttempt && (await sessions.get<Data>(options.id!))
       if (found) return found
