@@ -21,7 +21,7 @@ const ERRORS = {
   LOCK_LOST: [503, 'The request lost its lock, because it was aborted, streamed or stalled. Its changes were not saved.'],
   REPLICA_CLOSED: [503, 'The replica is closed. Make no calls after `close()`.'],
   CLIENT_CLOSED: [503, 'The client is closed. Make no calls after `close()`.'],
-  UNAVAILABLE: [503, 'No server can be reached; nothing was written. The message has the answer of each address.'],
+  UNAVAILABLE: [503, 'No server, process or database answers; the message says which. Nothing was written, unless `mayHaveApplied` is set.'],
   CONNECTION_LOST: [503, 'The connection was lost before the answer. A write may have been applied: read before you repeat it.'],
   SHARD_MOVED: [503, 'Another process of the region runs the shard now; nothing was written. `openRegion` repeats such calls.'],
   TOKEN_REFUSED: [401, "The server does not know the token. Compare it with the server's tokens file."],
@@ -100,7 +100,10 @@ export interface ErrorDetails {
    * Not enumerable, so that loggers do not write the id.
    */
   readonly session?: unknown
-  /** CSRF_REFUSED, TOKEN_INVALID: the reason as a short code, listed in @sojourn/identity. */
+  /**
+   * CSRF_REFUSED, TOKEN_INVALID: the reason as a short code, listed in @sojourn/identity. STORE_FAILED: `unanswered`
+   * if a database is away.
+   */
   readonly reason?: string
   readonly cause?: unknown
 }

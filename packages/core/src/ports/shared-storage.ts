@@ -21,6 +21,8 @@ export interface Roster {
   readonly members: readonly Member[]
   /** The process that runs each shard, by its number. Undefined for a free shard. */
   readonly owners: readonly (Member | undefined)[]
+  /** How long this process's leases last, counted from the request. Default: {@link SharedStorage.leaseMs}. */
+  readonly leaseMs?: number | undefined
 }
 
 /** A shard that this process has opened. */
@@ -76,9 +78,11 @@ export interface SharedStorage {
   /**
    * Renews the membership and all leases of this process, and lists all processes, in one round trip. A lost lease is
    * not regained: its shard appears under the new owner, or as free.
+   * @param leaseMs asks for leases of this length from now on, and for expired ones that no other process has taken
+   * since. A storage may ignore it
    * @throws STORE_FAILED
    */
-  renew(): Promise<Roster>
+  renew(leaseMs?: number): Promise<Roster>
   /**
    * Takes the lease of a free shard, and opens the shard. From then on, nobody else can write to it. Closing the
    * storage releases the lease.
