@@ -83,11 +83,11 @@ END
 # A service has one or more nodes: processes with a name, whose data are in $dir/data/<name>.
 
 # port_of <name>: the same port after each restart. It is below the range that the system gives to other connections,
-# which could take it while the node is down.
+# which could take it while the node is down. SERVICES_PORTS sets another range.
 port_of() {
-  local port
+  local port range=${SERVICES_PORTS:-10000-31999}
   until [[ -f $dir/$1.port ]]; do
-    port=$((10000 + SRANDOM % 22000))
+    port=$((${range%-*} + SRANDOM % (${range#*-} - ${range%-*} + 1)))
     is_listening "$port" || grep -qsx "$port" "$dir"/*.port || echo "$port" >"$dir/$1.port"
   done
   cat "$dir/$1.port"

@@ -1,6 +1,7 @@
 /** Holds the peers and encryption keys that the app has set at run time, and applies them to each shard that opens. */
 import { isSojournError, SojournError, sleep } from '@sojourn/core/internal'
 import { checkPeer, checkRekey, checkRemoval, type Encryption } from '@sojourn/replica'
+import { fetchKeys, isKeyProvider } from './fetched-keys.js'
 import type { Membership } from './membership.js'
 import type { RegionSettings } from './options.js'
 import type { OwnShard } from './shards/own-shard.js'
@@ -53,11 +54,22 @@ export class DesiredSettings {
       this.#rekey(ownShard).catch(this.#onError)
   }
 
-  /** @throws INVALID_OPTION */
-  setKeys(encryption: Encryption | undefined): void {
+  /** Call it before the process joins, so that it gets no shard without its key. @throws ENCRYPTION_KEY */
+  async fetchKeys(): Promise<void> {
+    const { encryption } = this.replicaOptions
+    if (isKeyProvider(encryption)) this.#useKeys(await fetchKeys(encryption, this.#settings.clock))
+  }
+
+  /** Changes nothing if it fails. @throws INVALID_OPTION, ENCRYPTION_KEY */
+  async setKeys(encryption: Encryption | undefined): Promise<void> {
     checkRekey(this.replicaOptions.encryption !== undefined, encryption)
-    if (encryption !== undefined) this.replicaOptions = { ...this.replicaOptions, encryption }
+    if (encryption)
+      this.#useKeys(isKeyProvider(encryption) ? await fetchKeys(encryption, this.#settings.clock) : encryption)
     this.#rekeys = new WeakMap()
+  }
+
+  #useKeys(encryption: Encryption): void {
+    this.replicaOptions = { ...this.replicaOptions, encryption }
   }
 
   /** Rekeys a shard once. Resolves to false if the shard stopped taking calls, so that the rekey must be repeated. */

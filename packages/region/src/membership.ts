@@ -21,6 +21,7 @@ import { type Departure, MoveNotes, movedAwayError, NOTE, randomId } from './mov
 import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
+import type { Greeting } from './routing/contacts.js'
 import { Grants } from './routing/grants.js'
 import { adaptToSplit, idOfShard } from './routing/open-writes.js'
 import { type AnswerRequest, encodeJson } from './routing/process-requests.js'
@@ -85,8 +86,11 @@ export class Membership {
     this.nonOwners = new NonOwners(settings, host, located.location.secret !== '', onError)
   }
 
-  /** Listens for the other members, and connects to the storage. Shards are opened later, by {@link waitUntilReady}. */
-  async connect(): Promise<void> {
+  /**
+   * Listens for the other members, and connects to the storage. Shards are opened later, by {@link waitUntilReady}.
+   * @param connectStorage may repeat the attempt to connect
+   */
+  async connect(connectStorage = (attempt: () => Promise<SharedStorage>) => attempt()): Promise<void> {
     const [context, served] = [this.#context, this.served]
     const { location, arrival, target } = this.located
     const { settings, host, onError: failed } = context
@@ -95,7 +99,10 @@ export class Membership {
     // The old and the new location of a move may share a port, so the new one gets a URL path.
     const path = (location.sockets?.hasPaths && arrival?.id) || ''
     const memberSettings = { ...settings, ...location, sockets: location.sockets?.at(path), hasMoved: !!arrival }
-    this.links = new RegionLinks(memberSettings, () => this.shards, context)
+    this.links = new RegionLinks(memberSettings, () => this.shards, {
+      ...context,
+      mayCall: (id) => this.processes.mayCall(id),
+    })
     this.processes = new Processes({
       ...memberSettings,
       acceptRelayed: (connection, frame) => this.links.acceptRelayed(connection, frame),
@@ -115,12 +122,17 @@ export class Membership {
     const mayMove = !host.isCommand && location.sockets !== undefined
     const layout = { shards: (mayMove && settings.shards) || 0, isLeaving: mayMove && target !== undefined }
     const publishedMember = withFingerprints(member, this.nonOwners.fingerprints, settings.maxFormat, layout)
-    const storage = await location.engine
-      .connect(String(location.pathOrUrl), { ...memberSettings, member: publishedMember, lost: failed })
-      .catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
+    const storage = await connectStorage(() =>
+      location.engine.connect(String(location.pathOrUrl), { ...memberSettings, member: publishedMember, lost: failed }),
+    ).catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
     this.notes = new MoveNotes(storage)
     versionStamps.use(storage.marks)
     this.shards = this.#makeShards(storage, member)
+    if (storage.leaseMs !== undefined)
+      this.processes.useContacts(id, storage.leaseMs, () => {
+        this.shards.requestStep()
+        this.shards.notify()
+      })
     this.router = new Router(settings, this.shards, this.processes)
     if (storage.shards === 1) return
     if (settings.session.maxPerSubject !== undefined)
@@ -129,11 +141,20 @@ export class Membership {
   }
 
   async *#answer(request: unknown): AsyncGenerator<Uint8Array> {
-    const { linkPort, lists } = Object(request) as Partial<PortRequest> & { readonly lists?: string }
-    const isIn = ({ members }: Roster) => members.some(({ id }) => id === lists)
+    const { linkPort, lists } = Object(request) as Partial<PortRequest & Greeting>
     if (linkPort !== undefined) yield encodeJson(this.#context.port.ownsPort(request as PortRequest))
-    else if (lists !== undefined) yield encodeJson(isIn(this.shards.roster) || isIn(await this.shards.storage.renew()))
+    else if (lists !== undefined) yield encodeJson(await this.#answerGreeting(request as Greeting))
     else yield* this.#context.answer(request)
+  }
+
+  async #answerGreeting(greeting: Greeting): Promise<unknown> {
+    const { shards, processes } = this
+    const isIn = ({ members }: Roster) => members.some(({ id }) => id === greeting.lists)
+    const wasListed = isIn(shards.roster)
+    // An error would look like the answer of an earlier version.
+    const isListed = wasListed || (await shards.storage.renew().then(isIn, () => false))
+    if (isListed && !wasListed) shards.requestStep()
+    return (greeting.greets && processes.contacts?.answer(greeting, isListed)) || isListed
   }
 
   #makeShards(storage: SharedStorage, member: Member): Shards {
@@ -144,7 +165,10 @@ export class Membership {
       clock: settings.clock,
       grants: this.#grants,
       isMoving,
-      rolesIn: (roster) => this.nonOwners.rolesIn(roster),
+      rolesIn: (roster) => {
+        const roles = this.nonOwners.rolesIn(roster)
+        return this.processes.contacts?.narrow(roles) ?? roles
+      },
       openReplica: (...shardStorage) => this.#openReplica(...shardStorage),
       onOpened: (ownShard) => {
         this.served.watch(ownShard.replica)
@@ -208,27 +232,11 @@ export class Membership {
     const crashExpiryMs = CRASH_LISTED_LEASES * (shards.storage.leaseMs ?? 0)
     const refuseAt = clock.monotonic() + crashExpiryMs
     await shards.waitUntilServed(deadline)
-    const hasStrangers = shards.hasExpiringLeases ? this.#askOwnersForListing() : () => false
-    // A conflicting process may have crashed, so wait until the roster would have dropped it.
-    while ((nonOwners.refusal || hasStrangers()) && clock.monotonic() < refuseAt) await shards.nextChange()
+    // A conflicting or silent process may have crashed, so wait until the roster would have dropped it.
+    while ((nonOwners.refusal || this.processes.contacts?.isGreeting) && clock.monotonic() < refuseAt)
+      await shards.nextChange()
     if (nonOwners.refusal) throw nonOwners.refusal
     await shards.waitUntilServed(deadline + crashExpiryMs)
-  }
-
-  /**
-   * A fresh copy of a database lists the owners of the original until their leases expire, and no call may go to them.
-   * So this asks each owner whether its roster lists this process. Earlier versions, and dead processes, fail to answer.
-   * @returns a function that is true while an owner has said no, or nothing yet
-   */
-  #askOwnersForListing(): () => boolean {
-    const { shards, processes } = this
-    const others = () => shards.roster.owners.flatMap((_, shard) => shards.otherOwner(shard) ?? [])
-    const strangers = new Map(others().map((owner) => [owner.id, owner]))
-    for (const owner of strangers.values()) {
-      const answer = processes.askOnce(owner, { lists: shards.member.id }).catch(() => true)
-      void answer.then((isListed) => isListed !== false && strangers.delete(owner.id) && shards.notify())
-    }
-    return () => others().some(({ id }) => strangers.has(id))
   }
 
   /** Routes a call to its shard, or to all shards. May return or throw synchronously. */
@@ -248,12 +256,6 @@ export class Membership {
       return new AllShards(shards, router, undefined, successorsOf(shard, count, shards.count)).perform(call)
     })
     this.shards.notify()
-  }
-
-  /** False while the storage does not answer, because others may then have taken this process's shards. */
-  get hasStorage(): boolean {
-    // Right after a switch, the new membership has not read a roster yet.
-    return !this.router.isForwarding && (this.shards.areLeasesValid() || this.shards.changeCount === 0)
   }
 
   get hasWaitingCalls(): boolean {

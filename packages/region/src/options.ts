@@ -38,6 +38,8 @@ export interface RegionSettings {
   /** Undefined if the region keeps its number of shards, or gets the default of its storage. */
   readonly shards: number | undefined
   readonly processes: ParsedOptions['processes']
+  /** True if the app has given `ports.shared`. */
+  readonly hasCustomEngine: boolean
   readonly leaseMs: number
   readonly timeoutMs: number
   readonly links: ReturnType<typeof linkSettings>
@@ -82,6 +84,7 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     ...(await locationsOf(settings, shareListeners(sockets), host)),
     keepMs: Math.min(MAX_KEEP_MS, settings.erasureInterval),
     processes,
+    hasCustomEngine: ports.shared !== undefined,
     leaseMs: processes.lease,
     timeoutMs: processes.timeout,
     links,

@@ -3,7 +3,15 @@
  * and joins it as a `Membership`. When a move *switches* the region to a new location, it replaces that membership, and
  * erases the old location. `Region` sends every call through it.
  */
-import { type Call, isSojournError, refuseOption, SojournError, Task, WorkCounter } from '@sojourn/core/internal'
+import {
+  type Call,
+  isSojournError,
+  messageOf,
+  refuseOption,
+  SojournError,
+  Task,
+  WorkCounter,
+} from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import { LinkPort } from './links/link-port.js'
 import { Membership, type RegionContext } from './membership.js'
@@ -18,6 +26,8 @@ import type { ReservedShards } from './shards/shard-state.js'
 
 /** How long the shards may take to open at the start, and how long closing keeps the process alive. */
 export const OPEN_TIMEOUT_MS = 60_000
+/** No further attempt to connect begins after this time. Each takes the engine's `timeout`. */
+const DATABASE_WAIT_MS = 55_000
 /** A lone process finishes the move of a region up to this size before `openRegion` resolves, in about a second. */
 const SMALL_REGION_RECORDS = 10_000
 const MAX_START_ATTEMPTS = 4
@@ -80,7 +90,7 @@ export class Placement {
     const { shards: wantedShards, clock } = settings
     // The switch may have happened just before this start.
     if (located.arrival) this.#switchedAt = clock.monotonic()
-    const membership = await this.#connectMembership(located)
+    const membership = await this.#connectMembership(located, (attempt) => this.#awaitDatabase(attempt))
     const { storage, count } = membership.shards
     this.current = membership
     this.#oldLocation = new OldLocation(this.#context, membership, located)
@@ -104,7 +114,30 @@ export class Placement {
     }
   }
 
-  async #connectMembership(located: FoundLocation): Promise<Membership> {
+  /** Repeats an attempt to connect, because an app may start before its database. A custom engine has its own timeout. */
+  async #awaitDatabase<T>(attempt: () => Promise<T>): Promise<T> {
+    const { settings, host, onError } = this.#context
+    const deadline = settings.clock.monotonic() + DATABASE_WAIT_MS
+    const mayWait = !host.isCommand && !settings.hasCustomEngine
+    for (;;)
+      try {
+        return await attempt()
+      } catch (error) {
+        if (
+          !mayWait ||
+          !isSojournError(error) ||
+          error.reason !== 'unanswered' ||
+          settings.clock.monotonic() > deadline
+        )
+          throw error
+        onError(new SojournError(error.code, `waiting for the database, about a minute in all: ${messageOf(error)}`))
+      }
+  }
+
+  async #connectMembership(
+    located: FoundLocation,
+    connectStorage?: Parameters<Membership['connect']>[0],
+  ): Promise<Membership> {
     const { settings, host } = this.#context
     // A process also joins the target of a move. Only the membership in the current location drives the move.
     const currentMove = () => (membership === this.current ? this.outgoingMove : undefined)
@@ -132,7 +165,7 @@ export class Placement {
       heard: () => currentMove()?.requestStep(),
       isSplitting: () => this.outgoingMove?.isSplitting || settings.clock.monotonic() < this.#switchedAt + SPLIT_MS,
     })
-    await membership.connect()
+    await membership.connect(connectStorage)
     return membership
   }
 

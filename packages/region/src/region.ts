@@ -66,6 +66,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   static async open(settings: RegionSettings, host: RegionHost = {}): Promise<Region> {
     const region = new Region(settings, host)
     try {
+      if (!host.isCommand) await region.#desired.fetchKeys()
       await region.#placement.open()
       const awaitsAll = host.readiness?.awaitsAllIfRestored === true && (await isRestored(region.storage))
       region.#healthCheck = new HealthCheck(region.#context, () => region.membership, awaitsAll)
@@ -160,7 +161,10 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   /** @internal */
   unhealthyReasons(): string[] {
     if (this.#placement.movedAwayError) return ['the region has moved to a location that this process does not know']
-    return this.readiness.reasons()
+    const reasons = this.readiness.reasons()
+    const obstacle =
+      this.#closing || this.#shards.isStorageAway ? undefined : this.membership.processes.contacts?.obstacle
+    return obstacle ? [obstacle, ...reasons] : reasons
   }
 
   /** @internal */
@@ -320,7 +324,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
    * @throws the errors of `Replica.rekey`; UNAVAILABLE if a shard has no owner that answers
    */
   async rekey(encryption?: Encryption): Promise<void> {
-    this.#desired.setKeys(encryption)
+    await this.#desired.setKeys(encryption)
     await this.#placement.outgoingMove?.restartCopies()
     await this.#desired.waitForRekey(() => {
       this.#checkOpen()

@@ -105,7 +105,7 @@ export class MovingWorld {
     const processes = { ...options.processes, host: name, port: 7_300 }
     const listen = options.peers && { listen: { host: name, port: LINK_PORT } }
     const given = { region: name.split('-')[0]!, location: '', ...options, ...listen, processes, ports }
-    const region = await hostRegion(given, { isCommand, reportsMoves: true })
+    const region = await hostRegion(given, { isCommand, reportsMoves: true, notice() {} })
     const running = { name, host, region, options, faults: [] as string[] }
     region.on('fault', ({ code, message }) => running.faults.push(`${code}: ${message}`))
     if (host.isAlive()) this.running.add(running)
@@ -187,7 +187,7 @@ export class MovingWorld {
         const common = { host, hasNotes: true, onShardOpened: () => () => {} }
         const engine =
           place instanceof SimulatedDatabase
-            ? databaseEngine({ ...common, database: place, timeoutMs: 1_500 })
+            ? databaseEngine({ ...common, database: place, timeoutMs: 6_000 })
             : directoryEngine({ ...common, directory: place, hasStamps: true })
         return this.#watched(await engine.connect(location, options), host, location)
       },
@@ -208,7 +208,7 @@ export class MovingWorld {
     const notes = storage.notes!
     return {
       ...{ shards: storage.shards, leaseMs: storage.leaseMs, marks: storage.marks },
-      renew: () => storage.renew(),
+      renew: (leaseMs) => storage.renew(leaseMs),
       close: () => storage.close(),
       freeBytes: async () => this.freeBytes,
       notes: {

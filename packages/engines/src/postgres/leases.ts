@@ -8,8 +8,8 @@ import type { LeaseRenewal, Leases, OpenedShard, ShardEnd } from '../shared/data
 import type { PostgresSession } from './session.js'
 import type { Statements } from './statements.js'
 
-/** A row of the `renew` statement: a live member if `shard` is null, and otherwise the owner of that shard. */
-type RenewalRow = Member & (ShardEnd | { readonly shard: null })
+/** A row of the `renew` statement: a live member, the owner of a shard, or the ends of a shard's logs. */
+type RenewalRow = (Member & { readonly shard: number | null }) | (ShardEnd & { readonly id: null })
 
 export class PostgresLeases implements Leases {
   readonly #pool: ConnectionPool<PostgresSession>
@@ -17,6 +17,8 @@ export class PostgresLeases implements Leases {
   readonly #region: SharedStorageOptions
   /** The tokens of the shards that are open or being opened here. Only their leases are renewed; the rest expire. */
   readonly #activeRuns = new Set<string>()
+  /** The length that the last renewal has asked for. */
+  #wantedMs: number | undefined
 
   constructor(pool: ConnectionPool<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
     this.#pool = pool
@@ -24,24 +26,23 @@ export class PostgresLeases implements Leases {
     this.#region = region
   }
 
-  async renew(_open: unknown, timeoutMs: number): Promise<LeaseRenewal> {
-    const { member, leaseMs } = this.#region
+  async renew(openShards: readonly ShardEnd[], timeoutMs: number, wantedMs = this.#wantedMs): Promise<LeaseRenewal> {
+    this.#wantedMs = wantedMs
+    const { member } = this.#region
+    const leaseMs = wantedMs ?? this.#region.leaseMs
+    const shards = openShards.map(({ shard }) => shard)
+    const values = () => [member.id, member.address, leaseMs, [...this.#activeRuns], wantedMs !== undefined, shards]
     const rows = await this.#pool.run(
       'reads',
-      (session) =>
-        session.query<RenewalRow>(this.#sql.renew(session.timeline), [
-          member.id,
-          member.address,
-          leaseMs,
-          [...this.#activeRuns],
-        ]),
+      (session) => session.query<RenewalRow>(this.#sql.renew(session.timeline), values()),
       timeoutMs,
     )
-    const leases = rows.filter((row) => row.shard !== null)
+    const listed = rows.filter((row) => row.id !== null)
     return {
-      members: rows.filter(({ shard }) => shard === null).map(({ id, address }) => ({ id, address })),
-      owners: new Map(leases.map(({ shard, id, address }) => [shard, { id, address }])),
-      ends: leases.filter(({ id }) => id === member.id),
+      members: listed.filter(({ shard }) => shard === null).map(({ id, address }) => ({ id, address })),
+      owners: new Map(listed.flatMap(({ shard, id, address }) => (shard === null ? [] : [[shard, { id, address }]]))),
+      ends: rows.filter((row) => row.id === null),
+      leaseMs,
     }
   }
 
@@ -60,9 +61,10 @@ export class PostgresLeases implements Leases {
 
   async #acquire(shard: number, run: string): Promise<OpenedShard | undefined> {
     const { member, leaseMs } = this.#region
-    const values = [shard, run, member.id, member.address, leaseMs]
+    // A retry must cover the renewals that were sent meanwhile.
+    const values = () => [shard, run, member.id, member.address, this.#wantedMs ?? leaseMs]
     const [journalEnd, rowsEnd] = await this.#pool.run('reads', (session) =>
-      session.query<{ number: number; place: string }>(this.#sql.open(session.timeline), values),
+      session.query<{ number: number; place: string }>(this.#sql.open(session.timeline), values()),
     )
     if (journalEnd === undefined || rowsEnd === undefined) return undefined
     const [extent] = await this.#pool.run('bulk', (session) =>

@@ -1,6 +1,8 @@
 /** Creates the PostgreSQL tables of a region, and reads the row that describes the region. */
+import { SojournError } from '@sojourn/core/internal'
 import type { RegionDescription } from '../shared/database.js'
 import type { PostgresSession } from './session.js'
+import { JOURNAL_PART } from './statements.js'
 import { quoteLiteral, revokeAccessSql, TABLES, type TableNames } from './tables.js'
 
 /** The key of the advisory lock that serializes table creation. Its value is arbitrary. */
@@ -15,13 +17,7 @@ const CREATION_LOCK = 0x50_4a_52_4e
  * - `notes` is a key-value store. Its entry `timeline` records since when the current server has been the primary: see
  *   `open` in `statements.ts`.
  */
-const creationSql = (
-  tables: TableNames,
-  isSchemaMissing: boolean,
-  { format, region, shards, server }: RegionDescription,
-  timeline: string,
-): string => `
-  select pg_advisory_xact_lock(${CREATION_LOCK});
+const creationSql = (tables: TableNames, isSchemaMissing: boolean): string => `
   ${isSchemaMissing ? `create schema if not exists ${tables.schema};` : ''}
   create table if not exists ${tables.region} (
     id boolean primary key default true check (id), format int not null, region text not null, shards int not null,
@@ -40,7 +36,10 @@ const creationSql = (
   create table if not exists ${tables.notes} (
     name text primary key, text text not null, since timestamptz not null default clock_timestamp());
   alter table ${tables.journal} alter bytes set storage external;
-  alter table ${tables.rows} alter value set storage external;
+  alter table ${tables.rows} alter value set storage external;`
+
+/** Returns the SQL that starts a region in empty tables. */
+const firstRowsSql = (tables: TableNames, { format, region, shards, server }: RegionDescription, timeline: string) => `
   insert into ${tables.region} values (true, ${format}, ${quoteLiteral(region)}, ${shards}, '${server}')
     on conflict do nothing;
   insert into ${tables.leases} (shard) select generate_series(0, shards - 1) from ${tables.region} on conflict do nothing;
@@ -49,8 +48,40 @@ const creationSql = (
   insert into ${tables.notes} values ('timeline', ${timeline}, '-infinity') on conflict do nothing;`
 
 /**
+ * Tables get one row with a random key, their *origin*, under a shard that does not exist. If a dump is loaded into the
+ * tables of another region, only some tables take their rows, and the second origin shows that.
+ */
+const ORIGIN_SHARD = -1
+
+const originSql = ({ notes, rows }: TableNames): string => `
+  insert into ${notes} values ('tables', random()::text || clock_timestamp()) on conflict do nothing;
+  insert into ${rows} select ${ORIGIN_SHARD}, convert_to(text, 'UTF8'), '' from ${notes} where name = 'tables'
+    on conflict do nothing;`
+
+/** Describes the content of the tables. One statement sees a region that is being created wholly, or not at all. */
+const contentSql = ({ region, heads, journal, rows }: TableNames): string => `
+  select exists (select from ${region}) as "hasRegion",
+    exists (select from ${rows} where shard = ${ORIGIN_SHARD}) as "hasOrigin",
+    (select count(*) > 1 from ${rows} where shard = ${ORIGIN_SHARD})
+    or (select count(*) from ${heads}) <> coalesce((select 2 * shards from ${region}), 0)
+    or (not exists (select from ${region}) and (exists (select from ${rows}) or exists (select from ${journal})))
+    or exists (select from ${heads} h where part = ${JOURNAL_PART}
+      and number < (select max(number) from ${journal} j where j.shard = h.shard)) as "isMixed"`
+
+/** @throws STORE_CORRUPT if the tables do not belong together, because they could show sessions that have ended */
+const checkContent = async (session: PostgresSession, tables: TableNames) => {
+  const text = contentSql(tables)
+  const [content] = await session.query<{ hasRegion: boolean; hasOrigin: boolean; isMixed: boolean }>({ text }, [])
+  if (!content!.isMixed) return content!
+  throw new SojournError(
+    'STORE_CORRUPT',
+    `the tables ${tables.region} … do not belong together: a dump was loaded in part, or after the app had started. Stop all processes, and drop these tables. Then load the whole dump before the first start, or start empty`,
+  )
+}
+
+/**
  * Creates missing tables, and returns the stored description of the region. Processes may call it concurrently.
- * @throws STORE_FAILED
+ * @throws STORE_FAILED, STORE_CORRUPT
  */
 export const prepareTables = async (
   session: PostgresSession,
@@ -69,7 +100,11 @@ export const prepareTables = async (
   const isSchemaMissing = tables.schema !== undefined && !exists!.schema
   // Only new tables are made private, because other roles may depend on their access to existing ones.
   const revokeSql = exists!.any ? '' : revokeAccessSql(TABLES.map((name) => tables[name]))
-  if (!exists!.all) await session.execute(creationSql(tables, isSchemaMissing, wanted, session.timeline) + revokeSql)
+  const create = (sql: string) => session.execute(`select pg_advisory_xact_lock(${CREATION_LOCK}); ${sql}`)
+  const firstRows = firstRowsSql(tables, wanted, session.timeline)
+  if (!exists!.all) await create(creationSql(tables, isSchemaMissing) + firstRows + revokeSql)
+  const { hasRegion, hasOrigin } = await checkContent(session, tables)
+  if (!hasOrigin) await create((hasRegion ? '' : firstRows) + originSql(tables))
   return (await readDescription(session, tables))!
 }
 

@@ -105,7 +105,8 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
    */
   open: (timeline: string) => `with failover as (${recordFailoverSql(tables, timeline)}),
     lease as (
-      update ${leases} set run = $2, member = $3, address = $4, expires = clock_timestamp() + $5 * interval '1 ms'
+      update ${leases} set run = $2, member = $3, address = $4,
+        expires = greatest(expires, clock_timestamp() + $5 * interval '1 ms')
       where shard = $1 and (member is null or member = $3 or expires <= clock_timestamp())
         and exists (select from ${notes}
           where name = 'timeline' and text = ${timeline} and since <= clock_timestamp() - $5 * interval '1 ms')
@@ -118,23 +119,26 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
   size: `select min(number)::float8 as first, coalesce(sum(octet_length(bytes)), 0)::float8 as bytes
     from ${journal} where shard = $1`,
   /**
-   * Renews this process's membership, and its leases with the fencing tokens $4. Returns the live members and the owner
-   * of each shard. The rows for this process's own shards also have the ends of their logs.
+   * Renews this process's membership, and its leases with the fencing tokens $4. If $5, that includes expired leases: an
+   * unchanged token proves that nobody has opened the shard since. A delayed statement never shortens a lease.
+   *
+   * Returns the live members, the owner of each shard, and the ends of the logs of the shards $6.
    */
   renew: (timeline: string) => `with failover as (${recordFailoverSql(tables, timeline)}),
     me as (
       insert into ${members} values ($1, $2, clock_timestamp() + $3 * interval '1 ms')
       on conflict (id) do update set expires = excluded.expires returning id),
     mine as (
-      update ${leases} set expires = clock_timestamp() + $3 * interval '1 ms'
-      where member = $1 and run = any($4::text[]) and expires > clock_timestamp() returning shard)
+      update ${leases} set expires = greatest(expires, clock_timestamp() + $3 * interval '1 ms')
+      where member = $1 and run = any($4::text[]) and ($5 or expires > clock_timestamp()) returning shard)
     select null::int as shard, id, address, null as run, null::float8 as head, null::float8 as written
       from ${members} where expires > clock_timestamp() and id <> $1
     union all select null, id, $2, null, null, null from me
     union all select shard, member, address, null, null, null from ${leases}
       where expires > clock_timestamp() and member <> $1
-    union all select shard, $1, $2, j.run, j.number, r.number
-      from mine join ${heads} j using (shard) join ${heads} r using (shard) where j.part = ${JOURNAL_PART} and r.part = ${ROWS_PART}`,
+    union all select shard, $1, $2, null, null, null from mine
+    union all select shard, null, null, j.run, j.number, r.number from ${heads} j join ${heads} r using (shard)
+      where shard = any($6::int[]) and j.part = ${JOURNAL_PART} and r.part = ${ROWS_PART}`,
   readNote: `select text from ${notes} where name = $1`,
   writeNote: `insert into ${notes} values ($1, $2) on conflict (name) do update set text = excluded.text`,
   /** The no-op update waits for a concurrent insert, and makes the statement return the stored text. */

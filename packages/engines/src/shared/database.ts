@@ -66,14 +66,19 @@ export interface LeaseRenewal {
   readonly members: readonly Member[]
   /** The process that has each shard's lease. */
   readonly owners: ReadonlyMap<number, Member>
-  /** The current log ends of at least those shards whose leases were renewed. */
+  /** The current log ends of the shards that are open in this process. */
   readonly ends: readonly ShardEnd[]
+  /** How long the leases last. 0 if the answer came too late to rely on them; the next renewal may regain them. */
+  readonly leaseMs: number
 }
 
 /** Manages this process's leases. A lease is the right to run a shard. */
 export interface Leases<Opening = OpenedShard> {
-  /** Extends the leases of the open shards, and lists the region's processes and shard owners. */
-  renew(openShards: readonly ConfirmedShard<Opening>[], timeoutMs: number): Promise<LeaseRenewal>
+  /**
+   * Extends the leases of the open shards, and lists the region's processes and shard owners.
+   * @param leaseMs see `SharedStorage.renew`
+   */
+  renew(openShards: readonly ConfirmedShard<Opening>[], timeoutMs: number, leaseMs?: number): Promise<LeaseRenewal>
   /** Takes the shard's lease and fences the previous owner. Returns undefined if the lease is not free. */
   open(shard: number, run: string): Promise<Opening | undefined>
   release(opening: Opening): Promise<void>

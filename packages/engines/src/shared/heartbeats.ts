@@ -5,6 +5,9 @@
  * 2. With each post, it reads the heartbeats of the other processes.
  * 3. If a counter has not changed for a whole lease period, that process counts as dead and its shards as free.
  *
+ * A process whose heartbeat was late *regains* its shards: it posts its leases again, and keeps those that nobody else
+ * has posted and whose fencing token is unchanged. A process that opens a shard yields if it sees such a lease.
+ *
  * A process that was wrongly presumed dead cannot corrupt a shard: each opening of a shard gets a random fencing token,
  * its `run`, and the database accepts writes only with the latest one.
  */
@@ -22,6 +25,8 @@ export interface ProcessHeartbeat {
   readonly leaseMs: number
   /** The process's leases: the fencing token of each shard that it has opened or is opening. */
   readonly claims: { readonly [shard: number]: string }
+  /** True if the process yields to a regained lease. Earlier versions do not. */
+  readonly yields?: boolean
 }
 
 export interface HeartbeatListing {
@@ -65,12 +70,16 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
   #observedByTerm = new Map<string, ObservedHeartbeat>()
   #expiredTerms: string[] = []
   #hasLeft = false
+  /** The length that the last renewal has asked for. Without one, a late heartbeat loses all leases. */
+  #wantedMs: number | undefined
+  /** The latest term whose leases are certain. After a late heartbeat, it differs from the current term. */
+  #confirmedTerm: string
 
   constructor(store: HeartbeatStore<Opening>, region: SharedStorageOptions, { timeoutMs, maxWaiting }: EngineSettings) {
     this.#store = store
     this.#region = region
     this.#timeoutMs = timeoutMs
-    this.#term = toHex(region.random.bytes(12))
+    this.#term = this.#confirmedTerm = toHex(region.random.bytes(12))
     this.#heartbeatBatcher = new Batcher({
       ...{ clock: region.clock, maxWaiting, maxInFlight: 1, maxItems: maxWaiting, maxBytes: 0 },
       sizeOf: () => 0,
@@ -81,11 +90,30 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
     })
   }
 
-  async renew(openShards: readonly ConfirmedShard<Opening>[], timeoutMs: number): Promise<LeaseRenewal> {
-    const [{ heartbeats }, ends] = await Promise.all([
-      this.#heartbeatBatcher.add(timeoutMs),
-      openShards.length > 0 ? this.#store.readLogEnds(openShards, timeoutMs) : [],
+  async renew(
+    openShards: readonly ConfirmedShard<Opening>[],
+    timeoutMs: number,
+    wantedMs = this.#wantedMs,
+  ): Promise<LeaseRenewal> {
+    this.#wantedMs = wantedMs
+    const [term, leaseMs] = [this.#term, this.#leaseMs]
+    const isRegaining = term !== this.#confirmedTerm
+    const posting = this.#heartbeatBatcher.add(timeoutMs)
+    const readEnds = () => (openShards.length > 0 ? this.#store.readLogEnds(openShards, timeoutMs) : [])
+    // Only tokens that are read after the post prove that nobody has opened a shard in the meantime.
+    const [{ heartbeats, mayBeIncomplete }, ends] = await Promise.all([
+      posting,
+      isRegaining ? posting.then(readEnds) : readEnds(),
     ])
+    if (isRegaining && term === this.#term) {
+      const others = heartbeats.filter(({ member }) => member.id !== this.#region.member.id)
+      for (const [shard, run] of this.#runsByShard) {
+        const isUnchanged = ends.some((end) => end.shard === shard && end.run === run)
+        if (mayBeIncomplete || !isUnchanged || others.some(({ claims, yields }) => shard in claims || !yields))
+          this.#runsByShard.delete(shard)
+      }
+      this.#confirmedTerm = term
+    }
     const members = new Map<string, Member>()
     const owners = new Map<number, Member>()
     // This process comes last so that it wins: another process that lists one of its shards will fail to open it.
@@ -93,7 +121,7 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
       members.set(member.id, member)
       for (const shard of Object.keys(claims)) owners.set(Number(shard), member)
     }
-    return { members: [...members.values()], owners, ends }
+    return { members: [...members.values()], owners, ends, leaseMs: this.#term === this.#confirmedTerm ? leaseMs : 0 }
   }
 
   async open(shard: number, run: string): Promise<Opening | undefined> {
@@ -106,7 +134,8 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
     let opening: Opening | undefined
     try {
       this.#runsByShard.set(shard, run)
-      await this.#heartbeatBatcher.add(this.#timeoutMs)
+      const listing = await this.#heartbeatBatcher.add(this.#timeoutMs)
+      if (listing.heartbeats.some(({ claims }) => claims[shard] === previousRun)) return undefined
       opening = await this.#store.takeOverShard(shard, previousRun, run)
       return opening
     } finally {
@@ -124,16 +153,22 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
     await this.#heartbeatBatcher.add(this.#timeoutMs)
   }
 
+  get #leaseMs(): number {
+    return this.#wantedMs ?? this.#region.leaseMs
+  }
+
   get #ownHeartbeat(): ProcessHeartbeat {
-    const { member, leaseMs } = this.#region
-    return { term: this.#term, beat: this.#beat, member, leaseMs, claims: Object.fromEntries(this.#runsByShard) }
+    const { member } = this.#region
+    const claims = Object.fromEntries(this.#runsByShard)
+    return { term: this.#term, beat: this.#beat, member, leaseMs: this.#leaseMs, claims, yields: true }
   }
 
   async #postHeartbeat(timeoutMs: number): Promise<HeartbeatListing> {
     if (this.#hasLeft) return this.#store.postHeartbeat(undefined, [...this.#expiredTerms, this.#term], timeoutMs)
-    const { clock, leaseMs } = this.#region
+    const { clock } = this.#region
+    const leaseMs = this.#leaseMs
     const requestedAt = clock.monotonic()
-    this.#validUntil ??= requestedAt + leaseMs
+    this.#validUntil = Math.min(this.#validUntil ?? Number.POSITIVE_INFINITY, requestedAt + leaseMs)
     this.#beat++
     const listing = await this.#store.postHeartbeat(this.#ownHeartbeat, this.#expiredTerms, timeoutMs)
     const heartbeats = this.#filterLiveHeartbeats(listing, requestedAt)
@@ -143,12 +178,14 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
     return { ...listing, heartbeats }
   }
 
-  /** Gives up all leases and starts a new term, because other processes may already consider this one dead. */
+  /** Starts a new term, because other processes may already consider this one dead. */
   #endTerm(): void {
     this.#expiredTerms.push(this.#term)
-    this.#runsByShard.clear()
     this.#term = toHex(this.#region.random.bytes(12))
     this.#validUntil = undefined
+    if (this.#wantedMs !== undefined) return
+    this.#runsByShard.clear()
+    this.#confirmedTerm = this.#term
   }
 
   /**

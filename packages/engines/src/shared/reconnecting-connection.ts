@@ -3,6 +3,9 @@ import { type Clock, isSojournError, messageOf, type Random, SojournError } from
 import { Backoff } from '@sojourn/net'
 import { sleep, TIMED_OUT, withTimeout } from './deadline.js'
 
+/** How long each step of closing waits for a database. Without an answer, the leases simply expire. */
+export const CLOSE_TIMEOUT_MS = 3_000
+
 /** One open connection of a driver. Not to be confused with a user's session. */
 export interface DatabaseSession {
   readonly isOpen: boolean
@@ -99,7 +102,11 @@ export class ReconnectingConnection<Session extends DatabaseSession> {
       }
     const reason = lastError instanceof SojournError ? ` (${messageOf(lastError)})` : ''
     const message = `${name} did not answer within ${timeoutMs} ms${reason}`
-    throw new SojournError('STORE_FAILED', message, { cause: lastError, ...(wasSent && { mayHaveApplied: true }) })
+    throw new SojournError('STORE_FAILED', message, {
+      cause: lastError,
+      reason: 'unanswered',
+      ...(wasSent && { mayHaveApplied: true }),
+    })
   }
 
   /** Opens the next connection. Concurrent callers share one attempt. */
@@ -126,13 +133,14 @@ export class ReconnectingConnection<Session extends DatabaseSession> {
     return session
   }
 
-  /** Closes the connection. Calls that get no response fail at their timeout. */
+  /** Closes the connection. Calls that get no response within {@link CLOSE_TIMEOUT_MS} fail. */
   async close(): Promise<void> {
     this.#isClosed = true
     const session = this.#session
     if (!session?.isOpen) return
     const { clock, limits } = this.#options
-    if ((await withTimeout(clock, limits.timeoutMs, session.end())) === TIMED_OUT) session.abort()
+    if ((await withTimeout(clock, Math.min(limits.timeoutMs, CLOSE_TIMEOUT_MS), session.end())) === TIMED_OUT)
+      session.abort()
   }
 }
 

@@ -11,6 +11,7 @@ import type { Database, RegionDescription } from './database.js'
 import { TIMED_OUT, withTimeout } from './deadline.js'
 import { type DatabaseLocation, type DatabaseLogin, databaseLocationOf } from './login.js'
 import type { EngineSettings } from './options.js'
+import { CLOSE_TIMEOUT_MS } from './reconnecting-connection.js'
 import { connectToServers } from './spread.js'
 import { createSharedRequests, ShardStorage, type SharedRequests } from './storage.js'
 
@@ -20,8 +21,8 @@ const FORMAT = 1
 const NEW_REGION_SHARDS = 16
 const MAX_SHARDS = 256
 
-/** How many attempts to renew a lease fit into one lease period. */
-const RENEWALS_PER_LEASE = 3
+/** A renewal waits this many lease periods for its answer, and then drops its connection. */
+const LEASES_PER_RENEWAL = 2
 /** A renewal gets at least enough time to connect. Leases so short that this matters occur only in tests. */
 const MIN_RENEWAL_MS = 500
 
@@ -82,7 +83,7 @@ export const createSharedEngine = <
       throw shardsOptionError(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
     const { addresses, infix } = splitIntoUrls(location)
     let storedShards: number | undefined
-    return connectToServers(addresses.length, shards, async ({ index, count }) => {
+    return connectToServers(addresses.length, shards, options.clock, async ({ index, count }) => {
       const readLogin = () => parse(splitIntoUrls(options.currentLocation?.() ?? location).addresses[index] ?? '')
       const target = databaseLocationOf(withInfix(parse(addresses[index]!), infix), readLogin, settings, options.clock)
       const database = await openDatabase(target, options)
@@ -135,7 +136,7 @@ class DatabaseRegion implements SharedStorage {
   readonly #requests: SharedRequests
   /** The storage of each shard that this process has opened, including closed ones until they are reopened. */
   readonly #openedShards = new Map<number, ShardStorage>()
-  readonly #renewalTimeoutMs: number
+  readonly #timeoutMs: number
 
   constructor(database: Database, shards: number, options: SharedStorageOptions, settings: EngineSettings) {
     this.shards = shards
@@ -144,13 +145,14 @@ class DatabaseRegion implements SharedStorage {
     this.#options = options
     this.#database = database
     this.#requests = createSharedRequests(database, options, settings.maxWaiting)
-    this.#renewalTimeoutMs = Math.min(
-      settings.timeoutMs,
-      Math.max(MIN_RENEWAL_MS, options.leaseMs / RENEWALS_PER_LEASE),
-    )
+    this.#timeoutMs = settings.timeoutMs
   }
 
-  async renew(): Promise<Roster> {
+  async renew(wantedMs?: number): Promise<Roster> {
+    const timeoutMs = Math.min(
+      this.#timeoutMs,
+      Math.max(MIN_RENEWAL_MS, LEASES_PER_RENEWAL * (wantedMs ?? this.leaseMs)),
+    )
     const openShards = [...this.#openedShards.values()].filter(({ isOpen }) => isOpen)
     // Taken before the request, because writes confirmed during it may rightly be missing from its result.
     const confirmedBeforeRenewal = openShards.map(({ confirmed }) => confirmed)
@@ -158,7 +160,8 @@ class DatabaseRegion implements SharedStorage {
       members,
       owners: leased,
       ends,
-    } = await this.#database.leases.renew(confirmedBeforeRenewal, this.#renewalTimeoutMs)
+      leaseMs,
+    } = await this.#database.leases.renew(confirmedBeforeRenewal, timeoutMs, wantedMs)
     const owners = Array.from({ length: this.shards }, (_, shard) => leased.get(shard))
     for (const [index, confirmed] of confirmedBeforeRenewal.entries()) {
       const { shard, run } = confirmed
@@ -167,7 +170,7 @@ class DatabaseRegion implements SharedStorage {
       // The shard has lost writes or was taken over. Report it as free, so that this process reopens it.
       if (!isIntact && owners[shard]?.id === this.#options.member.id) owners[shard] = undefined
     }
-    return { members: members.toSorted((a, b) => (a.id < b.id ? -1 : 1)), owners }
+    return { members: members.toSorted((a, b) => (a.id < b.id ? -1 : 1)), owners, leaseMs }
   }
 
   async open(shard: number): Promise<OpenedStorage | undefined> {
@@ -182,7 +185,7 @@ class DatabaseRegion implements SharedStorage {
   }
 
   async close(): Promise<void> {
-    await this.#database.leases.leave().catch(() => {})
+    await withTimeout(this.#options.clock, CLOSE_TIMEOUT_MS, this.#database.leases.leave()).catch(() => {})
     await this.#database.close()
   }
 }

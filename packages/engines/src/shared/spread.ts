@@ -1,6 +1,9 @@
 /** Spreads a region over several database servers: shard k is stored on server k modulo their number. */
-import type { Member, OpenedStorage, Roster, SharedStorage } from '@sojourn/core/internal'
-import { isSojournError, refuseOption, SojournError } from '@sojourn/core/internal'
+import type { Clock, Member, OpenedStorage, Roster, SharedStorage } from '@sojourn/core/internal'
+import { isSojournError, pause, refuseOption, SojournError } from '@sojourn/core/internal'
+
+/** After the first answer to a renewal, the other servers get this share of the lease, so that one cannot stop all. */
+const STRAGGLER_SHARE = 1 / 3
 
 /** A server's position in the list. Each server stores it, so that a changed order or count is detected. */
 export interface ServerPosition {
@@ -15,7 +18,12 @@ type Connect = (position: ServerPosition) => Promise<SharedStorage>
  * @param shards the number of shards, if the region is new
  * @throws if no server can be reached, or if any server refuses the region
  */
-export const connectToServers = async (count: number, shards: number, connect: Connect): Promise<SharedStorage> => {
+export const connectToServers = async (
+  count: number,
+  shards: number,
+  clock: Clock,
+  connect: Connect,
+): Promise<SharedStorage> => {
   if (shards < count) refuseOption('shards', `is ${shards}, fewer than the ${count} servers`)
   if (count === 1) return connect({ index: 0, count })
   const servers = Array.from({ length: count }, (_, index) => new Server(() => connect({ index, count })))
@@ -26,7 +34,7 @@ export const connectToServers = async (count: number, shards: number, connect: C
   const connected = servers.flatMap(({ storage }) => storage ?? [])
   try {
     if (error !== undefined) throw error
-    return new SpreadStorage(servers, connected[0]!)
+    return new SpreadStorage(servers, connected[0]!, clock)
   } catch (cause) {
     await Promise.all(connected.map((storage) => storage.close()))
     throw cause
@@ -71,23 +79,28 @@ class SpreadStorage implements SharedStorage {
   readonly shards: number
   readonly leaseMs: number | undefined
   readonly #servers: readonly Server[]
+  readonly #clock: Clock
 
-  constructor(servers: readonly Server[], { shards, leaseMs }: SharedStorage) {
+  constructor(servers: readonly Server[], { shards, leaseMs }: SharedStorage, clock: Clock) {
+    this.#clock = clock
     this.#servers = servers
     this.shards = shards
     this.leaseMs = leaseMs
   }
 
   /** Reports the shards of an unreachable server as free. @throws the first error if no server responds */
-  async renew(): Promise<Roster> {
-    const results = await Promise.allSettled(this.#servers.map(async (server) => server.connectedStorage.renew()))
-    const rosters = results.map((result) => (result.status === 'fulfilled' ? result.value : undefined))
-    if (rosters.every((roster) => roster === undefined)) throw (results[0] as PromiseRejectedResult).reason
+  async renew(leaseMs?: number): Promise<Roster> {
+    const renewals = this.#servers.map(async (server) => server.connectedStorage.renew(leaseMs))
+    await Promise.any(renewals).catch(({ errors }: AggregateError) => Promise.reject(errors[0]))
+    const patience = pause(this.#clock, STRAGGLER_SHARE * (leaseMs ?? this.leaseMs!))
+    const rosters = await Promise.all(renewals.map((renewal) => Promise.race([renewal.catch(() => {}), patience.over])))
+    patience.end()
     const members = new Map<string, Member>()
     for (const roster of rosters) for (const member of roster?.members ?? []) members.set(member.id, member)
     return {
       members: [...members.values()].sort((a, b) => (a.id < b.id ? -1 : 1)),
       owners: Array.from({ length: this.shards }, (_, shard) => rosters[shard % rosters.length]?.owners[shard]),
+      leaseMs: Math.min(...rosters.flatMap((roster) => (roster ? (roster.leaseMs ?? this.leaseMs!) : []))),
     }
   }
 

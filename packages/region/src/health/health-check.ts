@@ -46,7 +46,7 @@ export class HealthCheck {
       shards: () => this.#shardStatuses().map((status) => progressOf(status!)),
       owners: () =>
         this.#shardStatuses().includes(undefined) ? ['the other processes have not answered yet'] : undefined,
-      isMember: () => membership().hasStorage,
+      isMember: () => !membership().shards.isStorageAway,
     })
   }
 

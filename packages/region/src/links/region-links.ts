@@ -44,7 +44,11 @@ export class RegionLinks {
   readonly #token: ProcessToken
   readonly #relayHost: IncomingLinkHost
 
-  constructor(settings: LinksSettings, shards: () => Shards, hooks: LinkHooks) {
+  constructor(
+    settings: LinksSettings,
+    shards: () => Shards,
+    hooks: LinkHooks & { readonly mayCall: (id: string) => boolean },
+  ) {
     const { sockets } = settings
     const { transportOptions } = settings.links
     this.#hooks = hooks
@@ -60,7 +64,8 @@ export class RegionLinks {
       accept: (shard, connection) => this.#acceptors.get(shard)?.(connection),
       dial(shard, handler) {
         const owner = shards().roster.owners[shard]
-        return owner && sockets?.dial(owner.address, handler, { ...transportOptions, tls: {} })
+        if (owner === undefined || !hooks.mayCall(owner.id)) return undefined
+        return sockets?.dial(owner.address, handler, { ...transportOptions, tls: {} })
       },
       nextRosterChange() {
         shards().requestStep()

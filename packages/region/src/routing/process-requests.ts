@@ -120,6 +120,7 @@ export const askProcess = async function* (
   dial: (handler: ConnectionHandler, maxFrameBytes: number) => Connection,
   clock: Clock,
   requestFrame: RequestFrame,
+  signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   // Holds at most the frames of one part, followed by the reason why the connection has closed.
   const inbox: (Uint8Array | string)[] = []
@@ -131,6 +132,8 @@ export const askProcess = async function* (
   const opened = () => connection.send(encodeJson(requestFrame))
   const connection = dial({ ...NULL_HANDLER, opened, received: receive, closed: receive }, MAX_CHUNK_BYTES + 1)
   const chunks: Uint8Array[] = []
+  const abort = () => receive('the request was cancelled')
+  signal?.addEventListener('abort', abort)
   try {
     for (;;) {
       if (inbox.length === 0) {
@@ -149,6 +152,7 @@ export const askProcess = async function* (
       connection.send(EMPTY_FRAME)
     }
   } finally {
+    signal?.removeEventListener('abort', abort)
     connection.close('answered')
   }
 }

@@ -14,6 +14,8 @@ import { tryParseJson } from '@sojourn/net'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
+import { MAX_LEASE_FACTOR } from '../shards/lease-length.js'
+import { Contacts } from './contacts.js'
 import { type AnswerRequest, askProcess, dispatchByFirstFrame, serveRequest } from './process-requests.js'
 import type { ServedShards } from './served-shards.js'
 
@@ -66,6 +68,8 @@ export interface ProcessesOptions extends MemberSettings {
 }
 
 export class Processes {
+  /** Undefined on a directory, whose processes always reach each other. */
+  contacts: Contacts | undefined
   readonly #options: ProcessesOptions
   readonly #token: ProcessToken
   readonly #clients = new Map<string, Client>()
@@ -112,22 +116,40 @@ export class Processes {
     return `ws://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`
   }
 
+  /** Call it for a region in a database. @param onChange called when more is known about another process */
+  useContacts(id: string, leaseMs: number, onChange: () => void): void {
+    const { clock, sockets, failed: onError } = this.#options
+    if (sockets === undefined) return
+    const greet = (member: Member, greeting: unknown, signal: AbortSignal) =>
+      firstValue(this.#ask(member, greeting, signal))
+    this.contacts = new Contacts({ id, leaseMs, clock, greet, onChange, onError })
+  }
+
+  /** False until another process has confirmed that it shares this one's database. */
+  mayCall(id: string): boolean {
+    return this.contacts?.mayCall(id) ?? true
+  }
+
   /** Returns the client for another process. @param shard binds the connection to a shard, for calls without a key */
   clientFor({ id, address }: Member, shard?: number): Client {
     const clientKey = shard === undefined ? id : `${id} ${shard}`
     const existing = this.#clients.get(clientKey)
     if (existing) return existing
-    const { sockets, timeoutMs, processes, clock, random, changed } = this.#options
+    const { sockets, timeoutMs, leaseMs, processes, clock, random, changed } = this.#options
     const files = this.#versionStamps?.files
     const options: ClientOptions = {
       url: address,
       token: shard === undefined ? this.#token.own : `${this.#token.own} ${shard}`,
-      timeout: timeoutMs,
+      // With a database, the router ends the wait, unless the owner and the database are merely slow.
+      timeout: timeoutMs + (this.contacts ? (MAX_LEASE_FACTOR - 1) * leaseMs : 0),
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',
       nearCache: { maxEntries: processes.maxGrants, maxBytes: processes.maxGrantBytes, maxStale: GRANT_MS },
       connection: { heartbeat: GRANT_MS / PINGS_PER_GRANT },
-      linkChanged: changed,
+      linkChanged: () => {
+        if (this.#clients.get(clientKey)?.status().url === undefined) this.contacts?.doubt(id)
+        changed()
+      },
       ports: { clock, random, dial: sockets!.dial },
     }
     const client = openProcessClient(options, files && (() => files.open(id)))
@@ -136,17 +158,21 @@ export class Processes {
   }
 
   /** Sends a request to another process, and yields its answer. @throws that process's error; CONNECTION_LOST */
-  ask({ address }: Member, request: unknown): AsyncGenerator<Uint8Array> {
+  async *ask(process: Member, request: unknown): AsyncGenerator<Uint8Array> {
+    if (this.contacts) await this.contacts.checkCallable(process)
+    yield* this.#ask(process, request)
+  }
+
+  #ask({ address }: Member, request: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options
     const dial = (handler: ConnectionHandler, maxFrameBytes: number) =>
       sockets!.dial(address, handler, { maxFrameBytes, connectTimeoutMs: timeoutMs, tls: {} })
-    return askProcess(dial, clock, { token: this.#token.own, request })
+    return askProcess(dial, clock, { token: this.#token.own, request }, signal)
   }
 
   /** Like {@link ask}, for an answer that is one JSON value. */
-  async askOnce(process: Member, request: unknown): Promise<unknown> {
-    for await (const part of this.ask(process, request)) return tryParseJson(Buffer.from(part).toString())
-    return undefined
+  askOnce(process: Member, request: unknown): Promise<unknown> {
+    return firstValue(this.ask(process, request))
   }
 
   /** Closes the clients of processes that are not in `members`. Their open calls fail after a short delay. */
@@ -165,8 +191,14 @@ export class Processes {
 
   /** Lets the others disconnect first, so that none of them sends a call into a closed connection. */
   async close(): Promise<void> {
+    this.contacts?.close()
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))
     this.#versionStamps?.close()
   }
+}
+
+const firstValue = async (parts: AsyncIterable<Uint8Array>): Promise<unknown> => {
+  for await (const part of parts) return tryParseJson(Buffer.from(part).toString())
+  return undefined
 }

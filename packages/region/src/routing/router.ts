@@ -14,9 +14,12 @@ import {
   type ErrorCode,
   isSojournError,
   type Member,
+  messageOf,
   pause,
+  quoted,
   SHARD,
   SojournError,
+  Task,
   WorkCounter,
   writeIdOf,
 } from '@sojourn/core/internal'
@@ -48,7 +51,14 @@ interface RoutedCall {
   readonly position: CallPosition | undefined
   /** True after an attempt that may have been applied. */
   mayHaveApplied: boolean
+  /** True while an owner has the call. */
+  isSent?: boolean
+  /** True once the caller has its error, so that no further attempt may begin. */
+  isAbandoned?: boolean
 }
+
+/** How often open calls are checked for an outage. */
+const OUTAGE_POLL_MS = 100
 
 const OWNER_GONE_CODES: readonly ErrorCode[] = [
   'SHARD_MOVED',
@@ -73,12 +83,16 @@ export class Router {
   readonly #writesByShard: readonly OpenWrites[]
   /** Set when the region has moved. All calls then go there, in their order. */
   #forwarder: Forwarder | undefined
+  /** The open calls of a region in a database, oldest first. */
+  readonly #watched = new Map<RoutedCall, { readonly deadline: number; readonly reject: (error: unknown) => void }>()
+  readonly #watchdog: Task
   #isClosed = false
 
   constructor(settings: RegionSettings, shards: Shards, processes: Processes) {
     this.#settings = settings
     this.#shards = shards
     this.#processes = processes
+    this.#watchdog = new Task(settings.clock)
     this.#orderByShard = Array.from(
       { length: shards.count },
       (_, shard) => new ShardOrder(`${shards.member.id} ${shard}`),
@@ -189,7 +203,7 @@ export class Router {
     const own = this.#shards.own(shard)
     if (own === undefined) {
       const other = this.#isClosed ? undefined : this.#shards.otherOwner(shard)
-      return other && this.#processes.clientFor(other)
+      return other && this.#processes.mayCall(other.id) ? this.#processes.clientFor(other) : undefined
     }
     if (!own.isOpen) return undefined
     this.#orderByShard[shard]!.confirm(own)
@@ -200,15 +214,50 @@ export class Router {
     yield* (await this.performUnordered(shard, call)) as AsyncIterable<unknown>
   }
 
-  /** Retries a call until an owner answers. @param firstAttempt the result of an attempt that has already begun */
-  async #route(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
-    const { shard, position } = routed
-    const { timeoutMs } = this.#settings
-    const deadline = this.#settings.clock.monotonic() + timeoutMs
-    const order = this.#orderByShard[shard]!
+  /** Performs a call wherever its shard runs. @param firstAttempt the result of an attempt that has already begun */
+  #route(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
+    const deadline = this.#settings.clock.monotonic() + this.#settings.timeoutMs
     this.calls.enter()
+    if (!this.#shards.hasExpiringLeases) return this.#retry(routed, deadline, firstAttempt)
+    return new Promise((resolve, reject) => {
+      this.#watched.set(routed, { deadline, reject })
+      if (!this.#watchdog.timer) this.#watchdog.after(OUTAGE_POLL_MS, () => this.#abandonStuckCalls())
+      this.#retry(routed, deadline, firstAttempt).then(resolve, reject)
+    })
+  }
+
+  /** A slow database or process makes calls more patient. */
+  #isPast(deadline: number): boolean {
+    return this.#settings.clock.monotonic() >= deadline + this.#shards.leaseLength.extraMs
+  }
+
+  /** Fails the late calls whose database or owner is silent. Their attempts go on, and keep their place in the order. */
+  #abandonStuckCalls(): void {
+    const { contacts } = this.#processes
+    for (const [routed, { deadline, reject }] of this.#watched) {
+      if (!this.#isPast(deadline)) break
+      const owner = this.#shards.otherOwner(routed.shard)
+      const isOwnerSilent = owner !== undefined && contacts?.isReached(owner.id) === false
+      if (this.#forwarder || !(isOwnerSilent || this.#isStorageSilent)) continue
+      const error = this.#unavailableError(routed.shard, this.#settings.timeoutMs)
+      reject(routed.mayHaveApplied || (routed.isSent && routed.call.declaration.changes) ? asUncertain(error) : error)
+      routed.isAbandoned = true
+      this.#watched.delete(routed)
+      this.calls.leave()
+    }
+    if (this.#watched.size > 0) this.#watchdog.after(OUTAGE_POLL_MS, () => this.#abandonStuckCalls())
+  }
+
+  get #isStorageSilent(): boolean {
+    return 2 * this.#shards.silentMs > this.#settings.timeoutMs + this.#shards.leaseLength.extraMs
+  }
+
+  /** Retries a call until an owner answers. */
+  async #retry(routed: RoutedCall, deadline: number, firstAttempt?: Promise<unknown>): Promise<unknown> {
+    const { shard, position } = routed
+    const order = this.#orderByShard[shard]!
     try {
-      for (let attempt = firstAttempt; ; attempt = undefined) {
+      for (let attempt = firstAttempt; !routed.isAbandoned; attempt = undefined) {
         // Read before the attempt, so that no change is missed. Waiting in advance would cost every call a promise.
         const { changeCount } = this.#shards
         const owner = this.#ownerOf(shard)
@@ -221,6 +270,7 @@ export class Router {
         const isProbe = !attempt && position !== undefined && isBarrier(position.call) && !order.hasConfirmedOwner
         try {
           if (attempt || owner) {
+            routed.isSent = !isProbe
             const result = await (attempt ??
               (isProbe ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count)) : this.#send(routed, owner!)))
             this.#confirmOwner(routed, owner)
@@ -231,17 +281,21 @@ export class Router {
           }
         } catch (error) {
           this.#prepareRetry(routed, owner, error)
+        } finally {
+          routed.isSent = false
         }
         if (position) position.mustRetry = position.call.declaration.changes
         order.expectRetries()
-        await this.#waitForNextOwner(shard, changeCount, deadline, timeoutMs)
+        await this.#waitForNextOwner(shard, changeCount, deadline, this.#settings.timeoutMs)
       }
+      return undefined
     } catch (error) {
       throw routed.mayHaveApplied && isSojournError(error) ? asUncertain(error) : error
     } finally {
       if (position) order.leave(position)
       this.#writesByShard[shard]!.markAnswered(routed.call)
-      this.calls.leave()
+      this.#watched.delete(routed)
+      if (!routed.isAbandoned) this.calls.leave()
     }
   }
 
@@ -249,7 +303,7 @@ export class Router {
   async #waitForEarlierCalls(shard: number, position: CallPosition, deadline: number): Promise<void> {
     const { timeoutMs } = this.#settings
     const order = this.#orderByShard[shard]!
-    const remainingMs = deadline - this.#settings.clock.monotonic()
+    const remainingMs = deadline + this.#shards.leaseLength.extraMs - this.#settings.clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
       throw this.#unavailableError(shard, timeoutMs)
     const { over, end } = pause(this.#settings.clock, remainingMs > 0 ? remainingMs : timeoutMs)
@@ -280,6 +334,7 @@ export class Router {
   /** Prepares a retry after an error. @throws the error, unless the call had no effect or is safe to repeat */
   #prepareRetry(routed: RoutedCall, owner: CallTarget, error: unknown): void {
     if (!isSojournError(error) || typeof owner === 'function') throw error
+    if (error.code === 'UNAVAILABLE') this.#processes.contacts?.doubt(this.#shards.otherOwner(routed.shard)?.id ?? '')
     if (error.code === 'QUORUM_UNMET') this.#confirmOwner(routed, owner)
     if (!error.mayHaveApplied) {
       if (isOwnerGone(error)) return
@@ -300,13 +355,19 @@ export class Router {
   #waitForNextOwner(shard: number, changes: number, deadline: number, timeoutMs: number): Promise<void> | undefined {
     if (this.#forwarder) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
-    if (this.#settings.clock.monotonic() >= deadline) throw this.#unavailableError(shard, timeoutMs)
+    if (timeoutMs === 0 || this.#isPast(deadline)) throw this.#unavailableError(shard, timeoutMs)
     this.#shards.requestStep()
     return this.#shards.nextChange(changes)
   }
 
   #unavailableError(shard: number, timeoutMs: number): SojournError {
-    const owner = this.#shards.hasExpiringLeases ? this.#shards.otherOwner(shard) : undefined
+    const { storageError, hasExpiringLeases } = this.#shards
+    if (this.#isStorageSilent || (hasExpiringLeases && storageError)) {
+      const why = isSojournError(storageError) ? `: ${messageOf(storageError)}` : ''
+      const text = `the database of region ${quoted(this.#settings.region)} was unavailable for ${timeoutMs} ms${why}`
+      return new SojournError('UNAVAILABLE', text, { cause: storageError })
+    }
+    const owner = hasExpiringLeases ? this.#shards.otherOwner(shard) : undefined
     if (owner)
       return new SojournError(
         'UNAVAILABLE',

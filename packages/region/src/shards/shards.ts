@@ -20,6 +20,7 @@ import {
 import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
+import { LeaseLength } from './lease-length.js'
 import type { Roles } from './non-owners.js'
 import { OwnShard, type ShardStates } from './own-shard.js'
 import {
@@ -37,6 +38,8 @@ import { HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, ROSTER_MS } fro
 export const RENEWALS_PER_LEASE = 3
 /** This share of a lease stays unused, because clocks may run at slightly different speeds. */
 const CLOCK_MARGIN = 0.1
+/** How often a closing process checks whether its database is away. */
+const OUTAGE_POLL_MS = 250
 /** How often the loop runs while the region moves. */
 export const MOVE_STEP_MS = 500
 
@@ -58,6 +61,9 @@ export interface ShardsOptions {
   readonly onError: (error: unknown) => void
 }
 
+const expiryOf = (requestedAt: number, leaseMs = Number.POSITIVE_INFINITY): number =>
+  requestedAt + leaseMs * (1 - CLOCK_MARGIN)
+
 export class Shards implements ShardStates {
   /** This process, as the roster lists it. */
   readonly member: Member
@@ -67,6 +73,7 @@ export class Shards implements ShardStates {
   readonly hasExpiringLeases: boolean
   /** Counts the changes of the roster and of the shards. */
   changeCount = 0
+  readonly leaseLength: LeaseLength
   readonly #options: ShardsOptions
   readonly #states: ShardState<OwnShard>[]
   /** The id of the process that was last seen to run each shard. */
@@ -74,13 +81,20 @@ export class Shards implements ShardStates {
   readonly #handoverBackoff = new HandoverBackoff()
   /** Schedules the rounds. It is closed after the last shard. */
   readonly #task: Task
-  /** While `joined`, the loop does not run yet, because the region may still be in another storage location. */
-  #phase: 'joined' | 'running' | 'closing' = 'joined'
+  /**
+   * While `joined`, the loop does not run yet, because the region may still be in another storage location. `gone`
+   * means that the process has left without handing its shards over.
+   */
+  #phase: 'joined' | 'running' | 'closing' | 'gone' = 'joined'
   /** The last roster, and which processes may run shards. A shard that is still opening here has no owner in it. */
   #roles: Roles = { roster: { members: [], owners: [] }, eligible: { members: [], owners: [] }, isNonOwner: false }
   /** The monotonic times of the last round, and of the expiry of this process's leases. */
   #lastRoundAt = Number.NEGATIVE_INFINITY
   #leasesValidUntil = 0
+  /** The monotonic time of the first renewal since the last answer. Undefined while none is unanswered. */
+  #unansweredSince: number | undefined
+  /** After its own leases have expired, a process leaves the others until this monotonic time to regain theirs. */
+  #sparesOthersUntil = 0
   /** The failed attempts to read the roster since the last success. */
   #rosterFailure: Failure | undefined
   #isRoundRequested = false
@@ -95,6 +109,7 @@ export class Shards implements ShardStates {
     this.storage = options.storage
     this.count = options.storage.shards
     this.hasExpiringLeases = options.storage.leaseMs !== undefined
+    this.leaseLength = new LeaseLength(options.storage.leaseMs ?? 0)
     this.#states = Array.from({ length: this.count }, () => ELSEWHERE)
     this.#task = new Task(options.clock)
   }
@@ -102,6 +117,10 @@ export class Shards implements ShardStates {
   /** The number of shards for each process, if they are evenly divided. */
   get fairShare(): number {
     return Math.ceil(this.count / Math.max(1, this.#roles.eligible.members.length))
+  }
+
+  get #isClosing(): boolean {
+    return this.#phase === 'closing' || this.#phase === 'gone'
   }
 
   get roster(): Roster {
@@ -143,6 +162,22 @@ export class Shards implements ShardStates {
   /** True while this process's leases are certainly valid. @param forMs requires them to last this much longer */
   areLeasesValid(forMs = 0): boolean {
     return this.#options.clock.monotonic() + forMs < this.#leasesValidUntil
+  }
+
+  /** How long a database has not answered the renewals. */
+  get silentMs(): number {
+    const now = this.#options.clock.monotonic()
+    return this.hasExpiringLeases ? now - (this.#unansweredSince ?? now) : 0
+  }
+
+  /** True if the leases have expired because the database is away, and not merely slow. */
+  get isStorageAway(): boolean {
+    return !this.areLeasesValid() && this.silentMs > this.leaseLength.ms * (1 - CLOCK_MARGIN)
+  }
+
+  /** The error of the last renewal, if it failed. */
+  get storageError(): unknown {
+    return this.#rosterFailure?.error
   }
 
   isOwner(shard: number): boolean {
@@ -211,34 +246,45 @@ export class Shards implements ShardStates {
     // Poll quickly while a caller waits or a shard is about to change its owner. Otherwise, just renew the leases.
     const isUrgent =
       this.#isRoundRequested ||
+      (this.hasExpiringLeases && !this.areLeasesValid()) ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
       (this.#roles.isNonOwner ? this.all.length > 0 : isBelowShare(this.member.id, this.#roles.eligible))
     const idleMs = Math.min(leaseMs / RENEWALS_PER_LEASE, isMoving() ? MOVE_STEP_MS : leaseMs)
     const pauseMs = isUrgent ? backoffMs((this.#rosterFailure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : idleMs
-    this.#task.after(Math.max(0, pauseMs - (clock.monotonic() - this.#lastRoundAt)), () => this.#round())
+    const dueAt = Math.max(clock.monotonic(), this.#lastRoundAt + pauseMs)
+    this.#task.after(dueAt - clock.monotonic(), () => this.#round(dueAt))
     if (this.#pendingChange) this.#task.timer?.hold()
   }
 
-  async #round(): Promise<void> {
+  async #round(dueAt: number): Promise<void> {
     const { clock, rolesIn, onError } = this.#options
     const requestedAt = clock.monotonic()
     this.#isRoundRequested = false
     this.#task.enter()
+    this.#unansweredSince ??= requestedAt
+    const wantedMs = this.hasExpiringLeases ? this.leaseLength.ms : undefined
+    // The storage may shorten the leases even if its answer is lost.
+    this.#leasesValidUntil = Math.min(this.#leasesValidUntil, expiryOf(requestedAt, wantedMs))
     try {
-      this.#reconcile(rolesIn(await this.storage.renew()), requestedAt)
+      const roster = await this.storage.renew(wantedMs)
+      if (this.#phase === 'gone') return
+      this.#unansweredSince = undefined
+      if (!this.#rosterFailure) this.leaseLength.record(clock.monotonic() - dueAt, clock.monotonic())
+      this.#reconcile(rolesIn(roster), requestedAt, roster.leaseMs ?? this.storage.leaseMs)
       this.#rosterFailure = undefined
     } catch (error) {
       this.#rosterFailure = countFailure(this.#rosterFailure, error)
       if (this.#rosterFailure.count === 1) onError(error)
+    } finally {
+      this.#task.leave()
     }
     this.#lastRoundAt = clock.monotonic()
     this.notify()
-    this.#task.leave()
     this.#schedule()
   }
 
   /** Applies a roster. The leases count from `requestedAt`, because the storage renewed them no earlier than that. */
-  #reconcile({ roster, eligible, isNonOwner }: Roles, requestedAt: number): void {
+  #reconcile({ roster, eligible, isNonOwner }: Roles, requestedAt: number, leaseMs: number | undefined): void {
     const isListedAsOwn = (shard: number) => roster.owners[shard]?.id === this.member.id
     const owners = roster.owners.map((owner, shard) => (isListedAsOwn(shard) && !this.own(shard) ? undefined : owner))
     this.#roles = {
@@ -247,10 +293,15 @@ export class Shards implements ShardStates {
       isNonOwner,
     }
     const hadLeasesExpired = !this.areLeasesValid()
-    this.#leasesValidUntil = requestedAt + (this.storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - CLOCK_MARGIN)
+    // The cause is probably the database, so the others' leases have expired, too. Reopening a shard takes longer.
+    if (hadLeasesExpired) this.#sparesOthersUntil = this.#options.clock.monotonic() + this.leaseLength.ms
+    this.#leasesValidUntil = expiryOf(requestedAt, leaseMs)
+    const isSparing = this.#options.clock.monotonic() < this.#sparesOthersUntil
+    const isAbsent = (id?: string) => id !== undefined && !roster.members.some((member) => member.id === id)
+    const isSpared = (shard: number) => isSparing && isAbsent(this.#previousOwners.get(shard))
     for (let shard = 0; shard < this.count; shard++) {
       const listedOwner = roster.owners[shard]
-      const owner = isListedAsOwn(shard) ? 'self' : listedOwner || isNonOwner ? 'other' : 'none'
+      const owner = isListedAsOwn(shard) ? 'self' : listedOwner || isNonOwner || isSpared(shard) ? 'other' : 'none'
       if (listedOwner) this.#previousOwners.set(shard, listedOwner.id)
       this.#apply(shard, { name: 'listed', owner, requestedAt, hadLeasesExpired })
     }
@@ -268,7 +319,7 @@ export class Shards implements ShardStates {
     const isStarting = this.all.some((ownShard) => ownShard.isStarting)
     if (this.#phase === 'closing' && isStarting && eligible.members.length > 1) return void this.requestStep()
     const mayGive = this.areLeasesValid() && !this.#handoverBackoff.isPaused(now) && !isStarting
-    const wants = isNonOwner || this.#phase === 'closing' ? 'none' : mayGive ? 'share' : 'keep'
+    const wants = isNonOwner || this.#isClosing ? 'none' : mayGive ? 'share' : 'keep'
     const { take, give } = planHandovers(this.#states, {
       id: this.member.id,
       eligible,
@@ -318,7 +369,7 @@ export class Shards implements ShardStates {
       onOpened(own)
       this.#handoverBackoff.recordAcquisition(shard, clock.monotonic())
       this.#apply(shard, { name: 'opened', own })
-      if (this.#phase === 'closing') this.#apply(shard, { name: 'give' })
+      if (this.#isClosing) this.#apply(shard, { name: 'give' })
     } catch (error) {
       await (replica ?? shardStorage).close().catch(() => {})
       throw error
@@ -343,7 +394,7 @@ export class Shards implements ShardStates {
   /** Resolves when every shard has an owner. @throws UNAVAILABLE at the monotonic `deadline`; errors of the storage */
   async waitUntilServed(deadline: number): Promise<void> {
     this.start()
-    while (this.#phase !== 'closing') {
+    while (!this.#isClosing) {
       const { firstUnserved } = this
       if (firstUnserved < 0 && this.roster.members.length > 0) return
       const error = this.errorOf(firstUnserved)
@@ -364,12 +415,21 @@ export class Shards implements ShardStates {
     this.#phase = 'closing'
     this.#reservedShards.clear()
     for (const { storage: shardStorage } of reserved) await shardStorage.close().catch(() => {})
-    while (this.#states.some(({ name }) => name !== 'elsewhere' && name !== 'free')) {
+    const hasShards = () => this.#states.some(({ name }) => name !== 'elsewhere' && name !== 'free')
+    const outage = new Task(this.#options.clock)
+    if (this.hasExpiringLeases) outage.every(OUTAGE_POLL_MS, () => this.isStorageAway && this.notify())
+    while (hasShards() && !this.isStorageAway) {
       this.#rebalance()
       await this.nextChange()
     }
-    await this.#task.close()
+    outage.close()
+    const lastRound = this.#task.close()
+    if (this.isStorageAway) this.#phase = 'gone'
+    else await lastRound
+    // Without a database, each shard would wait for its timeouts. On a closed storage, they all fail at once.
     await this.storage.close()
+    for (const { number } of this.all) this.#apply(number, { name: 'lose' })
+    while (hasShards()) await this.nextChange()
     this.notify()
   }
 }

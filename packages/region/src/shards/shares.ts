@@ -80,7 +80,8 @@ export const shardsToTake = (
 
 /** True if a process has fewer shards than any fair division gives it, so that others will give some away. */
 export const isBelowShare = (processId: string, roster: Roster): boolean =>
-  (shardCounts(roster).get(processId) ?? 0) < Math.floor(roster.owners.length / roster.members.length)
+  (shardCounts(roster).get(processId) ?? Number.POSITIVE_INFINITY) <
+  Math.floor(roster.owners.length / roster.members.length)
 
 /** True if this process must give a shard away: it is the first with the most, and another has two fewer. */
 export const hasSurplus = (processId: string, roster: Roster): boolean => {
@@ -91,7 +92,7 @@ export const hasSurplus = (processId: string, roster: Roster): boolean => {
 }
 
 /** If a shard that this process gave away comes back within this time, no other process could open it. */
-const RETURN_WINDOW_MS = 5_000
+const RETURN_WINDOW_MS = 15_000
 const MIN_PAUSE_MS = 1_000
 const MAX_PAUSE_MS = 60_000
 

@@ -66,6 +66,10 @@ class DatabaseStorage implements SharedStorage {
    * its lease expires.
    */
   readonly #openShards = new Map<number, SimulatedShardStorage>()
+  /** The tokens of the openings that have no answer yet. */
+  readonly #openingTokens = new Set<string>()
+  /** The length that the last renewal has asked for. */
+  #wantedMs: number | undefined
 
   constructor(connection: DatabaseClient, options: DatabaseEngineOptions, storageOptions: SharedStorageOptions) {
     this.#connection = connection
@@ -104,22 +108,27 @@ class DatabaseStorage implements SharedStorage {
   }
 
   /** Extends this process's membership and leases, drops expired members, and returns who owns each shard. */
-  renew(): Promise<Roster> {
-    const { member, leaseMs } = this.#storageOptions
-    const tokens = new Set([...this.#openShards.values()].flatMap((storage) => storage.tokens))
+  renew(wantedMs = this.#wantedMs): Promise<Roster> {
+    this.#wantedMs = wantedMs
+    const { member } = this.#storageOptions
+    const leaseMs = wantedMs ?? this.leaseMs
+    const tokens = new Set([...this.#openingTokens, ...[...this.#openShards.values()].flatMap(({ tokens }) => tokens)])
     return this.#query((tables, now) => {
       tables.members.set(member.id, { member, until: now + leaseMs })
       for (const [id, { until }] of tables.members) if (until <= now) tables.members.delete(id)
+      // A process that asks for a length also regains expired leases.
+      const validAt = wantedMs === undefined ? now : Number.NEGATIVE_INFINITY
       for (const table of tables.shards)
-        if (table.lease && tokens.has(table.lease.token) && isLeaseValid(tables, table.lease, now))
-          table.lease = { ...table.lease, until: now + leaseMs }
-      return rosterOf(tables, now)
+        if (table.lease && tokens.has(table.lease.token) && isLeaseValid(tables, table.lease, validAt))
+          table.lease = { ...table.lease, until: Math.max(table.lease.until, now + leaseMs) }
+      return { ...rosterOf(tables, now), leaseMs }
     })
   }
 
   /** Takes the lease of a shard, and returns its storage; undefined if the lease is not available. */
   async open(shard: number): Promise<Storage | undefined> {
-    const { clock, random, member, leaseMs } = this.#storageOptions
+    const { clock, random, member } = this.#storageOptions
+    const leaseMs = this.#wantedMs ?? this.leaseMs
     const token = toHex(random.bytes(8))
     let onWriteAccepted = () => {}
     const acquireLease: SimulatedStatement<{ head: number; bytes: number; place: string } | undefined> = (
@@ -134,9 +143,10 @@ class DatabaseStorage implements SharedStorage {
       table.lease = { owner: member, token, timeline: tables.timeline, until: now + leaseMs }
       return { head: headOf(table), bytes: journalBytesOf(table), place: `timeline ${tables.timeline}` }
     }
+    this.#openingTokens.add(token)
     const shardState = await this.#query(acquireLease, (value) => {
       if (value) onWriteAccepted = this.#options.onShardOpened(shard)
-    })
+    }).finally(() => this.#openingTokens.delete(token))
     if (shardState === undefined) return undefined
     const storage = new SimulatedShardStorage({
       ...shardState,

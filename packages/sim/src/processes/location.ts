@@ -13,8 +13,8 @@ import { Directory, directoryEngine } from './directory-engine.js'
 import type { SitePlan } from './plan.js'
 import { splitOf, tablesOf } from './tables.js'
 
-/** A statement without an answer breaks the connection after this fraction of the lease period. */
-const TIMEOUT_LEASE_FRACTION = 0.3
+/** A statement without an answer breaks the connection after this many lease periods, as a renewal does. */
+const TIMEOUT_LEASES = 2
 
 interface LocationPlan {
   readonly name: string
@@ -69,7 +69,7 @@ export class Location {
     const engineOfStore = (storeName: string, shards?: number): SharedEngine => {
       const commonOptions = { host, hasNotes, onShardOpened: (shard: number) => onShardOpened(storeName, shard) }
       return database
-        ? databaseEngine({ ...commonOptions, database, timeoutMs: leaseMs * TIMEOUT_LEASE_FRACTION })
+        ? databaseEngine({ ...commonOptions, database, timeoutMs: leaseMs * TIMEOUT_LEASES })
         : directoryEngine({ ...commonOptions, directory: this.#directoryAt(storeName, shards), hasStamps })
     }
     return {

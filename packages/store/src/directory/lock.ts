@@ -6,9 +6,10 @@
  *    it, because it is closed and reopened while the store runs.
  * 2. The *attempt file* keeps out other threads of the same process. If they tried the kernel lock, they would close
  *    LevelDB's lock file, and POSIX would release the owner's lock. So a thread keeps the attempt file open while it
- *    takes the lock, and gives up if its process already has the attempt file or the lock file open.
- * 3. The *owner file*, `owner.<n>` with the highest number, names the owner for error messages and for earlier versions
- *    of Sojourn. It is emptied on release.
+ *    takes the lock, and gives up if its process already has the attempt file open.
+ * 3. The *owner file*, `owner.<n>` with the highest number, names the owner, and is emptied on release. It keeps others
+ *    out while that process has the lock file open, because a process that reads the file loses its kernel lock. An
+ *    open lock file alone proves nothing, because child processes inherit it.
  */
 import {
   closeSync,
@@ -96,18 +97,18 @@ export const lockDirectory = (path: string): DirectoryLock => {
 
 class Lock implements DirectoryLock {
   readonly directory: string
-  /** Closed once the kernel lock is held: when a thread ends, Bun closes LevelDB's files, but not this one. */
+  /** Closed once the owner file is written: when a thread ends, Bun closes LevelDB's files, but not this one. */
   #attemptDescriptor: number | undefined
   #level: { close(): Promise<void> } | undefined
   #ownerFile: { readonly path: string; readonly text: string; readonly inode: bigint | undefined } | undefined
 
   constructor(directory: string) {
     this.directory = directory
-    refuseIfOwnerAlive(directory, latestOwnerFile(directory))
-    const [attemptPath, levelLockPath] = [join(directory, 'owner', 'attempt'), join(directory, 'owner', 'LOCK')]
+    const attemptPath = join(directory, 'owner', 'attempt')
     this.#attemptDescriptor = openSync(attemptPath, 'a', 0o600)
-    // The order matters: a competing thread opens LevelDB's lock file before it closes the attempt file.
-    if (!isOpenInThisProcess(attemptPath, this.#attemptDescriptor) && !isOpenInThisProcess(levelLockPath)) return
+    // The order matters: a competing thread writes the owner file before it closes the attempt file.
+    if (!isOpenIn('self', attemptPath, this.#attemptDescriptor) && !isHeld(directory, latestOwnerFile(directory)))
+      return
     this.#endAttempt()
     throw lockedError(directory)
   }
@@ -131,7 +132,6 @@ class Lock implements DirectoryLock {
         rmSync(join(folder, 'CURRENT'), { force: true })
         return open()
       })
-      this.#endAttempt()
       makeFilesPrivate(folder)
     } catch (cause) {
       throw isLocked(cause)
@@ -143,13 +143,14 @@ class Lock implements DirectoryLock {
   writeOwnerFile(): void {
     const { directory } = this
     const latest = latestOwnerFile(directory)
-    if (this.#level === undefined) refuseIfOwnerAlive(directory, latest)
+    if (this.#level === undefined && isHeld(directory, latest)) throw lockedError(directory)
     const name = `${OWNER_FILE_PREFIX}${latest.number + 1}`
     const path = join(directory, name)
     const text = JSON.stringify({ ...describeThisProcess(directory), isSecured: this.#level !== undefined })
     try {
       writeFileSync(path, text, { flag: 'wx', mode: 0o600 })
       this.#ownerFile = { path, text, inode: inodeOf(path) }
+      if (this.#level) this.#endAttempt()
       for (const fileName of readdirSync(directory))
         if (fileName.startsWith(OWNER_FILE_PREFIX) && fileName !== name)
           rmSync(join(directory, fileName), { force: true })
@@ -187,13 +188,15 @@ class Lock implements DirectoryLock {
 
 const inodeOf = (path: string) => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino
 
-/** Returns true if this process has the file open. Always false on Windows, whose locks also work within a process. */
-const isOpenInThisProcess = (path: string, ownDescriptor?: number): boolean => {
+/** Returns true if a process has the file open. Always false on Windows, and for other processes without /proc. */
+const isOpenIn = (pid: number | 'self', path: string, ownDescriptor?: number): boolean => {
   const file = statSync(path, { bigint: true, throwIfNoEntry: false })
   if (file === undefined) return false
-  return (tryOrUndefined(() => readdirSync('/dev/fd')) ?? []).map(Number).some((descriptor) => {
-    const openFile =
-      descriptor === ownDescriptor ? undefined : tryOrUndefined(() => fstatSync(descriptor, { bigint: true }))
+  const folder = pid === 'self' ? '/dev/fd' : `/proc/${pid}/fd`
+  const statOf = (descriptor: number) =>
+    pid === 'self' ? fstatSync(descriptor, { bigint: true }) : statSync(`${folder}/${descriptor}`, { bigint: true })
+  return (tryOrUndefined(() => readdirSync(folder)) ?? []).map(Number).some((descriptor) => {
+    const openFile = descriptor === ownDescriptor ? undefined : tryOrUndefined(() => statOf(descriptor))
     return openFile?.ino === file.ino && openFile.dev === file.dev
   })
 }
@@ -224,9 +227,13 @@ const lockedError = (directory: string): SojournError => {
   )
 }
 
-/** Refuses a directory whose owner is alive but has no kernel lock, such as an earlier version. @throws STORE_LOCKED */
-const refuseIfOwnerAlive = (directory: string, { owner }: OwnerFile): void => {
-  if (owner && !owner.isSecured && isAlive(owner, describeThisProcess(directory))) throw lockedError(directory)
+/** Returns true if the named owner certainly still has the directory, whether or not it holds the kernel lock. */
+const isHeld = (directory: string, { owner }: OwnerFile): boolean => {
+  if (owner === undefined) return false
+  const lockPath = join(directory, 'owner', 'LOCK')
+  if (owner.pid === process.pid) return isOpenIn('self', lockPath)
+  // A thread that ends leaves its process alive, but closes the lock file. Earlier versions have no lock file.
+  return isAlive(owner, describeThisProcess(directory)) && (!owner.isSecured || isOpenIn(owner.pid, lockPath))
 }
 
 /** Returns true only if the owner is certainly another process that is still running. */

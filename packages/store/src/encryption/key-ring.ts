@@ -3,7 +3,14 @@
  * fetched from a provider such as a KMS.
  */
 import { createSecretKey, type KeyObject } from 'node:crypto'
-import { formatSetting, nearestName, type OptionFault, quotedList, SojournError } from '@sojourn/core/internal'
+import {
+  formatSetting,
+  isSojournError,
+  nearestName,
+  type OptionFault,
+  quotedList,
+  SojournError,
+} from '@sojourn/core/internal'
 import { KEY_BYTES } from './aes-gcm.js'
 
 /** 32 bytes, or their text in hex or base64url. */
@@ -23,7 +30,8 @@ export interface KeyRing {
 }
 
 /**
- * Fetches keys, for example from a KMS. It is asked once for each id whenever a store is opened.
+ * Fetches keys, for example from a KMS. A region asks once for each id in each process, and waits ten seconds. A replica
+ * asks whenever it opens.
  * @example
  * const encryption: KeyProvider = { active: '2026-11', key: async (id) => decrypt(await readFile(`./keys/${id}`)) }
  */
@@ -146,7 +154,8 @@ export class Ring {
       try {
         return await encryption.key(id)
       } catch (cause) {
-        throw keyRefused(`the key provider returned no key ${JSON.stringify(id)}`, cause)
+        const late = isSojournError(cause, 'TIMEOUT') ? ' in time' : ''
+        throw keyRefused(`the key provider returned no key ${JSON.stringify(id)}${late}`, cause)
       }
     if (!Object.hasOwn(encryption.keys, id))
       throw keyRefused(`the key ring has no key ${JSON.stringify(id)}. Add it: data is encrypted with it`)

@@ -1,0 +1,219 @@
+/**
+ * Tracks whether the processes of a region in a database can call each other, which the roster does not show (ADR 71).
+ * Each process *greets* every other one, until that one is ready for shards, and again after a failed call.
+ *
+ * - A process calls only those whose roster lists it. A copy of a database lists the processes of the original.
+ * - A process without shards takes none while calls to or from an owner fail, and gets none until it has warmed up.
+ * - If two owners lose contact, the one with the higher id gives up its shards.
+ */
+import {
+  backoffMs,
+  type Clock,
+  isSojournError,
+  type Member,
+  type Roster,
+  SojournError,
+  Task,
+} from '@sojourn/core/internal'
+import { MAX_LEASE_FACTOR } from '../shards/lease-length.js'
+import type { Roles } from '../shards/non-owners.js'
+
+export interface Greeting {
+  /** The id of the sender. */
+  readonly lists: string
+  /** Earlier versions omit this, and answer only whether their roster lists the sender. */
+  readonly greets?: boolean
+}
+
+interface GreetingAnswer {
+  readonly id: string
+  readonly isListed: boolean
+  /** True if the answering process has reached the sender. */
+  readonly reaches: boolean
+  readonly isReady: boolean
+}
+
+interface Contact {
+  readonly member: Member
+  readonly task: Task
+  readonly listedAt: number
+  /** Resolves when the first greeting is answered, or has failed. */
+  greeted: Promise<void> | undefined
+  answer: GreetingAnswer | undefined
+  /** Set from a failed call or greeting until the next answer. */
+  failedSince: number | undefined
+  ownedAt: number
+}
+
+export interface ContactsOptions {
+  readonly id: string
+  readonly leaseMs: number
+  readonly clock: Clock
+  readonly greet: (member: Member, greeting: Greeting, signal: AbortSignal) => Promise<unknown>
+  readonly onChange: () => void
+  readonly onError: (error: unknown) => void
+}
+
+const MIN_PAUSE_MS = 10
+const MAX_PAUSE_MS = 500
+/** The following times are in periods of `processes.lease`. Owners give no shard to a process that is younger. */
+const WARM_UP_LEASES = 2
+/** Greetings in both directions take less than this. */
+const GREETING_LEASES = 1 / 3
+/** A process counts as an owner for this long after its last shard, which it may be about to reopen. */
+const OWNER_LEASES = 2
+/** A dead process has left the roster by then, so one that is still listed is alive and out of reach. */
+const CUT_OFF_LEASES = MAX_LEASE_FACTOR + 1
+
+export class Contacts {
+  readonly #options: ContactsOptions
+  readonly #startedAt: number
+  readonly #contacts = new Map<string, Contact>()
+  #hasShards = false
+  #isReady = false
+  #isReported = false
+  #isClosed = false
+
+  constructor(options: ContactsOptions) {
+    this.#options = options
+    this.#startedAt = options.clock.monotonic()
+  }
+
+  #leasesSince(time = this.#options.clock.monotonic()): number {
+    return (this.#options.clock.monotonic() - time) / this.#options.leaseMs
+  }
+
+  /** Greets the new processes of a roster, and narrows its roles to the processes that are ready for shards. */
+  narrow({ roster, eligible, isNonOwner }: Roles): Roles {
+    const { id, onError } = this.#options
+    this.#update(roster)
+    const mustYield = this.#separatedOwners.some(({ member }) => !this.#hasShards || member.id < id)
+    this.#isReady = !mustYield && (this.#hasShards || this.#leasesSince(this.#startedAt) >= WARM_UP_LEASES)
+    // A process that has just died is out of reach, too, but then leaves the roster.
+    const isLasting = this.#separatedOwners.some(({ listedAt }) => this.#leasesSince(listedAt) > OWNER_LEASES + 1)
+    if (isLasting && !this.#isReported) onError(new SojournError('UNAVAILABLE', this.obstacle!))
+    this.#isReported = isLasting
+    const isReady = (member: Member | undefined) =>
+      member?.id === id ? this.#isReady : isReadyContact(this.#contacts.get(member?.id ?? ''))
+    const owners = eligible.owners.map((owner) => (isReady(owner) ? owner : undefined))
+    return {
+      roster,
+      eligible: { members: eligible.members.filter(isReady), owners },
+      isNonOwner: isNonOwner || mustYield,
+    }
+  }
+
+  #update({ members, owners }: Roster): void {
+    const { id, clock } = this.#options
+    const now = clock.monotonic()
+    const listed = new Map([...members, ...owners].flatMap((member) => (member ? [[member.id, member]] : [])))
+    for (const [otherId, { task }] of this.#contacts)
+      if (!listed.has(otherId) && this.#contacts.delete(otherId)) task.close()
+    for (const member of listed.values()) {
+      if (member.id === id || this.#contacts.has(member.id) || this.#isClosed) continue
+      const unknown = { greeted: undefined, answer: undefined, failedSince: now, ownedAt: Number.NEGATIVE_INFINITY }
+      const contact: Contact = { member, task: new Task(clock), listedAt: now, ...unknown }
+      this.#contacts.set(member.id, contact)
+      contact.greeted = this.#greet(contact)
+    }
+    for (const contact of this.#contacts.values()) {
+      if (owners.some((owner) => owner?.id === contact.member.id)) contact.ownedAt = now
+      if (contact.answer && this.#isCutOff(contact)) contact.answer = { ...contact.answer, reaches: false }
+    }
+    this.#hasShards = owners.some((owner) => owner?.id === id)
+  }
+
+  #isCutOff({ failedSince }: Contact): boolean {
+    return this.#leasesSince(failedSince) > CUT_OFF_LEASES
+  }
+
+  /** The owners with which this process cannot work. Once it has shards, only a long failure counts. */
+  get #separatedOwners(): Contact[] {
+    return [...this.#contacts.values()].filter(
+      (contact) =>
+        this.#leasesSince(contact.ownedAt) < OWNER_LEASES &&
+        (this.#hasShards ? this.#isCutOff(contact) : !(contact.answer?.isListed && contact.answer.reaches)),
+    )
+  }
+
+  /** Says why this process cannot serve all sessions, or run shards. Undefined if it can. */
+  get obstacle(): string | undefined {
+    const contact = this.#separatedOwners.find(({ listedAt }) => this.#leasesSince(listedAt) > GREETING_LEASES)
+    if (contact === undefined) return undefined
+    const { member, answer, failedSince } = contact
+    const owner = `the process at ${member.address}, which runs shards`
+    if (failedSince !== undefined)
+      return `cannot reach ${owner}. Open the network between them, or set its processes.host or processes.advertise`
+    if (!answer!.isListed) return `${owner}, uses another copy of the database`
+    return `${owner}, cannot reach this one. Open the network between them, or set processes.host or processes.advertise`
+  }
+
+  /** True while an owner may still answer, or call back. */
+  get isGreeting(): boolean {
+    return this.#separatedOwners.some(
+      ({ answer, listedAt }) => !answer?.isListed || this.#leasesSince(listedAt) <= GREETING_LEASES,
+    )
+  }
+
+  async #greet(contact: Contact, attempt = 1): Promise<void> {
+    const { id, clock, greet, onChange } = this.#options
+    const { member, task } = contact
+    const before = JSON.stringify([contact.answer, contact.failedSince])
+    // Versions without this request answer with an error.
+    const reply = await task
+      .track(greet(member, { lists: id, greets: true }, task.signal))
+      .catch(
+        (error) => (isSojournError(error) && !/CONNECTION_LOST|TOKEN_REFUSED|^LINK_/.test(error.code)) || undefined,
+      )
+    if (task.isClosed) return
+    const answer =
+      typeof reply === 'boolean'
+        ? { id: member.id, isListed: reply, reaches: true, isReady: true }
+        : (reply as GreetingAnswer | undefined)
+    // Another process may listen at that address by now.
+    const isAnswered = answer?.id === member.id
+    if (isAnswered) contact.answer = answer
+    contact.failedSince = isAnswered ? undefined : (contact.failedSince ?? clock.monotonic())
+    if (!isReadyContact(contact))
+      task.after(backoffMs(attempt, MIN_PAUSE_MS, MAX_PAUSE_MS), () => this.#greet(contact, attempt + 1))
+    if (before !== JSON.stringify([contact.answer, contact.failedSince])) onChange()
+  }
+
+  /** @param isListed true if this process's roster lists the sender */
+  answer({ lists }: Greeting, isListed: boolean): GreetingAnswer {
+    return { id: this.#options.id, isListed, reaches: this.isReached(lists), isReady: this.#isReady }
+  }
+
+  /** Greets a process again after a failed call. */
+  doubt(id: string): void {
+    const contact = this.#contacts.get(id)
+    if (contact === undefined || contact.failedSince !== undefined) return
+    contact.failedSince = this.#options.clock.monotonic()
+    if (!contact.task.isBusy) contact.task.after(0, () => this.#greet(contact))
+  }
+
+  isReached(id: string): boolean {
+    return this.#contacts.has(id) && this.#contacts.get(id)!.failedSince === undefined
+  }
+
+  mayCall(id: string): boolean {
+    return this.#contacts.get(id)?.answer?.isListed === true
+  }
+
+  /** Waits for the first greeting. @throws CONNECTION_LOST unless this process may then call the other one */
+  async checkCallable({ id, address }: Member): Promise<void> {
+    await this.#contacts.get(id)?.greeted
+    if (!this.mayCall(id))
+      throw new SojournError('CONNECTION_LOST', `the process at ${address} does not answer as one of the region`)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const { task } of this.#contacts.values()) task.close()
+  }
+}
+
+const isReadyContact = (contact: Contact | undefined): boolean => {
+  const { isListed, reaches, isReady } = contact?.answer ?? {}
+  return contact?.failedSince === undefined && isListed === true && reaches === true && isReady === true
+}
