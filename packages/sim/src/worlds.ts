@@ -10,6 +10,7 @@ import { runLogins } from './logins/world.js'
 import { withMishap } from './moves/mishap-swarm.js'
 import { movePlanOf } from './moves/swarm.js'
 import { withAdminCalls } from './processes/admin-swarm.js'
+import { withBadDay } from './processes/bad-day-swarm.js'
 import { processPlanOf } from './processes/swarm.js'
 import type { Plan } from './world/plan.js'
 import { planOf } from './world/swarm.js'
@@ -28,7 +29,7 @@ export const BASIC_PLANS = {
 /** For each kind, the function that draws the plan of a seed. */
 export const PLANS: typeof BASIC_PLANS = {
   ...BASIC_PLANS,
-  processes: (seed) => withAdminCalls(processPlanOf(seed)),
+  processes: (seed) => withBadDay(withAdminCalls(processPlanOf(seed))),
   moves: (seed) => withMishap(withAdminCalls(movePlanOf(seed))),
 }
 

@@ -56,6 +56,7 @@ export interface ContactsOptions {
 
 const MIN_PAUSE_MS = 10
 const MAX_PAUSE_MS = 500
+const MAX_FORMER_ANSWERS = 64
 /** The following times are in periods of `processes.lease`. Owners give no shard to a process that is younger. */
 const WARM_UP_LEASES = 2
 /** Greetings in both directions take less than this. */
@@ -69,6 +70,8 @@ export class Contacts {
   readonly #options: ContactsOptions
   readonly #startedAt: number
   readonly #contacts = new Map<string, Contact>()
+  /** The answers of processes that have left the roster, oldest first. A slow one may be back in a moment. */
+  readonly #formerAnswers = new Map<string, GreetingAnswer | undefined>()
   #hasShards = false
   #isReady = false
   #isReported = false
@@ -107,12 +110,18 @@ export class Contacts {
     const { id, clock } = this.#options
     const now = clock.monotonic()
     const listed = new Map([...members, ...owners].flatMap((member) => (member ? [[member.id, member]] : [])))
-    for (const [otherId, { task }] of this.#contacts)
-      if (!listed.has(otherId) && this.#contacts.delete(otherId)) task.close()
+    for (const [otherId, { task, answer }] of this.#contacts) {
+      if (listed.has(otherId)) continue
+      task.close()
+      this.#contacts.delete(otherId)
+      if (this.#formerAnswers.set(otherId, answer).size > MAX_FORMER_ANSWERS)
+        this.#formerAnswers.delete(this.#formerAnswers.keys().next().value!)
+    }
     for (const member of listed.values()) {
       if (member.id === id || this.#contacts.has(member.id) || this.#isClosed) continue
-      const unknown = { greeted: undefined, answer: undefined, failedSince: now, ownedAt: Number.NEGATIVE_INFINITY }
-      const contact: Contact = { member, task: new Task(clock), listedAt: now, ...unknown }
+      const answer = this.#formerAnswers.get(member.id)
+      const times = { listedAt: now, failedSince: now, ownedAt: Number.NEGATIVE_INFINITY }
+      const contact: Contact = { member, task: new Task(clock), greeted: undefined, answer, ...times }
       this.#contacts.set(member.id, contact)
       contact.greeted = this.#greet(contact)
     }
@@ -144,7 +153,7 @@ export class Contacts {
     const owner = `the process at ${member.address}, which runs shards`
     if (failedSince !== undefined)
       return `cannot reach ${owner}. Open the network between them, or set its processes.host or processes.advertise`
-    if (!answer!.isListed) return `${owner}, uses another copy of the database`
+    if (!answer!.isListed) return `${owner}, does not list this one. It may use a copy of the database`
     return `${owner}, cannot reach this one. Open the network between them, or set processes.host or processes.advertise`
   }
 
@@ -181,7 +190,9 @@ export class Contacts {
 
   /** @param isListed true if this process's roster lists the sender */
   answer({ lists }: Greeting, isListed: boolean): GreetingAnswer {
-    return { id: this.#options.id, isListed, reaches: this.isReached(lists), isReady: this.#isReady }
+    const contact = this.#contacts.get(lists)
+    const reaches = contact?.answer !== undefined && !this.#isCutOff(contact)
+    return { id: this.#options.id, isListed, reaches, isReady: this.#isReady }
   }
 
   /** Greets a process again after a failed call. */
@@ -190,6 +201,12 @@ export class Contacts {
     if (contact === undefined || contact.failedSince !== undefined) return
     contact.failedSince = this.#options.clock.monotonic()
     if (!contact.task.isBusy) contact.task.after(0, () => this.#greet(contact))
+  }
+
+  /** Records that a connection to a process has opened. */
+  confirm(id: string): void {
+    const contact = this.#contacts.get(id)
+    if (contact?.answer) contact.failedSince = undefined
   }
 
   isReached(id: string): boolean {

@@ -30,6 +30,10 @@ const ANSWER_GRACE_MS = 500
 /** Pings per `GRANT_MS`, after which cached copies expire. There are several, so that one late ping does no harm. */
 const PINGS_PER_GRANT = 4
 
+/** With a database: how long another process may be silent, or take to connect, in periods of `processes.lease`. */
+const SILENCE_LEASES = 3
+const MIN_SILENCE_MS = 3_000
+
 /** The settings of a region, plus the sockets and the secret of one storage location. */
 export interface MemberSettings extends RegionSettings {
   /** Undefined for a region of one process. */
@@ -125,6 +129,11 @@ export class Processes {
     this.contacts = new Contacts({ id, leaseMs, clock, greet, onChange, onError })
   }
 
+  /** The roster drops a dead process by itself, so a connection can wait for one that is short of CPU. */
+  get #silenceMs(): number {
+    return Math.max(MIN_SILENCE_MS, SILENCE_LEASES * this.#options.leaseMs)
+  }
+
   /** False until another process has confirmed that it shares this one's database. */
   mayCall(id: string): boolean {
     return this.contacts?.mayCall(id) ?? true
@@ -145,9 +154,10 @@ export class Processes {
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',
       nearCache: { maxEntries: processes.maxGrants, maxBytes: processes.maxGrantBytes, maxStale: GRANT_MS },
-      connection: { heartbeat: GRANT_MS / PINGS_PER_GRANT },
+      connection: { heartbeat: GRANT_MS / PINGS_PER_GRANT, ...(this.contacts && { timeout: this.#silenceMs }) },
       linkChanged: () => {
         if (this.#clients.get(clientKey)?.status().url === undefined) this.contacts?.doubt(id)
+        else this.contacts?.confirm(id)
         changed()
       },
       ports: { clock, random, dial: sockets!.dial },
@@ -166,7 +176,11 @@ export class Processes {
   #ask({ address }: Member, request: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options
     const dial = (handler: ConnectionHandler, maxFrameBytes: number) =>
-      sockets!.dial(address, handler, { maxFrameBytes, connectTimeoutMs: timeoutMs, tls: {} })
+      sockets!.dial(address, handler, {
+        maxFrameBytes,
+        connectTimeoutMs: this.contacts ? this.#silenceMs : timeoutMs,
+        tls: {},
+      })
     return askProcess(dial, clock, { token: this.#token.own, request }, signal)
   }
 

@@ -16,6 +16,7 @@ import { checkConvergence } from './convergence.js'
 import { checkExpiry } from './expiry.js'
 import { checkFormats } from './formats.js'
 import { checkLaterWrites } from './later-writes.js'
+import { checkLiveness } from './liveness.js'
 import { checkMajorityReads } from './majority-reads.js'
 import { checkMerges } from './merges.js'
 import { checkMoves } from './moves.js'
@@ -39,6 +40,7 @@ export const CHECKERS: readonly Checker[] = [
   checkExpiry,
   checkMajorityReads,
   checkAvailability,
+  checkLiveness,
   checkStarts,
   checkMerges,
   checkObjects,

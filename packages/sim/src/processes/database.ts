@@ -52,6 +52,8 @@ export class SimulatedDatabase {
   readonly #connections = new Set<DatabaseConnection>()
   /** The factor by which statements take longer than usual. */
   slowness = 1
+  /** The time that each answer waits, without delaying other statements. */
+  answerDelayMs = 0
   /** Connections are refused until then. */
   downUntil = 0
   /** The current lag of the standby, milliseconds. */
@@ -118,7 +120,11 @@ export class SimulatedDatabase {
 
   /** Queues a statement. Calls back with its result, or never if the server fails first. */
   run<T>(statement: SimulatedStatement<T>, onResult: (value: T) => void): void {
-    this.#queue.push(() => onResult(this.#execute(statement)))
+    this.#queue.push(() => {
+      const result = this.#execute(statement)
+      if (this.answerDelayMs > 0) this.time.schedule(this.answerDelayMs, () => onResult(result))
+      else onResult(result)
+    })
     this.#runNextStatement()
   }
 
@@ -221,6 +227,7 @@ export class SimulatedDatabase {
     this.#hangsUntil = 0
     this.downUntil = 0
     this.slowness = 1
+    this.answerDelayMs = 0
     this.#runNextStatement()
   }
 }

@@ -18,6 +18,9 @@ import type { Site } from './site.js'
 /** The factor by which statements take longer on a slow database. */
 const SLOWDOWN_FACTOR = 50
 
+/** Two seconds of the default lease. */
+const LATE_LEASE_SHARE = 2 / 3
+
 export class ProcessFaults {
   readonly #world: World
   /** The regions, by name. */
@@ -42,7 +45,14 @@ export class ProcessFaults {
     if (!this.#apply(step, site, process)) return
     this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
     const isStop = ['process-kill', 'process-close', 'region-kill'].includes(step.fault)
-    this.faultWindows.push({ region: step.region, ways: [], from: time.now, until: time.now + step.ms, isStop })
+    const [from, until] = [time.now, time.now + step.ms]
+    const mustServeFrom = step.toleratedMs === undefined ? undefined : from + step.toleratedMs
+    this.faultWindows.push({ region: step.region, ways: [], from, until, isStop, mustServeFrom })
+  }
+
+  /** True while calls go to healthy processes only. */
+  get isBadDay(): boolean {
+    return this.faultWindows.some(({ mustServeFrom, until }) => mustServeFrom && this.#world.time.now < until)
   }
 
   /** Returns false if the fault has nothing to affect. */
@@ -101,7 +111,7 @@ export class ProcessFaults {
       case 'storage-full':
         return !location.database && this.#toggleFor(ms, (isFull) => location.setFull(isFull))
       default:
-        return this.#applyDatabaseFault(step, location, process)
+        return this.#applyDatabaseFault(step, site, location, process)
     }
   }
 
@@ -114,6 +124,7 @@ export class ProcessFaults {
 
   #applyDatabaseFault(
     { fault, ms, reset, region }: ProcessFaultStep,
+    site: Site,
     { database }: Location,
     process: RegionProcess,
   ): boolean {
@@ -125,6 +136,19 @@ export class ProcessFaults {
         return true
       case 'storage-slow':
         return this.#toggleFor(ms, (isSlow) => (database.slowness = isSlow ? SLOWDOWN_FACTOR : 1))
+      case 'storage-late': {
+        const delayMs = LATE_LEASE_SHARE * this.#world.plan.processes!.leaseMs * (reset ? 1 : 0.6)
+        return this.#toggleFor(ms, (isLate) => (database.answerDelayMs = isLate ? delayMs : 0))
+      }
+      case 'process-unreachable':
+        for (const { name } of site.processes) this.#world.network.reset(name, process.name)
+        return this.#toggleFor(ms, (isOn) => (process.isUnreachable = isOn))
+      case 'newcomer-unreachable':
+      case 'keys-hang': {
+        const handicap = fault === 'keys-hang' ? 'hasHangingKeys' : 'isUnreachable'
+        process.restart(() => this.#toggleFor(ms, (isOn) => (process[handicap] = isOn)))
+        return true
+      }
       case 'storage-hang':
         database.hang(ms)
         return true

@@ -25,12 +25,19 @@ export const PROCESS_FAULTS = [
 export type StampFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that occur only in runs with moves. `region-power` and `storage-full` need a directory. */
 type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
+/** Faults that occur only on a bad day. The last two restart the process first. */
+type BadDayKind =
+  | 'storage-late' // answers take up to two thirds of a lease
+  | 'process-unreachable' // the other processes cannot call a process, which can still call them
+  | 'newcomer-unreachable'
+  | 'keys-hang' // the key service does not answer one process
 /** Administrative calls on a region. `peer-change` adds a peer, and removes it after the step's duration. */
 export type AdminCallKind = 'rekey' | 'peer-change' | 'listeners-throw' | 'event-misspelt'
 /** `region-backup` and a later `region-restore` are always drawn together. */
 export type ProcessFaultKind =
   | (typeof PROCESS_FAULTS)[number]
   | MoveFaultKind
+  | BadDayKind
   | StampFaultKind
   | AdminCallKind
   | 'region-backup'
@@ -49,6 +56,8 @@ export interface ProcessFaultStep {
   readonly ms: number
   /** True if connections are reset at once, instead of timing out. */
   readonly reset: boolean
+  /** Set for a bad day: how long calls may fail after the fault has begun, milliseconds. */
+  readonly toleratedMs?: number
 }
 
 /** One call of a batch. `session` numbers the sessions within the batch, which all log in as the same subject. */

@@ -16,6 +16,7 @@ import { withDrawnOptions } from './options.js'
 import { isNonOwner, type Role, type SitePlan } from './plan.js'
 
 const PROCESS_PORT = 7_300
+const CLOSED_PORT = 7_301
 const LOOPBACK = '//127.0.0.1:'
 /** How often a server checks whether a restored region has caught up. */
 const READY_POLL_MS = 50
@@ -23,6 +24,7 @@ const READY_POLL_MS = 50
 /** The region to which the process belongs. */
 export interface ProcessHost {
   readonly name: string
+  readonly processes: readonly RegionProcess[]
   /** The lowest and the highest wall clock among the region's processes. */
   readonly wall: CallTarget['wall']
   /** Returns a number for a new process, unique in the region. */
@@ -46,6 +48,10 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
   hostedRegion: Region | undefined
   /** Opens the region. Runs with moves replace it to change the options. */
   opener: typeof hostRegion = hostRegion
+  /** True while the other processes dial a closed port instead of this one's. */
+  isUnreachable = false
+  /** True if the next start gets a key service that never answers. */
+  hasHangingKeys = false
   readonly #host: ProcessHost
 
   constructor(number: number, role: Role, machine: HostMachine, world: World, host: ProcessHost) {
@@ -54,12 +60,30 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     this.role = role
     this.#host = host
     const { sites, options = {} } = world.plan.processes!
-    // The check of the session limit reports a shard that does not answer, and retries.
-    if ('session.maxPerSubject' in options) this.expectedFaultCodes.add('UNAVAILABLE')
+    // The check of the session limit reports a shard that does not answer, and a process in a database an owner.
+    const { storage, later = [] } = sites[host.name]!
+    if ('session.maxPerSubject' in options || [storage, ...later].includes('database'))
+      this.expectedFaultCodes.add('UNAVAILABLE')
     const rolesIn = (site: SitePlan) => site.processes.map((processPlan) => processPlan.role)
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expectedFaultCodes.add('OPTIONS_DIFFER')
     // A non-owner that takes over a shard records no events, so the sink is notified of a gap.
     if (rolesIn(sites[host.name]!).some(isNonOwner)) this.expectedFaultCodes.add('SINK_FAILED')
+  }
+
+  /** Closes the process, and starts it again. @param whileDown runs in between */
+  restart(whileDown: () => void): void {
+    const startWhenDown = () => {
+      if (this.state === 'closing') return void this.world.time.schedule(READY_POLL_MS, startWhenDown)
+      whileDown()
+      this.start()
+    }
+    this.stop()
+    startWhenDown()
+  }
+
+  /** True if a load balancer would send it calls. */
+  get isHealthy(): boolean {
+    return this.opened?.health().isHealthy === true && !this.running!.isPaused
   }
 
   protected override nextIncarnation(): number {
@@ -76,11 +100,15 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     const drawnOptions = withDrawnOptions(this.#optionsFor(process), options, role, this.#host.newSink())
     const regionOptions =
       options.encryption === 'ring' ? { ...drawnOptions, encryption: this.#host.adminCalls.keyRing } : drawnOptions
-    const pendingRegion = this.opener(regionOptions, {
-      awaitsRestored: role === 'server',
-      isCommand: role === 'command',
-      notice() {},
-    })
+    const hangingKeys = this.hasHangingKeys && { encryption: { active: 'a', key: () => new Promise<never>(() => {}) } }
+    const pendingRegion = this.opener(
+      { ...regionOptions, ...hangingKeys },
+      {
+        awaitsRestored: role === 'server',
+        isCommand: role === 'command',
+        notice() {},
+      },
+    )
     return pendingRegion.then((region) => {
       if (!process.isAlive()) return region
       this.hostedRegion = region
@@ -128,10 +156,16 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
         processes: {
           listen: simulatedSockets({ clock, ports: { transport } }, { onSend() {} }),
           dial: (url, handler, { connectTimeoutMs }) =>
-            this.hostMachine.network.dial(process, url.replace(LOOPBACK, `//${name}:`), handler, connectTimeoutMs),
+            this.hostMachine.network.dial(process, this.#resolve(url), handler, connectTimeoutMs),
         },
       },
     }
+  }
+
+  #resolve(url: string): string {
+    const address = url.replace(LOOPBACK, `//${this.name}:`)
+    const target = this.#host.processes.find(({ name }) => address.includes(`//${name}:`))
+    return target?.isUnreachable ? address.replace(`:${PROCESS_PORT}`, `:${CLOSED_PORT}`) : address
   }
 
   /** Returns a transport that resolves another region's address to one of its processes. */

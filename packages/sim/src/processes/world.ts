@@ -106,7 +106,7 @@ export class ProcessWorld extends World {
     }
   }
 
-  /** If the chosen process is down, the next one takes the call, as behind a load balancer. */
+  /** As behind a load balancer, the next process takes the call if the chosen one is down, or unhealthy on a bad day. */
   protected call(
     { region, process }: Pick<OperationStep, 'region' | 'process'>,
     perform: (target: CallTarget) => void,
@@ -114,7 +114,8 @@ export class ProcessWorld extends World {
     const site = this.sites.get(region)!
     const firstIndex = site.processes.indexOf(site.process(process))
     const candidates = [...site.processes.slice(firstIndex), ...site.processes.slice(0, firstIndex)]
-    candidates.find(({ opened }) => opened)?.call(perform)
+    const healthy = this.faults.isBadDay ? candidates.find(({ isHealthy }) => isHealthy) : undefined
+    ;(healthy ?? candidates.find(({ opened }) => opened))?.call(perform)
   }
 
   protected sampleReplicas(): void {

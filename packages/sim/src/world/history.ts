@@ -284,6 +284,8 @@ export interface FaultWindow {
   readonly until: number
   /** True if the fault only stops processes, which closes their connections. */
   readonly isStop?: boolean
+  /** Set for a bad day: the time from which the region's calls must succeed despite the fault. */
+  readonly mustServeFrom?: number | undefined
 }
 
 /** Records that a region opened its store. Each such start is an incarnation, and has its own feed of commits. */

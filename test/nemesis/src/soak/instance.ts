@@ -9,20 +9,25 @@ import { fileURLToPath } from 'node:url'
 import { pause } from '../pause.js'
 import type { Addresses, Usage } from './probe.js'
 
-const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
+export const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
 const REGION_LINE = "region: 'eu',"
+const PROCESSES_LINE = 'processes: { host: HOST },'
 const TIMEOUT_MS = 30_000
 const HEALTH_EVERY_MS = 250
 
 /**
- * Copies the app into an empty directory, adds the probe, and returns the file.
+ * Copies the app into an empty directory, adds the probe, and returns the file. The variable `PROCESSES` can add
+ * to the option of that name.
  * @param hasOptions lets the variable `OPTIONS` replace the name of the region with options of `openRegion`
  */
 export const installApp = (directory: string, hasOptions: boolean): string => {
   const app = readFileSync(join(ROOT, 'examples/production/app.js'), 'utf8')
   if (!app.includes(REGION_LINE)) throw new Error(`examples/production/app.js has no line ${REGION_LINE}`)
   const probe = JSON.stringify(join(ROOT, 'test/nemesis/dist/soak/probe.js'))
-  const code = hasOptions ? app.replace(REGION_LINE, '...JSON.parse(process.env.OPTIONS),') : app
+  const code = (hasOptions ? app.replace(REGION_LINE, '...JSON.parse(process.env.OPTIONS),') : app).replace(
+    PROCESSES_LINE,
+    "processes: { host: HOST, ...JSON.parse(process.env.PROCESSES ?? '{}') },",
+  )
   const file = join(directory, 'app.mjs')
   writeFileSync(file, `${code}import { probe } from ${probe}\nprobe(server, sessions)\n`)
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
@@ -82,6 +87,14 @@ export class Instance {
   /** True while a load balancer would send it requests. */
   get isHealthy(): boolean {
     return this.#isHealthy
+  }
+
+  get isListening(): boolean {
+    return this.#isRunning && this.#addresses !== undefined
+  }
+
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#child.kill(signal)
   }
 
   get links(): Addresses['links'] {

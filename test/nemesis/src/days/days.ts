@@ -1,0 +1,137 @@
+/** The list of bad days. Each happens to both apps at once, and resolves when its fault is over. */
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { pause } from '../pause.js'
+import { ROOT } from '../soak/instance.js'
+import type { DayDatabase } from './database.js'
+import type { Deployment } from './deployment.js'
+
+export interface Scene {
+  readonly database: DayDatabase
+  /** Sojourn's app first. */
+  readonly apps: readonly Deployment[]
+}
+
+export interface Day {
+  readonly what: string
+  /** The day is skipped for a database without this fault. */
+  readonly needs?: 'readOnly' | 'full'
+  /** Requests a second, if not the usual rate. */
+  readonly rate?: number
+  /** Runs after the logins, and before requests count. */
+  readonly prepare?: (scene: Scene) => Promise<unknown>
+  readonly play: (scene: Scene) => Promise<unknown>
+}
+
+const FAULT_MS = 20_000
+/** The proxy adds up to 30 %. */
+const SLOW_MS = 1_540
+/** A starved instance runs for so long between its stalls, as under a small CPU limit. */
+const SLICE_MS = 40
+const STALLS_MS = [300, 1_000, 500, 2_000, 700, 3_000]
+
+const during = async (end: () => unknown, ms = FAULT_MS): Promise<void> => {
+  await pause(ms)
+  await end()
+}
+
+const switched = (fault: 'readOnly' | 'full'): Pick<Day, 'needs' | 'play'> => ({
+  needs: fault,
+  async play({ database: { kind, service } }) {
+    await kind[fault]!(service.url, true)
+    await during(() => kind[fault]!(service.url, false))
+  },
+})
+
+const inEachApp =
+  (play: (app: Deployment) => Promise<unknown>): Day['play'] =>
+  ({ apps }) =>
+    Promise.all(apps.map(play))
+
+const starve = (app: Deployment) =>
+  Promise.all(
+    app.backends.map(async ({ instance }, number) => {
+      for (let step = 3 * number, end = Date.now() + 2 * FAULT_MS; Date.now() < end; step++) {
+        instance.signal('SIGSTOP')
+        await during(() => instance.signal('SIGCONT'), STALLS_MS[step % STALLS_MS.length])
+        await pause(SLICE_MS)
+      }
+    }),
+  )
+
+const SCRIPT = `
+  import { openRegion } from 'sojourn'
+  const { DATABASE_URL: location, SOJOURN_SECRET: secret } = process.env
+  const sessions = await openRegion({ region: 'eu', location, secret, processes: { host: '127.0.0.1' } })
+  await sessions.count()
+  setTimeout(() => process.exit(), 3000)`
+
+export const DAYS: { readonly [name: string]: Day } = {
+  slow: {
+    what: 'The database answers in 1.5 to 2 s',
+    play: ({ database }) => during(database.proxy.spoil('back', { kind: 'delay', ms: SLOW_MS }), 2 * FAULT_MS),
+  },
+  silent: {
+    what: 'The database is silent',
+    play({ database: { proxy } }) {
+      proxy.stall()
+      return during(() => proxy.flow())
+    },
+  },
+  refusing: {
+    what: 'The database refuses connections',
+    play({ database: { proxy } }) {
+      proxy.cut()
+      return during(() => proxy.heal())
+    },
+  },
+  'read-only': { what: 'The database is read-only', ...switched('readOnly') },
+  full: { what: 'The database is full', ...switched('full') },
+  restarted: {
+    what: 'The database crashes, and restarts at once',
+    play: ({ database: { service } }) => service.run('crash').then(() => service.run('start')),
+  },
+  'set-back': {
+    what: 'The database is set back to an earlier copy',
+    prepare: ({ database }) => database.service.run('save'),
+    play: ({ database }) => during(() => database.service.run('restore'), FAULT_MS / 2),
+  },
+  late: {
+    what: 'The instances start before the database',
+    async play({ database: { proxy }, apps }) {
+      await Promise.all(apps.map((app) => app.killAll()))
+      proxy.cut()
+      for (const app of apps) await Promise.all([app.add(), app.add()])
+      await during(() => proxy.heal())
+    },
+  },
+  starved: { what: 'Both instances get 3 % of a core, and stall for up to 3 s', rate: 2, play: inEachApp(starve) },
+  frozen: {
+    what: 'An instance is frozen',
+    play: inEachApp(({ backends: [first] }) => {
+      first!.instance.signal('SIGSTOP')
+      return during(() => first!.instance.signal('SIGCONT'))
+    }),
+  },
+  killed: { what: 'An instance is killed', play: inEachApp((app) => app.kill(app.backends[0]!)) },
+  'one-way': {
+    what: 'One instance can no longer call the other',
+    play: inEachApp(({ backends: [first] }) => {
+      first!.inbound.stall()
+      return during(() => first!.inbound.flow(), 2 * FAULT_MS)
+    }),
+  },
+  newcomer: {
+    what: 'Nobody can call a new instance',
+    play: inEachApp(async (app) => {
+      const { inbound } = await app.add()
+      inbound.stall()
+      await pause(FAULT_MS)
+    }),
+  },
+  script: {
+    what: 'A script opens the region, and exits after 3 s',
+    play: ({ apps: [app] }) =>
+      promisify(execFile)(process.execPath, ['--input-type=module', '--eval', SCRIPT], { cwd: ROOT, env: app!.env }),
+  },
+}
