@@ -177,7 +177,8 @@ export class Membership {
       },
       onLeaving: () => this.router.isForwarding || host.leaving?.(),
       onChange: ({ members }) => {
-        this.processes.retainClients(this.router.isForwarding ? [] : members)
+        const ids = [...members.map(({ id }) => id), ...this.shards.sparedIds]
+        this.processes.retainClients(this.router.isForwarding ? [] : ids)
         onChange()
       },
       onError: (error) => isSojournError(error, 'STORE_MOVED') || onError(error),

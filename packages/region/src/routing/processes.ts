@@ -189,10 +189,10 @@ export class Processes {
     return firstValue(this.ask(process, request))
   }
 
-  /** Closes the clients of processes that are not in `members`. Their open calls fail after a short delay. */
-  retainClients(members: readonly Member[]): void {
+  /** Closes the clients of all other processes. Their open calls fail after a short delay. */
+  retainClients(ids: readonly string[]): void {
     const { clock, failed } = this.#options
-    const liveIds = new Set(members.map(({ id }) => id))
+    const liveIds = new Set(ids)
     for (const [clientKey, client] of this.#clients)
       if (!liveIds.has(clientKey.split(' ')[0]!)) {
         this.#clients.delete(clientKey)

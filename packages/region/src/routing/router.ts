@@ -221,7 +221,7 @@ export class Router {
     if (!this.#shards.hasExpiringLeases) return this.#retry(routed, deadline, firstAttempt)
     return new Promise((resolve, reject) => {
       this.#watched.set(routed, { deadline, reject })
-      if (!this.#watchdog.timer) this.#watchdog.after(OUTAGE_POLL_MS, () => this.#abandonStuckCalls())
+      if (!this.#watchdog.timer) this.#watch()
       this.#retry(routed, deadline, firstAttempt).then(resolve, reject)
     })
   }
@@ -229,6 +229,16 @@ export class Router {
   /** A slow database or process makes calls more patient. */
   #isPast(deadline: number): boolean {
     return this.#settings.clock.monotonic() >= deadline + this.#shards.leaseLength.extraMs
+  }
+
+  #watch(): void {
+    const { clock } = this.#settings
+    const dueAt = clock.monotonic() + OUTAGE_POLL_MS
+    this.#watchdog.after(OUTAGE_POLL_MS, () => {
+      // After a stall of this process, the answers may be waiting in its sockets.
+      if (clock.monotonic() - dueAt < OUTAGE_POLL_MS) this.#abandonStuckCalls()
+      if (this.#watched.size > 0) this.#watch()
+    })
   }
 
   /** Fails the late calls whose database or owner is silent. Their attempts go on, and keep their place in the order. */
@@ -245,7 +255,6 @@ export class Router {
       this.#watched.delete(routed)
       this.calls.leave()
     }
-    if (this.#watched.size > 0) this.#watchdog.after(OUTAGE_POLL_MS, () => this.#abandonStuckCalls())
   }
 
   get #isStorageSilent(): boolean {

@@ -127,6 +127,19 @@ export class Shards implements ShardStates {
     return this.#roles.roster
   }
 
+  /** The ids of the processes whose shards this one leaves free, because they may regain them in a moment. */
+  get sparedIds(): string[] {
+    return this.#states.flatMap((_, shard) =>
+      this.#isSpared(shard, this.roster) ? this.#previousOwners.get(shard)! : [],
+    )
+  }
+
+  #isSpared(shard: number, { members, owners }: Roster): boolean {
+    const id = this.#previousOwners.get(shard)
+    const isSparing = this.#options.clock.monotonic() < this.#sparesOthersUntil
+    return isSparing && id !== undefined && !owners[shard] && !members.some((member) => member.id === id)
+  }
+
   /** The first shard that has no owner, or is leaving this process. -1 if there is none. */
   get firstUnserved(): number {
     return this.#states.findIndex((_, shard) => this.own(shard)?.isLeaving ?? !this.otherOwner(shard))
@@ -296,12 +309,13 @@ export class Shards implements ShardStates {
     // The cause is probably the database, so the others' leases have expired, too. Reopening a shard takes longer.
     if (hadLeasesExpired) this.#sparesOthersUntil = this.#options.clock.monotonic() + this.leaseLength.ms
     this.#leasesValidUntil = expiryOf(requestedAt, leaseMs)
-    const isSparing = this.#options.clock.monotonic() < this.#sparesOthersUntil
-    const isAbsent = (id?: string) => id !== undefined && !roster.members.some((member) => member.id === id)
-    const isSpared = (shard: number) => isSparing && isAbsent(this.#previousOwners.get(shard))
     for (let shard = 0; shard < this.count; shard++) {
       const listedOwner = roster.owners[shard]
-      const owner = isListedAsOwn(shard) ? 'self' : listedOwner || isNonOwner || isSpared(shard) ? 'other' : 'none'
+      const owner = isListedAsOwn(shard)
+        ? 'self'
+        : listedOwner || isNonOwner || this.#isSpared(shard, roster)
+          ? 'other'
+          : 'none'
       if (listedOwner) this.#previousOwners.set(shard, listedOwner.id)
       this.#apply(shard, { name: 'listed', owner, requestedAt, hadLeasesExpired })
     }

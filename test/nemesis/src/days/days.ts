@@ -26,8 +26,9 @@ export interface Day {
 const FAULT_MS = 20_000
 /** The proxy adds up to 30 %. */
 const SLOW_MS = 1_540
-/** A starved instance runs for so long between its stalls, as under a small CPU limit. */
-const SLICE_MS = 40
+/** A starved instance gets this much CPU time between its stalls, as under a small limit, unless it is idle. */
+const SLICE_CPU_MS = 40
+const MAX_SLICE_MS = 200
 const STALLS_MS = [300, 1_000, 500, 2_000, 700, 3_000]
 
 const during = async (end: () => unknown, ms = FAULT_MS): Promise<void> => {
@@ -54,7 +55,8 @@ const starve = (app: Deployment) =>
       for (let step = 3 * number, end = Date.now() + 2 * FAULT_MS; Date.now() < end; step++) {
         instance.signal('SIGSTOP')
         await during(() => instance.signal('SIGCONT'), STALLS_MS[step % STALLS_MS.length])
-        await pause(SLICE_MS)
+        const [cpuMs, sliceEnd] = [instance.cpuMs + SLICE_CPU_MS, Date.now() + MAX_SLICE_MS]
+        while (instance.cpuMs < cpuMs && Date.now() < sliceEnd) await pause(5)
       }
     }),
   )

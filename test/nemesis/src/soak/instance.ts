@@ -93,6 +93,11 @@ export class Instance {
     return this.#isRunning && this.#addresses !== undefined
   }
 
+  /** The CPU time of the main thread so far. Linux only. */
+  get cpuMs(): number {
+    return Number.parseInt(readFileSync(`/proc/${this.#child.pid}/schedstat`, 'utf8'), 10) / 1e6
+  }
+
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.#child.kill(signal)
   }

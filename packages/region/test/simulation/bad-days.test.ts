@@ -1,0 +1,167 @@
+/** A region in a database that is slow or away, or whose processes cannot all serve. */
+import type { Region, RegionOptions } from '@sojourn/region'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { SECRET } from '../../../../test/support/regions/regions.js'
+import { MovingWorld, type Running } from '../../../../test/support/simulation/moving-world.js'
+import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
+
+const SHARDS = 4
+const KEY = 'ab'.repeat(32)
+
+/** Starts one process with sessions in every shard. */
+const start = async (common: Partial<RegionOptions> = {}) => {
+  const world = new MovingWorld('bad days')
+  onTestFinished(() => world.close())
+  const open = (name: string, options: Partial<RegionOptions> = {}) =>
+    world.open(name, { location: 'db', shards: SHARDS, secret: SECRET, ...common, ...options })
+  const first = await open('eu-1')
+  const ids = await Promise.all(Array.from({ length: 24 }, async () => (await first.region.create({ n: 0 })).id))
+  const addSecond = async () => {
+    const second = await open('eu-2')
+    await world.until(() => [first, second].every(({ region }) => region.replicas.size === SHARDS / 2))
+    return second
+  }
+  /** Writes to every session, and returns the errors. */
+  const write = async (region: Region) =>
+    (await Promise.allSettled(ids.map((id) => region.increment(id, '/n', 1)))).flatMap((result) =>
+      result.status === 'rejected' ? result.reason : [],
+    )
+  const setWire = (how: 'block' | 'unblock', a: string, b: string) => {
+    world.network[how](a, b)
+    world.network[how](b, a)
+  }
+  return { world, open, first, ids, addSecond, write, setWire, database: world.places.get('db') as SimulatedDatabase }
+}
+
+const replicasOf = (...processes: Running[]) => processes.flatMap(({ region }) => [...region.replicas.values()])
+const expectSame = (now: readonly unknown[], before: readonly unknown[]) =>
+  expect(now.map((replica) => before.indexOf(replica))).toEqual([...before.keys()])
+
+it.each([1_200, 2_000])('[LIVE-1] no call fails and no shard reopens if the database answers in %i ms', async (ms) => {
+  const { world, first, addSecond, write, database } = await start()
+  const second = await addSecond()
+  const replicas = replicasOf(first, second)
+  database.answerDelayMs = ms
+  const writes = []
+  for (let step = 0; step < 40; step++, await world.after(700)) {
+    writes.push(write([first, second][step % 2]!.region))
+    expect(first.region.health()).toEqual({ isHealthy: true })
+  }
+  expect((await Promise.all(writes)).flat()).toEqual([])
+  expectSame(replicasOf(first, second), replicas)
+  // Once the database is fast again, so is a takeover.
+  database.answerDelayMs = 0
+  await world.after(20_000)
+  world.kill(second.host)
+  await world.until(() => first.region.replicas.size === SHARDS, 5_000)
+})
+
+it('[LIVE-1] processes that stall in turns for almost a lease fail no call', async () => {
+  const { world, first, addSecond, write } = await start()
+  const processes = [first, await addSecond()]
+  const writes = []
+  for (let step = 0; step < 20; step++) {
+    const { host } = processes[step % 2]!
+    host.pause()
+    writes.push(write(processes[1 - (step % 2)]!.region))
+    await world.after(Math.min(1_000 + 500 * step, 4_000))
+    host.resume()
+    await world.after(50)
+  }
+  expect((await Promise.all(writes)).flat()).toEqual([])
+})
+
+it('[LIVE-1] after an outage of the database, each process goes on with its shards', async () => {
+  const { world, first, addSecond, write, setWire } = await start()
+  const second = await addSecond()
+  await world.after(5_000)
+  const replicas = replicasOf(first, second)
+  for (const { name } of [first, second]) setWire('block', name, 'db')
+  await world.after(10_000)
+  setWire('unblock', first.name, 'db')
+  await world.after(1_500)
+  setWire('unblock', second.name, 'db')
+  await world.after(5_000)
+  expect(await write(first.region)).toEqual([])
+  expectSame(replicasOf(first, second), replicas)
+})
+
+it('[LIVE-3] calls that are under way at an outage fail in time, and name the database', async () => {
+  const { world, first, addSecond, write, setWire, ids } = await start()
+  for (const { name } of [first, await addSecond()]) setWire('block', name, 'db')
+  const from = world.time.now
+  const errors = await write(first.region)
+  expect(world.time.now - from).toBeLessThan(5_500)
+  expect(errors).toHaveLength(ids.length)
+  for (const error of errors) expect(error.message).toMatch(/^UNAVAILABLE: the database of region "eu"/)
+  expect(errors.some(({ mayHaveApplied }) => mayHaveApplied)).toBe(true)
+  await expect(first.region.increment(ids[0]!, '/n', 1)).rejects.not.toHaveProperty('mayHaveApplied')
+})
+
+it('[LIVE-2] a new process that cannot be reached gets no shard, says why, and takes over in the end', async () => {
+  const { world, open, first, write, setWire } = await start()
+  setWire('block', 'eu-1', 'eu-2')
+  const newcomer = await open('eu-2')
+  for (let step = 0; step < 30; step++, await world.after(1_000)) {
+    expect(newcomer.region.health()).toMatchObject({
+      reason: expect.stringContaining('cannot reach the process at ws://eu-1'),
+    })
+    expect([newcomer.region.replicas.size, first.region.health().isHealthy]).toEqual([0, true])
+    expect(await write(first.region)).toEqual([])
+  }
+  expect([first.faults, newcomer.faults]).toEqual([[], [expect.stringContaining('cannot reach')]])
+  await world.stop(first)
+  await world.until(() => newcomer.region.health().isHealthy, 10_000)
+  expect(await write(newcomer.region)).toEqual([])
+})
+
+it('[LIVE-2] of two owners that lose contact, one serves all sessions, until they meet again', async () => {
+  const { world, first, addSecond, write, setWire } = await start()
+  const processes = [first, await addSecond()]
+  for (const { region } of processes) await write(region)
+  setWire('block', 'eu-1', 'eu-2')
+  await world.after(40_000)
+  const healthy = processes.filter(({ region }) => region.health().isHealthy)
+  expect(healthy.map(({ region }) => region.replicas.size)).toEqual([SHARDS])
+  expect(await write(healthy[0]!.region)).toEqual([])
+  setWire('unblock', 'eu-1', 'eu-2')
+  await world.until(() => processes.every(({ region }) => region.replicas.size === 2 && region.health().isHealthy))
+})
+
+it('[LIVE-2] a script that exits after a few seconds has taken no shard', async () => {
+  const { world, open, first, write } = await start()
+  const script = await open('eu-2')
+  expect(await write(script.region)).toEqual([])
+  await world.after(5_000)
+  expect(first.region.replicas.size).toBe(SHARDS)
+})
+
+it('[LIVE-2] a process whose database is replaced by a copy never calls the processes of the original', async () => {
+  const { world, open, first, ids, database } = await start()
+  const staging = await open('eu-2', { location: 'db-staging' })
+  ;(world.places.get('db-staging') as SimulatedDatabase).replace(database)
+  for (const id of ids) await Promise.all([staging.region.end(id).catch(() => {}), world.after(200)])
+  expect(await staging.region.get(ids.at(-1)!)).toBeUndefined()
+  expect(await first.region.count()).toBe(ids.length)
+})
+
+it('[PROC-7] a process whose key service hangs does not join, and one that has its key needs the service no more', async () => {
+  const key = vi.fn(async () => KEY)
+  const { world, open, first, addSecond, write } = await start({ encryption: { active: 'one', key } })
+  const hang = () => new Promise<never>(() => {})
+  const opening = open('eu-3', { encryption: { active: 'one', key: hang } })
+  await expect(opening).rejects.toThrow('ENCRYPTION_KEY: the key provider returned no key "one" in time')
+  const second = await addSecond()
+  key.mockImplementation(hang)
+  await world.stop(second)
+  expect(await write(first.region)).toEqual([])
+})
+
+it('[PROC-7] a refused rekey leaves the keys with which later shards open', async () => {
+  const key = async (id: string) => (id === 'one' ? KEY : Promise.reject(new Error('no such key')))
+  const { world, first, addSecond, write } = await start({ encryption: { active: 'one', key } })
+  const second = await addSecond()
+  await expect(first.region.rekey({ active: 'two', key })).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
+  await world.stop(second)
+  expect(await write(first.region)).toEqual([])
+})
