@@ -56,7 +56,7 @@ export interface ReplicaEvents {
   refused: [readonly SessionKey[]]
   /**
    * Another process has taken over the store. All calls fail with `STORE_FENCED` from now on, and the links are closed.
-   * Close the replica, and call the new owner instead.
+   * Close the replica, and call the new owner instead. A region from `openRegion` does that by itself, and goes on.
    */
   fenced: [Fault]
   /** A link to a peer has changed its state. */
