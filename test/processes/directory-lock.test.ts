@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { cp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join, relative } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { openReplica } from '@sojourn/replica'
@@ -112,6 +113,30 @@ describe('[LOCK-1] a directory that is in use', () => {
     await other.terminate()
     await replica.create({})
     await expect(openRegionProcess({ region: 'eu', location })).rejects.toThrow(/STORE_LOCKED/)
+  })
+
+  it.skipIf(!hasProc)("a directory's lock holds after its owner has copied the directory", async () => {
+    const location = await newLocation()
+    await open({ location })
+    await cp(location, await newLocation(), { recursive: true })
+    await expect(openRegionProcess({ region: 'eu', location })).rejects.toThrow(/STORE_LOCKED/)
+  })
+
+  it('a child process that was started by the owner can open the directory once the owner has closed it', async () => {
+    const location = await newLocation()
+    const parent = await open({ location })
+    const { id } = await parent.create({ user: 'ada' })
+    const source = `
+      const [built, location, id] = process.argv.slice(1)
+      const { openReplica } = await import(built)
+      await new Promise((resolve) => process.stdin.on('end', resolve).resume())
+      const replica = await openReplica({ region: 'eu', location })
+      console.log((await replica.get(id)).data.user)
+      await replica.close()`
+    const child = spawn(process.execPath, ['--input-type=module', '--eval', source, '--', BUILT, location, id])
+    await parent.close()
+    child.stdin.end()
+    expect(await Promise.all([text(child.stdout), text(child.stderr)])).toEqual(['ada\n', ''])
   })
 
   it('only one of many callers that open a directory at the same time gets it', async () => {

@@ -39,11 +39,12 @@ const storeIn = (time: WorldTime, delay: () => Promise<void>): HeartbeatStore<Op
         owner = run
         return { shard, run, head: 0, written: 0, firstEntry: 1, bytes: 0, storageId: undefined }
       }),
-    readLogEnds: async () => [],
+    readLogEnds: () => trip(() => [{ shard: 0, run: owner, head: 0, written: 0 }]),
   }
 }
 
-it('[PROC-4] no process opens a shard while another process still relies on its lease', async () => {
+/** Lets three processes compete for one shard. @param regains true for a process that asks for expired leases */
+const compete = async (regains: (id: string) => boolean) => {
   const [time, random] = [new WorldTime(), new Prng('heartbeats')]
   const delay = () => {
     const [chance, ms] = random.bytes(2)
@@ -52,17 +53,29 @@ it('[PROC-4] no process opens a shard while another process still relies on its 
   const store = storeIn(time, delay)
   const clock = { monotonic: () => time.now, soon: (call: () => void) => void time.schedule(0, call) } as Clock
   const heldUntil = new Map<string, number>()
-  let [openings, overlaps] = [0, 0]
+  const totals = { openings: 0, overlaps: 0, regained: 0, stale: 0 }
+  let lastUser = ''
   const member = async (id: string) => {
     const region = { region: 'eu', member: { id, address: '' }, shards: 1, leaseMs: LEASE_MS, clock, random }
     const leases = new HeartbeatLeases(store, region, resolveEngineOptions({}, 'test'))
     while (time.now < END_MS) {
       const opening = await leases.open(0, `${id} ${time.now}`)
       if (opening === undefined) continue
-      openings++
-      for (let askedAt = time.now; (await leases.renew([], LEASE_MS)).owners.get(0)?.id === id; askedAt = time.now) {
-        heldUntil.set(id, askedAt + LEASE_MS)
-        if ([...heldUntil.values()].filter((until) => until > time.now).length > 1) overlaps++
+      totals.openings++
+      for (let isLate = false, hasUsed = false; ; ) {
+        const askedAt = time.now
+        const wantedMs = regains(id) ? LEASE_MS * random.int(1, 2) : undefined
+        heldUntil.set(id, Math.min(heldUntil.get(id) ?? 0, askedAt + (wantedMs ?? LEASE_MS)))
+        const { owners, leaseMs } = await leases.renew([{ ...opening, opening }], LEASE_MS, wantedMs)
+        if (owners.get(0)?.id !== id) break
+        if (isLate && leaseMs > 0) totals.regained++
+        isLate = leaseMs === 0
+        heldUntil.set(id, askedAt + leaseMs)
+        if ([...heldUntil.values()].filter((until) => until > time.now).length > 1) totals.overlaps++
+        if (askedAt + leaseMs > time.now) {
+          if (hasUsed && lastUser !== id) totals.stale++
+          ;[hasUsed, lastUser] = [true, id]
+        }
         await new Promise<void>((resolve) => void time.schedule(random.bytes(1)[0]! % LEASE_MS, resolve))
       }
       heldUntil.delete(id)
@@ -71,6 +84,17 @@ it('[PROC-4] no process opens a shard while another process still relies on its 
   }
   for (const id of 'abc') void member(id)
   await time.advance(END_MS)
-  expect(overlaps).toBe(0)
-  expect(openings).toBeGreaterThan(100)
+  return totals
+}
+
+it('[PROC-4] no process opens a shard while another process still relies on its lease', async () => {
+  const totals = await compete(() => false)
+  expect(totals).toMatchObject({ overlaps: 0, stale: 0, regained: 0 })
+  expect(totals.openings).toBeGreaterThan(100)
+})
+
+it('[PROC-4] [LIVE-1] a process regains an expired lease only if no other process has used the shard since', async () => {
+  const totals = await compete(() => true)
+  expect(totals).toMatchObject({ overlaps: 0, stale: 0 })
+  expect(totals.regained).toBeGreaterThan(10)
 })
