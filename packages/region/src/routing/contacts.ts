@@ -57,7 +57,9 @@ export interface ContactsOptions {
 const MIN_PAUSE_MS = 10
 const MAX_PAUSE_MS = 500
 const MAX_FORMER_ANSWERS = 64
-/** The following times are in periods of `processes.lease`. Owners give no shard to a process that is younger. */
+/** Owners give no shard to a process that is younger than this, or than {@link WARM_UP_LEASES} if that is less. */
+const MAX_WARM_UP_MS = 6_000
+/** The following times are in periods of `processes.lease`. */
 const WARM_UP_LEASES = 2
 /** Greetings in both directions take less than this. */
 const GREETING_LEASES = 1 / 3
@@ -88,10 +90,11 @@ export class Contacts {
 
   /** Greets the new processes of a roster, and narrows its roles to the processes that are ready for shards. */
   narrow({ roster, eligible, isNonOwner }: Roles): Roles {
-    const { id, onError } = this.#options
+    const { id, leaseMs, onError } = this.#options
     this.#update(roster)
     const mustYield = this.#separatedOwners.some(({ member }) => !this.#hasShards || member.id < id)
-    this.#isReady = !mustYield && (this.#hasShards || this.#leasesSince(this.#startedAt) >= WARM_UP_LEASES)
+    const isWarm = this.#leasesSince(this.#startedAt) >= Math.min(WARM_UP_LEASES, MAX_WARM_UP_MS / leaseMs)
+    this.#isReady = !mustYield && (this.#hasShards || isWarm)
     // A process that has just died is out of reach, too, but then leaves the roster.
     const isLasting = this.#separatedOwners.some(({ listedAt }) => this.#leasesSince(listedAt) > OWNER_LEASES + 1)
     if (isLasting && !this.#isReported) onError(new SojournError('UNAVAILABLE', this.obstacle!))
@@ -168,17 +171,9 @@ export class Contacts {
     const { id, clock, greet, onChange } = this.#options
     const { member, task } = contact
     const before = JSON.stringify([contact.answer, contact.failedSince])
-    // Versions without this request answer with an error.
-    const reply = await task
-      .track(greet(member, { lists: id, greets: true }, task.signal))
-      .catch(
-        (error) => (isSojournError(error) && !/CONNECTION_LOST|TOKEN_REFUSED|^LINK_/.test(error.code)) || undefined,
-      )
+    const greeting = greet(member, { lists: id, greets: true }, task.signal)
+    const answer = answerIn(member.id, await task.track(greeting).catch((error: unknown) => error))
     if (task.isClosed) return
-    const answer =
-      typeof reply === 'boolean'
-        ? { id: member.id, isListed: reply, reaches: true, isReady: true }
-        : (reply as GreetingAnswer | undefined)
     // Another process may listen at that address by now.
     const isAnswered = answer?.id === member.id
     if (isAnswered) contact.answer = answer
@@ -233,4 +228,16 @@ export class Contacts {
 const isReadyContact = (contact: Contact | undefined): boolean => {
   const { isListed, reaches, isReady } = contact?.answer ?? {}
   return contact?.failedSince === undefined && isListed === true && reaches === true && isReady === true
+}
+
+/** Interprets the reply to a greeting, or its error. Returns undefined if the process was not reached. */
+const answerIn = (id: string, reply: unknown): GreetingAnswer | undefined => {
+  const ofEarlierVersion = (isListed: boolean) => ({ id, isListed, reaches: true, isReady: true })
+  if (typeof reply === 'boolean') return ofEarlierVersion(reply)
+  if (!(reply instanceof Error)) return reply as GreetingAnswer | undefined
+  if (!isSojournError(reply) || /^(CONNECTION_LOST|LINK_)/.test(reply.code)) return undefined
+  // A process with another secret refuses calls by itself, with an error that names the cause.
+  if (reply.code === 'TOKEN_REFUSED') return { id, isListed: true, reaches: false, isReady: false }
+  // Versions without this request answer with an error.
+  return ofEarlierVersion(true)
 }

@@ -33,6 +33,7 @@ const PINGS_PER_GRANT = 4
 /** With a database: how long another process may be silent, or take to connect, in periods of `processes.lease`. */
 const SILENCE_LEASES = 3
 const MIN_SILENCE_MS = 3_000
+const MAX_SILENCE_MS = 9_000
 
 /** The settings of a region, plus the sockets and the secret of one storage location. */
 export interface MemberSettings extends RegionSettings {
@@ -131,7 +132,7 @@ export class Processes {
 
   /** The roster drops a dead process by itself, so a connection can wait for one that is short of CPU. */
   get #silenceMs(): number {
-    return Math.max(MIN_SILENCE_MS, SILENCE_LEASES * this.#options.leaseMs)
+    return Math.min(MAX_SILENCE_MS, Math.max(MIN_SILENCE_MS, SILENCE_LEASES * this.#options.leaseMs))
   }
 
   /** False until another process has confirmed that it shares this one's database. */

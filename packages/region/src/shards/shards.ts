@@ -307,7 +307,8 @@ export class Shards implements ShardStates {
     }
     const hadLeasesExpired = !this.areLeasesValid()
     // The cause is probably the database, so the others' leases have expired, too. Reopening a shard takes longer.
-    if (hadLeasesExpired) this.#sparesOthersUntil = this.#options.clock.monotonic() + this.leaseLength.ms
+    if (hadLeasesExpired && this.#leasesValidUntil > 0)
+      this.#sparesOthersUntil = this.#options.clock.monotonic() + this.leaseLength.ms
     this.#leasesValidUntil = expiryOf(requestedAt, leaseMs)
     for (let shard = 0; shard < this.count; shard++) {
       const listedOwner = roster.owners[shard]

@@ -136,6 +136,15 @@ it('[LIVE-2] a script that exits after a few seconds has taken no shard', async 
   expect(first.region.replicas.size).toBe(SHARDS)
 })
 
+it('[LIVE-2] a process that has just started takes the shards of one that closes at once', async () => {
+  const { world, open, first, write } = await start()
+  const next = await open('eu-2')
+  await world.stop(first)
+  const from = world.time.now
+  expect(await write(next.region)).toEqual([])
+  expect(world.time.now - from).toBeLessThan(1_000)
+})
+
 it('[LIVE-2] a process whose database is replaced by a copy never calls the processes of the original', async () => {
   const { world, open, first, ids, database } = await start()
   const staging = await open('eu-2', { location: 'db-staging' })
