@@ -62,7 +62,7 @@ const starve = (app: Deployment) =>
   )
 
 const SCRIPT = `
-  import { openRegion } from 'sojourn'
+  import { openRegion } from '@sojourn/region'
   const { DATABASE_URL: location, SOJOURN_SECRET: secret } = process.env
   const sessions = await openRegion({ region: 'eu', location, secret, processes: { host: '127.0.0.1' } })
   await sessions.count()
