@@ -2,12 +2,13 @@
 import express from 'express'
 import session from 'express-session'
 
-const { DATABASE_URL, SOJOURN_SECRET, HOST, PORT } = process.env
+const { DATABASE_URL, SOJOURN_SECRET, HOST, PORT, IS_FIRST } = process.env
 
 const STORES = {
   async postgres() {
     const Store = (await import('connect-pg-simple')).default(session)
-    return new Store({ conString: DATABASE_URL, createTableIfMissing: true, errorLog() {} })
+    // Only the first instance creates the table, because a store whose creation has failed never recovers.
+    return new Store({ conString: DATABASE_URL, createTableIfMissing: IS_FIRST === 'true', errorLog() {} })
   },
   async redis() {
     const [{ RedisStore }, { createClient }] = await Promise.all([import('connect-redis'), import('redis')])

@@ -3,7 +3,9 @@ import { type Clock, pause, SojournError } from '@sojourn/core/internal'
 import type { Encryption, KeyProvider, RingKey } from '@sojourn/replica'
 import { Ring, ringKeyBytes } from '@sojourn/store/keys'
 
-const KEY_TIMEOUT_MS = 10_000
+const FIRST_KEY_TIMEOUT_MS = 10_000
+/** A shard's calls wait for an older key. The shard must come back soon enough for its last owner to pause handovers. */
+const LATER_KEY_TIMEOUT_MS = 3_000
 
 /**
  * Fetches the active key, and returns a provider that keeps each key and gives the service a deadline.
@@ -13,10 +15,11 @@ export const fetchKeys = async (provider: KeyProvider, clock: Clock): Promise<Ke
   const keys = new Map<string, RingKey>()
   const key = async (id: string): Promise<RingKey> => {
     if (keys.has(id)) return keys.get(id)!
-    const deadline = pause(clock, KEY_TIMEOUT_MS)
+    const timeoutMs = keys.size === 0 ? FIRST_KEY_TIMEOUT_MS : LATER_KEY_TIMEOUT_MS
+    const deadline = pause(clock, timeoutMs)
     deadline.timer.hold()
     const late = deadline.over.then(() =>
-      Promise.reject(new SojournError('TIMEOUT', `no answer within ${KEY_TIMEOUT_MS} ms`)),
+      Promise.reject(new SojournError('TIMEOUT', `no answer within ${timeoutMs} ms`)),
     )
     const fetching = async () => provider.key(id)
     const fetched = await Promise.race([fetching(), late]).finally(deadline.end)

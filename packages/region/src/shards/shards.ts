@@ -298,6 +298,7 @@ export class Shards implements ShardStates {
 
   /** Applies a roster. The leases count from `requestedAt`, because the storage renewed them no earlier than that. */
   #reconcile({ roster, eligible, isNonOwner }: Roles, requestedAt: number, leaseMs: number | undefined): void {
+    const hadAllOwners = this.roster.owners.length > 0 && !this.roster.owners.includes(undefined)
     const isListedAsOwn = (shard: number) => roster.owners[shard]?.id === this.member.id
     const owners = roster.owners.map((owner, shard) => (isListedAsOwn(shard) && !this.own(shard) ? undefined : owner))
     this.#roles = {
@@ -307,7 +308,8 @@ export class Shards implements ShardStates {
     }
     const hadLeasesExpired = !this.areLeasesValid()
     // The cause is probably the database, so the others' leases have expired, too. Reopening a shard takes longer.
-    if (hadLeasesExpired && this.#leasesValidUntil > 0)
+    // A shard that had no owner before must not wait again.
+    if (hadLeasesExpired && hadAllOwners)
       this.#sparesOthersUntil = this.#options.clock.monotonic() + this.leaseLength.ms
     this.#leasesValidUntil = expiryOf(requestedAt, leaseMs)
     for (let shard = 0; shard < this.count; shard++) {

@@ -92,7 +92,7 @@ export const hasSurplus = (processId: string, roster: Roster): boolean => {
 }
 
 /** If a shard that this process gave away comes back within this time, no other process could open it. */
-const RETURN_WINDOW_MS = 15_000
+const RETURN_WINDOW_MS = 5_000
 const MIN_PAUSE_MS = 1_000
 const MAX_PAUSE_MS = 60_000
 

@@ -30,8 +30,8 @@ export interface KeyRing {
 }
 
 /**
- * Fetches keys, for example from a KMS. A region asks once for each id in each process, and waits ten seconds. A replica
- * asks whenever it opens.
+ * Fetches keys, for example from a KMS. A region asks once for each id in each process, and waits ten seconds for the
+ * active key and three for an older one. A replica asks whenever it opens.
  * @example
  * const encryption: KeyProvider = { active: '2026-11', key: async (id) => decrypt(await readFile(`./keys/${id}`)) }
  */

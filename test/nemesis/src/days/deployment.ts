@@ -33,6 +33,7 @@ export class Deployment {
   readonly unhealthy = new Set<Backend>()
   readonly #file: string
   readonly #checks = setInterval(() => this.backends.map((backend) => this.#check(backend)), CHECK_EVERY_MS)
+  #startCount = 0
   #sentCount = 0
 
   constructor(file: string, env: NodeJS.ProcessEnv) {
@@ -45,7 +46,8 @@ export class Deployment {
     const port = await freePort()
     const inbound = await openProxy({ host: HOST, port })
     const PROCESSES = JSON.stringify({ port, advertise: new URL(inbound.url).host })
-    const instance = new Instance(this.#file, { ...this.env, PROCESSES }, (line) => this.printed.push(line))
+    const IS_FIRST = String(this.#startCount++ === 0)
+    const instance = new Instance(this.#file, { ...this.env, PROCESSES, IS_FIRST }, (line) => this.printed.push(line))
     const backend = { instance, inbound, failedChecks: CHECKS_TO_FALL }
     this.backends.push(backend)
     return backend

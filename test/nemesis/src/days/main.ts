@@ -46,7 +46,6 @@ const summarize = (requests: readonly TimedRequest[], healedAt: number): string[
 const playDay = async (name: string, day: Day, database: DayDatabase, apps: readonly Deployment[]) => {
   const crowds = apps.map((app) => new Customers(app))
   for (const [index, app] of apps.entries()) {
-    // One at a time, because connect-pg-simple's instances race to create their table.
     await app.add().then(() => app.ready())
     await crowds[index]!.logIn()
     await app.add().then(() => app.ready())
