@@ -234,8 +234,11 @@ export class Membership {
     const refuseAt = clock.monotonic() + crashExpiryMs
     await shards.waitUntilServed(deadline)
     // A conflicting or silent process may have crashed, so wait until the roster would have dropped it.
-    while ((nonOwners.refusal || this.processes.contacts?.isGreeting) && clock.monotonic() < refuseAt)
+    while ((nonOwners.refusal || this.processes.contacts?.isGreeting) && clock.monotonic() < refuseAt) {
+      // An idle loop may pause for a third of a long lease.
+      if (!nonOwners.refusal) shards.requestStep()
       await shards.nextChange()
+    }
     if (nonOwners.refusal) throw nonOwners.refusal
     await shards.waitUntilServed(deadline + crashExpiryMs)
   }

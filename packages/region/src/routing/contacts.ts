@@ -37,7 +37,7 @@ interface Contact {
   readonly member: Member
   readonly task: Task
   readonly listedAt: number
-  /** Resolves when the first greeting is answered, or has failed. */
+  /** Set until the first greeting is answered, or has failed. */
   greeted: Promise<void> | undefined
   answer: GreetingAnswer | undefined
   /** Set from a failed call or greeting until the next answer. */
@@ -57,12 +57,12 @@ export interface ContactsOptions {
 const MIN_PAUSE_MS = 10
 const MAX_PAUSE_MS = 500
 const MAX_FORMER_ANSWERS = 64
+/** Greetings in both directions usually take less than this. */
+const GREETING_MS = 1_000
 /** Owners give no shard to a process that is younger than this, or than {@link WARM_UP_LEASES} if that is less. */
 const MAX_WARM_UP_MS = 6_000
 /** The following times are in periods of `processes.lease`. */
 const WARM_UP_LEASES = 2
-/** Greetings in both directions take less than this. */
-const GREETING_LEASES = 1 / 3
 /** A process counts as an owner for this long after its last shard, which it may be about to reopen. */
 const OWNER_LEASES = 2
 /** A dead process has left the roster by then, so one that is still listed is alive and out of reach. */
@@ -96,9 +96,9 @@ export class Contacts {
     const isWarm = this.#leasesSince(this.#startedAt) >= Math.min(WARM_UP_LEASES, MAX_WARM_UP_MS / leaseMs)
     this.#isReady = !mustYield && (this.#hasShards || isWarm)
     // A process that has just died is out of reach, too, but then leaves the roster.
-    const isLasting = this.#separatedOwners.some(({ listedAt }) => this.#leasesSince(listedAt) > OWNER_LEASES + 1)
-    if (isLasting && !this.#isReported) onError(new SojournError('UNAVAILABLE', this.obstacle!))
-    this.#isReported = isLasting
+    const lasting = this.#separatedOwners.find(({ listedAt }) => this.#leasesSince(listedAt) > OWNER_LEASES + 1)
+    if (lasting && !this.#isReported) onError(new SojournError('UNAVAILABLE', this.#describe(lasting)))
+    this.#isReported = lasting !== undefined
     const isReady = (member: Member | undefined) =>
       member?.id === id ? this.#isReady : isReadyContact(this.#contacts.get(member?.id ?? ''))
     const owners = eligible.owners.map((owner) => (isReady(owner) ? owner : undefined))
@@ -150,9 +150,11 @@ export class Contacts {
 
   /** Says why this process cannot serve all sessions, or run shards. Undefined if it can. */
   get obstacle(): string | undefined {
-    const contact = this.#separatedOwners.find(({ listedAt }) => this.#leasesSince(listedAt) > GREETING_LEASES)
-    if (contact === undefined) return undefined
-    const { member, answer, failedSince } = contact
+    const contact = this.#separatedOwners.find((other) => !this.#isNew(other))
+    return contact && this.#describe(contact)
+  }
+
+  #describe({ member, answer, failedSince }: Contact): string {
     const owner = `the process at ${member.address}, which runs shards`
     if (failedSince !== undefined)
       return `cannot reach ${owner}. Open the network between them, or set its processes.host or processes.advertise`
@@ -160,10 +162,14 @@ export class Contacts {
     return `${owner}, cannot reach this one. Open the network between them, or set processes.host or processes.advertise`
   }
 
-  /** True while an owner may still answer, or call back. */
+  #isNew({ listedAt }: Contact): boolean {
+    return this.#options.clock.monotonic() - listedAt < GREETING_MS
+  }
+
+  /** True while an owner has not replied, uses another database, or may still call back. */
   get isGreeting(): boolean {
     return this.#separatedOwners.some(
-      ({ answer, listedAt }) => !answer?.isListed || this.#leasesSince(listedAt) <= GREETING_LEASES,
+      (contact) => contact.greeted !== undefined || contact.answer?.isListed === false || this.#isNew(contact),
     )
   }
 
@@ -174,6 +180,7 @@ export class Contacts {
     const greeting = greet(member, { lists: id, greets: true }, task.signal)
     const answer = answerIn(member.id, await task.track(greeting).catch((error: unknown) => error))
     if (task.isClosed) return
+    contact.greeted = undefined
     // Another process may listen at that address by now.
     const isAnswered = answer?.id === member.id
     if (isAnswered) contact.answer = answer

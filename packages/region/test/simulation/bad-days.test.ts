@@ -115,6 +115,15 @@ it('[LIVE-2] a new process that cannot be reached gets no shard, says why, and t
   expect(await write(newcomer.region)).toEqual([])
 })
 
+it('[LIVE-2] a start does not wait a long lease for an owner that has died', async () => {
+  const { world, open, first } = await start({ processes: { lease: '1m' } })
+  world.kill(first.host)
+  const from = world.time.now
+  const next = await open('eu-2')
+  expect(world.time.now - from).toBeLessThan(1_500)
+  expect(next.region.health().isHealthy).toBe(false)
+})
+
 it('[LIVE-2] of two owners that lose contact, one serves all sessions, until they meet again', async () => {
   const { world, first, addSecond, write, setWire } = await start()
   const processes = [first, await addSecond()]
