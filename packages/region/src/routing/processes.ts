@@ -34,6 +34,8 @@ const PINGS_PER_GRANT = 4
 const SILENCE_LEASES = 3
 const MIN_SILENCE_MS = 3_000
 const MAX_SILENCE_MS = 9_000
+/** A process is healthy again once a greeting succeeds, so its calls must not wait much longer for a connection. */
+const MAX_REDIAL_MS = 500
 
 /** The settings of a region, plus the sockets and the secret of one storage location. */
 export interface MemberSettings extends RegionSettings {
@@ -155,7 +157,10 @@ export class Processes {
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',
       nearCache: { maxEntries: processes.maxGrants, maxBytes: processes.maxGrantBytes, maxStale: GRANT_MS },
-      connection: { heartbeat: GRANT_MS / PINGS_PER_GRANT, ...(this.contacts && { timeout: this.#silenceMs }) },
+      connection: {
+        heartbeat: GRANT_MS / PINGS_PER_GRANT,
+        ...(this.contacts && { timeout: this.#silenceMs, maxReconnectDelay: MAX_REDIAL_MS }),
+      },
       linkChanged: () => {
         if (this.#clients.get(clientKey)?.status().url === undefined) this.contacts?.doubt(id)
         else this.contacts?.confirm(id)
