@@ -93,6 +93,14 @@ describe("logout by the identity provider's sid", () => {
     expect(await eu.endSubject(undefined, auth)).toMatchObject({ ended: 1 })
   })
 
+  it('[WEB-30] a session that is imported without its user ends when it is bound, after an earlier logout', async () => {
+    const eu = await open({ subjectKey })
+    await eu.endSubject('ada')
+    const [ada, bob] = [await eu.create({}, { loggedInAt: 0 }), await eu.create({}, { loggedInAt: 0 })]
+    await refuses(eu.elevate(ada.id, { subject: 'ada', rebind: true }), 'SESSION_NOT_FOUND')
+    expect(await eu.elevate(bob.id, { subject: 'bob', rebind: true })).toMatchObject({ subject: 'bob' })
+  })
+
   it('a logout by sid matches only the latest login of a session', async () => {
     const eu = await open({ subjectKey })
     const first = await eu.create({}, { subject: 'ada', auth })

@@ -75,3 +75,17 @@ test('[CUT-3] [SECRET-3] after a rotation, a new region and a restore, a logout 
   await alone.endAll()
   expect(await alone.endSubject('bob', EVERYWHERE)).toEqual({ ended: 0, regions: { eu: 'held' } })
 })
+
+test('[CUT-3] a logout notices the one login of a deployment that forgot the key, among many', async () => {
+  const options = { region: 'eu', location: await temporary() }
+  let eu = await open({ ...options, ...ROTATED })
+  await Promise.all(Array.from({ length: 600 }, (_, user) => eu.create({}, { subject: `user ${user}` })))
+  await eu.close()
+  eu = await open({ ...options, secret: NEW })
+  await eu.create({}, { subject: 'ada' })
+  await eu.close()
+  eu = await open({ ...options, ...ROTATED })
+  expect(await eu.endSubject('ada')).toEqual({ ended: 0, regions: { eu: 'pending' } })
+  const ended = await sojourn(['end', '--subject', '--location', options.location], {}, 'ada')
+  expect(ended).toMatchObject({ code: 1, stdout: expect.stringContaining('Set the previous key, and repeat') })
+})

@@ -178,6 +178,7 @@ const PACKAGES = [
       "import type { CookiePlace } from './cookie-header.js'",
       "import type { SecretKey } from './hmac.js'",
       "import type { LogoutKeys } from './issuer-keys.js'",
+      "import type { LogoutSubject } from './logout-claims.js'",
       "import type { TokenSessions } from './sessions.js'",
       "import type { TokenAlgorithm } from './token-algorithms.js'",
       "import type { TokenKeys } from './token-keys.js'",

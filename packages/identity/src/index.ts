@@ -7,7 +7,7 @@ export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-
 export type { SecretKey, SecretKeys } from './hmac.js'
 export { type Jwks, type LogoutKeys, readIssuerKeys } from './issuer-keys.js'
 export type { KeyHalf } from './key-half.js'
-export type { LogoutClaims, LogoutReason } from './logout-claims.js'
+export type { LogoutClaims, LogoutReason, LogoutSubject } from './logout-claims.js'
 export { LOGOUT_OPTIONS, LOGOUT_RULES } from './logout-options.js'
 export { type LogoutTokens, logoutTokens } from './logout-tokens.js'
 export type {

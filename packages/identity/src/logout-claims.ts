@@ -2,7 +2,7 @@
  * Validates the claims of a logout token, and lists the reasons to reject one (OpenID Connect Back-Channel Logout 1.0,
  * section 2.6).
  */
-import { SojournError } from '@sojourn/core/internal'
+import { type MaybePromise, SojournError } from '@sojourn/core/internal'
 import type { JwtReason } from './token-claims.js'
 
 /** The claims of a verified logout token, which has `sid`, `sub` or both. Times are in seconds since the epoch. */
@@ -17,6 +17,9 @@ export interface LogoutClaims {
   /** The user. Without `sid`, all of this user's sessions end. */
   readonly sub?: string
 }
+
+/** Returns the app's id of the provider's user, or undefined if it has no such user. */
+export type LogoutSubject = (sub: string) => MaybePromise<string | number | undefined>
 
 export type LogoutReason = JwtReason | 'events' | 'nonce' | 'replayed'
 

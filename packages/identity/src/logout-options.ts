@@ -3,6 +3,7 @@ import {
   choiceRule,
   DURATION_OR_ZERO_RULE,
   DURATION_RULE,
+  FUNCTION_RULE,
   group,
   limit,
   listRule,
@@ -12,6 +13,7 @@ import {
   typedOption,
 } from '@sojourn/core/internal'
 import type { LogoutKeys } from './issuer-keys.js'
+import type { LogoutSubject } from './logout-claims.js'
 import { CLOCK } from './options.js'
 import { isSameAlgorithm, KEY_REQUIREMENTS, type TokenAlgorithm } from './token-algorithms.js'
 import { AUDIENCE, TEXT } from './token-options.js'
@@ -49,6 +51,11 @@ export const LOGOUT_OPTIONS = {
   issuer: required(TEXT, "The provider's `iss`"),
   audience: required(AUDIENCE, "The app's client id at the provider"),
   keys: required(LOGOUT_KEYS, "The provider's public keys (JWKS), or a function that fetches them"),
+  subject: optional(
+    typedOption<LogoutSubject>('LogoutSubject', FUNCTION_RULE),
+    "Returns your app's subject for the token's `sub`, or a promise of it",
+    '`sub` itself',
+  ),
   ...LOGOUT_RULES,
   clockTolerance: option(DURATION_OR_ZERO_RULE, '5s', 'How far the clocks may differ'),
   clock: CLOCK,

@@ -62,7 +62,9 @@ export class LogoutTokens {
   ): Promise<EndReceipt | undefined> {
     const claims = await this.#claimsOf(jwt)
     if (this.#seen.has(claims.jti, this.#now)) return undefined
-    const receipt = await sessions.endSubject(claims.sub, { ...options, sid: claims.sid ?? EVERY_SID })
+    const { subject: subjectOf } = this.#settings
+    const subject = subjectOf && claims.sub !== undefined ? await subjectOf(claims.sub) : claims.sub
+    const receipt = await sessions.endSubject(subject, { ...options, sid: claims.sid ?? EVERY_SID })
     this.#remember(claims)
     return receipt
   }

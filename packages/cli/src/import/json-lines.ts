@@ -21,7 +21,7 @@ const FIELD_NAMES = {
     ...['expiry', 'expirydate', 'expirytime', 'expiration', 'expirationdate', 'expirationtime', 'validuntil'],
   ],
   /** Set for a row that a logout has only marked as deleted, as in connect-typeorm. */
-  endedAt: ['destroyedat', 'deletedat'],
+  endedAt: ['destroyedat', 'deletedat', 'revokedat', 'endedat', 'invalidatedat', 'loggedoutat'],
 } as const
 const KNOWN_NAMES: readonly string[] = Object.values(FIELD_NAMES).flat()
 

@@ -19,11 +19,16 @@ const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): stri
     .join(', ')
 
 const printReceipt = (receipt: AdminReceipt, out: Output): void => {
-  const pending = regionsWith(receipt, 'pending')
+  const [held, pending] = [regionsWith(receipt, 'held'), regionsWith(receipt, 'pending')]
+  // The region that answers is pending only if it cannot find all sessions of a user.
+  const advice =
+    held === ''
+      ? 'live sessions have another subjectKey. Set the previous key, and repeat this command'
+      : 'they get it as soon as they are linked'
   const rows = [
     `ended    ${receipt.ended}`,
-    `held by  ${regionsWith(receipt, 'held')}`,
-    ...(pending === '' ? [] : [out.paint('yellow', `pending  ${pending}: they get it as soon as they are linked`)]),
+    `held by  ${held || 'none'}`,
+    ...(pending === '' ? [] : [out.paint('yellow', `pending  ${pending}: ${advice}`)]),
   ]
   out.text(rows.join('\n'))
 }

@@ -61,6 +61,7 @@ describe('[CLI-10] sojourn import', () => {
     { sid: 'a', sess, expired: past },
     { id: 'a', json: JSON.stringify(sess), expiredAt: inMinutes(-10), destroyedAt: null },
     { id: 'a', json: JSON.stringify(sess), expiredAt: inMinutes(10), destroyedAt: past },
+    { id: 'a', data: sess, expires_at: inMinutes(10), revoked_at: past },
     { SESSION_ID: 'a', SESSION_DATA: sess, EXPIRY_DATE: past },
     { id: 'a', data: sess, expiresAt: null, expires: past },
     { id: 'a', data: { cookie: { originalMaxAge: null, expires: past } } },

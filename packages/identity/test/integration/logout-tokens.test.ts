@@ -228,6 +228,13 @@ describe('[LOGOUT-2] carrying out a logout token', () => {
     expect(endSubject.mock.calls).toEqual(Array(2).fill(['ada', { sid: 's1', write: 'majority' }]))
   })
 
+  it('the option subject names the user as the app does', async () => {
+    const { logouts, sign } = open({ subject: async (sub) => `shop:${sub}` })
+    const endSubject = vi.fn().mockResolvedValue(receipt)
+    await logouts.end(await sign(), { endSubject })
+    expect(endSubject.mock.calls).toEqual([['shop:ada', { sid: EVERY_SID }]])
+  })
+
   it('a token without sid ends every provider session of its user, and an invalid token none', async () => {
     const { logouts, claims, sign } = open()
     const endSubject = vi.fn().mockResolvedValue(receipt)

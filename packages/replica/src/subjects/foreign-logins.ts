@@ -14,7 +14,7 @@ import {
 import type { Commit, RecordStore } from '@sojourn/store'
 import type { SubjectKeys } from './subject-keys.js'
 
-/** Just after a change of the key, every login is foreign, so a sample is enough. */
+/** After a change of the key, every login is foreign. After a change back, the latest are. So a sample has both. */
 const SESSIONS_SAMPLED_AT_START = 8
 const SESSIONS_SAMPLED_AT_LOGOUT = 256
 
@@ -52,7 +52,9 @@ export class ForeignLogins {
   async #search(sampleSize: number): Promise<void> {
     if (this.#keys === undefined) return
     const previous = this.#found
-    const keys = [...(previous ? [previous] : []), ...this.#store.index.keysWithSubject(sampleSize)]
+    const { index: sessions } = this.#store
+    const latest = sessions.latestLive(Number.POSITIVE_INFINITY, sampleSize).map(({ key }) => key)
+    const keys = [...new Set([...(previous ? [previous] : []), ...sessions.keysWithSubject(sampleSize), ...latest])]
     for (const [index, key] of keys.entries()) {
       this.#store.readAhead(keys, index)
       const reading = await this.#store.read(key, 'scan')

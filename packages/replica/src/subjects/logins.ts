@@ -122,7 +122,8 @@ export class Logins {
    */
   createIdentity(secret: SecretHash | undefined, login: Login, now: number, current?: LiveRecord): NewIdentity {
     const { subject, device, auth, loggedInAt } = withTruncatedLabels(login)
-    if (subject === undefined && device === undefined && auth === undefined)
+    // An imported session keeps `loggedInAt` even without a subject, for the day on which it is bound to its user.
+    if (subject === undefined && device === undefined && auth === undefined && loggedInAt === undefined)
       return { secret, authentication: undefined }
     // The identity provider's clock may be a little ahead of ours.
     if (auth?.time !== undefined && auth.time > now + this.#maxClockSkewMs)
