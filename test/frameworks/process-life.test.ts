@@ -206,7 +206,44 @@ describe('[OPEN-2] one region for each process', () => {
   it('`signed` names the missing secret, and refuses other keys', async () => {
     const { options } = await appOptions({ secret: undefined })
     await expect(handlerOf(options)(new Request('http://localhost/login?name=ada'))).rejects.toThrow(/signed.*`secret`/)
+    await expect(handlerOf(options).sessions()).rejects.toMatchObject({ option: 'signed', status: 500 })
     expect(() => handlerOf({ ...options, cookie: { keys: [SECRET] } })).toThrow(/signed.*only one/)
+  })
+
+  it.each([
+    ['the middleware', (options: MiddlewareOptions) => onExpress(options)],
+    ['SojournStore', ({ sessions }: MiddlewareOptions) => new SojournStore({ sessions })],
+  ])('in production, a health check that never reaches %s opens the region', async (_, make) => {
+    vi.stubEnv('NODE_ENV', 'production')
+    const { options, opened } = await appOptions()
+    make(options)
+    const { url, stop } = await listen(express().get('/health', (_req, res) => res.end()))
+    onTestFinished(async () => void (await stop()))
+    expect(options.sessions).not.toHaveBeenCalled()
+    await fetch(`${url}/health`)
+    await until(() => opened.length === 1, 'the region')
+  })
+
+  it('a handler that outlasts the closing warns that its changes are dropped', async () => {
+    const warned = warnings()
+    const handler = sessionHandler((await appOptions()).options, async (_, session) => {
+      await (await handler.sessions()).close()
+      session.cart = ['tea']
+      return new Response()
+    })
+    expect((await handler(new Request('http://localhost'))).status).toBe(503)
+    expect(warned()).toContain('still running when the sessions were closed')
+  })
+
+  it('[WEB-16] a login that is saved before its handler throws is reported, because its cookie cannot leave', async () => {
+    const onDropped = vi.fn()
+    const handler = sessionHandler({ ...(await appOptions()).options, onDropped }, async (_, session) => {
+      session.user = 'ada'
+      await session.save()
+      throw new Error('a bug')
+    })
+    await expect(handler(new Request('http://localhost'))).rejects.toThrow('a bug')
+    expect(onDropped.mock.calls).toEqual([['late']])
   })
 
   it("a directory in a build's output causes a warning", async () => {

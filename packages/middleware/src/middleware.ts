@@ -20,7 +20,7 @@ import {
 } from '@sojourn/core/internal'
 import { type CookieValue, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { BaseSession, type SessionClass, withOverridableMembers } from './app-session.js'
-import { SessionsSource } from './opening.js'
+import { PRERENDER_HEADER, SessionsSource } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from './options.js'
 import { type IncomingRequest, rejectCrossSiteWrite } from './other-sites.js'
 import { plainFields } from './plain.js'
@@ -63,6 +63,7 @@ export class SessionMiddleware {
     if (this.#settings.signed) {
       this.#keylessCookie = { ...(options.cookie as SessionCookieOptions) }
       this.sessions = () => andThen(this.source.get(), this.#takeKeys)
+      this.source.check = this.#takeKeys
       if (this.source.store) this.#takeKeys(this.source.store)
     }
     this.#Session = withOverridableMembers(Session, this.#settings.fields)
@@ -74,11 +75,10 @@ export class SessionMiddleware {
   readonly #takeKeys = (sessions: ResilientSessions): ResilientSessions => {
     if (this.#keylessCookie === undefined) return sessions
     const { cookieKeys: keys } = sessions as { readonly cookieKeys?: Uint8Array[] }
-    if (keys === undefined)
-      refuseOption(
-        'signed',
-        'needs a region with a `secret` of 32 characters or more. With a client, give cookie: { keys } instead',
-      )
+    if (keys === undefined) {
+      const message = 'signed: needs a region with a `secret`. With a client, give cookie: { keys } instead'
+      throw withStatus(new SojournError('INVALID_OPTION', message, { option: 'signed' }), 500)
+    }
     this.#settings.cookie = sessionCookie({ ...this.#keylessCookie, keys })
     this.#keylessCookie = undefined
     return sessions
@@ -141,8 +141,7 @@ export class SessionMiddleware {
         lastingIn: this.#hasLastingCookies ? this.source : undefined,
       })
     if (cookieValues.length === 0 && formerId === undefined) {
-      // Nitro's build marks its requests with this header.
-      if (!this.source.store && !headerOf(request.headers, 'x-nitro-prerender')) this.source.start()
+      if (!this.source.store && !headerOf(request.headers, PRERENDER_HEADER)) this.source.start()
       return createRequestSession(VISITOR)
     }
     const findWithKeys = () => {
@@ -219,9 +218,9 @@ export class SessionMiddleware {
 }
 
 /** Adds the HTTP status to an error. Frameworks send that status, but not the message, which is for developers. */
-export const withStatus = (error: unknown): unknown => {
+export const withStatus = (error: unknown, httpStatus?: number): unknown => {
   if (!(error instanceof SojournError) || 'status' in error) return error
-  const status = { value: httpStatusOf(error.code), configurable: true, writable: true }
+  const status = { value: httpStatus ?? httpStatusOf(error.code), configurable: true, writable: true }
   return Object.defineProperties(error, { status, statusCode: status, expose: { ...status, value: false } })
 }
 

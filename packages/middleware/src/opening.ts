@@ -5,6 +5,7 @@
 import {
   callOpener,
   isLongLived,
+  isProduction,
   isShared,
   isThenable,
   type MaybePromise,
@@ -17,6 +18,7 @@ import {
   typedOption,
   warnOnce,
 } from '@sojourn/core/internal'
+import { watchRequests } from './framework-server.js'
 import type { ResilientSessions } from './sessions.js'
 
 /** A region or a client, a promise of it, or a function that opens it. */
@@ -59,11 +61,22 @@ const RETRY_PAUSE_MS = 1_000
 export const isBuilding = (): boolean =>
   node?.env.NEXT_PHASE === 'phase-production-build' || !!(node?.env.SVELTEKIT_FORK || node?.env.IS_RR_BUILD_REQUEST)
 
+/** Nitro's build marks its requests with this header. */
+export const PRERENDER_HEADER = 'x-nitro-prerender'
+
 /** For each store, the number of apps that close it when they stop. The last of them does. */
 const holders = new WeakMap<object, number>()
 
 /** The sources by their `get`, which adapters may pass as `sessions` again. */
 const sources = new WeakMap<object, SessionsSource>()
+
+/** The sources that are neither open nor closed. The first request of any server in the process starts them. */
+const unopened = new Set<SessionsSource>()
+
+/** A standby may get nothing but health checks, whose route comes before the middleware. */
+const startUnopened = ({ request }: { readonly request: { readonly headers: object } }): void => {
+  if (unopened.size > 0 && !(PRERENDER_HEADER in request.headers)) for (const source of unopened) source.start()
+}
 
 /** Opens a store once, and closes it. A failure to open is not cached. */
 export class SessionsSource {
@@ -74,6 +87,8 @@ export class SessionsSource {
   #isHolder = false
   /** By the monotonic clock. */
   #retryAtMs = 0
+  /** Throws if the open store does not suit the adapter, so that a health check fails, too. */
+  check: ((store: ResilientSessions) => unknown) | undefined
 
   static of(option: SessionsOption): SessionsSource {
     return sources.get(option) ?? new SessionsSource(option)
@@ -84,6 +99,11 @@ export class SessionsSource {
     sources.set(this.get, this)
     if (isThenable(option)) this.#openInBackground()
     else if (typeof option !== 'function') this.#store = option
+    // Elsewhere, a process may have many apps that it never serves, as a test run has.
+    else if (isLongLived && isProduction()) {
+      unopened.add(this)
+      watchRequests(startUnopened)
+    }
   }
 
   /** The store, if it is open. */
@@ -102,7 +122,9 @@ export class SessionsSource {
   readonly sessions = async <S extends SessionApi>(): Promise<S> => {
     if (typeof this.#option === 'function' && isBuilding())
       refuseOption('sessions', 'does not open during a build. Ask for it only while the app serves requests')
-    return (await this.get()) as SessionApi as S
+    const store = await this.get()
+    this.check?.(store)
+    return store as SessionApi as S
   }
 
   /** Adds `sessions` and `close` to the object that an adapter returns. */
@@ -118,6 +140,7 @@ export class SessionsSource {
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')
     if (typeof option === 'function') warnIfReopened(option, store)
     if (this.#isHolder) holders.set(store, (holders.get(store) ?? 0) + 1)
+    unopened.delete(this)
     this.#store = store
     return store
   }
@@ -139,6 +162,7 @@ export class SessionsSource {
 
   async #stopOpening(): Promise<OpenStore | undefined> {
     this.#isClosed = true
+    unopened.delete(this)
     return this.#store ?? this.#opening?.catch(() => undefined)
   }
 

@@ -9,6 +9,7 @@ import {
   andThen,
   type Data,
   headerOf,
+  isSojournError,
   LazySession,
   type Lifetimes,
   type MaybePromise,
@@ -17,6 +18,7 @@ import {
   rejectOnThrow,
   type Session,
   SojournError,
+  warnOnce,
 } from '@sojourn/core/internal'
 import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from './browser-cookies.js'
@@ -31,6 +33,8 @@ import { getSession, type ResilientSessions } from './sessions.js'
 import { hasSameData, overwritesAChange, refreshFields, Sources, snapshotOf } from './snapshot.js'
 import { decodeUserAgent } from './subject.js'
 import { endTracked, reportDrop, type SaveOrder, saveInOrder } from './tracking.js'
+
+const CLOSED_TEXT = 'changes were dropped: a handler was still running when the sessions were closed'
 
 const NO_ENDS: readonly SessionToEnd[] = []
 
@@ -144,6 +148,11 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** True if the session differs from the data that was last read or saved. */
   get hasChanges(): boolean {
     return !hasSameData(this.#session, this.#saver.base.data)
+  }
+
+  /** True if a save has given the session an id that the browser does not have yet. */
+  get hasNewId(): boolean {
+    return this.id !== undefined && this.id !== this.found?.id
   }
 
   get handle() {
@@ -345,7 +354,12 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (types.isPromise(saved))
       saved.then(
         () => onFinished(true),
-        () => onFinished(isLate),
+        (error: unknown) => {
+          // The server closes without waiting for the handler of an aborted request, whose error nobody sees.
+          if (isSojournError(error, 'REPLICA_CLOSED') && this.hasChanges)
+            warnOnce('SOJOURN_DROPPED_CLOSED', CLOSED_TEXT)
+          onFinished(isLate)
+        },
       )
     else onFinished(true)
     return saved

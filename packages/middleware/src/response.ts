@@ -91,7 +91,8 @@ const runAndSave = async (
     if (isAnswer?.(thrown)) {
       const replacement = sendCookies!(await close(false), thrown)
       if (replacement) return replacement
-    } else if (opened.hasChanges || (held && held() !== opened.session)) reportUnsaved(opened.settings)
+    } else if (opened.hasChanges || opened.hasNewId || (held && held() !== opened.session))
+      reportUnsaved(opened.settings)
     throw thrown
   }
   const cookies = await close(false)
@@ -110,7 +111,7 @@ const runAndSave = async (
 const reportUnsaved = ({ onDropped }: MiddlewareSettings): void => {
   warnOnce(
     'SOJOURN_DROPPED_UNSAVED',
-    'changes were dropped: a handler changed the session, and then threw an error. To keep them, call save() first. onDropped reports each case',
+    'changes were dropped: a handler changed the session, and then threw an error. To keep them, catch it and return a response. onDropped reports each case',
   )
   onDropped?.('late')
 }
