@@ -16,7 +16,7 @@ const shimPath = (name) => here(`web/demo/platform/${name}.ts`)
 const PORTED = /^node:(crypto|events|zlib|util|buffer)$/
 /** Parts of the replica that the demo's options never select: see web/demo/platform/absent.ts. */
 const ADAPTERS =
-  /\/(engines\/level|peering\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox(\/settings)?|end-all|held-states|excess-sessions|snapshot|session-locks|inspection|secrets|certificate-watch)\.js$|events\/src\/index\.ts$/
+  /\/(engines\/level|peering\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox(\/settings|\/option-table)?|end-all|held-states|excess-sessions|snapshot|session-locks|inspection|secrets|certificate-watch|foreign-logins)\.js$|events\/src\/index\.ts$/
 /** Modules that only re-exported, unused code imports. The bundler drops that code. */
 const UNUSED = /^(node:|ws$|level$)/
 
@@ -26,9 +26,13 @@ const browserPlatform = {
   resolveId(id, importer) {
     if (PORTED.test(id)) return shimPath(id.slice('node:'.length))
     if (id.endsWith('/api/tracing.js')) return shimPath('tracing')
+    if (id.endsWith('/api/open-regions.js')) return shimPath('open-regions')
     if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return shimPath('absent')
     return UNUSED.test(id) ? { id, external: true, moduleSideEffects: false } : null
   },
+  /** Only the manual shows the meanings in the table of errors. */
+  transform: (code, id) =>
+    id.endsWith('/errors/errors.ts') ? code.replace(/^( {2}[A-Z_]+: \[\d+), .*\],$/gm, '$1],') : null,
   generateBundle(_options, bundle) {
     const missing = Object.values(bundle).flatMap(({ imports = [] }) => imports.filter((id) => UNUSED.test(id)))
     if (missing.length > 0) this.error(`the page uses ${missing.join(', ')}. Add a port to ${shimPath('*')}`)

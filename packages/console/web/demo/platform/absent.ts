@@ -4,6 +4,7 @@
  * their imports here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
+import { optionalGroup } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { completeStorage } from '@sojourn/store'
 
@@ -40,14 +41,28 @@ export class CertificateWatch {
 
 export class HeldStates {}
 
+/** The demo has only one key for subjects. */
+export class ForeignLogins {
+  async start(): Promise<void> {}
+  onCommitted(): void {}
+  async areLive(): Promise<boolean> {
+    return false
+  }
+}
+
 export const eventSettings = () => ({ isOn: false, sinks: [] })
 export const SessionLocks = { of: () => ({}) }
 export const reportUnsafeLinks = (): void => {}
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
 export const KEY_IDS = ''
+export const FOREIGN_LOGINS_TEXT = ''
 export const ARCHIVE_OPTIONS = {}
 export const SINK_OPTIONS = {}
+export const ARCHIVE_TABLE = {}
+export const EVENT_OPTIONS = {}
+export const ARCHIVE_OPTION = optionalGroup({}, '', '')
+export const EVENTS_OPTION = ARCHIVE_OPTION
 export const LINK_TLS_OPTIONS = {}
 export {
   absent as archiveSink,
