@@ -11,7 +11,15 @@ import fastify from 'fastify'
 import { createApp, eventHandler, toNodeListener } from 'h3'
 import { Hono } from 'hono'
 import Koa from 'koa'
-import { endSignal, type MiddlewareOptions, openRegion, type Region, type RegionOptions, SojournStore } from 'sojourn'
+import {
+  endSignal,
+  type MiddlewareOptions,
+  openRegion,
+  type Region,
+  type RegionOptions,
+  SojournError,
+  SojournStore,
+} from 'sojourn'
 import { session as onExpress } from 'sojourn/express'
 import { session as onFastify } from 'sojourn/fastify'
 import { sessionHandler } from 'sojourn/fetch'
@@ -233,6 +241,21 @@ describe('[OPEN-2] one region for each process', () => {
     })
     expect((await handler(new Request('http://localhost'))).status).toBe(503)
     expect(warned()).toContain('still running when the sessions were closed')
+  })
+
+  it.each([
+    new SojournError('UNAVAILABLE', 'no database'),
+    new SojournError('STORE_FAILED', 'no database', { reason: 'unanswered' }),
+  ])('[LIVE-3] a logout that fails with $code in an outage has the status 503', async (error) => {
+    const middleware = onExpress((await appOptions()).options)
+    const app = express().use(middleware)
+    app.get('/login', (req: AnyData, res) => res.json(Object.assign(req.session, { user: 'ada' })))
+    app.get('/logout', (req: AnyData, _res, next) => req.session.destroy().catch(next))
+    const { url, stop } = await listen(app)
+    onTestFinished(async () => void (await stop()))
+    const cookie = (await fetch(`${url}/login`)).headers.getSetCookie()[0]!.split(';')[0]!
+    vi.spyOn(await middleware.sessions(), 'end').mockRejectedValueOnce(error)
+    expect((await fetch(`${url}/logout`, { headers: { cookie } })).status).toBe(503)
   })
 
   it('[WEB-16] a login that is saved before its handler throws is reported, because its cookie cannot leave', async () => {

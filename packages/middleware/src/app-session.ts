@@ -4,6 +4,7 @@
  */
 import type { Duration, SessionKey } from '@sojourn/core'
 import { type AnyData, type Data, SojournError, warnOnce } from '@sojourn/core/internal'
+import { withOutageStatus } from './error-status.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import type { Lockable } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
@@ -69,8 +70,9 @@ export interface SessionOwner {
 
 /** Reports an outcome by callback, or else by promise. An ignored rejection is left to the request's final save. */
 export const answer = (operation: Promise<void>, callback: Callback | undefined): Promise<void> => {
+  // This handler comes first, and changes the error in place.
+  operation.catch(withOutageStatus)
   if (typeof callback === 'function') return operation.then(() => callback(), callback)
-  operation.catch(() => {})
   return operation
 }
 

@@ -8,8 +8,8 @@
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { type MaybePromise, rejectOnThrow, systemClock } from '@sojourn/core/internal'
+import { withStatus } from './error-status.js'
 import { abortResponse, saveAfterAbort } from './late-saves.js'
-import { withStatus } from './middleware.js'
 import { makePrivate, type ResponseHeaders, shouldSkipCookies } from './shared-caches.js'
 
 /** The methods that send the headers, directly or implicitly. */

@@ -16,13 +16,14 @@ export { isRenewal } from './browser-cookies.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
 export type { DeviceTexts } from './devices/page.js'
 export { signalOf, type Watchable } from './end-signal.js'
+export { withStatus } from './error-status.js'
 export { formerSessions } from './former-sessions.js'
 export { closeAtEvent, closeWithServer, pendingSaves, watchRequests } from './framework-server.js'
 export { addCookies, answerFailure, headersOf, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
 export { savingAtEnd, warnNoLateSave } from './late-saves.js'
 export { type Lockable, runLocked, sessionEnded, writesAllFields } from './lockable.js'
-export { isUpgrade, SessionMiddleware, withStatus } from './middleware.js'
+export { isUpgrade, SessionMiddleware } from './middleware.js'
 export {
   isBuilding,
   openOnce,

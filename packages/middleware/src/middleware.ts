@@ -7,7 +7,6 @@ import {
   andThen,
   type Data,
   headerOf,
-  httpStatusOf,
   isPositionToken,
   isSojournError,
   isThenable,
@@ -20,6 +19,7 @@ import {
 } from '@sojourn/core/internal'
 import { type CookieValue, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { BaseSession, type SessionClass, withOverridableMembers } from './app-session.js'
+import { withStatus } from './error-status.js'
 import { PRERENDER_HEADER, SessionsSource } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from './options.js'
 import { type IncomingRequest, rejectCrossSiteWrite } from './other-sites.js'
@@ -215,13 +215,6 @@ export class SessionMiddleware {
       })
     })
   }
-}
-
-/** Adds the HTTP status to an error. Frameworks send that status, but not the message, which is for developers. */
-export const withStatus = (error: unknown, httpStatus?: number): unknown => {
-  if (!(error instanceof SojournError) || 'status' in error) return error
-  const status = { value: httpStatus ?? httpStatusOf(error.code), configurable: true, writable: true }
-  return Object.defineProperties(error, { status, statusCode: status, expose: { ...status, value: false } })
 }
 
 /**

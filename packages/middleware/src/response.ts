@@ -1,7 +1,8 @@
 /** Runs a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. */
 import type { ServerResponse } from 'node:http'
-import { httpStatusOf, isSojournError, type MaybePromise, warnOnce } from '@sojourn/core/internal'
+import { isSojournError, type MaybePromise, warnOnce } from '@sojourn/core/internal'
 import { type AppSession, BaseSession } from './app-session.js'
+import { statusOf } from './error-status.js'
 import { saveBeforeEnd, savingAtEnd } from './late-saves.js'
 import type { SessionMiddleware } from './middleware.js'
 import type { MiddlewareSettings } from './options.js'
@@ -122,7 +123,7 @@ const reportUnsaved = ({ onDropped }: MiddlewareSettings): void => {
  */
 export const refusal = (error: unknown): Response => {
   if (!isSojournError(error)) throw error
-  const status = httpStatusOf(error.code)
+  const status = statusOf(error)
   const isForged = error.code === 'CSRF_REFUSED'
   if (!isForged && status <= 500) throw error
   const message = isForged ? 'The request comes from another site' : 'Sessions are unavailable'

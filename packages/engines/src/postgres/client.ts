@@ -61,6 +61,8 @@ const clientConfigOf = (
   enableChannelBinding: channelBinding !== 'disable',
   connectionTimeoutMillis: connectTimeoutMs ?? timeoutMs,
   keepAlive: true,
+  // The system's default is two hours, by when a firewall has forgotten an idle connection.
+  keepAliveInitialDelayMillis: 10_000,
   pipeline: true,
 })
 

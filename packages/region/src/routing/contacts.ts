@@ -1,10 +1,11 @@
 /**
  * Tracks whether the processes of a region in a database can call each other, which the roster does not show (ADR 71).
- * Each process *greets* every other one, until that one is ready for shards, and again after a failed call.
+ * Each process *greets* every other one, until that one is ready for shards, and again after a failed call. It
+ * also repeats that once a lease period, which is how it learns that nobody can call it.
  *
  * - A process calls only those whose roster lists it. A copy of a database lists the processes of the original.
  * - A process without shards takes none while calls to or from an owner fail, and gets none until it has warmed up.
- * - If two owners lose contact, the one with the higher id gives up its shards.
+ * - If owners lose contact, the smaller side gives up its shards, and in a tie the one with the higher id.
  */
 import {
   backoffMs,
@@ -31,6 +32,8 @@ interface GreetingAnswer {
   /** True if the answering process has reached the sender. */
   readonly reaches: boolean
   readonly isReady: boolean
+  /** True if its calls to the sender have failed for long. */
+  readonly isCutOff?: boolean
 }
 
 interface Contact {
@@ -42,6 +45,8 @@ interface Contact {
   answer: GreetingAnswer | undefined
   /** Set from a failed call or greeting until the next answer. */
   failedSince: number | undefined
+  /** The time since which its calls to this process have failed, once it has said so. */
+  missesUsSince?: number | undefined
   ownedAt: number
 }
 
@@ -67,6 +72,8 @@ const WARM_UP_LEASES = 2
 const OWNER_LEASES = 2
 /** A dead process has left the roster by then, so one that is still listed is alive and out of reach. */
 const CUT_OFF_LEASES = MAX_LEASE_FACTOR + 1
+/** A smaller side has given its shards up by then. If both sides think that they are larger, the ids decide. */
+const DEADLOCK_LEASES = CUT_OFF_LEASES + 3
 
 export class Contacts {
   readonly #options: ContactsOptions
@@ -74,6 +81,7 @@ export class Contacts {
   readonly #contacts = new Map<string, Contact>()
   /** The answers of processes that have left the roster, oldest first. A slow one may be back in a moment. */
   readonly #formerAnswers = new Map<string, GreetingAnswer | undefined>()
+  #updatedAt = 0
   #hasShards = false
   #isReady = false
   #isReported = false
@@ -92,7 +100,7 @@ export class Contacts {
   narrow({ roster, eligible, isNonOwner }: Roles): Roles {
     const { id, leaseMs, onError } = this.#options
     this.#update(roster)
-    const mustYield = this.#separatedOwners.some(({ member }) => !this.#hasShards || member.id < id)
+    const mustYield = this.#mustYield
     const isWarm = this.#leasesSince(this.#startedAt) >= Math.min(WARM_UP_LEASES, MAX_WARM_UP_MS / leaseMs)
     this.#isReady = !mustYield && (this.#hasShards || isWarm)
     // A process that has just died is out of reach, too, but then leaves the roster.
@@ -112,6 +120,7 @@ export class Contacts {
   #update({ members, owners }: Roster): void {
     const { id, clock } = this.#options
     const now = clock.monotonic()
+    this.#updatedAt = now
     const listed = new Map([...members, ...owners].flatMap((member) => (member ? [[member.id, member]] : [])))
     for (const [otherId, { task, answer }] of this.#contacts) {
       if (listed.has(otherId)) continue
@@ -139,18 +148,41 @@ export class Contacts {
     return this.#leasesSince(failedSince) > CUT_OFF_LEASES
   }
 
+  /** For how many lease periods calls have failed in one direction or the other. */
+  #leasesApart({ failedSince, missesUsSince }: Contact): number {
+    return Math.max(this.#leasesSince(failedSince), this.#leasesSince(missesUsSince))
+  }
+
+  get #owners(): Contact[] {
+    return [...this.#contacts.values()].filter(({ ownedAt }) => this.#leasesSince(ownedAt) < OWNER_LEASES)
+  }
+
   /** The owners with which this process cannot work. Once it has shards, only a long failure counts. */
   get #separatedOwners(): Contact[] {
-    return [...this.#contacts.values()].filter(
-      (contact) =>
-        this.#leasesSince(contact.ownedAt) < OWNER_LEASES &&
-        (this.#hasShards ? this.#isCutOff(contact) : !(contact.answer?.isListed && contact.answer.reaches)),
+    return this.#owners.filter((contact) =>
+      this.#hasShards
+        ? this.#leasesApart(contact) >= CUT_OFF_LEASES
+        : !(contact.answer?.isListed && contact.answer.reaches),
     )
   }
 
-  /** Says why this process cannot serve all sessions, or run shards. Undefined if it can. */
+  #isDeadlocked(contact: Contact): boolean {
+    return contact.ownedAt === this.#updatedAt && this.#leasesApart(contact) > DEADLOCK_LEASES
+  }
+
+  get #mustYield(): boolean {
+    const separated = this.#separatedOwners
+    if (separated.length === 0 || !this.#hasShards) return separated.length > 0
+    const ownSide = 1 + this.#owners.length - separated.length
+    const outranks = (other: Contact) =>
+      other.member.id < this.#options.id && (ownSide === separated.length || this.#isDeadlocked(other))
+    return ownSide < separated.length || separated.some(outranks)
+  }
+
+  /** Says why this process cannot serve all sessions, or run shards. Undefined if it can, or will in a moment. */
   get obstacle(): string | undefined {
-    const contact = this.#separatedOwners.find((other) => !this.#isNew(other))
+    const mustYield = this.#mustYield
+    const contact = this.#separatedOwners.find((other) => (mustYield ? !this.#isNew(other) : this.#isDeadlocked(other)))
     return contact && this.#describe(contact)
   }
 
@@ -174,7 +206,7 @@ export class Contacts {
   }
 
   async #greet(contact: Contact, attempt = 1): Promise<void> {
-    const { id, clock, greet, onChange } = this.#options
+    const { id, leaseMs, clock, greet, onChange } = this.#options
     const { member, task } = contact
     const before = JSON.stringify([contact.answer, contact.failedSince])
     const greeting = greet(member, { lists: id, greets: true }, task.signal)
@@ -183,18 +215,23 @@ export class Contacts {
     contact.greeted = undefined
     // Another process may listen at that address by now.
     const isAnswered = answer?.id === member.id
-    if (isAnswered) contact.answer = answer
-    contact.failedSince = isAnswered ? undefined : (contact.failedSince ?? clock.monotonic())
-    if (!isReadyContact(contact))
-      task.after(backoffMs(attempt, MIN_PAUSE_MS, MAX_PAUSE_MS), () => this.#greet(contact, attempt + 1))
+    if (isAnswered) {
+      contact.answer = answer
+      contact.failedSince = undefined
+      const cutOffAt = clock.monotonic() - CUT_OFF_LEASES * leaseMs
+      contact.missesUsSince = answer.isCutOff ? (contact.missesUsSince ?? cutOffAt) : undefined
+    } else contact.failedSince ??= clock.monotonic()
+    if (isReadyContact(contact)) task.after(leaseMs, () => this.#greet(contact))
+    else task.after(backoffMs(attempt, MIN_PAUSE_MS, MAX_PAUSE_MS), () => this.#greet(contact, attempt + 1))
     if (before !== JSON.stringify([contact.answer, contact.failedSince])) onChange()
   }
 
   /** @param isListed true if this process's roster lists the sender */
   answer({ lists }: Greeting, isListed: boolean): GreetingAnswer {
     const contact = this.#contacts.get(lists)
-    const reaches = contact?.answer !== undefined && !this.#isCutOff(contact)
-    return { id: this.#options.id, isListed, reaches, isReady: this.#isReady }
+    const isCutOff = contact !== undefined && this.#isCutOff(contact)
+    const reaches = contact?.answer !== undefined && !isCutOff
+    return { id: this.#options.id, isListed, reaches, isReady: this.#isReady, isCutOff }
   }
 
   /** Greets a process again after a failed call. */

@@ -49,9 +49,9 @@ it.each([1_200, 2_000])('[LIVE-1] no call fails and no shard reopens if the data
   }
   expect((await Promise.all(writes)).flat()).toEqual([])
   expectSame(replicasOf(first, second), replicas)
-  // Once the database is fast again, so is a takeover.
+  // A takeover is fast again once the last delay is forgotten, and the last long lease has run out: 15 s each.
   database.answerDelayMs = 0
-  await world.after(20_000)
+  await world.after(33_000)
   world.kill(second.host)
   await world.until(() => first.region.replicas.size === SHARDS, 5_000)
 })
@@ -135,6 +135,39 @@ it('[LIVE-2] of two owners that lose contact, one serves all sessions, until the
   expect(await write(healthy[0]!.region)).toEqual([])
   setWire('unblock', 'eu-1', 'eu-2')
   await world.until(() => processes.every(({ region }) => region.replicas.size === 2 && region.health().isHealthy))
+})
+
+it.each([0, 1, 2])(
+  '[LIVE-2] owner %i of three, which nobody can call, yields, and the others stay healthy',
+  async (at) => {
+    const { world, open, first, addSecond, write } = await start()
+    const processes = [first, await addSecond(), await open('eu-3')]
+    await world.until(() => processes.every(({ region }) => region.replicas.size > 0))
+    const [hidden, others] = [processes[at]!, processes.toSpliced(at, 1)]
+    const dial = world.network.dial.bind(world.network)
+    const firewall = vi.spyOn(world.network, 'dial').mockImplementation((from, url, ...rest) => {
+      const isRefused = new URL(url).hostname === hidden.name
+      return dial(from, isRefused ? `ws://${hidden.name}:1` : url, ...rest)
+    })
+    for (const { name } of others) world.network.reset(name, hidden.name)
+    for (let second = 0; second < 40; second++, await world.after(1_000))
+      for (const { region } of others) expect(region.health()).toEqual({ isHealthy: true })
+    expect(hidden.region.health()).toMatchObject({ reason: expect.stringContaining('cannot reach this one') })
+    for (const { region } of others) expect(await write(region)).toEqual([])
+    firewall.mockRestore()
+    await world.until(() => hidden.region.replicas.size > 0 && hidden.region.health().isHealthy)
+  },
+)
+
+it('[LIVE-2] of three owners of which two lose contact, one of the two yields', async () => {
+  const { world, open, first, addSecond, write, setWire } = await start()
+  const processes = [first, await addSecond(), await open('eu-3')]
+  await world.until(() => processes.every(({ region }) => region.replicas.size > 0))
+  setWire('block', 'eu-1', 'eu-2')
+  await world.after(50_000)
+  const healthy = processes.filter(({ region }) => region.health().isHealthy)
+  expect(healthy).toHaveLength(2)
+  for (const { region } of healthy) expect(await write(region)).toEqual([])
 })
 
 it('[LIVE-2] a script that exits after a few seconds has taken no shard', async () => {

@@ -64,7 +64,10 @@ const newBatch = <C>(): Batch<C> => {
 
 /** Creates the error for commits that were never appended, because the entry before them may be lost. */
 const notWrittenError = (cause: SojournError): SojournError =>
-  new SojournError(cause.code, 'an earlier commit may be lost, so this one was not written', { cause })
+  new SojournError(cause.code, 'an earlier commit may be lost, so this one was not written', {
+    cause,
+    ...(cause.reason && { reason: cause.reason }),
+  })
 
 /** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
 export class JournalWriter<C extends JournalCommit> {
