@@ -14,7 +14,7 @@ import {
 import type { Commit, RecordStore } from '@sojourn/store'
 import type { SubjectKeys } from './subject-keys.js'
 
-/** After a change of the key, every login is foreign. After a change back, the latest are. So a sample has both. */
+/** Just after a change of the key, every login is foreign. After a change back, only the latest are. */
 const SESSIONS_SAMPLED_AT_START = 8
 const SESSIONS_SAMPLED_AT_LOGOUT = 256
 
@@ -38,22 +38,23 @@ export class ForeignLogins {
 
   /** Warns if the key has just changed. */
   start(): Promise<void> {
-    return this.#search(SESSIONS_SAMPLED_AT_START)
+    return this.#search(SESSIONS_SAMPLED_AT_START, 0)
   }
 
   /** Returns true if a logout may miss a login. After the first logout, it reads only while it knows such a login. */
   async areLive(): Promise<boolean> {
-    if (this.#found !== undefined || !this.#hasSampledAtLogout) await this.#search(SESSIONS_SAMPLED_AT_LOGOUT)
+    if (this.#found !== undefined || !this.#hasSampledAtLogout)
+      await this.#search(SESSIONS_SAMPLED_AT_LOGOUT, SESSIONS_SAMPLED_AT_LOGOUT)
     this.#hasSampledAtLogout = true
     return this.#found !== undefined
   }
 
-  /** Checks the last foreign login again, and otherwise a sample of the stored logins. */
-  async #search(sampleSize: number): Promise<void> {
+  /** Checks the last foreign login again, and otherwise a sample of the stored logins and of the latest sessions. */
+  async #search(sampleSize: number, latestCount: number): Promise<void> {
     if (this.#keys === undefined) return
     const previous = this.#found
     const { index: sessions } = this.#store
-    const latest = sessions.latestLive(Number.POSITIVE_INFINITY, sampleSize).map(({ key }) => key)
+    const latest = sessions.latestLive(Number.POSITIVE_INFINITY, latestCount).map(({ key }) => key)
     const keys = [...new Set([...(previous ? [previous] : []), ...sessions.keysWithSubject(sampleSize), ...latest])]
     for (const [index, key] of keys.entries()) {
       this.#store.readAhead(keys, index)
