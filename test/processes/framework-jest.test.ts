@@ -1,6 +1,5 @@
 /** A CommonJS app under the real Jest. */
-import { rm } from 'node:fs/promises'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { buildProject, inFullRun } from '../support/adapters/project.js'
 import { run } from '../support/processes/program.js'
 
@@ -10,7 +9,6 @@ await inFullRun('Jest', async () => {
   it.skipIf(!project)(
     '[PACK-4] Jest runs the tests of an app that uses Sojourn without extra configuration, and exits',
     async () => {
-      onTestFinished(() => rm(project!, { recursive: true }))
       const ran = await run('npm', ['test', '--', '--testTimeout=120000'], { cwd: project! })
       expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('2 passed') })
     },

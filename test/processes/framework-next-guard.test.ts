@@ -39,7 +39,7 @@ await inFullRun('a guard in Next.js', async () => {
         onTestFinished(stop)
         const statusOf = async (cookie = '') =>
           (await fetch(`${url}/account`, { headers: { cookie }, redirect: 'manual' })).status
-        expect(await statusOf()).toBe(302)
+        expect(await statusOf()).toBe(307)
         const login = await fetch(`${url}/login`, { method: 'POST' })
         expect(await statusOf(login.headers.getSetCookie().at(-1)?.split(';')[0])).toBe(200)
       },
