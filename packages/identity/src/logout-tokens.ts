@@ -8,6 +8,7 @@ import {
   type SessionApi,
   type SettingsOf,
   settingsReader,
+  sleep,
   systemClock,
   type WriteOptions,
 } from '@sojourn/core/internal'
@@ -25,6 +26,9 @@ const COMPACT_JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/
 const ACCEPTED_TYPES: readonly unknown[] = [undefined, 'jwt', 'logout+jwt']
 /** Header parameters that supply their own keys, or ask for unsupported features. */
 const FORBIDDEN_HEADERS = ['jwk', 'jku', 'x5u', 'x5c', 'crit', 'b64', 'zip']
+
+/** A timer may fire a little before the wall clock shows its time. */
+const TIMER_ERROR_MS = 10
 
 const readOptions = settingsReader(LOGOUT_OPTIONS, 'logoutTokens')
 
@@ -94,7 +98,7 @@ export class LogoutTokens {
   }
 
   async #claimsOf(jwt: string | null | undefined): Promise<LogoutClaims> {
-    const { issuer, audience, maxAge, clockTolerance, limits } = this.#settings
+    const { issuer, audience, maxAge, clock, clockTolerance, limits } = this.#settings
     if (typeof jwt !== 'string') throw logoutTokenError('malformed')
     if (jwt.length > limits.maxTokenBytes) throw logoutTokenError('too-long')
     const header = this.#checkHeader(jwt)
@@ -111,7 +115,11 @@ export class LogoutTokens {
       throw safeErrorOf(error)
     })
     // The first edition of the standard had no `exp`, and some providers still send none.
-    return readLogoutClaims({ exp: payload.iat! + maxAge / 1_000, ...payload })
+    const claims = readLogoutClaims({ exp: payload.iat! + maxAge / 1_000, ...payload })
+    // A logout covers the ID tokens up to its own time, so wait for a provider whose clock is ahead.
+    const aheadMs = claims.iat * 1_000 - this.#now
+    if (aheadMs > 0) await sleep(clock?.after ? clock : systemClock, aheadMs + TIMER_ERROR_MS, true)
+    return claims
   }
 
   /**

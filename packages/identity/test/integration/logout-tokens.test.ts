@@ -228,6 +228,20 @@ describe('[LOGOUT-2] carrying out a logout token', () => {
     expect(endSubject.mock.calls).toEqual(Array(2).fill(['ada', { sid: 's1', write: 'majority' }]))
   })
 
+  it("[LOGOUT-3] a logout waits until the provider's time, so that it covers all earlier ID tokens", async () => {
+    const { logouts, clock, sign } = open()
+    clock.after = (ms, callback) => {
+      clock.advance(ms)
+      return clock.base.after(0, callback)
+    }
+    const iat = Math.floor(clock.now() / 1_000) + 4
+    const endSubject = vi.fn(async () => ({ ...receipt, at: clock.now() }) as never)
+    expect(await logouts.end(await sign({ iat }), { endSubject })).toHaveProperty(
+      'at',
+      expect.toSatisfy((at: number) => at > iat * 1_000),
+    )
+  })
+
   it('the option subject names the user as the app does', async () => {
     const { logouts, sign } = open({ subject: async (sub) => `shop:${sub}` })
     const endSubject = vi.fn().mockResolvedValue(receipt)
