@@ -81,6 +81,8 @@ export class Contacts {
   readonly #contacts = new Map<string, Contact>()
   /** The answers of processes that have left the roster, oldest first. A slow one may be back in a moment. */
   readonly #formerAnswers = new Map<string, GreetingAnswer | undefined>()
+  /** The processes whose role lets them run shards. */
+  #eligible: readonly Member[] = []
   #updatedAt = 0
   #hasShards = false
   #isReady = false
@@ -100,6 +102,7 @@ export class Contacts {
   narrow({ roster, eligible, isNonOwner }: Roles): Roles {
     const { id, leaseMs, onError } = this.#options
     this.#update(roster)
+    this.#eligible = eligible.members
     const mustYield = this.#mustYield
     const isWarm = this.#leasesSince(this.#startedAt) >= Math.min(WARM_UP_LEASES, MAX_WARM_UP_MS / leaseMs)
     this.#isReady = !mustYield && (this.#hasShards || isWarm)
@@ -157,13 +160,21 @@ export class Contacts {
     return [...this.#contacts.values()].filter(({ ownedAt }) => this.#leasesSince(ownedAt) < OWNER_LEASES)
   }
 
-  /** The owners with which this process cannot work. Once it has shards, only a long failure counts. */
+  /** The processes that are ready for the free shards before this one, or whose first answer may say so. */
+  get #successors(): Contact[] {
+    if (this.#isReady) return []
+    return this.#eligible.flatMap(({ id }) => {
+      const contact = this.#contacts.get(id)
+      const isSuccessor = contact?.greeted ? this.#isNew(contact) : this.isReached(id) && contact!.answer?.isReady
+      return isSuccessor ? contact! : []
+    })
+  }
+
+  /** The owners, or else successors, with which this process cannot work. With shards, only a long failure counts. */
   get #separatedOwners(): Contact[] {
-    return this.#owners.filter((contact) =>
-      this.#hasShards
-        ? this.#leasesApart(contact) >= CUT_OFF_LEASES
-        : !(contact.answer?.isListed && contact.answer.reaches),
-    )
+    const owners = this.#owners
+    if (this.#hasShards) return owners.filter((contact) => this.#leasesApart(contact) >= CUT_OFF_LEASES)
+    return (owners.length > 0 ? owners : this.#successors).filter(({ answer }) => !(answer?.isListed && answer.reaches))
   }
 
   #isDeadlocked(contact: Contact): boolean {

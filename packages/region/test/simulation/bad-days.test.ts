@@ -115,6 +115,20 @@ it('[LIVE-2] a new process that cannot be reached gets no shard, says why, and t
   expect(await write(newcomer.region)).toEqual([])
 })
 
+it('[LIVE-2] a new process that cannot be reached leaves a free shard to one that can', async () => {
+  const { world, open, first, setWire } = await start({ shards: 1 })
+  const standby = await open('eu-2')
+  await world.after(10_000)
+  setWire('block', 'eu-2', 'eu-3')
+  await world.stop(first)
+  const newcomer = await open('eu-3')
+  await world.after(5_000)
+  expect([standby, newcomer].map(({ region }) => [region.replicas.size, region.health().isHealthy])).toEqual([
+    [1, true],
+    [0, false],
+  ])
+})
+
 it('[LIVE-2] a start does not wait a long lease for an owner that has died', async () => {
   const { world, open, first } = await start({ processes: { lease: '1m' } })
   world.kill(first.host)
