@@ -22,6 +22,7 @@ import {
   endTracked,
   getSession,
   isReauthenticated,
+  isStepUp,
   loginIn,
   NO_DATA,
   type ResilientSessions,
@@ -294,7 +295,7 @@ export class SojournStore extends session.Store {
     if (!replaced) return saveInOrder(read, save)
     // This session replaces another after a login or logout, so that one must be ended too.
     const end = (reason: 'logout' | 'rotated') =>
-      saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason))
+      saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason).then(noop))
     // End the old session first, because a logout must hold even if the remaining data cannot be stored.
     if (subjectIn(next.data, this.#subjectOf) === undefined)
       return saveInOrder(read, () => andThen(end('logout'), save))
@@ -340,10 +341,17 @@ export class SojournStore extends session.Store {
       replaced?.data && login.subject !== undefined
         ? await successorData(sessions, replaced.sid, [replaced.data, next.data], rules)
         : next.data
-    read.hasEnded = data === undefined
-    if (data === undefined) return reportDrop('ended', this.#onDropped)
+    const drop = () => {
+      read.hasEnded = true
+      reportDrop('ended', this.#onDropped)
+    }
+    if (data === undefined) return drop()
     try {
-      return await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomicOption }, data)
+      await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomicOption }, data)
+      if (!replaced?.data || !isStepUp(replaced.data, next.data, this.#subjectOf)) return
+      // A logout may have come between the read and the creation.
+      if (!(await endTracked(sessions, replaced.sid, 'rotated'))) await this.#end(id).finally(drop)
+      return
     } catch (error) {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       const { state = 'ended' } = error

@@ -80,6 +80,7 @@ export {
   createTracked,
   type DropReason,
   endTracked,
+  isStepUp,
   reportDrop,
   type SaveOrder,
   saveInOrder,

@@ -166,6 +166,7 @@ export const plainFields = (
 ): Record<string, unknown> => {
   const copy: Record<string, unknown> = {}
   for (const key of Object.keys(object)) {
+    if (key === PROTO_KEY) warnOnce('SOJOURN_PROTO', 'a field named __proto__ is left out of the session')
     if (key === PROTO_KEY || key === omittedKey) continue
     const previousValue = (previous?.value as Record<string, unknown> | undefined)?.[key]
     const previousField = isObject(previousValue) ? { value: previousValue, sources: previous!.sources } : undefined
