@@ -118,7 +118,7 @@ class StreamReader {
       parts.push(Buffer.from(next.value))
       length += next.value.length
     }
-    const joined = Buffer.concat(parts)
+    const joined = parts.length === 1 ? this.#buffered : Buffer.concat(parts)
     this.#buffered = joined.subarray(byteCount)
     const taken = joined.subarray(0, byteCount)
     this.#checksum.update(taken)
