@@ -68,7 +68,8 @@ export default defineConfig({
     isolate: false,
     // Keeps compiled sources in node_modules, by their content.
     experimental: { fsModuleCache: true },
-    maxWorkers: 2,
+    // Tests wait for leases, timers and sockets, so there are more workers than the two cores of CI.
+    maxWorkers: 3,
     // For the table at the end of `.ci/run` and `npm run test:all`.
     ...(TEST_REPORTS && { reporters: ['default', ['json', { outputFile: `${TEST_REPORTS}/${process.pid}.json` }]] }),
     // Ends a test that hangs. It is no measure of speed: other programs may have the processors for minutes.

@@ -22,7 +22,7 @@ describe.each(worlds)('the stored simulation plan %s', (path, { found, breaks, b
       expectClean(await runPlan({ ...plan, seed: plan.seed + schedule }), `--plan ${path} --seeds ${SCHEDULES}`)
   })
 
-  it(`[SIM-4] the stored plan violates ${breaks} when the fix of its bug is removed`, async () => {
+  it.runIf(EVERYTHING)(`[SIM-4] the stored plan violates ${breaks} when the fix of its bug is removed`, async () => {
     const edits = typeof bug === 'string' ? ALL_MUTATIONS.find(({ name }) => name === bug)!.edits : bug
     const loader = pathToFileURL(join(SIM, 'bugs/mutation-loader.js')).href
     const args = ['--import', loader, join(SIM, 'main.js'), '--plan', join(ROOT, path), '--seeds', `${SCHEDULES}`]

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { Browser } from '../support/adapters/browser.js'
 import { Demo, freePorts, READY } from '../support/pages/demo.js'
+import { EVERYTHING } from '../support/runs.js'
 import { readSource } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -191,24 +192,27 @@ describe('the demo', () => {
     expect(demo.output).not.toMatch(/fault|Error|Warning/)
   })
 
-  it("[DEMO-4] the demo shows a login in the next region at once, because the cookie names the login's write", async () => {
-    const demo = startDemo()
-    await demo.said(READY)
-    // Many at a time, so that writes reach the other regions later than the browser does.
-    const users = Array.from({ length: 40 }, (_, index) => [`user-${index}`, new Browser()] as const)
-    const move = async (user: string, browser: Browser, device: string, here: string, next: string) => {
-      await browser.json('POST', `${here}/account/login?user=${user}&device=${device}`)
-      expect(await devicesAt(browser, next)).toMatchObject([{ device, mine: true }])
-    }
-    for (let round = 0; round < 10; round++) {
-      const [here, next] = [0, 1].map((step) => urls()[(round + step) % 3]!) as [string, string]
-      await Promise.all(users.map(([user, browser]) => move(user, browser, `Laptop-${round}`, here, next)))
-    }
-    const { headers } = await fetch(`${urls()[0]}/account/login?user=ada&device=Phone`, { method: 'POST' })
-    expect(headers.getSetCookie().join()).toMatch(
-      /^account=[\w.-]+![0-9a-f]{32}\.[0-9a-z]+![0-9a-z]+![\w-]{43}; Path=\/; Max-Age=\d+; Expires=[^;]+; HttpOnly; SameSite=Lax$/,
-    )
-  })
+  it.runIf(EVERYTHING)(
+    "[DEMO-4] the demo shows a login in the next region at once, because the cookie names the login's write",
+    async () => {
+      const demo = startDemo()
+      await demo.said(READY)
+      // Many at a time, so that writes reach the other regions later than the browser does.
+      const users = Array.from({ length: 40 }, (_, index) => [`user-${index}`, new Browser()] as const)
+      const move = async (user: string, browser: Browser, device: string, here: string, next: string) => {
+        await browser.json('POST', `${here}/account/login?user=${user}&device=${device}`)
+        expect(await devicesAt(browser, next)).toMatchObject([{ device, mine: true }])
+      }
+      for (let round = 0; round < 10; round++) {
+        const [here, next] = [0, 1].map((step) => urls()[(round + step) % 3]!) as [string, string]
+        await Promise.all(users.map(([user, browser]) => move(user, browser, `Laptop-${round}`, here, next)))
+      }
+      const { headers } = await fetch(`${urls()[0]}/account/login?user=ada&device=Phone`, { method: 'POST' })
+      expect(headers.getSetCookie().join()).toMatch(
+        /^account=[\w.-]+![0-9a-f]{32}\.[0-9a-z]+![0-9a-z]+![\w-]{43}; Path=\/; Max-Age=\d+; Expires=[^;]+; HttpOnly; SameSite=Lax$/,
+      )
+    },
+  )
 
   it('[DEMO-4] the demo accepts account writes from its own pages and from programs, but not from other sites', async () => {
     const demo = startDemo()
@@ -226,29 +230,35 @@ describe('the demo', () => {
     expect((await fetch(`${eu}/account/login?user=ada`, { method: 'POST' })).status).toBe(400)
   })
 
-  it('[DEMO-3] the demo exits if a port is in use, and names the port and the variable to set', async () => {
-    for (const [offset, variable] of [
-      [1, 'SOJOURN_DEMO_PORT'],
-      [5, 'SOJOURN_DEMO_LINK_PORT'],
-    ] as const) {
-      const squatter = createServer((socket) => socket.destroy()).listen(port + offset, '127.0.0.1')
-      await once(squatter, 'listening')
-      const demo = startDemo()
-      expect(await demo.exited).toBe(1)
-      expect(demo.output).toContain(`Port ${port + offset},`)
-      expect(demo.output).toContain(`${variable}=`)
-      squatter.close()
-      await once(squatter, 'close')
-    }
-  })
+  it.runIf(EVERYTHING)(
+    '[DEMO-3] the demo exits if a port is in use, and names the port and the variable to set',
+    async () => {
+      for (const [offset, variable] of [
+        [1, 'SOJOURN_DEMO_PORT'],
+        [5, 'SOJOURN_DEMO_LINK_PORT'],
+      ] as const) {
+        const squatter = createServer((socket) => socket.destroy()).listen(port + offset, '127.0.0.1')
+        await once(squatter, 'listening')
+        const demo = startDemo()
+        expect(await demo.exited).toBe(1)
+        expect(demo.output).toContain(`Port ${port + offset},`)
+        expect(demo.output).toContain(`${variable}=`)
+        squatter.close()
+        await once(squatter, 'close')
+      }
+    },
+  )
 
-  it('[DEMO-3] the demo exits if another demo uses the same data, and leaves that one running', async () => {
-    const first = startDemo()
-    await first.said(READY)
-    const second = startDemo()
-    expect(await second.exited).toBe(1)
-    expect(second.output).toContain('SOJOURN_DEMO_DATA=')
-    expect(await new Browser().json('GET', urls()[0])).toEqual({ region: 'eu', user: null })
-    expect(await first.interrupt()).toBe(0)
-  })
+  it.runIf(EVERYTHING)(
+    '[DEMO-3] the demo exits if another demo uses the same data, and leaves that one running',
+    async () => {
+      const first = startDemo()
+      await first.said(READY)
+      const second = startDemo()
+      expect(await second.exited).toBe(1)
+      expect(second.output).toContain('SOJOURN_DEMO_DATA=')
+      expect(await new Browser().json('GET', urls()[0])).toEqual({ region: 'eu', user: null })
+      expect(await first.interrupt()).toBe(0)
+    },
+  )
 })

@@ -13,6 +13,7 @@ import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '../support/free-port.js'
 import { BIN, type ServerProcess, sojourn, startServerProcess } from '../support/processes/sojourn-process.js'
+import { EVERYTHING } from '../support/runs.js'
 import { until } from '../support/until.js'
 
 const ADMIN = 'an-admin-token-of-the-tests'
@@ -220,60 +221,63 @@ describe('[SRV-2] signals', () => {
 })
 
 describe('[SRV-3] startup failures', () => {
-  it('a server that cannot start says why, and exits with 2 for a setting, 3 for the store and 4 for an address', async () => {
-    const data = await directory()
-    const args = ['serve', '--region', 'eu', '--admin-port', '0']
-    expect(await sojourn([...args, '--fsync', 'x'])).toMatchObject({
-      code: 2,
-      stderr: expect.stringContaining('fsync (--fsync) is "x"; give one of'),
-    })
-    expect((await sojourn([...args, '--secret', 'x'.repeat(16)])).stderr).toContain("unknown option '--secret'")
-    expect((await sojourn([...args, '--nonsense'])).code).toBe(2)
+  it.runIf(EVERYTHING)(
+    'a server that cannot start says why, and exits with 2 for a setting, 3 for the store and 4 for an address',
+    async () => {
+      const data = await directory()
+      const args = ['serve', '--region', 'eu', '--admin-port', '0']
+      expect(await sojourn([...args, '--fsync', 'x'])).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining('fsync (--fsync) is "x"; give one of'),
+      })
+      expect((await sojourn([...args, '--secret', 'x'.repeat(16)])).stderr).toContain("unknown option '--secret'")
+      expect((await sojourn([...args, '--nonsense'])).code).toBe(2)
 
-    const embedded = await openReplica({ region: 'eu', location: join(data, 'store') })
-    expect(await sojourn([...args, '--data', data])).toMatchObject({
-      code: 3,
-      stderr: expect.stringContaining('STORE_LOCKED'),
-    })
-    await embedded.close()
-    await writeFile(join(data, 'members.json'), '{')
-    expect(await sojourn([...args, '--data', data])).toMatchObject({
-      code: 3,
-      stderr: expect.stringContaining('members.json is damaged'),
-    })
-    await writeFile(join(data, 'file'), '')
-    expect(await sojourn([...args, '--data', join(data, 'file')])).toMatchObject({ code: 3 })
+      const embedded = await openReplica({ region: 'eu', location: join(data, 'store') })
+      expect(await sojourn([...args, '--data', data])).toMatchObject({
+        code: 3,
+        stderr: expect.stringContaining('STORE_LOCKED'),
+      })
+      await embedded.close()
+      await writeFile(join(data, 'members.json'), '{')
+      expect(await sojourn([...args, '--data', data])).toMatchObject({
+        code: 3,
+        stderr: expect.stringContaining('members.json is damaged'),
+      })
+      await writeFile(join(data, 'file'), '')
+      expect(await sojourn([...args, '--data', join(data, 'file')])).toMatchObject({ code: 3 })
 
-    const taken = createServer().listen(0, '127.0.0.1')
-    await until(() => taken.address(), 'the port')
-    const { port } = taken.address() as AddressInfo
-    undo.push(async () => taken.close())
-    const clash = ['--data', ':memory:', '--ready-peer-wait', '1ms']
-    for (const name of ['admin', 'links', 'clients']) {
-      const ended = await sojourn(
-        ['serve', '--region', 'eu', '--admin-port', '0', ...clash, `--${name}-port`, String(port)],
-        {
-          SOJOURN_SECRET: 'a secret of the tests',
-          SOJOURN_TOKENS: `ops:admin:${ADMIN}`,
-        },
-      )
-      expect(ended.code, name).toBe(4)
-      expect(`${ended.stderr}${ended.stdout}`).toMatch(
-        new RegExp(`${name}: cannot listen on 127.0.0.1:${port} \\(EADDRINUSE\\): .*Choose another port`),
-      )
-    }
+      const taken = createServer().listen(0, '127.0.0.1')
+      await until(() => taken.address(), 'the port')
+      const { port } = taken.address() as AddressInfo
+      undo.push(async () => taken.close())
+      const clash = ['--data', ':memory:', '--ready-peer-wait', '1ms']
+      for (const name of ['admin', 'links', 'clients']) {
+        const ended = await sojourn(
+          ['serve', '--region', 'eu', '--admin-port', '0', ...clash, `--${name}-port`, String(port)],
+          {
+            SOJOURN_SECRET: 'a secret of the tests',
+            SOJOURN_TOKENS: `ops:admin:${ADMIN}`,
+          },
+        )
+        expect(ended.code, name).toBe(4)
+        expect(`${ended.stderr}${ended.stdout}`).toMatch(
+          new RegExp(`${name}: cannot listen on 127.0.0.1:${port} \\(EADDRINUSE\\): .*Choose another port`),
+        )
+      }
 
-    const nowhere = ['serve', '--region', 'eu', '--data', ':memory:', '--ready-peer-wait', '1ms']
-    for (const [args, says] of [
-      // An address reserved for documentation, and a name that never exists.
-      [
-        ['--admin-host', '203.0.113.7', '--admin-port', '0'],
-        'admin: cannot listen on 203.0.113.7:0 (EADDRNOTAVAIL): this machine has no such address',
-      ],
-      [['--admin-host', 'nowhere.invalid', '--admin-port', '0'], 'admin: cannot listen on nowhere.invalid:0 (E'],
-    ] as const)
-      expect(await sojourn([...nowhere, ...args])).toMatchObject({ code: 4, stderr: expect.stringContaining(says) })
-  })
+      const nowhere = ['serve', '--region', 'eu', '--data', ':memory:', '--ready-peer-wait', '1ms']
+      for (const [args, says] of [
+        // An address reserved for documentation, and a name that never exists.
+        [
+          ['--admin-host', '203.0.113.7', '--admin-port', '0'],
+          'admin: cannot listen on 203.0.113.7:0 (EADDRNOTAVAIL): this machine has no such address',
+        ],
+        [['--admin-host', 'nowhere.invalid', '--admin-port', '0'], 'admin: cannot listen on nowhere.invalid:0 (E'],
+      ] as const)
+        expect(await sojourn([...nowhere, ...args])).toMatchObject({ code: 4, stderr: expect.stringContaining(says) })
+    },
+  )
 
   it('a server that cannot listen on an address suggests a remedy for each kind of error', () => {
     const at = { name: 'links', option: 'links.port', host: '::1', port: 80 }

@@ -6,6 +6,7 @@ import { expectAccessible, hasChromium, inEachFont, useChromium } from '../suppo
 import { overlapsIn } from '../support/pages/overlaps.js'
 import { servePages } from '../support/pages/page-server.js'
 import { output } from '../support/processes/program.js'
+import { EVERYTHING } from '../support/runs.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -77,52 +78,60 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await expectAccessible(page)
   })
 
-  it('[DEMO-7] [DEMO-9] the demo stops its tour at the first click, and lets the visitor control links, regions and the logout', async () => {
-    const page = await open('#1')
-    await runUntil(page, '#1')
-    await page.getByRole('slider', { name: 'Europe–America' }).press('End')
-    await page.getByText('400 ms').waitFor()
-    await runUntil(page, 'fingerprint')
-    expect(await totals(page)).toEqual([1, 0, 1, 0])
+  it.runIf(EVERYTHING)(
+    '[DEMO-7] [DEMO-9] the demo stops its tour at the first click, and lets the visitor control links, regions and the logout',
+    async () => {
+      const page = await open('#1')
+      await runUntil(page, '#1')
+      await page.getByRole('slider', { name: 'Europe–America' }).press('End')
+      await page.getByText('400 ms').waitFor()
+      await runUntil(page, 'fingerprint')
+      expect(await totals(page)).toEqual([1, 0, 1, 0])
 
-    await page.getByRole('button', { name: 'Cut Europe–Asia' }).press('Enter')
-    const { x, y, width, height } = (await page.locator('.map-target').last().boundingBox())!
-    await page.mouse.click(x + 0.35 * width, y + height / 2)
-    await press(page, 'Add tea in Europe', 'Add honey in Asia', 'Stop Asia')
-    await carts(page, 'sojourn', '1 tea', '1 tea', 'Stopped')
-    await press(page, 'Start Asia')
-    await carts(page, 'sojourn', '1 tea', '1 tea', '1 honey')
-    // America relays between the other two.
-    await press(page, 'Heal America–Asia')
-    await carts(page, 'sojourn', '1 tea 1 honey')
-    await carts(page, 'blob', '1 honey')
-    await press(page, 'Log out in Asia')
-    await carts(page, 'sojourn', 'Logged out')
-    expect(await totals(page)).toEqual([4, 0, 4, 1])
-    await press(page, 'Start over')
-    await page.getByText('Writes appear here').waitFor()
-  })
+      await page.getByRole('button', { name: 'Cut Europe–Asia' }).press('Enter')
+      const { x, y, width, height } = (await page.locator('.map-target').last().boundingBox())!
+      await page.mouse.click(x + 0.35 * width, y + height / 2)
+      await press(page, 'Add tea in Europe', 'Add honey in Asia', 'Stop Asia')
+      await carts(page, 'sojourn', '1 tea', '1 tea', 'Stopped')
+      await press(page, 'Start Asia')
+      await carts(page, 'sojourn', '1 tea', '1 tea', '1 honey')
+      // America relays between the other two.
+      await press(page, 'Heal America–Asia')
+      await carts(page, 'sojourn', '1 tea 1 honey')
+      await carts(page, 'blob', '1 honey')
+      await press(page, 'Log out in Asia')
+      await carts(page, 'sojourn', 'Logged out')
+      expect(await totals(page)).toEqual([4, 0, 4, 1])
+      await press(page, 'Start over')
+      await page.getByText('Writes appear here').waitFor()
+    },
+  )
 
-  it('[DEMO-9] the demo has no labels that overlap, and shows both scores on the first screen of a phone', async () => {
-    const page = await open(': 1 of 3 writes')
-    for (const moment of [': 1 of 3 writes', 'of the 7 writes', ': 3 of 7 writes']) {
-      await runUntil(page, moment)
-      for (const [width, height] of [
-        [1366, 650],
-        [360, 640],
-      ] as const) {
-        await page.setViewportSize({ width, height })
-        await inEachFont(page, async (font) => expect(await overlapsIn(page), `${moment} ${width} ${font}`).toEqual([]))
+  it.runIf(EVERYTHING)(
+    '[DEMO-9] the demo has no labels that overlap, and shows both scores on the first screen of a phone',
+    async () => {
+      const page = await open(': 1 of 3 writes')
+      for (const moment of [': 1 of 3 writes', 'of the 7 writes', ': 3 of 7 writes']) {
+        await runUntil(page, moment)
+        for (const [width, height] of [
+          [1366, 650],
+          [360, 640],
+        ] as const) {
+          await page.setViewportSize({ width, height })
+          await inEachFont(page, async (font) =>
+            expect(await overlapsIn(page), `${moment} ${width} ${font}`).toEqual([]),
+          )
+        }
       }
-    }
-    const scores = page.locator('.comparison')
-    expect(await scores.locator('p').allTextContents()).toEqual([
-      'Sojourn0 of 7 writes lost',
-      'Plain store3 of 7 writes lost',
-    ])
-    const { y, height } = (await scores.boundingBox())!
-    expect(y + height).toBeLessThan(400)
-  })
+      const scores = page.locator('.comparison')
+      expect(await scores.locator('p').allTextContents()).toEqual([
+        'Sojourn0 of 7 writes lost',
+        'Plain store3 of 7 writes lost',
+      ])
+      const { y, height } = (await scores.boundingBox())!
+      expect(y + height).toBeLessThan(400)
+    },
+  )
 
   it("[DEMO-7] the demo shows the shop's Express code, avoids internal jargon, and links to the manual", async () => {
     const page = await open(': 1 of 3 writes')
@@ -138,23 +147,26 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await expectAccessible(page)
   })
 
-  it('[DEMO-6] the demo shows a command that replays random clicks in Node.js and produces the same frames', async () => {
-    const page = await open('#1', '?seed=7')
-    await runUntil(page, '#1')
-    await press(page, 'random clicks')
-    await page.getByText('Clicking at random').waitFor()
-    await runUntil(page, 'fingerprint')
-    const [fingerprint] = /fingerprint \w+/.exec(await page.getByText('fingerprint').innerText())!
-    const words = (await page.getByLabel('Replay command').inputValue()).replace('npm run replay -- ', '').split(' ')
-    const [acknowledged, lost, inBlob, lostInBlob] = await totals(page)
-    const replayed = await output(process.execPath, [join(ROOT, 'packages/sim/dist/shop/replay.js'), ...words])
-    expect(replayed.split('\n').slice(-3)).toEqual([
-      `Sojourn: ${acknowledged} acknowledged, ${lost} lost, regions agree`,
-      `plain store: ${inBlob} acknowledged, ${lostInBlob} lost, regions agree`,
-      `seed 7, ${fingerprint}`,
-    ])
-    expect(acknowledged).toBeGreaterThan(50)
-  })
+  it.runIf(EVERYTHING)(
+    '[DEMO-6] the demo shows a command that replays random clicks in Node.js and produces the same frames',
+    async () => {
+      const page = await open('#1', '?seed=7')
+      await runUntil(page, '#1')
+      await press(page, 'random clicks')
+      await page.getByText('Clicking at random').waitFor()
+      await runUntil(page, 'fingerprint')
+      const [fingerprint] = /fingerprint \w+/.exec(await page.getByText('fingerprint').innerText())!
+      const words = (await page.getByLabel('Replay command').inputValue()).replace('npm run replay -- ', '').split(' ')
+      const [acknowledged, lost, inBlob, lostInBlob] = await totals(page)
+      const replayed = await output(process.execPath, [join(ROOT, 'packages/sim/dist/shop/replay.js'), ...words])
+      expect(replayed.split('\n').slice(-3)).toEqual([
+        `Sojourn: ${acknowledged} acknowledged, ${lost} lost, regions agree`,
+        `plain store: ${inBlob} acknowledged, ${lostInBlob} lost, regions agree`,
+        `seed 7, ${fingerprint}`,
+      ])
+      expect(acknowledged).toBeGreaterThan(50)
+    },
+  )
 
   it('[DEMO-7] the demo reports an invalid seed in the URL, and runs with the default seed', async () => {
     const page = await openPage(`${await servePages()}/demo/?seed=<b>tea</b>`)

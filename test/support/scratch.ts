@@ -12,6 +12,8 @@ declare module 'vitest' {
 
 export const setup = async (project: TestProject): Promise<() => Promise<void>> => {
   const scratch = await mkdtemp(join(tmpdir(), 'sojourn-run-'))
+  // The programs that tests start load the same modules hundreds of times.
+  process.env.NODE_COMPILE_CACHE ??= join(scratch, 'compiled')
   project.provide('scratch', scratch)
   return () => rm(scratch, { recursive: true, force: true })
 }
