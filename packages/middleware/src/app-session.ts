@@ -178,7 +178,7 @@ const overrideMember = (session: object, key: string, value: unknown): void => {
   if (typeof field === 'function' || (key === 'flash' && hasFlashField(session))) return
   warnOnce(
     `SOJOURN_FIELD: ${key}`,
-    `a session has the field ${key}, which hides the member of that name. In sessions without the field, reading it gives the member. Rename the field, or give the middleware the option fields: ['${key}']`,
+    `a session has the field ${key}, which hides the member of that name: calling it throws "not a function". To use the member, delete or rename the field. To keep the field, give the middleware the option fields: ['${key}']`,
   )
 }
 

@@ -20,6 +20,7 @@ export {
 export type { ClientsStatus } from '@sojourn/wire'
 export { AttachedRegion } from './attached/attached-region.js'
 export { serveConsole } from './attached/console.js'
+export { Guest } from './attached/guest.js'
 export { type Config, type ConfigInput, loadConfig } from './config/load.js'
 export { settingsTable } from './config/reference.js'
 export { SERVER_OPTIONS } from './config/schema.js'
