@@ -28,8 +28,8 @@ export class ReadAhead {
     if (this.#requested.get(key)?.sequence === sequence) return true
     const value = this.#rows.get(recordRowKey(key))
     if (!(value instanceof Promise)) return false
-    // The call that reads the row receives the error.
-    value.catch(() => {})
+    // A call that awaits the row receives the error. A later one must ask the database again.
+    value.catch(() => this.#requested.get(key)?.value === value && this.#requested.delete(key))
     if (this.#requested.size >= MAX_ROWS) this.#requested.delete(this.#requested.keys().next().value!)
     this.#requested.set(key, { sequence, value })
     return true
