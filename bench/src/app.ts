@@ -66,10 +66,13 @@ export class App {
 
   /** Starts processes until there are this many, and warms them up. */
   async growTo(workers: number): Promise<void> {
-    const warmUpMs = this.#run.plan.warmUpMs * (1 + workers - this.workers.length)
+    const { warmUpMs, warmUpRequests } = this.#run.plan
+    const requests = warmUpRequests * (workers - this.workers.length)
     while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store))
     if (this.#browsers.length === 0) await this.logIn('cart of 10')
-    flawless(await browse({ ...this.load('writes'), writes: 0.5 }, warmUpMs))
+    for (const name of ['edits of one line', 'writes'] as const)
+      for (let sent = 0; sent < requests; )
+        sent += flawless(await browse({ ...this.load(name), writes: 0.7 }, warmUpMs / 4)).latencies.length
   }
 
   /** Replaces the users by new ones, whose sessions have this size. */

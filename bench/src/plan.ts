@@ -8,8 +8,10 @@ export interface Plan {
   /** A round of calls to an API, and one of requests to an app. */
   readonly apiRoundMs: number
   readonly appRoundMs: number
-  /** The unit of warming up. The compiler needs thousands of requests in each process. */
+  /** The unit of warming up. */
   readonly warmUpMs: number
+  /** The requests of each kind that a new process of an app gets first. The compiler needs as many on any machine. */
+  readonly warmUpRequests: number
   /** The sessions of the usual store, and of the large one. */
   readonly sessions: number
   readonly manySessions: number
@@ -31,6 +33,7 @@ export const FULL: Plan = {
   apiRoundMs: 150,
   appRoundMs: 200,
   warmUpMs: 2_000,
+  warmUpRequests: 5_000,
   sessions: 20_000,
   manySessions: 1_000_000,
   fullLogBytes: 20e6,
@@ -47,6 +50,7 @@ export const QUICK: Plan = {
   apiRoundMs: 50,
   appRoundMs: 80,
   warmUpMs: 100,
+  warmUpRequests: 20,
   sessions: 500,
   manySessions: 2_000,
   fullLogBytes: undefined,

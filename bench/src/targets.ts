@@ -31,16 +31,20 @@ export const TARGETS: readonly Target[] = [
   // Set for a checkout of commit 38f0220.
   { suite: 'process', row: 'API: CPU of an update', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
   { suite: 'process', row: 'API: CPU of a read', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
-  ...['cart of 10', 'cart of 50', 'cart of 200'].map((size) => cpuRatio(`${size}: edits of one line`, 1.2)),
+  ...Object.entries({ 10: 1.2, 50: 1, 200: 0.8 }).map(([lines, ratio]) =>
+    cpuRatio(`cart of ${lines}: edits of one line`, ratio),
+  ),
   ...Object.keys(SIZES).map((size) => cpuRatio(`${size}: writes`, 1)),
   ...ratios('workers', '`session()`', 'connect-redis', {
     'two workers: reads': 2,
     'two workers: a fifth writes': 1.35,
-    'two workers: writes': 0.95,
+    'two workers: writes': 0.9,
+    'two workers: edits of one line': 0.7,
     'four workers: a fifth writes': 1.2,
     'four workers: writes': 0.8,
+    'four workers: edits of one line': 0.6,
   }),
-  ...ratios('workers', '`SojournStore`', 'connect-redis', { 'two workers: writes': 0.85 }),
+  ...ratios('workers', '`SojournStore`', 'connect-redis', { 'two workers: writes': 0.75 }),
   ...['`session()`', '`SojournStore`'].map(
     (column): Target => ({
       suite: 'workers',
@@ -51,8 +55,9 @@ export const TARGETS: readonly Target[] = [
     }),
   ),
   ...ratios('server', 'Sojourn', 'Redis', {
-    'Express: reads': 1,
-    'Express: writes': 0.8,
+    'Express: reads': 0.9,
+    'Express: writes': 0.7,
+    'Express: edits of one line': 0.55,
     'Redis port: `SET`': 0.45,
     'Redis port: `GET`': 0.8,
   }),
