@@ -185,6 +185,16 @@ class EncodedNode extends MapNode {
   }
 }
 
+/** Decodes the map whose operation begins at an offset of a trusted document. A time that it inherits reads as 0. */
+export const decodeMapAt = (bytes: Uint8Array, at: number): MapNode => {
+  const reader = new ByteReader(bytes, 'RECORD_INVALID')
+  const { actors, seen } = readFrontier(reader)
+  const trusted = new DocumentCursor(bytes)
+  reader.skip(at - reader.offset)
+  return readOp(reader, { actors, seen, maps: undefined, maxKeyBytes: bytes.length, trusted }, ROOT_MAP, at)
+    .value as MapNode
+}
+
 /** Reads only the actors and heads, which say which changes a document includes. The bytes must be trusted. */
 export const decodeFrontier = (bytes: Uint8Array): Pick<FoldedDocument, 'seen' | 'heads'> =>
   readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
@@ -337,7 +347,7 @@ const readMap = (reader: ByteReader, context: DecodeContext, map: EnclosingMap, 
 }
 
 /** Writes the overwritten initial values of a map. Each key is followed by 1 and a map, or by 0 and a hash. */
-const writeInitialValues = (out: ByteWriter, overwritten: SummaryMap): void => {
+export const writeInitialValues = (out: ByteWriter, overwritten: SummaryMap): void => {
   out.uint(overwritten.size)
   for (const [key, summary] of overwritten) {
     out.text(key).u8(typeof summary === 'string' ? 0 : 1)

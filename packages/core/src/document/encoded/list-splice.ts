@@ -3,7 +3,7 @@
  * write has changed the array since the caller read it, so that the view has its ids and their order. The result is that
  * of author.ts, byte for byte.
  */
-import { ByteReader } from '../../encoding/bytes.js'
+import { afterUint, ByteReader } from '../../encoding/bytes.js'
 import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
 import { elementContent, POSITION, VALUE } from '../arrays/list.js'
 import { idsByValue, seedOf } from '../arrays/list-order.js'
@@ -12,11 +12,11 @@ import type { ActorId, Op, OpId } from '../automerge/op.js'
 import { MAX_COUNTER } from '../automerge/operation-columns.js'
 import type { ListEdit } from '../edit.js'
 import { copyIdentity, elementIdOf, elementIdsOf, identifyElements, tokenOf } from '../identity.js'
-import { type LiveMap, type LiveOp, liveOp, MapNode, TAG_KEY } from '../live.js'
+import { type LiveMap, type LiveOp, liveOp, MapNode, summarize, TAG_KEY, type ValueSummary } from '../live.js'
 import { keysOf } from '../pointer.js'
 import { type Content, type Data, isContentMap, isShareable, type Value } from '../value.js'
 import { valueIn } from '../view.js'
-import { writeOp } from './codec.js'
+import { decodeMapAt, writeInitialValues, writeOp } from './codec.js'
 import { SCALAR } from './layout.js'
 import { maxOpOf, type Patch, type Preamble, patch, readPreamble, type SplicedEdits, spliceOps } from './splice.js'
 import { isAscii, isOnPath, keyEquals, targetOf, walkTargets } from './targets.js'
@@ -37,8 +37,9 @@ interface EncodedOp extends OpId {
   readonly at: number
   readonly type: number
   readonly contentAt: number
-  /** For a map: the last operation of the change that created it. */
+  /** For a map: the last operation of the change that created it, and the offset of its overwritten initial values. */
   readonly end: number
+  readonly overwrittenAt: number
 }
 
 /** The fields of an encoded map. */
@@ -48,6 +49,8 @@ class EncodedMap {
   readonly offsets: number[] = []
   readonly #map: EncodedOp
   readonly #preamble: Preamble
+  /** Set once the change overwrites a value that the map was created with, which the map must remember. */
+  #initial: { readonly node: MapNode; readonly overwritten: Map<string, ValueSummary> } | undefined
 
   constructor(preamble: Preamble, map: EncodedOp) {
     const { cursor } = preamble
@@ -77,12 +80,24 @@ class EncodedMap {
     return readOp(this.#preamble)
   }
 
-  /** Like {@link opOf}, but refuses a value that the map was created with, as the general path has to remember it. */
+  /** Like {@link opOf}, for an operation that the change replaces or deletes. */
   opToOverwrite(key: string): EncodedOp & { readonly endAt: number } {
-    const [op, { actor, counter, end }] = [this.opOf(key), this.#map]
-    orGiveUp(isConversion(op) || op.actor !== actor || op.counter <= counter || op.counter > end)
-    this.#preamble.cursor.skipContent(op.type)
-    return Object.assign(op, { endAt: this.#preamble.cursor.at })
+    const [op, { actor, counter, end, at }, { cursor }] = [this.opOf(key), this.#map, this.#preamble]
+    if (op.actor === actor && op.counter > counter && op.counter <= end && !isConversion(op)) {
+      const node = this.#initial?.node ?? decodeMapAt(cursor.bytes, at)
+      this.#initial ??= { node, overwritten: new Map(node.overwritten) }
+      this.#initial.overwritten.set(key, summarize(node.registers.get(key)![0]!))
+    }
+    cursor.skipContent(op.type)
+    return Object.assign(op, { endAt: cursor.at })
+  }
+
+  /** Writes the overwritten initial values, if there are new ones. */
+  initialValuesPatch(): Patch[] {
+    if (this.#initial === undefined) return []
+    const start = patch.length
+    writeInitialValues(patch, this.#initial.overwritten)
+    return [{ from: this.#map.overwrittenAt, to: this.#map.contentAt, start, end: patch.length }]
   }
 }
 
@@ -90,8 +105,10 @@ class EncodedMap {
 const readOp = ({ cursor, actors }: Preamble): EncodedOp => {
   const { at } = cursor
   const [actor, counter, type] = [actors[cursor.uint()]!.id, cursor.uint(), cursor.type()]
+  // A map begins with a flag and a number.
+  const overwrittenAt = type === SCALAR.map ? afterUint(cursor.bytes, cursor.at + 1) : 0
   const end = type === SCALAR.map ? counter + cursor.enterMap() : counter
-  return { actor, counter, at, type, contentAt: cursor.at, end }
+  return { actor, counter, at, type, contentAt: cursor.at, end, overwrittenAt }
 }
 
 /** Returns the operation of the list that an edit names, if it has no concurrent values. */
@@ -135,6 +152,8 @@ class ListChange {
   /** Each range is replaced by a new field (with a `key`), a new operation, or nothing. */
   readonly replaced: { from: number; to: number; key?: string; live?: LiveOp }[] = []
   readonly #nodes: MapNode[] = []
+  /** The maps with a replaced field. A removal replaces the tag of its list. */
+  readonly #changedMaps: EncodedMap[] = []
   readonly actor: ActorId
   readonly startOp: number
   readonly time: number
@@ -167,6 +186,7 @@ class ListChange {
     const old = map.opToOverwrite(key)
     const live = this.put(map.id, key, content, old)
     this.replaced.push({ from: old.at, to: old.endAt, live })
+    this.#changedMaps.push(map)
     return live
   }
 
@@ -174,12 +194,13 @@ class ListChange {
     // Each new map records the last operation of its change, which is known only now.
     for (const node of this.#nodes) Object.assign(node, { end: this.nextId.counter - 1 })
     const actorIndexes = new Map([[this.actor, actorIndex]])
-    return this.replaced.map(({ from, to, key, live }) => {
+    const fields = this.replaced.map(({ from, to, key, live }) => {
       const start = patch.length
       if (key !== undefined) patch.text(key).uint(1)
       if (live) writeOp(patch, live, actorIndexes, undefined)
       return { from, to, start, end: patch.length }
     })
+    return fields.concat(...this.#changedMaps.map((map) => map.initialValuesPatch()))
   }
 }
 
