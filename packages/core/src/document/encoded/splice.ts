@@ -234,7 +234,8 @@ const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: C
   change.deps.every((dep, index) => dep === heads[index]!.hash) &&
   context.every((dep) => (actors.find(({ id }) => id === dep.actor)?.seq ?? 0) >= dep.seq)
 
-const documentWriter = new ByteWriter(BLOCK_BYTES)
+/** Its blocks are large, so that a session with tokens needs no memory of its own. */
+const documentWriter = new ByteWriter(8 * BLOCK_BYTES)
 export const patch = new ByteWriter(256)
 
 /** Replaces the document's bytes `from`..`to` with the bytes `start`..`end` of `patch`. */
