@@ -103,17 +103,16 @@ export class ResultDelivery {
   #withTimeout<T>(result: Promise<T>, progress: Progress): Promise<T> {
     return new Promise((resolve, reject) => {
       let timer: Timer
-      const startTimer = () => {
+      // The timeout is read again when it is over, because a slow database makes it longer.
+      const startTimer = (waitedMs: number) => {
         const timeoutMs = this.#timeoutMs()
-        timer = this.#clock.after(timeoutMs, () => {
-          if (!progress.hasProgressed)
-            return reject(new SojournError('TIMEOUT', `the session store did not answer within ${timeoutMs} ms`))
-          progress.hasProgressed = false
-          startTimer()
-        })
+        if (waitedMs >= timeoutMs)
+          return reject(new SojournError('TIMEOUT', `the session store did not answer within ${waitedMs} ms`))
+        progress.hasProgressed = false
+        timer = this.#clock.after(timeoutMs - waitedMs, () => startTimer(progress.hasProgressed ? 0 : timeoutMs))
         timer.hold()
       }
-      startTimer()
+      startTimer(0)
       result.then(
         (value) => {
           timer.cancel()

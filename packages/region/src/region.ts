@@ -130,7 +130,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   }
 
   override get answersWithinMs(): number {
-    return this.#settings.timeoutMs
+    return this.#settings.timeoutMs + this.#shards.leaseLength.extraMs
   }
 
   get region(): string {

@@ -49,6 +49,7 @@ it.each([1_200, 2_000])('[LIVE-1] no call fails and no shard reopens if the data
   }
   expect((await Promise.all(writes)).flat()).toEqual([])
   expectSame(replicasOf(first, second), replicas)
+  expect(first.region.answersWithinMs).toBeGreaterThan(5_000 + ms)
   // A takeover is fast again once the last delay is forgotten, and the last long lease has run out: 15 s each.
   database.answerDelayMs = 0
   await world.after(33_000)
