@@ -8,6 +8,8 @@ import { fileError } from '../directory/small-files.js'
 /** In Node.js, `Level` is LevelDB. Its types leave out the methods that browsers lack. */
 type LevelDb = typeof Level & { repair(directory: string): Promise<void> }
 
+let loaded: LevelDb | undefined
+
 /**
  * Loads LevelDB. A program that drops its privileges calls this first, in case the new user cannot read the module.
  * @example await loadLevel()
@@ -15,7 +17,8 @@ type LevelDb = typeof Level & { repair(directory: string): Promise<void> }
  */
 export const loadLevel = async (): Promise<LevelDb> => {
   try {
-    return (await import('level')).Level as LevelDb
+    loaded ??= (await import('level')).Level as LevelDb
+    return loaded
   } catch (cause) {
     throw fileError("LevelDB's native module, which a directory needs, cannot be loaded", cause)
   }
