@@ -38,6 +38,11 @@ app.addHook('onClose', () => sessions.close())
 await app.listen({ port: Number(PORT), host: '0.0.0.0' })
 console.log(`eu http://localhost:${app.server.address().port}`)
 
-// Workers of node:cluster and PM2 do not end by themselves.
-for (const signal of ['SIGINT', 'SIGTERM'])
-  process.once(signal, () => app.close().then(() => cluster.worker?.disconnect()))
+const stop = async () => {
+  // Otherwise, a connection that is busy now can keep the app alive for 72 seconds.
+  setInterval(() => app.server.closeIdleConnections(), 1000).unref()
+  await app.close()
+  // Workers of node:cluster and PM2 do not end by themselves.
+  cluster.worker?.disconnect()
+}
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop)
