@@ -1,9 +1,12 @@
 /**
- * Packs the packages as npm would publish them, from a fresh copy of the tree, and installs them in an empty project.
+ * Packs the packages as npm would publish them, from a copy of the tree, and installs them in an empty project. Only
+ * `npm run test:all` builds them anew there.
  */
+import { existsSync } from 'node:fs'
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { EVERYTHING } from '../runs.js'
 import { ROOT } from '../sources.js'
 import { output } from './program.js'
 
@@ -46,13 +49,20 @@ const readManifest = async (folder: string): Promise<Manifest> =>
 /** True for files that a fresh clone has, which excludes built and installed ones. */
 const isCloned = (path: string): boolean => !/[/\\](node_modules|dist|data)$/.test(path)
 
-/** A copy like a fresh clone after `npm ci`, with some leftovers of an earlier build. */
+/** False for a compiled file whose source is gone. */
+const hasSource = (path: string): boolean => {
+  const source = path.replace(/\/dist\/(?!pages|commonjs)(.*?)(?:\.d)?\.(c?)[jt]s(?:\.map)?$/, '/src/$1.$2ts')
+  return existsSync(source)
+}
+
+/** A copy like a fresh clone after `npm ci`, with the current build, or else a leftover of an earlier one. */
 const copyTree = async (into: string, folders: readonly string[]): Promise<void> => {
   for (const name of ['packages', 'demo', 'docs', 'README.md', 'tools/release', 'package.json', 'tsconfig.base.json'])
     await cp(join(ROOT, name), join(into, name), { recursive: true, filter: isCloned })
   for (const folder of folders) {
     await mkdir(dirname(join(into, folder, STALE)), { recursive: true })
-    await writeFile(join(into, folder, STALE), 'throw new Error()\n')
+    if (EVERYTHING) await writeFile(join(into, folder, STALE), 'throw new Error()\n')
+    else await cp(join(ROOT, folder, 'dist'), join(into, folder, 'dist'), { recursive: true, filter: hasSource })
   }
   const modules = join(into, 'node_modules')
   await mkdir(join(modules, '@sojourn'), { recursive: true })
@@ -98,10 +108,14 @@ export const packAll = async (): Promise<Packing> => {
   await mkdir(tree)
   await copyTree(tree, folders)
   const workspaces = folders.flatMap((folder) => ['--workspace', folder])
-  const said = await output('npm', ['pack', '--offline', '--json', '--pack-destination', place, ...workspaces], {
-    cwd: tree,
-    env: NPM,
-  })
+  const said = await output(
+    'npm',
+    ['pack', '--offline', `--ignore-scripts=${!EVERYTHING}`, '--json', '--pack-destination', place, ...workspaces],
+    {
+      cwd: tree,
+      env: NPM,
+    },
+  )
   const packages: Packed[] = []
   for (const { name, filename } of JSON.parse(said) as readonly { name: string; filename: string }[]) {
     const tarball = join(place, filename)
