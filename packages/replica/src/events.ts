@@ -89,7 +89,10 @@ const checkListener = (name: unknown, listener: unknown): void => {
   checkOption(listener, 'listener', FUNCTION_RULE)
 }
 
-/** A typed emitter that protects the replica from its listeners: their errors are rethrown on a later tick. */
+/**
+ * A typed emitter that protects the replica and the other listeners, such as a region's own, from a listener's error.
+ * It is rethrown on a later tick.
+ */
 export class Events {
   readonly #emitter = new EventEmitter<ReplicaEvents>()
   readonly #clock: Clock
@@ -113,12 +116,13 @@ export class Events {
   }
 
   emit<K extends keyof ReplicaEvents>(name: K, payload: ReplicaEvents[K][0]): void {
-    try {
-      ;(this.#emitter as EventEmitter).emit(name, payload)
-    } catch (error) {
-      this.#clock.soon(() => {
-        throw error
-      })
-    }
+    for (const listener of (this.#emitter as EventEmitter).listeners(name))
+      try {
+        listener.call(this.#emitter, payload)
+      } catch (error) {
+        this.#clock.soon(() => {
+          throw error
+        })
+      }
   }
 }

@@ -16,7 +16,7 @@ export class EventEmitter {
     return this.#listeners[name]?.length ?? 0
   }
 
-  emit(name: string, event: unknown): void {
-    for (const listener of this.#listeners[name] ?? []) listener(event)
+  listeners(name: string): readonly Listener[] {
+    return this.#listeners[name] ?? []
   }
 }
