@@ -190,16 +190,6 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
       expect(result).toEqual({ data: {}, dropped: ['ended'], count: 0 })
     })
 
-    it('[WEB-15] does not undo a logout that comes just before its write', async () => {
-      const result = await stepUpAfter((_visit, sessions: AnyData) => {
-        for (const name of ['create', 'elevate']) {
-          const write = sessions[name].bind(sessions)
-          sessions[name] = (...args: unknown[]) => sessions.endSubject('ada').then(() => write(...args))
-        }
-      })
-      expect(result).toEqual({ data: {}, dropped: ['ended'], count: 0 })
-    })
-
     it('[WEB-15] keeps the fields that another request has changed', async () => {
       const { data } = await stepUpAfter((visit) => visit(({ session: held }) => held.roles.pop()))
       expect(data).toEqual({ user: 'ada', claims: { acr: '2' }, roles: [] })

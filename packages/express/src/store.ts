@@ -22,7 +22,6 @@ import {
   endTracked,
   getSession,
   isReauthenticated,
-  isStepUp,
   loginIn,
   NO_DATA,
   type ResilientSessions,
@@ -295,7 +294,7 @@ export class SojournStore extends session.Store {
     if (!replaced) return saveInOrder(read, save)
     // This session replaces another after a login or logout, so that one must be ended too.
     const end = (reason: 'logout' | 'rotated') =>
-      saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason).then(noop))
+      saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason))
     // End the old session first, because a logout must hold even if the remaining data cannot be stored.
     if (subjectIn(next.data, this.#subjectOf) === undefined)
       return saveInOrder(read, () => andThen(end('logout'), save))
@@ -341,17 +340,10 @@ export class SojournStore extends session.Store {
       replaced?.data && login.subject !== undefined
         ? await successorData(sessions, replaced.sid, [replaced.data, next.data], rules)
         : next.data
-    const drop = () => {
-      read.hasEnded = true
-      reportDrop('ended', this.#onDropped)
-    }
-    if (data === undefined) return drop()
+    read.hasEnded = data === undefined
+    if (data === undefined) return reportDrop('ended', this.#onDropped)
     try {
-      await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomicOption }, data)
-      if (!replaced?.data || !isStepUp(replaced.data, next.data, this.#subjectOf)) return
-      // A logout may have come between the read and the creation.
-      if (!(await endTracked(sessions, replaced.sid, 'rotated'))) await this.#end(id).finally(drop)
-      return
+      return await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomicOption }, data)
     } catch (error) {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       const { state = 'ended' } = error

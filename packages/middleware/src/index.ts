@@ -80,7 +80,6 @@ export {
   createTracked,
   type DropReason,
   endTracked,
-  isStepUp,
   reportDrop,
   type SaveOrder,
   saveInOrder,

@@ -284,11 +284,11 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Ends a stored session. If that fails, the next save retries it. */
-  async end(end: SessionToEnd): Promise<boolean> {
+  async end(end: SessionToEnd): Promise<void> {
     const { state, reason } = end
     try {
       const found = state.name === 'away' ? await state.find() : state.name === 'live' ? state.stored : undefined
-      return found !== undefined && (await endTracked(await this.sessions(), found.id, reason))
+      if (found) await endTracked(await this.sessions(), found.id, reason)
     } catch (error) {
       this.#failedEnds = [...this.#failedEnds, end]
       throw error

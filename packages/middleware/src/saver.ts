@@ -20,7 +20,6 @@ import {
   changeTracked,
   createTracked,
   type DropReason,
-  isStepUp,
   reportDrop,
   successorData,
   type Tracked,
@@ -52,8 +51,8 @@ export interface SaverContext {
   readonly sessions: () => MaybePromise<ResilientSessions>
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
-  /** Ends a session, and returns true if it was live. If that fails, the request tries again before its response. */
-  end(end: SessionToEnd): Promise<boolean>
+  /** Ends a session. If that fails, the request tries again before its response. */
+  end(end: SessionToEnd): Promise<void>
 }
 
 /** An id that the app read (`session.id`) before it was stored. The save must use it, as the app may rely on it. */
@@ -253,27 +252,26 @@ export class Saver implements Tracked {
 
   /** Creates a new session with the data, and only then ends the previous one. */
   async #replaceSession(next: Snapshot, id: string | undefined): Promise<void> {
-    const [{ state, base }, { settings }] = [this, this.#context]
+    const { state } = this
     const previous = state.name === 'live' ? state.stored : undefined
     const data = previous
-      ? await successorData(await this.#context.sessions(), previous.id, [base.data, next.data], settings)
+      ? await successorData(
+          await this.#context.sessions(),
+          previous.id,
+          [this.base.data, next.data],
+          this.#context.settings,
+        )
       : next.data
     if (data === undefined) return this.#onEnded(previous!.id, next)
     // Keep a "remember me" timeout, unless the session passes from one user to another.
-    if (previous instanceof LazySession && [undefined, this.userIn(next.data)].includes(this.userIn(base.data)))
+    if (previous instanceof LazySession && [undefined, this.userIn(next.data)].includes(this.userIn(this.base.data)))
       this.idleTimeout ??= previous.idleTimeoutMs
-    let wasLive = false
     try {
       await this.#create(next, id, data)
     } finally {
       // End the previous session even if too few regions have confirmed the new one.
-      if (this.state !== state) wasLive = await this.#context.end({ state, reason: 'rotated' })
+      if (this.state !== state) await this.#context.end({ state, reason: 'rotated' })
     }
-    if (wasLive || !previous || !isStepUp(base.data, next.data, settings.subject)) return
-    // A logout came between the read and the creation.
-    const created = this.state
-    this.#onEnded(previous.id, next)
-    await this.#context.end({ state: created, reason: 'logout' })
   }
 }
 

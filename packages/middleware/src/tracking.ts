@@ -76,12 +76,6 @@ export const writeTracked = (
   })
 }
 
-/** True if the same user is logged in before and after. Such a login depends on its previous session being live. */
-export const isStepUp = (base: Data, next: Data, subjectOf: SubjectOf | undefined): boolean => {
-  const user = subjectIn(base, subjectOf)
-  return user !== undefined && user === subjectIn(next, subjectOf)
-}
-
 /**
  * Returns the data of the session that succeeds a stored one at a login: `next`, with the fields that only other
  * requests have changed. Undefined if the same user was logged in and that session has ended, because a step-up or a
@@ -188,9 +182,10 @@ const withCounters = (snapshot: Snapshot, source: Data, counters: readonly strin
   return { data: counters.reduce((data, path) => copyPath(data, source, keysOf(path)), snapshot.data), sources }
 }
 
-/** Ends a session, and retries if the response is lost. Returns true if it was live. */
-export const endTracked = (sessions: ResilientSessions, id: string, reason: EndReason): Promise<boolean> =>
-  retryIfResponseLost(() => sessions.end(id, { reason }))
+/** Ends a session, and retries if the response is lost. */
+export const endTracked = async (sessions: ResilientSessions, id: string, reason: EndReason): Promise<void> => {
+  await retryIfResponseLost(() => sessions.end(id, { reason }))
+}
 
 const DROP_MESSAGES = {
   ended: 'a request changed a session that had expired, or that a logout or a login had ended since it was read',
