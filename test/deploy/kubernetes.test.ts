@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { loadConfig } from '@sojourn/server'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
-import { memoryNeed } from '../../packages/server/src/memory.js'
 import { output } from '../support/processes/program.js'
 import { openServers } from '../support/regions/servers.js'
 import { type Manifest, manifestsIn, unknownNames } from '../support/services/manifests.js'
@@ -153,10 +152,7 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
     expect(settings.data).toBe(container.volumeMounts.find(({ name }: Manifest) => name === 'data').mountPath)
     const grace = server.spec.template.spec.terminationGracePeriodSeconds
     expect(settings.shutdownTimeout).toBeLessThan(grace * 1_000)
-    const { limits, clients } = settings
-    const { total } = memoryNeed({ limits, clients: clients.limits, peers: server.spec.replicas - 1 })
-    expect(container.resources.limits.memory).toMatch(/^\d+Mi$/)
-    expect(Number.parseInt(container.resources.limits.memory, 10) * 2 ** 20).toBeGreaterThan(total)
+    expect(container.resources.limits.memory).toBe(container.resources.requests.memory)
   })
 
   it('the Kubernetes manifests give each pod its region and its peers', async () => {

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { loadConfig, settingsTable } from '@sojourn/server'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
-import { memoryNeed } from '../../packages/server/src/memory.js'
 import { output } from '../support/processes/program.js'
 import { openServers } from '../support/regions/servers.js'
 import { type Manifest, manifestsIn, unknownNames } from '../support/services/manifests.js'
@@ -124,13 +123,12 @@ describe('[DEPLOY-1] the Kubernetes manifests with a database', () => {
     expect(container.args).toEqual(['serve', '--config', '/etc/sojourn/config/sojourn.yaml'])
     const env = Object.fromEntries(container.env.map(({ name }: Manifest) => [name, '10.0.0.7']))
     const { settings, location } = loadConfig({ file, env, flags: new Map() })
-    const { links, clients, admin, processes, limits, shutdownTimeout } = settings
+    const { links, clients, admin, processes, shutdownTimeout } = settings
     expect(ports).toEqual({ peers: links.port, clients: clients.port, admin: admin.port, processes: processes.port })
     expect(processes.host).toBe('10.0.0.7')
     expect(location).toMatch(/^postgres:/)
     expect(shutdownTimeout).toBeLessThan(pod.spec.terminationGracePeriodSeconds * 1_000)
-    const { total } = memoryNeed({ limits, clients: clients.limits, peers: 2 })
-    expect(Number.parseInt(container.resources.limits.memory, 10) * 2 ** 20).toBeGreaterThan(total)
+    expect(container.resources.limits.memory).toBe(container.resources.requests.memory)
   })
 
   it('the probes in the manifests for a database use paths that a server answers without a token', async () => {

@@ -94,7 +94,7 @@ const PACKAGES = [
     path: 'packages/replica/src',
     about: 'The options of a replica',
     imports: [
-      "import type { Clock, Duration, EventSink, Level, Limits, Random, StorageEngine, Transport } from '@sojourn/core/internal'",
+      "import type { Clock, Duration, EventSink, Level, Limits, Random, Size, StorageEngine, Transport } from '@sojourn/core/internal'",
       "import type { Encryption, Fsync } from '@sojourn/store'",
     ],
     tables: { ReplicaOptions: REPLICA_OPTIONS, EventOptions: optionsOfGroup(REPLICA_OPTIONS.events) },
@@ -104,7 +104,7 @@ const PACKAGES = [
     path: 'packages/region/src',
     about: 'The options of a region',
     imports: [
-      "import type { Clock, Duration, EventSink, Level, Limits, Random, SharedEngine, StorageEngine, Transport } from '@sojourn/core/internal'",
+      "import type { Clock, Duration, EventSink, Level, Limits, Random, SharedEngine, Size, StorageEngine, Transport } from '@sojourn/core/internal'",
       "import type { EventOptions } from '@sojourn/replica'",
       "import type { Encryption, Fsync } from '@sojourn/store'",
       "import type { ProcessSockets } from './process-sockets.js'",
@@ -128,7 +128,7 @@ const PACKAGES = [
     path: 'packages/client/src',
     about: 'The options of a client',
     imports: [
-      "import type { Clock, Duration, Random } from '@sojourn/core/internal'",
+      "import type { Clock, Duration, Random, Size } from '@sojourn/core/internal'",
       "import type { Fetch } from '@sojourn/net'",
       "import type { LinkChange } from './options.js'",
       "import type { Dial, TlsOptions } from './websocket.js'",

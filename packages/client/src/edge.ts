@@ -47,6 +47,7 @@ export {
   type Session,
   type SessionApi,
   type SessionKey,
+  type Size,
   SojournError,
   type StoredSession,
   type SubjectSession,

@@ -55,11 +55,18 @@ const clientOf = (settings: ClientSettings): Client => new Client(settings.timeo
  * @param openMarks opens that process's file of version stamps, against which cached sessions are validated
  * @example const sessions = openProcessClient({ url, whenUnavailable: 'wait', nearCache: true })
  */
-export const openProcessClient = (options: ClientOptions, openMarks?: ClientSettings['openMarks']): Client => {
+export const openProcessClient = (
+  options: ClientOptions,
+  openMarks?: ClientSettings['openMarks'],
+  cacheShare?: ClientSettings['cacheShare'],
+): Client => {
   const settings = resolveOptions(options)
   return clientOf({
     ...settings,
     openMarks,
+    cacheShare,
+    // A process has an address of its own, and the router decides whether to wait for it.
+    outageAfterMs: 0,
     protocolOffer: withRegionCapabilities(settings.protocolOffer, openMarks !== undefined),
   })
 }

@@ -3,7 +3,7 @@
  * server reports a change. Between processes on one machine, it is instead checked at each read against the session's
  * *version stamp*, a number in a shared file that changes with the session (ADR 26).
  */
-import { type SessionKey, sessionKey } from '@sojourn/core/internal'
+import { Cache, type CacheLimits, type Clock, type SessionKey, sessionKey } from '@sojourn/core/internal'
 import type { PushedRevision } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import type { SessionSnapshot } from './session-snapshot.js'
@@ -36,32 +36,27 @@ export interface CacheStatus {
 }
 
 /**
- * An LRU cache of the sessions that servers returned.
+ * A cache of the sessions that servers returned.
  *
  * Entries are looked up by the whole id, because another id of the same session may have a wrong or superseded secret.
  * The server reports changes by the session's key, which removes the entries of all its ids.
  */
 export class NearCache {
-  readonly #maxEntries: number
-  readonly #maxBytes: number
-  /** The least recently used entry comes first. */
-  readonly #entriesById = new Map<string, CachedSession>()
+  readonly #entriesById: Cache<CachedSession>
   /** The first entry of each session. Those for its other ids are chained by `next`. */
   readonly #byKey = new Map<SessionKey, CachedSession>()
   /** Counts changes by a prefix of the session's key. A collision only causes a cache miss. */
   readonly #changeCounts = new Uint32Array(CHANGE_SLOTS)
   #bulkChangeCount = 0
-  #bytes = 0
   #hits = 0
   #misses = 0
 
-  constructor({ maxEntries, maxBytes }: { readonly maxEntries: number; readonly maxBytes: number }) {
-    this.#maxEntries = maxEntries
-    this.#maxBytes = maxBytes
+  constructor(limits: CacheLimits, clock: Pick<Clock, 'monotonic'>) {
+    this.#entriesById = new Cache(limits, clock, (entry) => this.#unlink(entry))
   }
 
   get status(): CacheStatus {
-    return { entries: this.#entriesById.size, bytes: this.#bytes, hits: this.#hits, misses: this.#misses }
+    return { entries: this.#entriesById.count, bytes: this.#entriesById.bytes, hits: this.#hits, misses: this.#misses }
   }
 
   /**
@@ -78,8 +73,6 @@ export class NearCache {
       return undefined
     }
     this.#hits++
-    this.#entriesById.delete(id)
-    this.#entriesById.set(id, entry)
     return entry.snapshot
   }
 
@@ -92,28 +85,21 @@ export class NearCache {
     key = sessionKey(id),
   ): void {
     const existing = this.#entriesById.get(id)
-    if (existing) this.#remove(existing)
+    if (existing) this.#unlink(existing)
     const entry: CachedSession = { id, key, snapshot, channel, servesDefaultReads, next: this.#byKey.get(key) }
-    this.#entriesById.set(id, entry)
     this.#byKey.set(key, entry)
-    this.#bytes += snapshot.size
-    this.#evictOverLimit()
+    this.#entriesById.set(id, entry, snapshot.size)
   }
 
   /** Applies a change that the server has pushed, to those entries that have the state just before that change. */
   revise(pushed: PushedRevision, channel: Channel): void {
     for (let entry = this.#byKey.get(pushed.key); entry; entry = entry.next) {
       const { snapshot } = entry
-      if (entry.channel !== channel || snapshot.written !== pushed.from) continue
+      // Storing one entry can evict the next.
+      if (entry.channel !== channel || snapshot.written !== pushed.from || !this.#entriesById.has(entry.id)) continue
       entry.snapshot = snapshot.withRevision(pushed.revision, snapshot.opensUntil)
-      this.#bytes += entry.snapshot.size - snapshot.size
+      this.#entriesById.set(entry.id, entry, entry.snapshot.size)
     }
-    this.#evictOverLimit()
-  }
-
-  #evictOverLimit(): void {
-    while (this.#entriesById.size > this.#maxEntries || this.#bytes > this.#maxBytes)
-      this.#remove(this.#entriesById.values().next().value!)
   }
 
   /** Returns the key for an id, without hashing it if the id is cached. */
@@ -139,17 +125,11 @@ export class NearCache {
   }
 
   delete(key: SessionKey): void {
-    for (let entry = this.#byKey.get(key); entry; entry = entry.next) {
-      this.#bytes -= entry.snapshot.size
-      this.#entriesById.delete(entry.id)
-    }
-    this.#byKey.delete(key)
+    for (let entry = this.#byKey.get(key); entry; entry = entry.next) this.#entriesById.delete(entry.id)
   }
 
-  #remove(entry: CachedSession): void {
-    const { id, key, snapshot, next } = entry
-    this.#bytes -= snapshot.size
-    this.#entriesById.delete(id)
+  #unlink(entry: CachedSession): void {
+    const { key, next } = entry
     let previous = this.#byKey.get(key)
     if (previous !== entry) {
       while (previous!.next !== entry) previous = previous!.next
@@ -160,7 +140,5 @@ export class NearCache {
 
   clear(): void {
     this.#entriesById.clear()
-    this.#byKey.clear()
-    this.#bytes = 0
   }
 }

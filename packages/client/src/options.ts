@@ -1,5 +1,7 @@
 /** Declares the options of a WebSocket client, and resolves them into its settings. */
 import {
+  budgeted,
+  type CacheLimits,
   DURATION_RULE,
   FLAG_RULE,
   FUNCTION_RULE,
@@ -9,6 +11,7 @@ import {
   limit,
   listRule,
   type MarkFile,
+  MEMORY_OPTION,
   type OptionRule,
   type Options,
   option,
@@ -28,7 +31,7 @@ import {
 } from '@sojourn/core/internal'
 import { CLIENT_DIALECT, type ProtocolOffer, protocolOfferOf } from '@sojourn/wire'
 import { FETCH_OPTIONS } from './fetch/options.js'
-import { CLOCK, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from './shared-options.js'
+import { CLOCK, outageAfterMs, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from './shared-options.js'
 import { type Dial, dialWebSocket, type TlsOptions } from './websocket.js'
 
 const MB = 1024 * 1024
@@ -85,8 +88,8 @@ const LIMITS = {
 }
 
 const NEAR_CACHE = {
-  maxEntries: limit(10_000, 'Sessions kept'),
-  maxBytes: limit(16 * MB, 'Bytes of their data, as JSON'),
+  maxEntries: budgeted(limit(10_000, 'Sessions kept'), 1),
+  maxBytes: budgeted(limit(16 * MB, 'Bytes of their data, as JSON'), 1),
   maxStale: option(
     DURATION_RULE,
     '2s',
@@ -99,7 +102,7 @@ const NEAR_CACHE_RULE: OptionRule<boolean | InputOf<typeof NEAR_CACHE>, Settings
   allowed: `true, false, or ${nearCacheTable.allowed}`,
   type: 'boolean | NearCacheOptions',
   takes: (value, option, owner) => typeof value === 'boolean' || nearCacheTable.takes(value, option, owner),
-  read: (given) => (given === false ? undefined : readOptions(NEAR_CACHE, given === true ? {} : given)),
+  read: (given, budget) => (given === false ? undefined : readOptions(NEAR_CACHE, given === true ? {} : given, budget)),
 }
 
 /** The option tables, by the name of the type that is generated from each. */
@@ -129,6 +132,7 @@ export const CLIENT_OPTIONS = {
     ),
     whenUnavailable: WHEN_UNAVAILABLE,
     nearCache: option(NEAR_CACHE_RULE, false, 'Caches sessions until the server reports a change'),
+    memory: MEMORY_OPTION,
     direct: option(
       FLAG_RULE,
       true,
@@ -168,6 +172,8 @@ export const CLIENT_OPTIONS = {
 export type ClientSettings = Readonly<ReturnType<typeof resolveOptions>> & {
   /** Between the processes of one machine: opens the server's file of version stamps. */
   readonly openMarks?: (() => MarkFile | undefined) | undefined
+  /** Between the processes of a region: this client's part of the limits that their near caches share. */
+  readonly cacheShare?: CacheLimits | undefined
 }
 
 const readSettings = settingsReader(CLIENT_OPTIONS.ClientOptions, 'connect')
@@ -198,6 +204,7 @@ export const resolveOptions = (given: InputOf<typeof CLIENT_OPTIONS.ClientOption
     ...rest,
     linkChanged: rest.linkChanged ?? (() => {}),
     timeoutMs: timeout,
+    outageAfterMs: outageAfterMs(timeout),
     connectTimeoutMs: connectTimeout,
     nearCache: nearCache && {
       maxEntries: nearCache.maxEntries,

@@ -20,7 +20,7 @@ export interface RouteHandler {
   oldestPendingNumber(): number
   /** The channel has closed, so its pending calls will get no answer on it. */
   onChannelLost(channel: Channel, why: string): void
-  /** No server accepts the client. See {@link Route.outage}. */
+  /** Every address has failed, again. See {@link Route.outage}. */
   onOutage(): void
 }
 
@@ -60,8 +60,8 @@ export class Route {
   readonly #backoff: Backoff
   /** Why each address has failed, since the client was last connected. */
   readonly #refusals = new Map<string, string>()
-  /** True if every address has failed since the client was last connected. */
-  #haveAllFailed = false
+  /** The monotonic time at which every address had failed, since the client was last connected. */
+  #allFailedAt: number | undefined
 
   constructor(settings: ClientSettings, handler: RouteHandler) {
     this.#settings = settings
@@ -80,7 +80,7 @@ export class Route {
   /** True while a lost server is being redialed without delay, so that it may still answer its calls. */
   get isRedialing(): boolean {
     const isBackingOff = this.#dialing === undefined && !this.#backoff.isFresh
-    return !this.#current && !this.#haveAllFailed && !this.#task.isClosed && !isBackingOff
+    return !this.#current && this.#allFailedAt === undefined && !this.#task.isClosed && !isBackingOff
   }
 
   /** True if previous connections still wait for answers. */
@@ -88,12 +88,14 @@ export class Route {
     return this.#drainingChannels.size > 0
   }
 
-  /** The reason why there is no server. Undefined while there is one, and until all addresses have been tried. */
+  /** The reason why there is no server. Undefined until all addresses have failed for a while, or refused for good. */
   get outage(): Outage | undefined {
-    if (!this.#haveAllFailed) return undefined
+    if (this.#allFailedAt === undefined) return undefined
     const refusals = [...this.#refusals].map(([url, why]) => refusalOf(url, why))
     // A server that did not answer may return, and accept the client.
     const isFinal = refusals.length > 0 && refusals.every(({ code }) => FINAL_CODES.includes(code))
+    if (!isFinal && this.#settings.clock.monotonic() < this.#allFailedAt + this.#settings.outageAfterMs)
+      return undefined
     return { error: isFinal ? refusals[0]! : this.unavailableError(), isFinal }
   }
 
@@ -116,7 +118,7 @@ export class Route {
   }
 
   #backOff(): void {
-    this.#haveAllFailed = true
+    this.#allFailedAt ??= this.#settings.clock.monotonic()
     this.#handler.onOutage()
     this.#task.after(this.#backoff.next(), () => this.#dialInOrder(this.#settings.urls))
   }
@@ -174,7 +176,7 @@ export class Route {
     const previous = this.#current
     this.#current = channel
     this.#refusals.clear()
-    this.#haveAllFailed = false
+    this.#allFailedAt = undefined
     if (previous) this.#retire(previous)
     // Waiting calls are sent before `linkChanged`, whose handler may make calls that must come after them.
     this.#handler.onOpen(channel)

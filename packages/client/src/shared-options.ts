@@ -30,8 +30,14 @@ export const TIMEOUT = option(
 export const WHEN_UNAVAILABLE = option(
   choiceRule(['fail', 'wait']),
   'fail',
-  'While no server can be reached, calls fail at once with `UNAVAILABLE`, or wait until their timeout. A write that was already sent always waits',
+  'When no server has been reachable for two seconds, calls fail at once with `UNAVAILABLE`, or wait until their timeout. A write that was already sent always waits',
 )
+
+/**
+ * How long all addresses must fail before that counts as an outage. A load balancer may still send connections to a
+ * server that has stopped, although others are running.
+ */
+export const outageAfterMs = (timeoutMs: number): number => Math.min(2_000, timeoutMs / 2)
 
 export const CLOCK = optional(
   typedOption<Clock>('Clock', portRule('now', 'monotonic', 'after', 'soon', 'endOfTurn')),

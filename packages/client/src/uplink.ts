@@ -4,7 +4,7 @@
  * answers may be cached, and when a cached session may be used.
  */
 import type { Lifetimes, SessionKey } from '@sojourn/core/internal'
-import { includesWrite, SojournError } from '@sojourn/core/internal'
+import { cacheWeight, includesWrite, SojournError } from '@sojourn/core/internal'
 import {
   type Answer,
   type ClientRequest,
@@ -44,6 +44,8 @@ export interface ClientStatus {
   /** Bytes that wait to be sent. */
   readonly bufferedBytes: number
   readonly nearCache: CacheStatus | undefined
+  /** The option `memory`, and the estimated size of the near cache. Missing for a client that uses `fetch`. */
+  readonly memory?: { readonly budgetBytes: number; readonly heldBytes: number }
   /** The other servers that run sessions. Calls to those that cannot be reached go through the connected one. */
   readonly direct: readonly DirectConnection[]
   readonly totals: {
@@ -83,7 +85,7 @@ export class Uplink {
       routeOf: (channel) => this.#routeOf(channel),
       admissionError: (channel) => this.#admissionError(channel),
     })
-    this.#cache = settings.nearCache && new NearCache(settings.nearCache)
+    this.#cache = settings.nearCache && new NearCache(settings.cacheShare ?? settings.nearCache, clock)
     const handler = {
       onAnswer: (channel: Channel, answer: Answer) => this.#calls.handleAnswer(channel, answer),
       onInvalidation: (_channel: Channel, keys: readonly SessionKey[]) => {
@@ -113,7 +115,9 @@ export class Uplink {
       },
       onOwners: (owners) => this.#owners.setOwners(owners, this.#route.current!),
       onOutage: () => {
-        const { error, isFinal } = this.#route.outage!
+        const { outage } = this.#route
+        if (outage === undefined) return
+        const { error, isFinal } = outage
         const failsFast = this.#settings.whenUnavailable === 'fail'
         if (isFinal || failsFast) this.#calls.failUnsent(error, failsFast)
         if (isFinal) this.#onRefused?.(error)
@@ -306,6 +310,7 @@ export class Uplink {
       inFlight: this.#calls.size,
       bufferedBytes: current?.bufferedBytes ?? 0,
       nearCache: this.#cache?.status,
+      memory: { budgetBytes: this.#settings.memory, heldBytes: this.#cache ? cacheWeight(this.#cache.status) : 0 },
       direct: this.#owners.status,
       totals: { connections: this.#connectionCount, repeated: this.#calls.retryCount },
     }

@@ -19,6 +19,7 @@ export { PROFILES, type Profile } from './logins/profiles.js'
 export type { RequestHeaders } from './logins/request-headers.js'
 export type { Duration } from './options/duration.js'
 export { DEFAULT_LIMITS, type Limits } from './options/limits.js'
+export type { Size } from './options/memory.js'
 export type {
   CreateOptions,
   DataOptions,

@@ -61,6 +61,7 @@ export {
   type WritePosition,
 } from './api/write-position.js'
 export { VERSION } from './build.js'
+export { type Bookmark, Cache, type CacheLimits } from './cache.js'
 export { createIndexFinder, idsOf } from './document/arrays/list.js'
 export { decodeChange, type EncodedChange, encodeChange } from './document/automerge/change.js'
 export {
@@ -219,6 +220,7 @@ export {
   shortTimeoutWarning,
 } from './options/duration.js'
 export { LIMITS, limitsFault } from './options/limits.js'
+export { budgeted, cacheWeight, MEMORY_OPTION, memoryShortage, warnOfMemory } from './options/memory.js'
 export {
   DURATION_OR_ZERO_RULE,
   FLAG_RULE,
@@ -253,7 +255,7 @@ export {
 export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule } from './options/sink-options.js'
 export { type AsyncContext, captureContext, detached, isLongLived } from './ports/async-context.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './ports/event-sink.js'
-export { base64, isBytes, isDate, node, sha256Of } from './ports/platform.js'
+export { availableMemory, base64, isBytes, isDate, node, sha256Of } from './ports/platform.js'
 export { CONNECTION_FAULTS } from './ports/ports.js'
 export type { MarkFile, MarkFiles } from './ports/shared-storage.js'
 export { systemPause } from './ports/system.js'

@@ -1,5 +1,5 @@
 /** Declares the limits of the client listener (`clients.limits`), and the memory estimates that count against them. */
-import { defaultsOf, limit, type SettingsOf } from '@sojourn/core/internal'
+import { budgeted, defaultsOf, limit, type SettingsOf } from '@sojourn/core/internal'
 
 const MB = 1024 * 1024
 
@@ -30,32 +30,38 @@ export const CLIENT_LIMITS = {
   maxTokenPercent: limit(50, 'Percent of the `…InAll` limits that clients with one token may use'),
   maxInFlight: limit(4_096, 'Unanswered requests of one connection. Beyond it: `OVERLOADED`'),
   maxInFlightBytes: limit(16 * MB, `Bytes of those requests, plus ${WEIGHTS.request} each`),
-  maxInFlightBytesInAll: limit(64 * MB, 'Bytes of the unanswered requests of all connections'),
+  maxInFlightBytesInAll: budgeted(limit(64 * MB, 'Bytes of the unanswered requests of all connections'), 16 * MB),
   maxQuorums: limit(2_048, 'Requests of one connection that wait for other regions. Beyond it: `OVERLOADED`'),
   maxFrameBytes: limit(MB, 'Bytes of one frame from a client'),
-  maxFrameBytesInAll: limit(
-    32 * MB,
-    'Bytes of incomplete frames of all connections. Beyond it, the connection with the most is closed',
+  maxFrameBytesInAll: budgeted(
+    limit(32 * MB, 'Bytes of incomplete frames of all connections. Beyond it, the connection with the most is closed'),
+    8 * MB,
   ),
   targetFrameBytes: limit(32 * 1024, 'Bytes of answers in one frame. A low value delivers early answers sooner'),
   maxBufferedBytes: limit(
     MB,
     'Bytes of answers that a client has not read. Beyond it, the server stops reading its requests',
   ),
-  maxBufferedBytesInAll: limit(
-    64 * MB,
-    'Bytes of unread answers of all clients. Beyond it, the connection with the most is closed',
+  maxBufferedBytesInAll: budgeted(
+    limit(64 * MB, 'Bytes of unread answers of all clients. Beyond it, the connection with the most is closed'),
+    8 * MB,
   ),
   maxRemembered: limit(4_096, 'Answers to writes of one client that are kept for retries'),
   maxRememberedBytes: limit(4 * MB, `Bytes of those answers, plus ${WEIGHTS.reply} each`),
-  maxRememberedBytesInAll: limit(32 * MB, 'Bytes of kept answers of all clients. Beyond it, the oldest are dropped'),
+  maxRememberedBytesInAll: budgeted(
+    limit(32 * MB, 'Bytes of kept answers of all clients. Beyond it, the oldest are dropped'),
+    8 * MB,
+  ),
   maxAwayClients: limit(1_024, 'Disconnected clients whose answers are kept'),
   maxAwayRequests: limit(8_192, 'Answered HTTP requests (`POST /calls`) whose answers are kept'),
   maxAwayMs: limit(60_000, 'Milliseconds that these are kept'),
   maxWatched: limit(10_000, 'Sessions in the near cache of one client'),
-  maxWatchedBytesInAll: limit(
-    64 * MB,
-    `Bytes for the near caches of all clients, ${WEIGHTS.watch} a session. Beyond it, no more are cached`,
+  maxWatchedBytesInAll: budgeted(
+    limit(
+      64 * MB,
+      `Bytes for the near caches of all clients, ${WEIGHTS.watch} a session. Beyond it, no more are cached`,
+    ),
+    MB,
   ),
   maxScans: limit(8, 'Concurrent scans of all sessions by one connection'),
   maxScansInAll: limit(64, 'Concurrent scans by all connections'),

@@ -18,8 +18,27 @@ export interface CookieValue {
   readonly isSpare?: boolean
 }
 
-export interface IssuedValue extends CookieValue {
-  readonly issuedAt: number
+/** Only the middleware needs `issuedAt` and `isSpare`, so they are getters, which are not enumerable. */
+class IssuedValue implements CookieValue {
+  readonly id: string
+  declare readonly after?: string
+  readonly #issuedAt: number
+  readonly #isSpare: boolean
+
+  constructor(id: string, after: string, issuedAt: number, isSpare: boolean) {
+    this.id = id
+    if (after !== '') this.after = after
+    this.#issuedAt = issuedAt
+    this.#isSpare = isSpare
+  }
+
+  get issuedAt(): number {
+    return this.#issuedAt
+  }
+
+  get isSpare(): boolean {
+    return this.#isSpare
+  }
 }
 
 /**
@@ -69,15 +88,21 @@ export const decodeCookieValue = (
   name: string,
   text: string,
   keys: SecretKeys | undefined,
+  isSpare = false,
 ): IssuedValue | undefined => {
   const isEncoded = ENCODED_SEPARATOR.test(text)
-  const parsed = isEncoded ? undefined : parseFields(name, text, keys)
+  const parsed = isEncoded ? undefined : parseFields(name, text, keys, isSpare)
   // Retry with percent-decoding, unless the value is unsigned and its percent sign may belong to the id.
   if (parsed !== undefined || !(isEncoded || (keys && text.includes('%')))) return parsed
-  return parseFields(name, tryPercentDecode(text) ?? '', keys)
+  return parseFields(name, tryPercentDecode(text) ?? '', keys, isSpare)
 }
 
-const parseFields = (name: string, text: string, keys: SecretKeys | undefined): IssuedValue | undefined => {
+const parseFields = (
+  name: string,
+  text: string,
+  keys: SecretKeys | undefined,
+  isSpare: boolean,
+): IssuedValue | undefined => {
   const isOldFormat = text.includes(OLD_SEPARATOR)
   // The fields are id, after, time and signature. The older format has no time.
   const [encodedId = '', after = '', ...trailingFields] = text.split(isOldFormat ? OLD_SEPARATOR : SEPARATOR)
@@ -91,7 +116,7 @@ const parseFields = (name: string, text: string, keys: SecretKeys | undefined): 
     : 0
   if (signer < 0) return undefined
   if (signer > 0) oldKeyCookies.count++
-  return { id, ...(after !== '' && { after }), issuedAt: Number.parseInt(timeFields[0] ?? '0', 36) }
+  return new IssuedValue(id, after, Number.parseInt(timeFields[0] ?? '0', 36), isSpare)
 }
 
 /** Returns no bytes unless the Base64 is canonical, so that each signature has exactly one spelling. */
@@ -102,6 +127,7 @@ const decodeMac = (text: string): Uint8Array => {
 
 const decodeId = (encodedId: string): string | undefined => {
   if (encodedId === '' || encodedId.length > MAX_ENCODED_CHARS) return undefined
+  if (encodedId.length <= MAX_ID_CHARS && PLAIN_ID.test(encodedId)) return encodedId
   const id = encodedId.startsWith(BASE64_PREFIX) ? fromBase64(encodedId.slice(1)) : undefined
   if (id !== undefined) return id
   const decoded = tryPercentDecode(encodedId)

@@ -3,6 +3,7 @@
  * API directly. A second, "spare" cookie holds a visitor's session where overwriting the main one could log a user out.
  */
 import {
+  Cache,
   checkId,
   checkOptions,
   headerOf,
@@ -32,9 +33,8 @@ import {
   formatSetCookie,
   warnIgnored,
 } from './cookie-header.js'
-import { type CookieValue, decodeCookieValue, encodeCookieValue, type IssuedValue } from './cookie-value.js'
+import { type CookieValue, decodeCookieValue, encodeCookieValue } from './cookie-value.js'
 import type { SecretKeys } from './hmac.js'
-import { LruCache } from './lru-cache.js'
 import type { SerializeOptions, SessionCookieOptions } from './options.generated.js'
 import { COOKIE_OPTIONS, SERIALIZE_OPTIONS } from './options.js'
 
@@ -236,7 +236,8 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
 
 /** Returns a function that parses and verifies this cookie's values in a request, newest first, and caches them. */
 const createValueReader = (name: string, keys: SecretKeys | undefined, limits: CookieLimits) => {
-  const cache = new LruCache<readonly CookieValue[]>(limits.maxRemembered)
+  // The keys are secrets, but are not hashed: anyone who can read this memory can also read incoming requests.
+  const cache = new Cache<readonly CookieValue[]>({ maxEntries: limits.maxRemembered, maxBytes: Infinity }, systemClock)
   return (source: CookieSource): readonly CookieValue[] => {
     const sourceText = cookieTextOf(source)
     if (sourceText === undefined) return []
@@ -253,20 +254,24 @@ const createValueReader = (name: string, keys: SecretKeys | undefined, limits: C
     // Copy the text, because a cached slice would keep the whole header in memory.
     const text = relevantText === sourceText ? relevantText : structuredClone(relevantText)
     const isBareValue = !isFromRequest && !/[=;]/.test(text)
-    const valuesOf = (cookieName: string) =>
-      (isBareValue ? [text] : (findCookieValues(text, cookieName, limits.maxSameName) ?? []))
-        .flatMap((value) => decodeCookieValue(cookieName, value, keys) ?? [])
-        .reverse()
-        .sort((one, other) => other.issuedAt - one.issuedAt)
+    const valuesOf = (isSpare: boolean) => {
+      const cookieName = isSpare ? name + SPARE_SUFFIX : name
+      const values = (isBareValue ? [text] : (findCookieValues(text, cookieName, limits.maxSameName) ?? []))
+        .map((value) => decodeCookieValue(cookieName, value, keys, isSpare))
+        .filter((value) => value !== undefined)
+      return values.length > 1 ? values.reverse().sort((one, other) => other.issuedAt - one.issuedAt) : values
+    }
     const oldKeyCount = oldKeyCookies.count
-    const mainValues = valuesOf(name)
+    const mainValues = valuesOf(false)
     // A bare unsigned value must look like one of Sojourn's ids, because it could also be a malformed Cookie header.
     if (isBareValue && keys === undefined && mainValues.some(({ id }) => resolveId(id).secret === undefined)) return []
-    const spareValues = !isBareValue && text.includes(name + SPARE_SUFFIX) ? valuesOf(name + SPARE_SUFFIX) : []
-    const values = deduplicate([...mainValues, ...spareValues], spareValues)
+    const spareValues = !isBareValue && text.includes(name + SPARE_SUFFIX) ? valuesOf(true) : []
+    const values = [...mainValues, ...spareValues].filter(
+      ({ id }, index, all) => all.findIndex((other) => other.id === id) === index,
+    )
     // A cookie of an old key is not cached, so that each use of it counts.
     const isCurrent = values.length > 0 && oldKeyCookies.count === oldKeyCount
-    if (isFromRequest && isCurrent && text.length <= MAX_CACHED_CHARS) cache.add(text, values)
+    if (isFromRequest && isCurrent && text.length <= MAX_CACHED_CHARS) cache.set(text, values)
     return values
   }
 }
@@ -299,14 +304,6 @@ const createHostCheck = (name: string) => {
     if (URL.canParse(`http://${host}`) && !isHttpLocalhost(`http://${host}`)) warnInsecure(name)
   }
 }
-
-/** Removes duplicate ids, and makes `issuedAt` and `isSpare` non-enumerable, as only the middleware needs them. */
-const deduplicate = (values: readonly IssuedValue[], spares: readonly IssuedValue[]): CookieValue[] =>
-  values
-    .filter(({ id }, index) => values.findIndex((other) => other.id === id) === index)
-    .map((value) =>
-      Object.defineProperties(value, { issuedAt: { enumerable: false }, isSpare: { value: spares.includes(value) } }),
-    )
 
 /** @throws INVALID_OPTION */
 const checkSession = (session: CookieSession): void => {

@@ -3,6 +3,7 @@
  * sessions rejects a token as soon as its session has ended, without a revocation list.
  */
 import {
+  Cache,
   checkId,
   checkOptions,
   type Options,
@@ -15,7 +16,6 @@ import {
 } from '@sojourn/core/internal'
 import { type JWTPayload, jwtVerify, SignJWT } from 'jose'
 import { parseJwtHeader, sanitizeJoseError } from './jwt-faults.js'
-import { LruCache } from './lru-cache.js'
 import type { IssueOptions, RefreshOptions, SessionTokensOptions, VerifyOptions } from './options.generated.js'
 import type { TokenSession, TokenSessions } from './sessions.js'
 import { isSameAlgorithm } from './token-algorithms.js'
@@ -50,14 +50,17 @@ export type TokensOf<S extends TokenSession> = SessionTokensOptions & { readonly
 /** Issues, verifies and refreshes the access tokens of sessions. Create it with `sessionTokens`. */
 export class SessionTokens<S extends TokenSession = TokenSession> {
   readonly #settings: SettingsOf<typeof TOKENS_OPTIONS>
-  readonly #verifiedTokens: LruCache<TokenClaims>
+  readonly #verifiedTokens: Cache<TokenClaims>
   #keyRing: TokenRing
 
   /** @internal */
   constructor(options: TokensOf<S>) {
     this.#settings = readOptions(options)
     this.#keyRing = this.#settings.keys
-    this.#verifiedTokens = new LruCache(this.#settings.limits.maxRememberedTokens)
+    this.#verifiedTokens = new Cache(
+      { maxEntries: this.#settings.limits.maxRememberedTokens, maxBytes: Infinity },
+      systemClock,
+    )
   }
 
   /**
@@ -157,7 +160,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @example tokens.status().rememberedTokens
    */
   status(): { readonly rememberedTokens: number } {
-    return { rememberedTokens: this.#verifiedTokens.size }
+    return { rememberedTokens: this.#verifiedTokens.count }
   }
 
   /** Prefers the clock by which sessions expire, so that a token and its session expire together. */
@@ -224,7 +227,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
       })
       const claims = readClaims(payload)
       // Do not cache the token if the keys were replaced meanwhile, because its key may be gone.
-      if (keyRing === this.#keyRing) this.#verifiedTokens.add(jwt, claims)
+      if (keyRing === this.#keyRing) this.#verifiedTokens.set(jwt, claims)
       return claims
     } catch (error) {
       throw safeErrorOf(error)

@@ -1,5 +1,5 @@
 /** Declares the `keyspace.*` settings of `sojourn serve`, and the limits of its Redis and Memcached listeners. */
-import { DURATION_RULE, limit, listRule, option, type SettingsOf, textRule } from '@sojourn/core/internal'
+import { budgeted, DURATION_RULE, limit, listRule, option, type SettingsOf, textRule } from '@sojourn/core/internal'
 
 const MB = 1024 * 1024
 
@@ -26,7 +26,7 @@ export const KEYSPACE_OPTIONS = {
     'Prefixes that `SCAN` shows, besides the default ones of session libraries',
   ),
   readWindow: option(DURATION_RULE, '5m', 'How long the read of an unpooled key is remembered'),
-  maxReadBytes: limit(64 * MB, 'Bytes of remembered reads. Beyond it, the oldest are forgotten'),
+  maxReadBytes: budgeted(limit(64 * MB, 'Bytes of remembered reads. Beyond it, the oldest are forgotten'), 16 * MB),
   maxLocks: limit(4_096, 'Locks in one shard. Beyond it: `OVERLOADED`'),
 }
 
@@ -41,9 +41,12 @@ export const PROTOCOL_LIMITS = {
   maxReplyBytes: limit(4 * MB, 'Bytes of a reply with several values'),
   maxInFlight: limit(128, 'Unanswered commands of one connection. Beyond it, the server stops reading'),
   maxBufferedBytes: limit(MB, 'Bytes of replies that a client has not read. Beyond it, the server stops reading'),
-  maxBytesInAll: limit(
-    64 * MB,
-    'Bytes of commands and replies of all connections. Beyond it, the connection with the most is closed',
+  maxBytesInAll: budgeted(
+    limit(
+      64 * MB,
+      'Bytes of commands and replies of all connections. Beyond it, the connection with the most is closed',
+    ),
+    16 * MB,
   ),
 }
 

@@ -1,5 +1,6 @@
 /** Declares the options of `openRegion`. Their types, validation and documentation are generated from this table. */
 import {
+  budgeted,
   DURATION_RULE,
   FLAG_RULE,
   group,
@@ -80,9 +81,12 @@ export const REGION_OPTIONS = {
         'With a database: how long a process may be silent before others take over its shards. Set the same in all processes',
       ),
       timeout: option(DURATION_RULE, '5s', 'How long a call waits for the process that runs its shard'),
-      maxGrants: limit(10_000, 'Sessions of other processes of which this one keeps copies, for each of them'),
-      maxGrantBytes: limit(16 * MB, 'Bytes of the data of those copies'),
-      maxGrantsInAll: limit(200_000, 'With a database: copies of its sessions that this process grants to all others'),
+      maxGrants: budgeted(limit(10_000, 'Sessions of other processes of which this one keeps copies'), 1),
+      maxGrantBytes: budgeted(limit(16 * MB, 'Bytes of the data of those copies'), 1),
+      maxGrantsInAll: budgeted(
+        limit(200_000, 'With a database: copies of its sessions that this process grants to all others'),
+        1,
+      ),
     },
     'How the processes of the region reach each other',
   ),

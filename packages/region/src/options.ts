@@ -11,6 +11,7 @@ import {
   settingsReader,
   systemClock,
   systemRandom,
+  warnOfMemory,
 } from '@sojourn/core/internal'
 import { archiveSink } from '@sojourn/events'
 import { certificatesOf, eventSettings, type Ports, type ReplicaOptions, webSocketTransport } from '@sojourn/replica'
@@ -53,6 +54,8 @@ export interface RegionSettings {
   readonly lifetimes: Lifetimes
   readonly session: ParsedOptions['session']
   readonly levels: { readonly read: Level; readonly write: Level }
+  /** In bytes. */
+  readonly memory: number
   readonly limits: Limits
   readonly clock: Clock
   readonly random: Random
@@ -67,6 +70,8 @@ const readRegionOptions = settingsReader(REGION_OPTIONS, 'openRegion')
 /** @throws INVALID_OPTION, which names the option */
 export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
   const settings = readRegionOptions(givenOptions)
+  // A server logs this itself.
+  if (!host.isCommand && !host.notice) warnOfMemory(settings.memory)
   const { to, keep, data } = settings.archive ?? {}
   const archive = to === undefined ? undefined : archiveSink({ to, keep, data })
   // A replica checks these, too, but this process may get its first shard much later.
@@ -99,6 +104,7 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     },
     session,
     levels: { read: consistency.read, write: consistency.write },
+    memory: settings.memory,
     limits,
     clock,
     random,

@@ -23,6 +23,7 @@ import {
 import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { DesiredSettings } from './desired.js'
 import { type Health, HealthCheck } from './health/health-check.js'
+import { memoryStatus } from './held-memory.js'
 import type { RegionHost } from './host.js'
 import type { Membership, RegionContext } from './membership.js'
 import type { RegionSettings } from './options.js'
@@ -146,7 +147,17 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     })
     const { unauthenticated } = this.#placement.linkPort
     const certificateExpiresAt = this.#settings.links.certificates?.files.expiresAt
-    return { region, processes: roster.members, shards, unauthenticated, certificateExpiresAt, ...(move && { move }) }
+    const replicas = shards.flatMap(({ replica }) => replica ?? [])
+    const memory = memoryStatus(this.#settings.memory, replicas, this.membership.processes.copiesBytes)
+    return {
+      region,
+      processes: roster.members,
+      shards,
+      memory,
+      unauthenticated,
+      certificateExpiresAt,
+      ...(move && { move }),
+    }
   }
 
   /**

@@ -1,5 +1,5 @@
 /** Declares the result of `Region.status`, and collects the status of each shard from the process that runs it. */
-import type { MoveStatus, ReplicaStatus } from '@sojourn/wire'
+import type { MemoryStatus, MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
 import type { AskOwner } from './routing/router.js'
 
@@ -16,6 +16,8 @@ export interface RegionStatus {
   /** The ids and addresses of all processes. */
   readonly processes: readonly { readonly id: string; readonly address: string }[]
   readonly shards: readonly ShardStatus[]
+  /** What this process holds against the option `memory`. */
+  readonly memory: MemoryStatus
   /** Unauthenticated connections to this process's link listener, and the number evicted in favor of newer ones. */
   readonly unauthenticated: { readonly connections: number; readonly evicted: number }
   /** When the certificate of the links expires, milliseconds since 1970. Undefined without one. */

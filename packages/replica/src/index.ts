@@ -3,7 +3,7 @@
  * of other regions.
  */
 /// <reference types="node" preserve="true" />
-import { openShared, withTraces } from '@sojourn/core/internal'
+import { openShared, warnOfMemory, withTraces } from '@sojourn/core/internal'
 import type { ReplicaOptions, ShardRole } from './options.js'
 import { resolveOptions } from './options.js'
 import { Replica } from './replica.js'
@@ -18,7 +18,11 @@ import { reportUnsafeLinks } from './secrets.js'
  * @throws INVALID_OPTION, STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED, ENCRYPTION_KEY
  */
 export const openReplica = async (options: ReplicaOptions): Promise<Replica> => {
-  const open = async () => withTraces(new Replica(await Runtime.open(resolveOptions(options))))
+  const open = async () => {
+    const settings = resolveOptions(options)
+    warnOfMemory(settings.memory)
+    return withTraces(new Replica(await Runtime.open(settings)))
+  }
   const replica = await openShared('replica', options, open)
   reportUnsafeLinks(options)
   return replica
@@ -62,6 +66,7 @@ export {
   type Session,
   type SessionApi,
   type SessionKey,
+  type Size,
   SojournError,
   type StoredSession,
   type SubjectSession,

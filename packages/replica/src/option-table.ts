@@ -13,6 +13,7 @@ import {
   isAddress,
   LEVEL_RULE,
   LIMITS,
+  MEMORY_OPTION,
   type OptionRule,
   option,
   optional,
@@ -257,6 +258,7 @@ export const REPLICA_OPTIONS = {
   events: EVENTS_OPTION,
   archive: ARCHIVE_OPTION,
   links: group(LINK_OPTIONS),
+  memory: MEMORY_OPTION,
   limits: group(LIMITS, 'Limits of the replica', 'Limits'),
   ports: group(PORTS, 'Where the world plugs in. See `ports.ts` of @sojourn/core', 'Ports'),
 }

@@ -238,8 +238,8 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     purgeGraceMs: rest.purgeGrace,
     ...linkSettings(links),
     maxFormat: rest.maxFormat,
-    ...{ isOwner, skipsLinkWait, copiesEnded, formatHost, host, move },
-    limits,
+    ...{ isOwner, skipsLinkWait, copiesEnded, formatHost, host, move, limits },
+    memory: rest.memory,
     ports: {
       clock: new TrustedClock({ clock, maxSkewMs: maxClockSkew, ...peerQueries }),
       random,

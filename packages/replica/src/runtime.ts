@@ -266,6 +266,7 @@ export class Runtime {
       erasureIntervalMs,
       limits: events.isOn ? { ...limits, maxHeldJournalBytes: events.retainBytes } : limits,
       maxLifetimeMs: settings.maxLifetimeMs,
+      hasPeers: () => settings.peers.size > 0,
       committed: (commits) => runtime?.onCommitted(commits),
       refused: (keys) => runtime?.events.emit('refused', keys),
       failed: (error) => runtime?.reportFault(error),

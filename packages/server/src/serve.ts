@@ -229,6 +229,7 @@ class Server {
       calls: { ...meter.totals },
       members: this.#membership.members.list(),
       replica: meter.ownShards.status(),
+      memory: region.status().memory,
       move: region.move,
       clients: listener?.status(),
       protocols: this.#protocols.status(),

@@ -1,13 +1,13 @@
 /** The warnings that a server logs at startup about risky settings, a restored store and too little memory. */
+
+import { memoryShortage } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { RESTORED_WITHOUT_PEERS } from '@sojourn/region'
-import { memoryLimits } from '@sojourn/region/admin'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
 import { unquote } from './config/sources.js'
 import { ACCESS_MASK, exposureOf, pathExists } from './files.js'
 import type { Logger } from './log.js'
-import { describeMemory, memoryNeed, memoryShortages } from './memory.js'
 
 /** Logs the settings that are valid but risky or have no effect. `sojourn config check` prints the same. */
 export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
@@ -68,11 +68,9 @@ const holdsPrivateKey = (path: string, maxBytes: number): boolean => {
   }
 }
 
-/** Logs the memory that the limits may need, and warns if there is less. */
-export const reportMemory = ({ settings }: Config, log: Logger): void => {
-  const { limits, clients, peers } = settings
-  const clientLimits = clients.port === undefined ? undefined : clients.limits
-  const need = memoryNeed({ limits, clients: clientLimits, protocols: settings, peers: Object.keys(peers).length })
-  log.info(describeMemory(need), 'memory')
-  for (const shortage of memoryShortages(need, memoryLimits())) log.warn({}, shortage)
+/** Logs the budget of memory, and warns if the container is too small for it. */
+export const reportMemory = ({ settings: { memory } }: Config, log: Logger): void => {
+  log.info({ budgetMb: Math.round(memory / 2 ** 20) }, 'memory')
+  const shortage = memoryShortage(memory)
+  if (shortage) log.warn({}, shortage)
 }

@@ -95,13 +95,14 @@ export class RecordStore {
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
     this.#head = this.#journaledThrough = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
-    this.tail = new JournalTail(options.limits, recovered.head)
+    this.tail = new JournalTail(options.limits, recovered.head, options.hasPeers)
     this.#itemEncoder = new ItemEncoder(options.limits)
     this.#reader = new RecordReader({
       rows: storage.rows,
       index,
       checkpoint,
       limits: options.limits,
+      clock: options.clock,
       writer: parts.writer,
       onCorrupt: (key) => this.markCorrupt(key),
     })
@@ -162,6 +163,7 @@ export class RecordStore {
     return {
       indexBytes: this.#index.bytes,
       journalBytes: storage.journal.bytes,
+      bufferBytes: storage.rows.bufferBytes?.() ?? 0,
       uncheckpointed: { records: checkpoint.count, bytes: checkpoint.bytes },
       checkpoints: { ...checkpoint.totals },
     }

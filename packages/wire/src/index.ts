@@ -58,6 +58,7 @@ export type {
   LinkReason,
   LinkStatus,
   MemberStatus,
+  MemoryStatus,
   MoveStatus,
   ReplicaStatus,
   SinkStatus,

@@ -9,6 +9,7 @@ import { messageOf } from '@sojourn/core/edge'
 import type { CallDeclaration, Timer } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net/edge'
 import type { JsonAnswer, JsonServer } from '@sojourn/wire/edge'
+import { outageAfterMs } from '../shared-options.js'
 import type { FetchSettings } from './options.js'
 import { errorOf } from './results.js'
 import type { ServerAddress } from './server-address.js'
@@ -117,6 +118,7 @@ export class BatchSender {
       failure = await this.#attempt(address)
       if (failure?.code !== 'CONNECTION_LOST') break
     }
+    address.failingSince = failure && (address.failingSince ?? this.#options.settings.clock.monotonic())
     return failure
   }
 
@@ -170,13 +172,15 @@ export class BatchSender {
   }
 
   /**
-   * Runs after every address has been tried. Fails the pending calls if all errors are final, or if `whenUnavailable`
-   * is 'fail'. Writes that may have been applied keep retrying, to learn their outcome.
+   * Runs after every address has been tried. Fails the pending calls if all errors are final, or in an outage if
+   * `whenUnavailable` is 'fail'. Writes that may have been applied keep retrying, to learn their outcome.
    */
   #failAfterRound(): void {
-    const { whenUnavailable } = this.#options.settings
+    const { whenUnavailable, clock, timeoutMs } = this.#options.settings
+    const since = clock.monotonic() - outageAfterMs(timeoutMs)
+    const isOutage = this.#options.addresses.every(({ failingSince = Infinity }) => failingSince <= since)
     const isFinal = this.#roundErrors.every(({ code }) => FINAL_CODES.includes(code))
-    if (isFinal || whenUnavailable === 'fail')
+    if (isFinal || (isOutage && whenUnavailable === 'fail'))
       for (const [index, { call }] of this.#pending)
         if (!this.#firstUncertain || !call.changes)
           this.#fail(index, isFinal ? this.#roundErrors[0]! : this.#unavailableError())

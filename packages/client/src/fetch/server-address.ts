@@ -35,6 +35,8 @@ const CONNECT_FAILURE =
 
 export class ServerAddress {
   readonly url: string
+  /** The monotonic time since which every attempt has failed. */
+  failingSince: number | undefined
   readonly #settings: FetchSettings
   /** The servers that have answered here. */
   readonly #seenServers = new Set<string>()

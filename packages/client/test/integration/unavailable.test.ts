@@ -48,6 +48,27 @@ describe('a server that is down', () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
+  it.each(['ws:', 'http:'])('[NET-12] a refused dial fails no call if the next one succeeds: %s', async (protocol) => {
+    const { url, proxy } = await opened.serve()
+    let refusals = 0
+    const onRefused = () => ++refusals === 2 && proxy.heal()
+    const ports = {
+      fetch: (address: string, init: RequestInit) =>
+        fetch(address, init).catch((error: unknown) => {
+          onRefused()
+          throw error
+        }),
+    }
+    const client = await opened.connect(
+      protocol === 'ws:'
+        ? { url, timeout: '1m', linkChanged: ({ state }) => state === 'refused' && onRefused() }
+        : ({ url: url.replace('ws:', protocol), timeout: '1m', ports } as never),
+    )
+    proxy.cut()
+    expect(await client.count()).toBe(0)
+    expect(refusals).toBeGreaterThanOrEqual(2)
+  })
+
   it('[NET-12] when its server is down, a read in flight fails, but a write that may have been applied waits', async () => {
     const gate = new Gate()
     const { url, proxy, replica, listener } = await opened.serve({ around: gate.around })

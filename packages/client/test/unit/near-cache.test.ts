@@ -37,8 +37,9 @@ describe('the near cache', () => {
     })
     fc.assert(
       fc.property(bounds, fc.array(step, { maxLength: 60 }), ({ maxEntries, maxBytes }, steps) => {
-        const cache = new NearCache({ maxEntries, maxBytes })
-        /** The expected entries, least recently used first. */
+        let now = 0
+        const cache = new NearCache({ maxEntries, maxBytes }, { monotonic: () => (now += 4_000) })
+        /** The expected entries. The cache chooses which to evict, but only beyond its limits, and never the new one. */
         const model = new Map<string, SessionSnapshot>()
         const bytes = () => [...model.values()].reduce((sum, each) => sum + each.size, 0)
         for (const { kind, id: place, bytes: size } of steps) {
@@ -47,15 +48,13 @@ describe('the near cache', () => {
           if (kind === 'set') {
             const made = snapshot(size)
             cache.set(id, made, SERVER, true)
-            model.delete(id)
             model.set(id, made)
-            for (const oldest of model.keys()) if (model.size > maxEntries || bytes() > maxBytes) model.delete(oldest)
+            const isOverLimit = model.size > maxEntries || bytes() > maxBytes
+            for (const each of model.keys())
+              if (isOverLimit && each !== id && !cache.get(each, true, at(0))) model.delete(each)
+            expect(model.size <= maxEntries && bytes() <= maxBytes).toBe(true)
           } else if (kind === 'get') {
             expect(cache.get(id, true, at(0))).toBe(known)
-            if (known) {
-              model.delete(id)
-              model.set(id, known)
-            }
           } else {
             cache.delete(sessionKey(id))
             for (const each of IDS) if (sessionKey(each) === sessionKey(id)) model.delete(each)
@@ -69,7 +68,7 @@ describe('the near cache', () => {
   })
 
   it('[NET-15] the near cache serves an old id until its grace period ends, and the current id until the session expires', () => {
-    const cache = new NearCache({ maxEntries: 9, maxBytes: 1_000 })
+    const cache = new NearCache({ maxEntries: 9, maxBytes: 1_000 }, { monotonic: at(0) })
     const [old, now] = [snapshot(1, 500), snapshot(1)]
     cache.set(IDS[0]!, old, SERVER, true)
     cache.set(IDS[1]!, now, SERVER, true)

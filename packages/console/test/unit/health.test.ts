@@ -10,7 +10,13 @@ const DOWN = { state: 'down', lag: 0 }
 
 const region = (name: 'eu' | 'us', { link = LIVE as object, replica = {}, status = {}, ...rest } = {}): Region => {
   const links = { [name === 'eu' ? 'us' : 'eu']: link }
-  const all: unknown = { ready: true, reasons: [], certificates: {}, replica: { links, ...replica }, ...status }
+  const all: unknown = {
+    ready: true,
+    reasons: [],
+    certificates: {},
+    replica: { links, cache: {}, ...replica },
+    ...status,
+  }
   return { name, samples: [], servers: [], status: all as AdminStatus, ...rest }
 }
 const sample = (at: number, count: number, errors = 0, lag = 0, bound = '0.001') => ({
@@ -49,6 +55,13 @@ describe('[CON-7] health summary of the console', () => {
   it('[FORMAT-1] the health summary shows a postponed upgrade of the storage format as a note, not a fault', () => {
     const eu = region('eu', { replica: { format: { current: 4, reasons: ['maxFormat is 4'] } } })
     expect(titles(eu, region('us'))).toEqual(['good: Both regions are healthy', 'muted: eu keeps format 4'])
+  })
+
+  it('[MEMORY-3] the health summary notes a cache that is too small, but not one that is filling', () => {
+    const notes = (cache: object) => titles(region('eu', { replica: { cache } }), region('us')).slice(1)
+    expect(notes({ entries: 300, hits: 900, misses: 9_000 })).toEqual(['muted: The cache of eu is too small'])
+    expect(notes({ entries: 9_000, hits: 900, misses: 9_000 })).toEqual([])
+    expect(notes({ entries: 300, hits: 90_000, misses: 9_000 })).toEqual([])
   })
 
   it('the health summary distinguishes an unreachable region from one whose admin address is missing', () => {

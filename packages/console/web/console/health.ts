@@ -28,6 +28,8 @@ const SLOW_LINK_MS = 5_000
 const SLOW_SINK_MS = 60_000
 /** The share of a disk or of memory above which it counts as almost full. */
 export const FULL_SHARE = 0.9
+/** A cache misses while it fills. It counts as too small once it has missed this many times beyond twice its size. */
+const MIN_MISSES = 1_000
 /** A certificate that expires within this time causes a warning. */
 const CERTIFICATE_MS = 14 * 86_400_000
 
@@ -81,6 +83,13 @@ const statusFindings = function* (name: string, status: AdminStatus, now: number
       'bad',
       `${name} has shards without a server`,
       'Calls for their sessions wait until a server takes over.',
+    )
+  const { hits, misses, entries } = replica.cache
+  if (misses > Math.max(hits, 2 * entries + MIN_MISSES))
+    yield finding(
+      'muted',
+      `The cache of ${name} is too small`,
+      'Most reads go to the storage. Raise the option memory, and with it the limit of the container.',
     )
   const { current, reasons: waits = [] } = replica.format ?? {}
   if (waits.length > 0)

@@ -15,8 +15,9 @@ const Meter = ({ share, text }: { share: number; text: string }) => (
 
 const ServerTable = ({ status, servers: resources }: Pick<Region, 'servers'> & { status: AdminStatus }) => {
   const shards = Array.from({ length: status.shards ?? 1 }, (_, shard) => shard)
+  const { memory: _, ...facts } = status
   const servers = status.servers ?? [
-    { ...status, id: '', host: resources[0]?.host, shards, clients: status.clients?.connections },
+    { ...facts, id: '', host: resources[0]?.host, shards, clients: status.clients?.connections },
   ]
   const free = shards.filter((shard) => !servers.some((server) => server.shards.includes(shard)))
   return (
@@ -55,7 +56,7 @@ const ServerTable = ({ status, servers: resources }: Pick<Region, 'servers'> & {
   )
 }
 
-const storeFacts = ({ replica }: AdminStatus, [server]: Region['servers']) => {
+const storeFacts = ({ replica, memory }: AdminStatus, [server]: Region['servers']) => {
   const { cache, store, encryption } = replica
   const reads = cache.hits + cache.misses
   return {
@@ -64,6 +65,7 @@ const storeFacts = ({ replica }: AdminStatus, [server]: Region['servers']) => {
     Journal: bytes(store.journalBytes),
     Index: bytes(store.indexBytes),
     Cache: `${count(cache.entries, 'session')}, ${bytes(cache.bytes)}`,
+    ...(memory && { 'Memory budget': `${bytes(memory.heldBytes)} of ${bytes(memory.budgetBytes)}` }),
     'Cache hits': reads > 0 ? `${number((100 * cache.hits) / reads)}%` : 'no reads yet',
     Encryption: encryption ? `key ${encryption.active}${encryption.isRekeying ? ', rekeying' : ''}` : 'off',
   }

@@ -244,20 +244,20 @@ class MalformedError extends Error {}
 
 const fromJson = (json: unknown, depth: number): Value => {
   if (depth > MAX_STORED_DEPTH) throw new MalformedError('it is nested too deep')
-  if (Array.isArray(json)) return Object.freeze(json.map((item) => fromJson(item, depth + 1)))
   if (typeof json !== 'object' || json === null) return json as Value
+  if (Array.isArray(json)) return Object.freeze(json.map((item) => fromJson(item, depth + 1)))
   const keys = Object.keys(json)
-  const onlyKey = keys.length === 1 ? keys[0]! : ''
-  if (/^\$[^$]/.test(onlyKey)) return decodeSpecialValue(onlyKey, (json as Record<string, unknown>)[onlyKey])
-  return fieldsFromJson(json as Record<string, unknown>, depth)
+  if (keys.length === 1 && /^\$[^$]/.test(keys[0]!)) return decodeSpecialValue(keys[0]!, json[keys[0] as never])
+  return fieldsFromJson(json as Record<string, unknown>, depth, keys)
 }
 
-const fieldsFromJson = (json: Record<string, unknown>, depth: number): Data => {
+const fieldsFromJson = (json: Record<string, unknown>, depth: number, keys = Object.keys(json)): Data => {
   const data: Record<string, Value> = {}
   // Sorted here, because the stored order is that of the writer.
-  for (const key of Object.keys(json).sort()) {
-    const dataKey = key.startsWith('$$') ? key.slice(1) : key
-    const fault = key.startsWith('$') && dataKey === key ? 'it has an unknown special value' : segmentFault(dataKey)
+  for (const key of keys.length > 1 ? keys.sort() : keys) {
+    const isEscaped = key[0] === '$'
+    const dataKey = isEscaped ? key.slice(1) : key
+    const fault = isEscaped && key[1] !== '$' ? 'it has an unknown special value' : segmentFault(dataKey)
     if (fault) throw new MalformedError(fault)
     data[dataKey] = fromJson(json[key], depth + 1)
   }

@@ -1,5 +1,6 @@
 /** Declares the `limits` option: the bound and default of every queue, buffer and cache of a replica. */
 import { MAX_MAP_DEPTH } from '../document/fold.js'
+import { budgeted } from './memory.js'
 import { defaultsOf, limit, shared } from './option-table.js'
 import type { Limits } from './options.generated.js'
 import type { OptionFault } from './options.js'
@@ -22,10 +23,19 @@ export const LIMITS = {
   maxUnackedBytes: limit(4 * MB, 'Bytes sent on a link but not acknowledged. Each item counts 2,048 bytes extra'),
   maxPendingCommits: limit(20_000, 'Commits waiting for the disk. Beyond it: `OVERLOADED`'),
   maxPendingBytes: limit(8 * MB, 'Bytes of those commits. Beyond it: `OVERLOADED`'),
-  checkpointBytes: limit(16 * MB, 'Bytes of new journal entries that start a checkpoint'),
+  checkpointBytes: budgeted(
+    limit(16 * MB, 'Bytes of new journal entries, or of changed records, that start a checkpoint'),
+    MB,
+  ),
   checkpointRows: limit(512, 'Records in one batch of a checkpoint; under load, eight times as many'),
-  maxUncheckpointedBytes: limit(64 * MB, 'Bytes of changed records waiting for a checkpoint. Beyond it: `OVERLOADED`'),
-  maxWriteBufferBytes: limit(32 * MB, "Bytes of LevelDB's write buffer, which grows with the rows to save disk writes"),
+  maxUncheckpointedBytes: budgeted(
+    limit(64 * MB, 'Bytes of changed records waiting for a checkpoint. Beyond it: `OVERLOADED`'),
+    32 * MB,
+  ),
+  maxWriteBufferBytes: budgeted(
+    limit(32 * MB, "Bytes of LevelDB's write buffer, which grows with the rows to save disk writes"),
+    2 * MB,
+  ),
   maxHeldJournalBytes: limit(
     256 * MB,
     'Bytes of the journal kept for its named readers. Beyond it, the slowest reader misses entries',
@@ -39,13 +49,13 @@ export const LIMITS = {
   maxTurnsPerSession: limit(256, 'Requests of one session that await its lock. Beyond it: `OVERLOADED`', 4_096),
   maxTimeoutMs: limit(60_000, 'Milliseconds: the longest `timeout` that a call may give'),
   maxPendingFrames: limit(1_024, 'Received frames of one link whose acknowledgements are tracked one by one'),
-  maxRecentCommits: limit(
-    8_192,
-    'Recent commits kept in memory for links. A link that lags further gets whole records',
+  maxRecentCommits: budgeted(
+    limit(8_192, 'Recent commits kept in memory for links. A link that lags further gets whole records'),
+    1_024,
   ),
-  maxRecentBytes: limit(8 * MB, 'Bytes of those commits'),
-  maxCacheEntries: limit(50_000, 'Sessions cached in memory'),
-  maxCacheBytes: limit(24 * MB, 'Encoded bytes of those sessions'),
+  maxRecentBytes: budgeted(limit(8 * MB, 'Bytes of those commits'), 256 * KB),
+  maxCacheEntries: budgeted(limit(25_000, 'Sessions cached in memory'), 1),
+  maxCacheBytes: budgeted(limit(12 * MB, 'Encoded bytes of those sessions'), 1),
   maxConflictPointers: limit(64, 'Fields whose lost edits are counted in the status. A new one replaces the rarest'),
   maxVectorFeeds: limit(64, 'Feeds whose progress is remembered. Forgetting one costs a longer catch-up'),
   maxHandshakes: limit(256, 'Unauthenticated connections of peers. A new one closes the one that was silent longest'),

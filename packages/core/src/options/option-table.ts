@@ -3,6 +3,7 @@
  * environment variable, flag, help and documentation are all derived from that declaration (ADR 17).
  */
 
+import { budgetOf, FULL_BUDGET, MEMORY_OPTION } from './memory.js'
 import { tableRule, wholeNumberRule } from './option-rules.js'
 import { checkOptions, type OptionRule, type OptionTable, optionTable } from './options.js'
 
@@ -13,6 +14,8 @@ export interface Option<in Given = never, out Setting = unknown, out Required ex
   readonly about: string
   /** The default, as a caller would write it, if there is one. */
   readonly fallback: unknown
+  /** Returns the default that follows from the option `memory`, in bytes. It replaces `fallback`. */
+  readonly fallbackFor?: (budget: number) => unknown
   /** For an option without `fallback`: what happens if it is omitted, in words for the documentation. */
   readonly otherwise: string | undefined
   readonly isRequired: Required
@@ -88,7 +91,7 @@ export const limit = (fallback: number, about: string, max?: number): Option<num
 
 const groupRule = <T extends Options>(options: T): OptionRule<InputOf<T>, SettingsOf<T>> => ({
   ...tableRule<InputOf<T>>(optionTable<Options>(options)),
-  read: (given) => readOptions(options, given),
+  read: (given, budget) => readOptions(options, given, budget),
 })
 
 /** Declares a group of options. Without it, their defaults apply. */
@@ -117,14 +120,18 @@ export const optionsOfGroup = ({ inside }: Option): Options | undefined =>
   inside && (Object.fromEntries(inside.rules) as unknown as Options)
 
 /** Converts checked options to settings. */
-export const readOptions = <T extends Options>(options: T, given: NoInfer<InputOf<T>>): SettingsOf<T> =>
+export const readOptions = <T extends Options>(
+  options: T,
+  given: NoInfer<InputOf<T>>,
+  budget = options.memory === MEMORY_OPTION ? budgetOf((given as { memory?: unknown }).memory) : FULL_BUDGET,
+): SettingsOf<T> =>
   Object.fromEntries(
-    Object.entries(options).map(([name, declared]) => [name, readOption(declared, given[name as keyof typeof given])]),
+    Object.entries(options).map(([name, declared]) => [name, readOption(declared, given[name as never], budget)]),
   ) as SettingsOf<T>
 
-const readOption = (option: Option, given: unknown): unknown => {
-  const value = given === undefined ? option.fallback : given
-  return value === undefined || option.read === undefined ? value : option.read(value as never)
+const readOption = (option: Option, given: unknown, budget: number): unknown => {
+  const value = given === undefined ? (option.fallbackFor?.(budget) ?? option.fallback) : given
+  return value === undefined || option.read === undefined ? value : option.read(value as never, budget)
 }
 
 export const defaultsOf = <T extends Options>(options: T): SettingsOf<T> => readOptions(options, {} as InputOf<T>)

@@ -51,8 +51,8 @@ export interface OptionRule<in Given = never, out Setting = unknown> {
   readonly words?: readonly string[]
   /** The options of a group. */
   readonly inside?: OptionTable
-  /** Converts the value to a setting. Default: unchanged. */
-  read?(given: Given): Setting
+  /** Converts the value to a setting. Default: unchanged. @param budget the option `memory`, for the limits in a group */
+  read?(given: Given, budget?: number): Setting
 }
 
 /** The valid options of one object, by name. */

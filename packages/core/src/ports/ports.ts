@@ -102,6 +102,8 @@ export interface Rows {
   compact?(): Promise<void>
   /** Sets how many bytes of writes an engine may buffer in memory: `limits.maxWriteBufferBytes`. */
   limitBuffer?(maxBytes: number): void
+  /** The memory that the engine's buffers take now, in bytes. */
+  bufferBytes?(): number
 }
 
 /**

@@ -70,6 +70,7 @@ export class AppProcess {
       calls: { ...totals },
       members: Object.entries(peers).map(([name, url]) => ({ region: name, url, from: 'settings' })),
       replica,
+      memory: regionStatus.memory,
       move,
       unauthenticated: address ? { links: regionStatus.unauthenticated } : {},
       listeners: { links: address },

@@ -1,9 +1,9 @@
 /** Samples this process's meter every second, so that the console can show recent activity without Prometheus. */
-import type { Timer } from '@sojourn/core/internal'
+import { availableMemory, type Timer } from '@sojourn/core/internal'
 import type { Activity, ActivitySample } from '@sojourn/wire'
 import { addUp, max } from './joined-status.js'
 import type { Meter } from './meter.js'
-import { directoryOf, diskUsage, memoryLimits, processName } from './resources.js'
+import { directoryOf, diskUsage, processName } from './resources.js'
 
 export const SAMPLE_MS = 1_000
 /** Ten minutes of samples. */
@@ -62,7 +62,7 @@ export class ActivityRecorder {
     const now = this.#meter.region.settings.clock.now()
     this.#samplesSinceRequest = 0
     if (this.#timer === undefined && this.#options.isOnDemand) this.start()
-    const memory = { bytes: process.memoryUsage.rss(), limitBytes: memoryLimits().memory }
+    const memory = { bytes: process.memoryUsage.rss(), limitBytes: availableMemory() }
     const servers = [{ host: processName(), memory, disk: await this.#diskUsage() }]
     return { samples: this.#samples.filter(({ at }) => at > time || time > now + 10 * SAMPLE_MS), servers }
   }

@@ -1,8 +1,7 @@
-/** Reads this process's name, memory limits and disk usage from the system, for status reports and metrics. */
+/** Reads this process's name and disk usage from the system, for status reports and metrics. */
 import { readdir, stat, statfs } from 'node:fs/promises'
-import { hostname, totalmem } from 'node:os'
+import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { getHeapStatistics } from 'node:v8'
 import type { Region } from '../region.js'
 
 /** Returns the region's directory. Undefined for a region in a database or in memory. */
@@ -10,14 +9,6 @@ export const directoryOf = ({ membership: { located }, storage }: Region): strin
   located.location.sockets && storage.leaseMs === undefined ? String(located.location.pathOrUrl) : undefined
 
 export const processName = (): string => `${hostname()} (${process.pid})`
-
-/** Returns the bytes available to this process: from its container or machine, and for V8's heap. */
-export const memoryLimits = (): { readonly memory: number; readonly heap: number } => {
-  // Without a limit, Node.js reports 0 or more than the machine has.
-  const constrained = process.constrainedMemory?.() ?? 0
-  const memory = constrained > 0 ? Math.min(constrained, totalmem()) : totalmem()
-  return { memory, heap: getHeapStatistics().heap_size_limit }
-}
 
 /** Returns the total size of a directory's files at any depth. Files that are deleted meanwhile are ignored. */
 export const directoryBytes = async (path: string): Promise<number> => {

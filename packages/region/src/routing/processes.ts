@@ -80,6 +80,8 @@ export class Processes {
   readonly #options: ProcessesOptions
   readonly #token: ProcessToken
   readonly #clients = new Map<string, Client>()
+  /** The limits of each client's near cache. */
+  readonly #cacheShare = { maxEntries: 0, maxBytes: 0 }
   #listener: ClientListener | undefined
   #versionStamps: VersionStamps | undefined
 
@@ -147,7 +149,7 @@ export class Processes {
     const clientKey = shard === undefined ? id : `${id} ${shard}`
     const existing = this.#clients.get(clientKey)
     if (existing) return existing
-    const { sockets, timeoutMs, leaseMs, processes, clock, random, changed } = this.#options
+    const { sockets, timeoutMs, leaseMs, clock, random, changed } = this.#options
     const files = this.#versionStamps?.files
     const options: ClientOptions = {
       url: address,
@@ -156,7 +158,7 @@ export class Processes {
       timeout: timeoutMs + (this.contacts ? (MAX_LEASE_FACTOR - 1) * leaseMs : 0),
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',
-      nearCache: { maxEntries: processes.maxGrants, maxBytes: processes.maxGrantBytes, maxStale: GRANT_MS },
+      nearCache: { maxStale: GRANT_MS },
       connection: {
         heartbeat: GRANT_MS / PINGS_PER_GRANT,
         ...(this.contacts && { timeout: this.#silenceMs, maxReconnectDelay: MAX_REDIAL_MS }),
@@ -168,9 +170,22 @@ export class Processes {
       },
       ports: { clock, random, dial: sockets!.dial },
     }
-    const client = openProcessClient(options, files && (() => files.open(id)))
+    const client = openProcessClient(options, files && (() => files.open(id)), this.#cacheShare)
     this.#clients.set(clientKey, client)
+    this.#divideCaches()
     return client
+  }
+
+  /** A client that is bound to a shard caches nothing. */
+  #divideCaches(): void {
+    const { maxGrants, maxGrantBytes } = this.#options.processes
+    const count = Math.max(1, [...this.#clients.keys()].filter((key) => !key.includes(' ')).length)
+    Object.assign(this.#cacheShare, { maxEntries: Math.ceil(maxGrants / count), maxBytes: maxGrantBytes / count })
+  }
+
+  /** The estimated memory of this process's copies of sessions. */
+  get copiesBytes(): number {
+    return [...this.#clients.values()].reduce((sum, client) => sum + client.status().memory!.heldBytes, 0)
   }
 
   /** Sends a request to another process, and yields its answer. @throws that process's error; CONNECTION_LOST */
@@ -206,6 +221,7 @@ export class Processes {
         // A closing process still answers the calls that it has received.
         if (client.status().inFlight > 0) clock.after(ANSWER_GRACE_MS, close)
         else close()
+        this.#divideCaches()
       }
   }
 

@@ -127,8 +127,8 @@ const DIVIDED_LIMITS = {
   maxCacheBytes: 1,
   maxRecentCommits: 256,
   maxRecentBytes: 256 * 1024,
-  checkpointBytes: 1024 * 1024,
-  maxUncheckpointedBytes: 4 * 1024 * 1024,
+  checkpointBytes: 256 * 1024,
+  maxUncheckpointedBytes: 2 * 1024 * 1024,
   maxWriteBufferBytes: 8 * 1024 * 1024,
   maxHeldJournalBytes: 4 * 1024 * 1024,
 } as const satisfies Partial<Limits>

@@ -64,8 +64,8 @@ export class Commits {
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime
-    const { limits } = runtime.settings
-    this.ids = new IdCache(limits.maxCacheEntries)
+    const { limits, ports } = runtime.settings
+    this.ids = new IdCache(limits.maxCacheEntries, ports.clock)
     this.catchUp = new CatchUp(runtime)
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }

@@ -1,9 +1,7 @@
 /** Caches the hashes of recently used ids, because hashing an id takes as long as the rest of a read. */
-import { type ResolvedId, resolveId } from '@sojourn/core/internal'
+import { Cache, type Clock, type ResolvedId, resolveId } from '@sojourn/core/internal'
 import type { RecordBookmark } from '@sojourn/store'
 
-/** The upper limit, which equals the default size of the session cache. */
-const MAX_CACHED_IDS = 50_000
 /** Longer ids are not cached. Our own ids have 45 characters, and the Redis keys of Spring and Laravel up to 90. */
 const MAX_CACHED_ID_CHARS = 96
 
@@ -17,27 +15,20 @@ export const hashId = (id: string): HashedId => {
 }
 
 /**
- * A two-generation cache from ids to their hashes. The hashes depend only on the id, so entries never go stale; each
- * call still checks them against the record. Ids are secrets, so the maps are never exposed.
+ * A cache from ids to their hashes. The hashes depend only on the id, so entries never go stale; each
+ * call still checks them against the record. Ids are secrets, so the map is never exposed.
  */
 export class IdCache {
-  readonly #maxGenerationSize: number
-  /** When the young generation is full, it replaces the old one. */
-  #young = new Map<string, HashedId>()
-  #old = new Map<string, HashedId>()
+  readonly #cache: Cache<HashedId>
 
-  /** @param maxCached the size of the session cache. Caching more ids than sessions would gain little */
-  constructor(maxCached: number) {
-    this.#maxGenerationSize = Math.ceil(Math.min(maxCached, MAX_CACHED_IDS) / 2)
+  /** @param maxEntries the size of the session cache. Caching more ids than sessions would gain little */
+  constructor(maxEntries: number, clock: Pick<Clock, 'monotonic'>) {
+    this.#cache = new Cache({ maxEntries, maxBytes: Infinity }, clock)
   }
 
   /** Returns undefined if the id has not opened a session recently. */
   get(id: string): HashedId | undefined {
-    const young = this.#young.get(id)
-    if (young !== undefined) return young
-    const old = this.#old.get(id)
-    if (old !== undefined) this.add(id, old)
-    return old
+    return this.#cache.get(id)
   }
 
   /** Returns the cached hashes, or computes them. @throws INVALID_OPTION if the id is not a string */
@@ -48,11 +39,7 @@ export class IdCache {
   /** Caches an id. Call it only after the id has opened its session. */
   add(id: string, resolved: HashedId): void {
     if (id.length > MAX_CACHED_ID_CHARS) return
-    if (this.#young.size >= this.#maxGenerationSize) {
-      this.#old = this.#young
-      this.#young = new Map()
-    }
     // Copy the id, because a slice of a longer string, such as a Cookie header, would keep that string in memory.
-    this.#young.set(Buffer.from(id).toString(), resolved)
+    this.#cache.set(Buffer.from(id).toString(), resolved)
   }
 }

@@ -1,5 +1,5 @@
 /** Tests the cache of hashed ids. A cached id is still checked against the record on every call. */
-import { newSessionId, systemRandom } from '@sojourn/core/internal'
+import { newSessionId, systemClock, systemRandom } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
 import { heldBytes } from '../../../../test/support/heap.js'
 import { closeOpened, HOUR, openStepped, refuses } from '../../../../test/support/regions/replica.js'
@@ -9,7 +9,7 @@ afterEach(closeOpened)
 
 describe('IdCache', () => {
   it('the id cache is bounded, and keeps the most recently used ids', () => {
-    const ids = new IdCache(8)
+    const ids = new IdCache(8, systemClock)
     const made = Array.from({ length: 40 }, () => newSessionId(systemRandom))
     for (const id of made) {
       ids.add(id, hashId(id))
@@ -26,7 +26,7 @@ describe('IdCache', () => {
 
   it('the id cache does not retain the header string that an id was sliced from', async () => {
     const headerBytes = 256 * 1024
-    const ids = new IdCache(800)
+    const ids = new IdCache(800, systemClock)
     const made = Array.from({ length: 500 }, () => newSessionId(systemRandom))
     const cut = (id: string) => id.padEnd(headerBytes).slice(0, id.length)
     const before = await heldBytes()

@@ -284,6 +284,7 @@ export const SERVER_OPTIONS = {
   log: group({
     level: option(choiceRule(LOG_LEVELS), 'info', 'The lowest level to log, as JSON lines on standard output'),
   }),
+  memory: REPLICA_OPTIONS.memory,
   limits: REPLICA_OPTIONS.limits,
 }
 

@@ -135,6 +135,7 @@ const replicaOptions = ({ settings, from, secret, acceptedSecret, subjectKey, re
     purgeGrace,
     ...eventOptions(settings, from),
     links: { heartbeat, timeout, maxReconnectDelay, digestInterval, maxVersion },
+    memory: settings.memory,
     limits,
   }
 }

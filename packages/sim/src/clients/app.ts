@@ -2,11 +2,13 @@
  * A simulated app: a process that runs the real Sojourn client on its own machine. It tracks which connection carried
  * each answer, so that checkers can match the answer with the server that gave it.
  */
+
 import { type Client, type ClientOptions, connect, type LinkChange } from '@sojourn/client'
 import { type HostMachine, SimulatedProcess } from '../machine/host.js'
 import type { DialedConnection } from '../machine/network.js'
 import type { Prng } from '../machine/prng.js'
 import type { ReplicaProcess } from '../machine/process.js'
+import { FIXED_MEMORY } from '../machine/process.js'
 import type { AnsweringServer, CallTarget } from '../world/calls.js'
 import { type AppPlan, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
 import { CLIENT_PORT } from './listener.js'
@@ -102,6 +104,7 @@ export class App {
 
   #connect(process: SimulatedProcess, random: Prng): void {
     const options: ClientOptions = {
+      memory: FIXED_MEMORY,
       ...this.plan.options,
       urls: this.plan.regions.map(urlOf),
       linkChanged: (change) => process.isAlive() && this.#host.onLinkChange(this, change),

@@ -106,3 +106,6 @@ export class ReplicaProcess extends SimulatedProcess {
     this.#machine.disk.handleCrash(this)
   }
 }
+
+/** The option `memory` of simulated processes. Its default depends on the machine, and a replay must not. */
+export const FIXED_MEMORY = '256MB'

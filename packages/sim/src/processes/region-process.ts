@@ -2,12 +2,14 @@
  * One process of a simulated region that has several. It runs the real `hostRegion` on a virtual clock, network and
  * shared storage, in the role that the plan gives it (app, server, script or command).
  */
+
 import type { EventSink, SharedEngine, Transport } from '@sojourn/core/internal'
 import { forgetRestored, hostRegion, isRestored, type Region, type RegionOptions } from '@sojourn/region'
 import type { ReplicaStatus } from '@sojourn/replica'
 import { Readiness } from '@sojourn/server'
 import { simulatedSockets } from '../clients/sockets.js'
 import { type HostMachine, SimulatedProcess } from '../machine/host.js'
+import { FIXED_MEMORY } from '../machine/process.js'
 import { Program } from '../machine/program.js'
 import { linkOptions } from '../regions/region.js'
 import type { CallTarget } from '../world/calls.js'
@@ -141,6 +143,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     const { clock } = process
     const transport = this.#transportFor(process)
     return {
+      memory: FIXED_MEMORY,
       ...plan.options[region],
       ...this.formatLimit,
       region,

@@ -2,10 +2,11 @@
  * A simulated region that consists of one process: a real replica on a virtual clock, disk and network. In runs with
  * apps, it also serves clients.
  */
+
 import { isSojournError } from '@sojourn/core/internal'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import type { RegionListener } from '../clients/listener.js'
-import { type Machine, ReplicaProcess } from '../machine/process.js'
+import { FIXED_MEMORY, type Machine, ReplicaProcess } from '../machine/process.js'
 import { Program, REOPEN_DELAY_MS } from '../machine/program.js'
 import type { CallTarget } from '../world/calls.js'
 import { MAX_CLOCK_SKEW_MS, type PlannedOptions } from '../world/plan.js'
@@ -87,6 +88,7 @@ export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
     const { name, options } = this
     this.members = [...this.#host.members].sort()
     return openReplica({
+      memory: FIXED_MEMORY,
       ...options,
       ...this.formatLimit,
       region: name,

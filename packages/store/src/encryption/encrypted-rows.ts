@@ -118,6 +118,10 @@ export class EncryptedRows implements Rows {
     return this.#rows.compact()
   }
 
+  bufferBytes(): number {
+    return this.#rows.bufferBytes?.() ?? 0
+  }
+
   limitBuffer(maxBytes: number): void {
     this.#rows.limitBuffer?.(maxBytes)
   }

@@ -4,7 +4,7 @@ import type { Journal, Rows, Storage } from '@sojourn/core/internal'
 /** Storage with all optional parts. Wrappers return this type, so that none of them can forget a part. */
 export interface CompleteStorage extends Storage {
   readonly journal: Required<Journal>
-  readonly rows: Required<Omit<Rows, 'getMany' | 'limitBuffer'>> & Pick<Rows, 'limitBuffer'>
+  readonly rows: Omit<Rows, 'getMany'> & Required<Pick<Rows, 'compact'>>
 }
 
 const MAX_KEYS_PER_READ = 1_024
@@ -37,6 +37,7 @@ export const withOverrides = (
       scan: () => rows.scan(),
       compact: () => rows.compact(),
       limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
+      bufferBytes: () => rows.bufferBytes?.() ?? 0,
     },
   }
 }
@@ -67,6 +68,7 @@ const completeRows = (rows: Rows): CompleteStorage['rows'] =>
         scan: () => rows.scan(),
         compact: async () => rows.compact?.(),
         limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
+        bufferBytes: () => rows.bufferBytes?.() ?? 0,
       }
     : (rows as CompleteStorage['rows'])
 

@@ -169,6 +169,10 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     }
   }
 
+  bufferBytes(): number {
+    return this.#level.status === 'open' ? Number(this.#level.getProperty('leveldb.approximate-memory-usage')) : 0
+  }
+
   limitBuffer(maxBytes: number): void {
     this.#maxBufferBytes = maxBytes
     this.#bytesUntilResizeCheck = 0

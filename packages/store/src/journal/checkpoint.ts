@@ -148,7 +148,9 @@ export class Checkpoint {
     const isCheap = journalGrowth >= EARLY_BYTES && this.#dirtyBytes <= journalGrowth * EARLY_SHARE
     // Start at a quarter of the limit for dirty records, so that writes can continue during the checkpoint.
     const isDue =
-      isCheap || journalGrowth >= limits.checkpointBytes || this.#dirtyBytes * 4 >= limits.maxUncheckpointedBytes
+      isCheap ||
+      Math.max(journalGrowth, this.#dirtyBytes) >= limits.checkpointBytes ||
+      this.#dirtyBytes * 4 >= limits.maxUncheckpointedBytes
     if (isDue) this.#start()
     else if (this.#timer === undefined) this.#startIn(MAX_AGE_MS)
   }

@@ -18,14 +18,17 @@ type TailLimits = Pick<Limits, 'maxRecentCommits' | 'maxRecentBytes'>
 /** A bounded queue of commits. A link that lags further behind sends whole records from the store instead. */
 export class JournalTail {
   readonly #limits: TailLimits
-  /** Oldest first. The first `#start` are already evicted, and are sliced off once they are half of the array. */
+  readonly #isNeeded: () => boolean
+  /** Oldest first. The first `#start` are already evicted and cleared, and are sliced off once they are half of the array. */
   #commits: TailCommit[] = []
   #start = 0
   #bytes = 0
   /** All commits after this sequence are in the tail. */
   #evictedThrough: number
 
-  constructor(limits: TailLimits, head: number) {
+  /** @param isNeeded returns false while the region has no peers */
+  constructor(limits: TailLimits, head: number, isNeeded = () => true) {
+    this.#isNeeded = isNeeded
     this.#limits = limits
     this.#evictedThrough = head
   }
@@ -37,11 +40,10 @@ export class JournalTail {
   push(commit: TailCommit): void {
     this.#commits.push(commit)
     this.#bytes += commit.item.length
-    while (
-      this.#commits.length - this.#start > this.#limits.maxRecentCommits ||
-      this.#bytes > this.#limits.maxRecentBytes
-    ) {
-      const evicted = this.#commits[this.#start++]!
+    const maxCommits = this.#isNeeded() ? this.#limits.maxRecentCommits : 0
+    while (this.#commits.length - this.#start > maxCommits || this.#bytes > this.#limits.maxRecentBytes) {
+      const evicted = this.#commits[this.#start]!
+      this.#commits[this.#start++] = undefined as never
       this.#bytes -= evicted.item.length
       this.#evictedThrough = evicted.sequence
     }

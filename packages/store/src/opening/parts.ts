@@ -67,6 +67,8 @@ export interface RecordStoreOptions extends PartsOptions {
   readonly corrupt: (key: SessionKey) => void
   /** Returns data for the next process, which receives it only if the store is unchanged. See `handover.ts`. */
   readonly handover?: () => Uint8Array | undefined
+  /** While it returns false, no recent commits are kept for links. Default: true. */
+  readonly hasPeers?: () => boolean
   /** Returns how much of the other regions' writes the replica has. The store journals it. */
   readonly vector: () => readonly VectorEntry[]
 }

@@ -5,8 +5,9 @@
  * 3. the records that are in the journal, and wait in memory for a checkpoint;
  * 4. the engine's rows, which a remote database returns asynchronously.
  */
-import type { Limits, MaybePromise, Rows, SessionKey, SessionRecord } from '@sojourn/core/internal'
+import type { Bookmark, Clock, Limits, MaybePromise, Rows, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
+  Cache,
   CompactRecord,
   compactRecordOf,
   decodeRecord,
@@ -20,7 +21,6 @@ import type { SessionIndex } from '../index/session-index.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
 import type { JournalCommit } from '../journal/entry.js'
 import type { JournalWriter } from '../journal/writer.js'
-import { type Bookmark, Cache } from './cache.js'
 import { type Entry, newEntry } from './entry.js'
 import { ReadAhead, ROWS_AHEAD } from './read-ahead.js'
 import { decodeRecordRow, type RecordRow, recordRowKey } from './row.js'
@@ -43,6 +43,8 @@ export type JournaledRead = JournaledRecord | MissingRecord
  * - `memory`: a record that is neither pending nor cached counts as absent.
  */
 export type ReadPurpose = 'call' | 'decision' | 'scan' | 'memory'
+
+const MAX_ROW_HEADER_BYTES = 128
 
 const ABSENT: MissingRecord = { state: 'absent' }
 const CORRUPT: MissingRecord = { state: 'corrupt' }
@@ -67,6 +69,7 @@ export interface RecordReaderOptions {
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
   readonly limits: Limits
+  readonly clock: Clock
   readonly writer: Pick<JournalWriter<PendingRecord & JournalCommit>, 'isRemote' | 'fenceError'>
   /** Called once for each unreadable record, until it is repaired. */
   readonly onCorrupt: (key: SessionKey) => void
@@ -83,7 +86,8 @@ export class RecordReader<P extends QueuedRecord> {
 
   constructor(options: RecordReaderOptions) {
     this.#options = options
-    this.#cache = new Cache(options.limits.maxCacheEntries, options.limits.maxCacheBytes)
+    const { maxCacheEntries: maxEntries, maxCacheBytes: maxBytes } = options.limits
+    this.#cache = new Cache({ maxEntries, maxBytes }, options.clock)
     this.#prefetcher = new ReadAhead(options.rows)
   }
 
@@ -278,8 +282,11 @@ export class RecordReader<P extends QueuedRecord> {
   }
 
   readonly #buildAndCacheEntry: FromRow<Entry> = (row, key) => {
-    const entry = entryOf(row)
-    this.#cache.set(key, entry)
+    // A driver's row is often a part of a large buffer, all of which the cache would keep in memory.
+    const { encoded, sequence } = row
+    const isPart = encoded.buffer.byteLength > encoded.length + MAX_ROW_HEADER_BYTES
+    const entry = entryOf({ encoded: isPart ? new Uint8Array(encoded) : encoded, sequence })
+    this.#cache.set(key, entry, entry.size)
     return entry
   }
 
@@ -294,7 +301,7 @@ export class RecordReader<P extends QueuedRecord> {
   /** Moves a pending state to the cache, once the journal has its commit. */
   onJournaled(pending: P): void {
     const { key, entry, isCatchUp, bookmark } = pending
-    if (entry && (!isCatchUp || this.#cache.has(key))) this.#cache.set(key, entry, bookmark)
+    if (entry && (!isCatchUp || this.#cache.has(key))) this.#cache.set(key, entry, entry.size, bookmark)
     else this.#cache.delete(key)
     if (this.#pending.get(key) === pending) this.#pending.delete(key)
   }
@@ -320,7 +327,7 @@ const keysAfter = function* (index: SessionIndex, cursor: FeedCursor): Iterable<
 type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
 
 /** The row's checksum is right, and its document was validated before it was written. */
-const entryOf = ({ encoded, sequence }: RecordRow): Entry => {
+const entryOf = ({ encoded, sequence }: Pick<RecordRow, 'encoded' | 'sequence'>): Entry => {
   const record = compactRecordOf(decodeTrustedRecord(encoded), encoded)
   return newEntry(record, sequence, encoded.length)
 }

@@ -134,6 +134,8 @@ const replica = struct({
   /** Bytes of the index in memory and of the journal, and records that wait to be written to the rows. */
   store: struct({
     indexBytes: count,
+    /** The memory of the engine's buffers. */
+    bufferBytes: maybe(count),
     journalBytes: count,
     uncheckpointed: struct({ records: count, bytes: count }),
     checkpoints: struct({ checkpoints: count, rows: count, failed: count }),
@@ -301,6 +303,15 @@ const move = struct({
   reasons: list(text()),
 })
 
+const memory = struct({
+  /** The option `memory`. */
+  budgetBytes: count,
+  /** The sum of `parts`. Node.js, the code and garbage come on top. */
+  heldBytes: count,
+  /** Estimated bytes by purpose: `cache`, `copies`, `index`, `uncheckpointed`, `recent` and `engine`. */
+  parts: record(count),
+})
+
 export const adminStatus = struct({
   region: text(),
   role,
@@ -314,6 +325,8 @@ export const adminStatus = struct({
   members: list(member),
   /** All shards of the region, as one replica. */
   replica,
+  /** Of the process that answers. Undefined for an earlier version. */
+  memory: maybe(memory),
   /** The number of shards. Undefined if there is only one. */
   shards: maybe(count),
   /** Undefined if the process knows of no move or split. */
@@ -333,6 +346,7 @@ export const adminStatus = struct({
 
 export type AdminStatus = JsonOf<typeof adminStatus>
 export type ReplicaStatus = JsonOf<typeof replica>
+export type MemoryStatus = JsonOf<typeof memory>
 export type MoveStatus = JsonOf<typeof move>
 export type EventsStatus = JsonOf<typeof events>
 export type SinkStatus = JsonOf<typeof sink>

@@ -26,6 +26,8 @@ export interface FleetOptions {
   readonly app: string
   readonly databaseUrl: string
   readonly shards: number
+  /** The option of that name, in bytes. */
+  readonly memory: number
   readonly note: (text: string) => void
   readonly violated: (text: string) => void
 }
@@ -61,12 +63,12 @@ export class Fleet {
 
   async #start(name: string): Promise<void> {
     if (this.#isClosed) return
-    const { app, databaseUrl, shards, note, violated } = this.#options
+    const { app, databaseUrl, shards, memory, note, violated } = this.#options
     const region = name.slice(0, -1) as RegionName
     const peers = Object.fromEntries(
       REGIONS.filter((peer) => peer !== region).map((peer) => [peer, this.#wires!.url(region, peer)]),
     )
-    const OPTIONS = JSON.stringify({ region, shards, peers, listen: { port: 0 }, session: SESSION })
+    const OPTIONS = JSON.stringify({ region, shards, memory, peers, listen: { port: 0 }, session: SESSION })
     const env = { OPTIONS, DATABASE_URL: `${databaseUrl}?prefix=${region}_`, SOJOURN_SECRET: this.#secret }
     const instance = new Instance(app, env, (line) => note(`${name} says: ${line}`))
     this.instances.set(name, instance)

@@ -12,12 +12,13 @@ import type { Addresses, Usage } from './probe.js'
 export const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
 const REGION_LINE = "region: 'eu',"
 const PROCESSES_LINE = 'processes: { host: HOST },'
+const LOGIN_LINE = 'req.session.user = req.body.user'
 const TIMEOUT_MS = 30_000
 const HEALTH_EVERY_MS = 250
 
 /**
  * Copies the app into an empty directory, adds the probe, and returns the file. The variable `PROCESSES` can add
- * to the option of that name.
+ * to the option of that name, and a login can store `tokens`.
  * @param hasOptions lets the variable `OPTIONS` replace the name of the region with options of `openRegion`
  */
 export const installApp = (directory: string, hasOptions: boolean): string => {
@@ -29,7 +30,11 @@ export const installApp = (directory: string, hasOptions: boolean): string => {
     "processes: { host: HOST, ...JSON.parse(process.env.PROCESSES ?? '{}') },",
   )
   const file = join(directory, 'app.mjs')
-  writeFileSync(file, `${code}import { probe } from ${probe}\nprobe(server, sessions)\n`)
+  const withTokens = code.replace(
+    LOGIN_LINE,
+    `if (req.body.tokens) req.session.tokens = req.body.tokens\n${LOGIN_LINE}`,
+  )
+  writeFileSync(file, `${withTokens}import { probe } from ${probe}\nprobe(server, sessions)\n`)
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
   return file
 }

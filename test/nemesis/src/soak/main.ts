@@ -14,13 +14,14 @@ import { Shoppers, THINK_MS } from './shoppers.js'
 const USAGE = `Runs examples/production in three regions of two instances, on a private PostgreSQL, all on 127.0.0.1.
 Users log in, shop and log out, while instances are restarted and killed, and links are cut.
 
-  npm run soak -- --minutes 120 --rate 3 --seed 1 --shards 2      these are the defaults
+  npm run soak -- --minutes 120 --rate 3 --seed 1 --shards 2 --memory 32     these are the defaults
 
---rate is the number of requests a second. The seed decides the faults; the machine decides their timing.
+--rate is the number of requests a second, and --memory the budget of each instance in MB.
+The seed decides the faults; the machine decides their timing.
 Ends with 1 if an answer broke a promise of SPEC.md. A request that fails or times out is only counted.
 `
 
-const DEFAULTS = { minutes: 120, rate: 3, seed: 1, shards: 2 }
+const DEFAULTS = { minutes: 120, rate: 3, seed: 1, shards: 2, memory: 32 }
 type Settings = typeof DEFAULTS
 
 const MINUTE_MS = 60_000
@@ -29,7 +30,14 @@ const MAX_START_MS = 5 * MINUTE_MS
 /** @throws an error for the user */
 const readSettings = (): Settings | undefined => {
   const number = { type: 'string' } as const
-  const options = { minutes: number, rate: number, seed: number, shards: number, help: { type: 'boolean' } } as const
+  const options = {
+    minutes: number,
+    rate: number,
+    seed: number,
+    shards: number,
+    memory: number,
+    help: { type: 'boolean' },
+  } as const
   const { help, ...given } = parseArgs({ options }).values
   const numbers = Object.entries(given).map(([name, text]) => {
     if (!(Number(text) > 0 && Number(text) < 2 ** 31)) throw new Error(`--${name} is "${text}". Give a positive number`)
@@ -72,7 +80,8 @@ const soak = async (settings: Settings): Promise<number> => {
   const report: Report = new Report(() => fleet.phase)
   const { note, violated } = report
   const app = installApp(directory, true)
-  const fleet = new Fleet({ app, databaseUrl: postgres.url, shards: settings.shards, note, violated })
+  const { shards, memory } = settings
+  const fleet = new Fleet({ app, databaseUrl: postgres.url, shards, memory: memory * 2 ** 20, note, violated })
   try {
     note(`${JSON.stringify(settings)} on Node.js ${process.version}`)
     note(report.legend())

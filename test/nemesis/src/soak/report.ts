@@ -90,6 +90,8 @@ export class Report implements Observer {
     const add = this.#trends.add.bind(this.#trends)
     const lasting = LASTING.map((name) => instances.get(name))
     const usages = await Promise.all(lasting.map((instance) => instance?.measure()))
+    for (const { memory } of usages.filter((usage) => usage !== undefined))
+      if (memory.heldBytes > memory.budgetBytes) this.violated(`[MEMORY-3] an instance holds ${JSON.stringify(memory)}`)
     const each = (figure: string, of: (usage: NonNullable<(typeof usages)[number]>, at: number) => number) =>
       usages.map((usage, at) => add(`${figure} of ${LASTING[at]}`, usage && of(usage, at))).join('/')
     const cpuShare = ({ cpuMs }: { readonly cpuMs: number }, at: number) => {
@@ -105,6 +107,7 @@ export class Report implements Observer {
       `${latencies.read.length + latencies.write.length} answers, ${sum(failures.values())} unknown`,
       `read ${latency('read')} ms, write ${latency('write')} ms`,
       `heap ${each('heap MB', ({ heapBytes }) => heapBytes / MB)} MB`,
+      `held ${each('held MB', ({ memory }) => memory.heldBytes / MB)} MB`,
       `rss ${each('rss MB', ({ rssBytes }) => rssBytes / MB)} MB`,
       `fds ${each('descriptors', ({ descriptors }) => descriptors)}`,
       `cpu ${each('cpu %', cpuShare)} %`,
@@ -117,7 +120,7 @@ export class Report implements Observer {
   }
 
   legend(): string {
-    return `Latencies are p50/p99. Heap, rss, fds and cpu are those of ${LASTING.join('/')}, which never stop. Tables are those of all ${REGIONS.length} regions.`
+    return `Latencies are p50/p99. Heap, held, rss, fds and cpu are those of ${LASTING.join('/')}, which never stop. Tables are those of all ${REGIONS.length} regions.`
   }
 
   summary(): string {

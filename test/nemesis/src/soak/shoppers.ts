@@ -1,4 +1,5 @@
 /** The users of the soak, who log in, shop, travel and log out. The ledger judges every answer that they get. */
+import { randomBytes } from 'node:crypto'
 import { pause } from '../pause.js'
 import { oneOf, randomFrom } from '../processes/random.js'
 import { REGIONS, type RegionName } from '../schedule.js'
@@ -13,6 +14,12 @@ const MAX_OUTDATED = 60
 /** Covers the granularity of renewals, and adjustments of the clock. */
 const MARGIN_MS = 60_000
 const MAX_DEAD_COOKIES = 2000
+
+/** As large as those of an identity provider: with a cart, a session has about 4.5 kB. */
+const newTokens = () => ({
+  access: randomBytes(2_100).toString('base64url'),
+  id: randomBytes(1_100).toString('base64url'),
+})
 
 export interface Observer {
   answered(method: Request['method'], ms: number): void
@@ -95,7 +102,12 @@ export class Shoppers {
       : { cookie: undefined }
     if (!guest) return undefined
     const at = Date.now()
-    const login = await this.#send(region, { method: 'POST', path: '/login', cookie: guest.cookie, body: { user } })
+    const login = await this.#send(region, {
+      method: 'POST',
+      path: '/login',
+      cookie: guest.cookie,
+      body: { user, tokens: newTokens() },
+    })
     if (!login) return undefined
     const { cookie } = login
     if (!cookie || cookie === guest.cookie || login.user !== user || String(login.cart) !== String(cart)) {

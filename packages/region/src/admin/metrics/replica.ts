@@ -72,6 +72,13 @@ export const addUsageMetrics = (instruments: Instruments, ownShards: OwnShards):
     set({ what: 'index' }, store.indexBytes)
     set({ what: 'uncheckpointed' }, store.uncheckpointed.bytes)
   })
+  const memory = () => ownShards.region.status().memory
+  instruments.gauge('sojourn_memory_budget_bytes', 'The option memory', () => memory().budgetBytes)
+  instruments.gauge(
+    'sojourn_memory_held_bytes',
+    'Estimated bytes that count against that budget',
+    () => memory().heldBytes,
+  )
   instruments.total(
     'sojourn_cache_requests_total',
     'Calls that found their record in memory (hit) or not (miss)',

@@ -1,8 +1,8 @@
-/** Property tests of the record cache. */
+/** Property tests of the cache. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
-import { type Bookmark, Cache } from '../../src/records/cache.js'
+import { type Bookmark, Cache } from '../../src/cache.js'
 
 const key = fc.nat(12).map((n) => `k${n}`)
 const step = fc.oneof(
@@ -11,7 +11,13 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('delete' as const), key }),
 )
 
-describe('the record cache', () => {
+/** A cache on a clock that advances by `stepMs` each time that it is read. */
+const cacheOf = <V>(maxEntries: number, maxBytes: number, stepMs = 3_000) => {
+  let now = 0
+  return new Cache<V>({ maxEntries, maxBytes }, { monotonic: () => (now += stepMs) })
+}
+
+describe('the cache', () => {
   test('[BOUND-2] the cache returns the latest value of a key, and stays within its limits of entries and bytes', () => {
     fc.assert(
       fc.property(
@@ -19,12 +25,12 @@ describe('the record cache', () => {
         fc.integer({ min: 1, max: 200 }),
         fc.array(step),
         (most, bytes, all) => {
-          const cache = new Cache<{ size: number }>(most, bytes)
+          const cache = cacheOf<{ size: number }>(most, bytes)
           const latest = new Map<string, { size: number }>()
           for (const one of all) {
             if (one.do === 'set') {
               const value = { size: one.size }
-              cache.set(one.key, value)
+              cache.set(one.key, value, value.size)
               latest.set(one.key, value)
               // An entry that fits by itself is there right after.
               expect(cache.has(one.key)).toBe(one.size <= bytes)
@@ -50,15 +56,15 @@ describe('the record cache', () => {
     const steps = fc.array(fc.tuple(step, fc.boolean()), { maxLength: 60, size: 'max' })
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 16 }), fc.integer({ min: 1, max: 500 }), steps, (most, bytes, all) => {
-        const [plain, marked] = [new Cache<Value>(most, bytes), new Cache<Value>(most, bytes)]
+        const [plain, marked] = [cacheOf<Value>(most, bytes), cacheOf<Value>(most, bytes)]
         const bookmarks = new Map(all.map(([{ key }]): [string, Bookmark<Value>] => [key, { slot: undefined }]))
         for (const [one, isMarked] of all) {
           const bookmark = isMarked ? bookmarks.get(one.key) : undefined
           if (one.do === 'get') expect(marked.get(one.key, bookmark)).toBe(plain.get(one.key))
           else if (one.do === 'delete') for (const cache of [plain, marked]) cache.delete(one.key)
           else {
-            plain.set(one.key, one)
-            marked.set(one.key, one, bookmark)
+            plain.set(one.key, one, one.size)
+            marked.set(one.key, one, one.size, bookmark)
           }
           expect([marked.count, marked.bytes]).toEqual([plain.count, plain.bytes])
           expect([...bookmarks].some(([name, { slot }]) => slot?.value && !marked.has(name))).toBe(false)
@@ -69,7 +75,7 @@ describe('the record cache', () => {
   })
 
   test('[BOUND-2] the cache keeps frequently used entries and evicts unused ones', () => {
-    const cache = new Cache<{ size: number }>(100, 1_000_000)
+    const cache = cacheOf<{ size: number }>(100, 1_000_000, 1_000)
     for (let n = 0; n < 10; n++) cache.set(`hot${n}`, { size: 1 })
     for (let n = 0; n < 1_000; n++) {
       cache.set(`cold${n}`, { size: 1 })
@@ -77,6 +83,22 @@ describe('the record cache', () => {
     }
     expect(cache.has('cold0')).toBe(false)
     expect(cache.has('cold999')).toBe(true)
-    expect(cache.count).toBeGreaterThan(50)
+    expect(cache.count).toBe(100)
+  })
+
+  test('[MEMORY-4] a full cache keeps its entries for ten seconds, and still keeps the latest new ones', () => {
+    let now = 0
+    const cache = new Cache<number>({ maxEntries: 100, maxBytes: Infinity }, { monotonic: () => now })
+    const keptOf = (from: number, count: number) =>
+      Array.from({ length: count }, (_, n) => `k${from + n}`).filter((name) => cache.has(name)).length
+    const insert = (from: number) => {
+      for (let n = from; n < from + 1_000; n++) cache.set(`k${n}`, n)
+    }
+    insert(0)
+    expect([keptOf(0, 75), keptOf(975, 25)]).toEqual([75, 25])
+    now = 10_000
+    cache.get('k3')
+    insert(1_000)
+    expect([keptOf(0, 75), cache.has('k3'), cache.count]).toEqual([1, true, 100])
   })
 })

@@ -1,0 +1,183 @@
+/**
+ * The cache of records, copies, ids and cookies: a map that is bounded by count and by size (ADR 78).
+ *
+ * A new entry joins a short queue, which keeps it for the rest of its request. From there it moves to the main queue,
+ * if that has room or an entry that has gone unused for `MIN_STAY_SECONDS`. Otherwise it is dropped. So with more users
+ * than fit, the cache keeps some of them, instead of replacing all its entries every few seconds. That would save few
+ * reads, and fill V8's old generation with garbage.
+ */
+import type { Clock } from './ports/ports.js'
+
+const MIN_STAY_SECONDS = 10
+/** The queue of new entries has this share of the limits, but never more entries than the requests of a moment. */
+const NEW_SHARE = 0.25
+const MAX_NEW_ENTRIES = 256
+
+/** The box for a key's value. It is never reused, and is emptied when the value is removed. */
+interface Slot<V> {
+  readonly key: string
+  value: V | undefined
+  size: number
+  /** True if it was used since `since`, the monotonic second in which it last joined the main queue. */
+  isUsed: boolean
+  since: number
+  queue: Queue<V> | undefined
+  older: Slot<V> | undefined
+  newer: Slot<V> | undefined
+}
+
+/**
+ * Remembers a key's slot, so that a caller that uses the key repeatedly can skip the lookup. In a large map, a lookup
+ * misses the CPU cache several times, which costs more than the rest of a read. Only the cache sets it.
+ */
+export interface Bookmark<V> {
+  slot: Slot<V> | undefined
+}
+
+/** A linked list. The order of a `Map` would not do: each search for its oldest entry passes all deleted ones. */
+class Queue<V> {
+  oldest: Slot<V> | undefined
+  #newest: Slot<V> | undefined
+  count = 0
+  bytes = 0
+
+  push(slot: Slot<V>): void {
+    slot.queue?.remove(slot)
+    slot.queue = this
+    slot.older = this.#newest
+    if (this.#newest) this.#newest.newer = slot
+    else this.oldest = slot
+    this.#newest = slot
+    this.count++
+    this.bytes += slot.size
+  }
+
+  remove(slot: Slot<V>): void {
+    const { older, newer } = slot
+    if (older) older.newer = newer
+    else this.oldest = newer
+    if (newer) newer.older = older
+    else this.#newest = older
+    slot.queue = slot.older = slot.newer = undefined
+    this.count--
+    this.bytes -= slot.size
+  }
+}
+
+/** Read at each insertion, so they may change. */
+export interface CacheLimits {
+  readonly maxEntries: number
+  readonly maxBytes: number
+}
+
+export class Cache<V> {
+  readonly #limits: CacheLimits
+  readonly #clock: Pick<Clock, 'monotonic'>
+  readonly #onRemoved: ((value: V) => void) | undefined
+  readonly #slots = new Map<string, Slot<V>>()
+  readonly #new = new Queue<V>()
+  readonly #main = new Queue<V>()
+
+  /** @param onRemoved called when a key is deleted or evicted */
+  constructor(limits: CacheLimits, clock: Pick<Clock, 'monotonic'>, onRemoved?: (value: V) => void) {
+    this.#limits = limits
+    this.#clock = clock
+    this.#onRemoved = onRemoved
+  }
+
+  get count(): number {
+    return this.#slots.size
+  }
+
+  get bytes(): number {
+    return this.#new.bytes + this.#main.bytes
+  }
+
+  has(key: string): boolean {
+    return this.#slots.has(key)
+  }
+
+  /** @param bookmark must always be used with the same key and cache */
+  get(key: string, bookmark?: Bookmark<V>): V | undefined {
+    const slot = this.#slotOf(key, bookmark)
+    if (slot === undefined) return undefined
+    slot.isUsed = true
+    return slot.value
+  }
+
+  #slotOf(key: string, bookmark: Bookmark<V> | undefined): Slot<V> | undefined {
+    if (bookmark === undefined) return this.#slots.get(key)
+    if (bookmark.slot?.queue === undefined) bookmark.slot = this.#slots.get(key)
+    return bookmark.slot
+  }
+
+  /** Stores a value. It is there afterwards, unless it alone exceeds the limits. */
+  set(key: string, value: V, size = 0, bookmark?: Bookmark<V>): void {
+    let slot = this.#slotOf(key, bookmark)
+    if (slot) {
+      slot.queue!.bytes += size - slot.size
+      slot.value = value
+      slot.size = size
+      slot.isUsed = true
+    } else {
+      slot = { key, value, size, isUsed: false, since: 0, queue: undefined, older: undefined, newer: undefined }
+      this.#slots.set(key, slot)
+      this.#new.push(slot)
+    }
+    if (size > this.#limits.maxBytes) this.#remove(slot)
+    else this.#makeRoom(slot)
+  }
+
+  #makeRoom(latest: Slot<V>): void {
+    for (let oldest = this.#new.oldest; oldest && oldest !== latest && this.#hasManyNew; oldest = this.#new.oldest) {
+      const now = Math.floor(this.#clock.monotonic() / 1_000)
+      this.#evictUnused(now)
+      if (this.#isOverLimit) this.#remove(oldest)
+      else this.#keep(oldest, now)
+    }
+    // A value has grown, or the limits have shrunk.
+    const oldestOther = ({ oldest }: Queue<V>) => (oldest === latest ? oldest.newer : oldest)
+    while (this.#isOverLimit) this.#remove(oldestOther(this.#main) ?? oldestOther(this.#new) ?? latest)
+  }
+
+  #evictUnused(now: number): void {
+    for (let slot = this.#main.oldest; slot && this.#isOverLimit; slot = this.#main.oldest) {
+      if (now - slot.since < MIN_STAY_SECONDS) return
+      if (slot.isUsed) this.#keep(slot, now)
+      else this.#remove(slot)
+    }
+  }
+
+  #keep(slot: Slot<V>, now: number): void {
+    slot.isUsed = false
+    slot.since = now
+    this.#main.push(slot)
+  }
+
+  get #hasManyNew(): boolean {
+    const { maxEntries, maxBytes } = this.#limits
+    return this.#new.count > Math.min(MAX_NEW_ENTRIES, maxEntries * NEW_SHARE) || this.#new.bytes > maxBytes * NEW_SHARE
+  }
+
+  get #isOverLimit(): boolean {
+    return this.count > this.#limits.maxEntries || this.bytes > this.#limits.maxBytes
+  }
+
+  delete(key: string): void {
+    const slot = this.#slots.get(key)
+    if (slot) this.#remove(slot)
+  }
+
+  clear(): void {
+    for (const slot of this.#slots.values()) this.#remove(slot)
+  }
+
+  #remove(slot: Slot<V>): void {
+    const value = slot.value!
+    this.#slots.delete(slot.key)
+    slot.queue!.remove(slot)
+    // A bookmark must not keep the value in memory.
+    slot.value = undefined
+    this.#onRemoved?.(value)
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * The option `memory`: one budget for the caches and buffers of a process (ADR 78). A limit that is declared with
+ * `budgeted` has its declared default at `FULL_BUDGET`, and otherwise a proportional one.
+ */
+import { warnOnce } from '../errors/warning.js'
+import { availableMemory } from '../ports/platform.js'
+import type { Option } from './option-table.js'
+
+const MB = 1024 * 1024
+
+export const FULL_BUDGET = 256 * MB
+const MIN_BUDGET = 8 * MB
+/** The default's share of the container. Garbage takes as much again, and the rest is left to Node.js and the app. */
+const DEFAULT_SHARE = 1 / 8
+/** What Node.js, Express and Sojourn's code take under load. */
+const PROCESS_BYTES = 96 * MB
+
+/** Bytes, or a number with a unit: `'64MB'`, `'1.5 GB'`, `'512Mi'`. A megabyte has 1,024 × 1,024 bytes. */
+export type Size = number | `${number}${'' | ' '}${'M' | 'G'}${'' | 'B' | 'i' | 'iB'}`
+
+/** Returns NaN for an invalid size. */
+const bytesOf = (size: unknown): number => {
+  if (typeof size !== 'string') return typeof size === 'number' ? size : Number.NaN
+  const [, count, unit = ''] = /^\s*(\d{1,15}(?:\.\d{1,9})?) *(?:([kmg])i?)?b?\s*$/i.exec(size) ?? []
+  return Number(count) * 1024 ** (unit === '' ? 0 : 1 + 'kmg'.indexOf(unit.toLowerCase()))
+}
+
+/** Returns the bytes of a valid `memory`, or its default. */
+export const budgetOf = (memory: unknown): number =>
+  Math.floor(
+    memory === undefined
+      ? Math.max(MIN_BUDGET, Math.min(FULL_BUDGET, availableMemory() * DEFAULT_SHARE))
+      : bytesOf(memory),
+  )
+
+export const MEMORY_OPTION: Option<Size, number, false> = {
+  about: 'The budget for the caches and buffers of this process. The limits that are marked so follow from it',
+  allowed: "a size of 8 MB or more, such as '64MB' or '1GB'",
+  type: 'Size',
+  takes: (value) => bytesOf(value) >= MIN_BUDGET && bytesOf(value) <= Number.MAX_SAFE_INTEGER,
+  read: budgetOf,
+  fallback: undefined,
+  fallbackFor: (budget) => budget,
+  otherwise: "an eighth of the container's memory, at most 256 MB",
+  isRequired: false,
+}
+
+/** Lets the default of a limit follow `memory`, down to a minimum. */
+export const budgeted = (limit: Option<number, number, false>, min: number): Option<number, number, false> => ({
+  ...limit,
+  about: `${limit.about}. Follows \`memory\``,
+  fallbackFor: (budget) => Math.max(min, Math.floor(((limit.fallback as number) * budget) / FULL_BUDGET)),
+})
+
+/** Estimates the memory of cached sessions, with their decoded data. test/long/memory.test.ts measures it. */
+export const cacheWeight = ({ entries, bytes }: { readonly entries: number; readonly bytes: number }): number =>
+  1_200 * entries + 3 * bytes
+
+/** Returns a warning if the process may not have enough memory for a budget and its garbage. */
+export const memoryShortage = (budget: number, available = availableMemory()): string | undefined => {
+  const [need, has] = [Math.ceil((PROCESS_BYTES + 2 * budget) / MB), Math.floor(available / MB)]
+  if (need <= has) return undefined
+  const remedy = PROCESS_BYTES + 2 * MIN_BUDGET > available ? '' : ', or lower `memory`'
+  return `memory is ${Math.round(budget / MB)} MB, so this process can need ${need} MB under load, but it has ${has} MB and may be killed. Give its container more${remedy}`
+}
+
+export const warnOfMemory = (budget: number): void => {
+  const shortage = memoryShortage(budget)
+  if (shortage) warnOnce('SOJOURN_MEMORY', shortage)
+}
