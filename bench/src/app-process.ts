@@ -1,5 +1,6 @@
 /** One process of the README's app, with a login and a page that only reads, on one of several stores. */
 import { once } from 'node:events'
+import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import type { Region, RegionOptions } from '@sojourn/region'
 import express, { type Request, type RequestHandler } from 'express'
@@ -9,7 +10,8 @@ import { cartLine, type SessionData, SIZES, type Size, sessionData } from './ses
 import { until } from './until.js'
 
 export type AppStore =
-  | { readonly kind: 'session()' | 'SojournStore'; readonly options: RegionOptions }
+  | { readonly kind: 'session()' | 'SojournStore' | 'production'; readonly options: RegionOptions }
+  | { readonly kind: 'connect-pg-simple'; readonly url: string }
   | { readonly kind: 'server'; readonly url: string; readonly token: string }
   /** With `replicaPort`, sessions are read there. */
   | { readonly kind: 'redis'; readonly port: number; readonly replicaPort?: number | undefined }
@@ -24,6 +26,11 @@ const redisStore = async (port: number) => {
   // Requests report the failures.
   const client = createClient({ url: `redis://127.0.0.1:${port}` }).on('error', () => {})
   return new RedisStore({ client: await client.connect() })
+}
+
+const pgSimpleStore = (conString: string): Store => {
+  const PgStore = createRequire(import.meta.url)('connect-pg-simple')(expressSession)
+  return new PgStore({ conString, createTableIfMissing: true })
 }
 
 /** Speeds Express up as `session()` does (ADR 60), so that no store has that advantage. */
@@ -47,6 +54,7 @@ const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
     }
     return behindExpressSession(primary)
   }
+  if (store.kind === 'connect-pg-simple') return behindExpressSession(pgSimpleStore(store.url))
   const { session, SojournStore } = await import('@sojourn/express')
   if (store.kind === 'server') {
     const { connect } = await import('@sojourn/client')
@@ -54,7 +62,14 @@ const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
   }
   const sessions = await (await import('@sojourn/region')).openRegion(store.options)
   region = sessions
-  return store.kind === 'session()' ? session({ sessions }) : behindExpressSession(new SojournStore({ sessions }))
+  if (store.kind === 'SojournStore') return behindExpressSession(new SojournStore({ sessions }))
+  if (store.kind === 'session()') return session({ sessions })
+  const [{ registerMetrics }, { register }] = await Promise.all([
+    import('@sojourn/region/admin'),
+    import('prom-client'),
+  ])
+  registerMetrics(sessions, register)
+  return session({ sessions, cookie: { keys: sessions.cookieKeys }, subject: (data) => data.user, merge: ['/lines'] })
 }
 
 const dataOf = (req: Request) => req.session as Partial<SessionData>

@@ -1,9 +1,12 @@
 /** An Express app in one or more processes, with its users. */
+
+import type { ChildProcess } from 'node:child_process'
 import type { AppMethods, AppStore } from './app-process.js'
 import { Browser, browse, flawless, type Load } from './browser.js'
 import { Child } from './child.js'
+import { residentBytes } from './footprint.js'
 import { CALLERS, type Run } from './plan.js'
-import { CONTROL } from './results.js'
+import { CONTROL, type Row } from './results.js'
 import { RedisServer } from './servers.js'
 import type { Size } from './session-data.js'
 import { type ByColumn, type Contender, eachColumn, type Measured, mapColumns, takeTurns } from './turns.js'
@@ -21,31 +24,40 @@ export const startWorker = async (run: Run, store: AppStore): Promise<Worker> =>
   return { child, port: await child.call('open', store) }
 }
 
-/** Logs in users, each at one of the ports. */
+/** Opens browsers, and logs in their users, each at one of the ports. */
 export const logIn = (
   run: Run,
   count: number,
   ports: readonly number[],
   timeoutMs = 30_000,
-  size?: Size,
+  { size, users = count }: { size?: Size; users?: number } = {},
 ): Promise<Browser[]> =>
   Promise.all(
     Array.from({ length: count }, async (_, number) => {
       const browser = new Browser(number, timeoutMs)
       run.defer(() => browser.close())
-      await browser.logIn(browser.nextOf(ports), size)
+      for (let user = number; user < users; user += count) await browser.logIn(browser.nextOf(ports), size)
       return browser
     }),
   )
 
+const MIX = { writes: 0.15, edits: 0.05 }
+const MEMORY_SAMPLE_MS = 250
+
+type Server = Contender['processes'][number] & { readonly process: ChildProcess }
+
 /** The loads of an app, by the name of their row. */
 const LOADS = {
-  reads: { users: CALLERS, writes: 0 },
-  'a fifth writes': { users: CALLERS, writes: 0.2 },
-  writes: { users: CALLERS, writes: 1 },
-  'writes of one user': { users: 1, writes: 1 },
-  'edits of one line': { users: CALLERS, writes: 1, write: 'editCart' },
-} as const
+  'a mix': MIX,
+  'a mix of 2,000 users': { ...MIX, users: 2_000 },
+  reads: { writes: 0 },
+  writes: { writes: 1 },
+  'edits of one line': { writes: 0, edits: 1 },
+  'reads of 64 users': { writes: 0, users: CALLERS },
+  'writes of 64 users': { writes: 1, users: CALLERS },
+  'edits of 64 users': { writes: 0, edits: 1, users: CALLERS },
+  'writes of one user': { writes: 1, users: 1 },
+} satisfies Record<string, Pick<Load, 'users' | 'writes' | 'edits'>>
 
 export type LoadName = keyof typeof LOADS
 
@@ -54,36 +66,50 @@ export class App {
   readonly workers: Worker[] = []
   readonly #run: Run
   readonly #store: AppStore
-  readonly #servers: Contender['processes']
+  /** The highest memory so far of all workers together, and of the store's server. */
+  readonly peakBytes = { workers: 0, servers: 0 }
+  readonly #servers: readonly Server[]
   #browsers: Browser[] = []
 
   /** @param servers the processes of the store, if it is not in the app */
-  constructor(run: Run, store: AppStore, ...servers: Contender['processes']) {
+  constructor(run: Run, store: AppStore, ...servers: Server[]) {
     this.#run = run
     this.#store = store
     this.#servers = servers
+    const sampling = setInterval(() => {
+      this.#sampleMemory(
+        'workers',
+        this.workers.map(({ child }) => child),
+      )
+      this.#sampleMemory('servers', servers)
+    }, MEMORY_SAMPLE_MS)
+    run.defer(() => clearInterval(sampling))
+  }
+
+  #sampleMemory(of: 'workers' | 'servers', all: readonly Server[]): void {
+    const bytes = all.reduce((sum, { process }) => sum + residentBytes(process), 0)
+    this.peakBytes[of] = Math.max(this.peakBytes[of], bytes)
   }
 
   /** Starts processes until there are this many, and warms them up. */
-  async growTo(workers: number): Promise<void> {
+  async growTo(workers: number, users = this.#run.plan.sessions): Promise<void> {
     const { warmUpMs, warmUpRequests } = this.#run.plan
     const requests = warmUpRequests * (workers - this.workers.length)
     while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store))
-    if (this.#browsers.length === 0) await this.logIn('cart of 10')
-    for (const name of ['edits of one line', 'writes'] as const)
-      for (let sent = 0; sent < requests; )
-        sent += flawless(await browse({ ...this.load(name), writes: 0.7 }, warmUpMs / 4)).latencies.length
+    if (this.#browsers.length === 0) await this.logIn('cart of 10', users)
+    for (const load of [{ ...this.load('reads of 64 users'), writes: 0.35, edits: 0.35 }, this.load('a mix')])
+      for (let sent = 0; sent < requests; ) sent += flawless(await browse(load, warmUpMs / 4)).latencies.length
   }
 
   /** Replaces the users by new ones, whose sessions have this size. */
-  async logIn(size: Size): Promise<void> {
+  async logIn(size: Size, users: number): Promise<void> {
     for (const browser of this.#browsers) browser.close()
-    this.#browsers = await logIn(this.#run, CALLERS, this.load('reads').ports, undefined, size)
+    this.#browsers = await logIn(this.#run, CALLERS, this.load('reads').ports, undefined, { size, users })
   }
 
   load(name: LoadName): Load {
-    const { users, ...load } = LOADS[name]
-    return { browsers: this.#browsers.slice(0, users), ports: this.workers.map(({ port }) => port), ...load }
+    const load: Pick<Load, 'users' | 'writes'> = LOADS[name]
+    return { browsers: this.#browsers.slice(0, load.users), ports: this.workers.map(({ port }) => port), ...load }
   }
 
   contender(name: LoadName): Contender {
@@ -121,3 +147,11 @@ export const compareApps = async (
   }
   return measured
 }
+
+/** Returns the rows of the peak memory so far: of the app's processes, and of Redis or Sojourn's server. */
+export const memoryRows = (title: string, apps: ByColumn<App>): Row[] =>
+  (['workers', 'servers'] as const).map((of) => ({
+    name: `${title}: peak memory of ${of === 'workers' ? 'the app' : 'its server'}`,
+    unit: 'B',
+    values: mapColumns(apps, ({ peakBytes }) => peakBytes[of] || undefined),
+  }))

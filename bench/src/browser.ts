@@ -56,12 +56,20 @@ class Connection {
 }
 
 /** One user of the app. Each of its answers has the session's count of views. */
+interface User {
+  readonly cookies: Map<string, string>
+  cookieHeader: string
+  views: number
+}
+
+const newUser = (): User => ({ cookies: new Map(), cookieHeader: '', views: 0 })
+
+/** Sends the requests of one or more users, one at a time. */
 export class Browser {
   readonly #timeoutMs: number
   readonly #connections = new Map<number, Connection>()
-  readonly #cookies = new Map<string, string>()
-  #cookieHeader = ''
-  #views = 0
+  readonly #users: User[] = []
+  #user = newUser()
   #turn: number
 
   constructor(number: number, timeoutMs: number) {
@@ -76,37 +84,45 @@ export class Browser {
       connection = new Connection(port, this.#timeoutMs)
       this.#connections.set(port, connection)
     }
-    const response = await connection.send(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n${this.#cookieHeader}\r\n`)
+    const response = await connection.send(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n${this.#user.cookieHeader}\r\n`)
     if (!response.startsWith('HTTP/1.1 200 ')) throw new Error(`GET ${path}: ${response.split('\r\n', 1)[0]}`)
     for (const [, name, value] of response.matchAll(/\r\nset-cookie: ([^=]+)=([^;\r]*)/gi)) this.#keep(name!, value!)
     return JSON.parse(response.slice(response.indexOf('\r\n\r\n') + 4)).views
   }
 
   #keep(name: string, value: string): void {
-    if (value === '') this.#cookies.delete(name)
-    else this.#cookies.set(name, value)
-    this.#cookieHeader = `Cookie: ${[...this.#cookies].map((pair) => pair.join('=')).join('; ')}\r\n`
+    if (value === '') this.#user.cookies.delete(name)
+    else this.#user.cookies.set(name, value)
+    this.#user.cookieHeader = `Cookie: ${[...this.#user.cookies].map((pair) => pair.join('=')).join('; ')}\r\n`
   }
 
+  /** Continues with a random one of its first `count` users. */
+  pickUser(count: number): void {
+    this.#user = this.#users[Math.floor(Math.random() * Math.min(count, this.#users.length))] ?? this.#user
+  }
+
+  /** Adds a user, and continues with it. */
   async logIn(port: number, size: Size = 'cart of 10'): Promise<void> {
-    this.#views = await this.#viewsAt(port, `/login?size=${encodeURIComponent(size)}`)
+    this.#user = newUser()
+    this.#users.push(this.#user)
+    this.#user.views = await this.#viewsAt(port, `/login?size=${encodeURIComponent(size)}`)
   }
 
   /** Reads the session. False if the answer does not show the latest write. */
   async read(port: number): Promise<boolean> {
-    return (await this.#viewsAt(port, '/read')) === this.#views
+    return (await this.#viewsAt(port, '/read')) === this.#user.views
   }
 
   /** Edits one line of the cart. False if the answer does not show the latest count of views. */
   async editCart(port: number): Promise<boolean> {
-    return (await this.#viewsAt(port, '/line')) === this.#views
+    return (await this.#viewsAt(port, '/line')) === this.#user.views
   }
 
   /** Reads the session and counts a view. False if that did not build on the latest write. */
   async write(port: number): Promise<boolean> {
-    const expected = this.#views + 1
-    this.#views = await this.#viewsAt(port, '/')
-    return this.#views === expected
+    const expected = this.#user.views + 1
+    this.#user.views = await this.#viewsAt(port, '/')
+    return this.#user.views === expected
   }
 
   /** Each of the ports in turn, as a load balancer without sticky sessions picks them. */
@@ -122,10 +138,11 @@ export class Browser {
 export interface Load {
   readonly browsers: readonly Browser[]
   readonly ports: readonly number[]
-  /** The share of the requests that write. */
+  /** How many of the browsers' users send requests. Default: all. */
+  readonly users?: number
+  /** The shares of the requests that count a view, and that edit the cart. */
   readonly writes: number
-  /** Default: `write`, which counts a view. */
-  readonly write?: 'write' | 'editCart'
+  readonly edits?: number
   /** A user waits for a random time up to this before each request. Default: no pause. */
   readonly maxPauseMs?: number
 }
@@ -145,7 +162,7 @@ const RETRY_MS = 100
 
 /** Lets each user send one request after the other, and begin none after the time is up. */
 export const browse = async (
-  { browsers, ports, writes, write = 'write', maxPauseMs }: Load,
+  { browsers, ports, users = Infinity, writes, edits = 0, maxPauseMs }: Load,
   ms: number,
 ): Promise<Traffic> => {
   const start = performance.now()
@@ -156,9 +173,10 @@ export const browse = async (
     do {
       if (maxPauseMs) await pause(Math.random() * maxPauseMs)
       const port = browser.nextOf(ports)
-      const sentAt = performance.now()
+      const [dice, sentAt] = [Math.random(), performance.now()]
+      browser.pickUser(users / browsers.length)
       try {
-        if (!(await (Math.random() < writes ? browser[write](port) : browser.read(port)))) stale++
+        if (!(await browser[dice < writes ? 'write' : dice < writes + edits ? 'editCart' : 'read'](port))) stale++
         latencies.push(performance.now() - sentAt)
       } catch (error) {
         failures.push((error as Error).message)

@@ -10,6 +10,7 @@ import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeRes
 import { database } from './suites/database.js'
 import { million } from './suites/million.js'
 import { oneProcess } from './suites/process.js'
+import { production } from './suites/production.js'
 import { regions } from './suites/regions.js'
 import { server } from './suites/server.js'
 import { sizes } from './suites/sizes.js'
@@ -20,6 +21,7 @@ const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   process: oneProcess,
   sizes,
   workers,
+  production,
   server,
   database,
   regions,

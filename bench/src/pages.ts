@@ -41,12 +41,14 @@ export const showOrigin = (results: readonly Result[]): string => {
 type Headline = readonly [name: string, suite: SuiteName, row: string, unit: Row['unit']]
 
 const HEADLINES: readonly Headline[] = [
-  ['one process, reads', 'process', 'Express: reads', '/s'],
-  ['one process, writes', 'process', 'Express: writes', '/s'],
+  ['one process', 'process', 'Express: a mix', '/s'],
+  ['one process, 2,000 users', 'process', 'Express: a mix of 2,000 users', '/s'],
+  ['one process, reads of 64 users', 'process', 'Express: reads of 64 users', '/s'],
   ['one process, edits of the cart', 'process', 'Express: edits of one line', '/s'],
-  ['two workers, reads', 'workers', 'two workers: reads', '/s'],
-  ['two workers, writes', 'workers', 'two workers: writes', '/s'],
-  ['two workers, edits of the cart', 'workers', 'two workers: edits of one line', '/s'],
+  ['peak memory of that process', 'process', 'Express: peak memory of the app', 'B'],
+  ['and of the server beside it', 'process', 'Express: peak memory of its server', 'B'],
+  ['two workers', 'workers', 'two workers: a mix', '/s'],
+  ['two instances, Sojourn on PostgreSQL', 'production', 'two instances: a mix', '/s'],
   ['median write in a region 80 ms from Redis', 'regions', 'second region: median', 'ms'],
   ['failed requests while it is cut off', 'regions', 'cut off, second region: failed requests', '%'],
 ]
@@ -55,6 +57,7 @@ const HEADLINES: readonly Headline[] = [
 const RIVALS: { readonly [suite in SuiteName]?: readonly [sojourn: string, redis: string] } = {
   process: ['Sojourn', 'Redis'],
   workers: ['`session()`', 'connect-redis'],
+  production: ['Sojourn', 'connect-redis'],
   regions: ['Sojourn', 'one Redis'],
 }
 
@@ -66,7 +69,7 @@ const showHeadlines = (results: readonly Result[]): string => {
   ])
   const first = resultOf('process')
   const command = `npm run bench${quickFlag(first) && ' -- --quick'}`
-  const opening = `The app above, with tokens and a cart of ten in each session, on ${first.machine.cores} cores and Node.js ${Number.parseInt(first.machine.node, 10)}, beside express-session with Redis (\`${command}\`):`
+  const opening = `The app above, for ${first.plan.sessions.toLocaleString('en-US')} users with tokens and a cart, and a fifth of the requests writing. On ${first.machine.cores} cores and Node.js ${Number.parseInt(first.machine.node, 10)}, beside express-session with Redis (\`${command}\`):`
   return `${opening}\n\n${markdown([['', 'Sojourn', 'Redis'], ...lines])}`
 }
 

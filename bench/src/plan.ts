@@ -12,7 +12,7 @@ export interface Plan {
   readonly warmUpMs: number
   /** The requests of each kind that a new process of an app gets first. The compiler needs as many on any machine. */
   readonly warmUpRequests: number
-  /** The sessions of the usual store, and of the large one. */
+  /** The sessions of the usual store, which are also the users of an app, and of the large one. */
   readonly sessions: number
   readonly manySessions: number
   /** LevelDB's log beyond which the large store's write buffer is full; undefined for a store that stays small. */
@@ -59,7 +59,7 @@ export const QUICK: Plan = {
   stopMs: 100,
 }
 
-/** The concurrent users of an app, or callers of an API, unless a row says "one". */
+/** The concurrent requests to an app, or callers of an API, unless a row says "one". */
 export const CALLERS = 64
 
 export interface Run {

@@ -4,7 +4,16 @@ import type { Machine } from './machine.js'
 import type { Plan } from './plan.js'
 
 /** The suites, in the order of their tables. */
-export const SUITE_NAMES = ['process', 'sizes', 'workers', 'server', 'database', 'regions', 'million'] as const
+export const SUITE_NAMES = [
+  'process',
+  'sizes',
+  'workers',
+  'production',
+  'server',
+  'database',
+  'regions',
+  'million',
+] as const
 export type SuiteName = (typeof SUITE_NAMES)[number]
 
 /** Figures by the title of their column. A contender that did not run has none. */

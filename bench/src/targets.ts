@@ -24,6 +24,8 @@ const cpuRatio = (row: string, maxRatio: number): Target => ({
   to: 'Redis',
 })
 
+const MB = 2 ** 20
+
 /** A write that does not wait for a stopped worker can still meet a garbage collection. Milliseconds. */
 const NO_WAIT_MS = 50
 
@@ -35,16 +37,23 @@ export const TARGETS: readonly Target[] = [
     cpuRatio(`cart of ${lines}: edits of one line`, ratio),
   ),
   ...Object.keys(SIZES).map((size) => cpuRatio(`${size}: writes`, 1)),
-  ...ratios('workers', '`session()`', 'connect-redis', {
-    'two workers: reads': 2,
-    'two workers: a fifth writes': 1.35,
-    'two workers: writes': 0.9,
-    'two workers: edits of one line': 0.7,
-    'four workers: a fifth writes': 1.2,
-    'four workers: writes': 0.8,
-    'four workers: edits of one line': 0.6,
+  ...ratios('process', 'Sojourn', 'Redis', {
+    'Express: a mix': 1.25,
+    'Express: a mix of 2,000 users': 1.6,
+    'Express: reads of 64 users': 2,
+    'API: reads': 4,
   }),
-  ...ratios('workers', '`SojournStore`', 'connect-redis', { 'two workers: writes': 0.75 }),
+  { suite: 'process', row: 'Express: peak memory of the app', column: 'Sojourn', max: 270 * MB, unit: 'B' },
+  ...ratios('workers', '`session()`', 'connect-redis', {
+    'two workers: a mix': 1,
+    'two workers: reads of 64 users': 2,
+    'two workers: writes of 64 users': 0.9,
+    'two workers: edits of 64 users': 0.7,
+    'four workers: writes of 64 users': 0.8,
+    'four workers: edits of 64 users': 0.6,
+  }),
+  ...ratios('workers', '`SojournStore`', 'connect-redis', { 'two workers: writes of 64 users': 0.75 }),
+  ...ratios('production', 'Sojourn', 'connect-pg-simple', { 'two instances: a mix': 1.5 }),
   ...['`session()`', '`SojournStore`'].map(
     (column): Target => ({
       suite: 'workers',
@@ -55,9 +64,9 @@ export const TARGETS: readonly Target[] = [
     }),
   ),
   ...ratios('server', 'Sojourn', 'Redis', {
-    'Express: reads': 0.9,
-    'Express: writes': 0.7,
-    'Express: edits of one line': 0.55,
+    'Express: reads of 64 users': 0.9,
+    'Express: writes of 64 users': 0.7,
+    'Express: edits of 64 users': 0.55,
     'Redis port: `SET`': 0.45,
     'Redis port: `GET`': 0.8,
   }),
@@ -65,7 +74,8 @@ export const TARGETS: readonly Target[] = [
   { suite: 'million', row: 'disk writes of an update', column: 'Sojourn', max: 8_000, unit: 'B' },
   { suite: 'million', row: 'start after a crash', column: 'Sojourn', max: 3_000, unit: 'ms' },
   { suite: 'million', row: 'stop under load, and start', column: 'Sojourn', max: 2_000, unit: 'ms' },
-  { suite: 'million', row: 'memory of the process under load', column: 'Sojourn', max: 500e6, unit: 'B' },
+  { suite: 'million', row: 'memory of the process under load', column: 'Sojourn', max: 350 * MB, unit: 'B' },
+  ...ratios('million', 'Sojourn', 'Redis', { 'reads of random sessions': 0.4, 'updates of random sessions': 0.35 }),
 ]
 
 export interface Verdict {

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { type Caller, compareCalls, openApi, sojournIn } from '../api.js'
 import type { ApiStore } from '../api-process.js'
-import { App, compareApps, redisApps } from '../app.js'
+import { App, compareApps, memoryRows, redisApps } from '../app.js'
 import { directoryBytes, updatesOfCheckpoints } from '../footprint.js'
 import { CALLERS, type Run } from '../plan.js'
 import { BESIDE, type Row, type Table } from '../results.js'
@@ -15,8 +15,9 @@ const appRows = async (run: Run): Promise<Row[]> => {
     ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
-  const loads = ['reads', 'writes', 'edits of one line'] as const
-  return (await compareApps(run, apps, { title: 'Express', workers: 1, loads })).map(({ row }) => row)
+  const loads = ['a mix', 'a mix of 2,000 users', 'reads', 'writes', 'edits of one line', 'reads of 64 users'] as const
+  const measured = await compareApps(run, apps, { title: 'Express', workers: 1, loads })
+  return [...measured.map(({ row }) => row), ...memoryRows('Express', apps)]
 }
 
 /** Opens a store, fills it, and warms it up. */

@@ -1,5 +1,5 @@
 /** `sojourn serve` beside Redis: behind express-session, and through its port for Redis's protocol. */
-import { App, compareApps, redisApps } from '../app.js'
+import { App, compareApps, memoryRows, redisApps } from '../app.js'
 import type { Run } from '../plan.js'
 import type { Row, Table } from '../results.js'
 import { outputOf, RedisServer, startSojourn } from '../servers.js'
@@ -61,8 +61,9 @@ export const server = async (run: Run): Promise<Table> => {
     ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'server', url, token }, child),
   }
-  const loads = ['reads', 'writes', 'edits of one line'] as const
+  const loads = ['a mix', 'reads of 64 users', 'writes of 64 users', 'edits of 64 users'] as const
   const rows: Row[] = (await compareApps(run, apps, { title: 'Express', workers: 1, loads })).map(({ row }) => row)
+  rows.push(...memoryRows('Express', apps))
   // redis-benchmark comes with Redis.
   if (redis) {
     const ports = {

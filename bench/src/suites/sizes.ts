@@ -1,7 +1,7 @@
 /** The CPU time of a request by the size of its session, in one process beside connect-redis. */
 import { join } from 'node:path'
 import { App, type LoadName, redisApps } from '../app.js'
-import type { Run } from '../plan.js'
+import { CALLERS, type Run } from '../plan.js'
 import type { Row, Table } from '../results.js'
 import { SIZES, type Size } from '../session-data.js'
 import { cpuRow, eachColumn, mapColumns, takeTurns } from '../turns.js'
@@ -11,10 +11,10 @@ export const sizes = async (run: Run): Promise<Table> => {
     ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
-  await eachColumn(apps, (app) => app.growTo(1))
+  await eachColumn(apps, (app) => app.growTo(1, CALLERS))
   const rows: Row[] = []
   for (const size of Object.keys(SIZES) as Size[]) {
-    await eachColumn(apps, (app) => app.logIn(size))
+    await eachColumn(apps, (app) => app.logIn(size, CALLERS))
     const loads: LoadName[] = 'lines' in SIZES[size] ? ['reads', 'writes', 'edits of one line'] : ['reads', 'writes']
     for (const load of loads) {
       const [name, contenders] = [`${size}: ${load}`, mapColumns(apps, (app) => app.contender(load))]

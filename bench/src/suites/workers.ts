@@ -1,17 +1,22 @@
 /** Several workers of one app, which share a directory or a Redis. */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { App, compareApps, redisApps, type Worker } from '../app.js'
+import { App, compareApps, type LoadName, memoryRows, redisApps, type Worker } from '../app.js'
 import { browse, flawless } from '../browser.js'
 import type { Run } from '../plan.js'
 import { CONTROL, type Row, type Table } from '../results.js'
 import { eachColumn } from '../turns.js'
 
-const LOADS = ['reads', 'a fifth writes', 'writes', 'edits of one line', 'writes of one user'] as const
+const HOT_LOADS = ['writes of 64 users', 'edits of 64 users'] as const
+const STEPS: Record<string, { readonly workers: number; readonly loads: readonly LoadName[] }> = {
+  'two workers': { workers: 2, loads: ['a mix', 'reads', 'writes', 'reads of 64 users', ...HOT_LOADS] },
+  'four workers': { workers: 4, loads: ['a mix', ...HOT_LOADS] },
+}
 
 /** The slowest write of a user at the other workers, while one that has just read the session is stopped. */
 const slowestWrite = async (run: Run, app: App, stopped: Worker): Promise<number> => {
   const load = app.load('writes of one user')
+  load.browsers[0]!.pickUser(1)
   // Twice, because a worker may keep a copy only of a session that it reads again.
   for (const port of [...load.ports, ...load.ports]) await load.browsers[0]!.read(port)
   stopped.child.process.kill('SIGSTOP')
@@ -31,8 +36,10 @@ export const workers = async (run: Run): Promise<Table> => {
     '`SojournStore`': new App(run, { kind: 'SojournStore', options: optionsOf('store') }),
   }
   const rows: Row[] = []
-  for (const [title, workers] of Object.entries({ 'two workers': 2, 'four workers': 4 }))
-    rows.push(...(await compareApps(run, apps, { title, workers, loads: LOADS })).map(({ row }) => row))
+  for (const [title, step] of Object.entries(STEPS)) {
+    const measured = await compareApps(run, apps, { title, ...step })
+    rows.push(...measured.map(({ row }) => row), ...memoryRows(title, apps))
+  }
   const stops = {
     'slowest write while another worker is stopped': -1,
     'the same if the first worker is stopped': 0,

@@ -1,0 +1,36 @@
+/** The app of "Going to production" in two instances on PostgreSQL, beside connect-pg-simple and connect-redis. */
+import pg from 'pg'
+import { App, compareApps, memoryRows } from '../app.js'
+import type { Run } from '../plan.js'
+import { CONTROL, type Table } from '../results.js'
+import { RedisServer, startPostgres } from '../servers.js'
+
+const COLUMNS = ['connect-pg-simple', 'connect-redis', 'Sojourn']
+const LOADS = ['a mix', 'reads', 'writes', 'edits of one line', 'reads of 64 users'] as const
+
+/** Returns the address of a new database on the same server. */
+const newDatabase = async (url: string, name: string): Promise<string> => {
+  const client = new pg.Client(url)
+  await client.connect()
+  await client.query(`create database ${name}`).finally(() => client.end())
+  return Object.assign(new URL(url), { pathname: name }).href
+}
+
+export const production = async (run: Run): Promise<Table> => {
+  const url = await startPostgres(run)
+  if (url === undefined) {
+    run.note('Skipped: PostgreSQL is not installed.')
+    return { columns: COLUMNS, rows: [] }
+  }
+  const redis = run.hasRedis ? await RedisServer.start(run) : undefined
+  const secret = 'a secret of the benchmark, for cookies too'
+  const options = { region: 'eu', location: url, secret, processes: { host: '127.0.0.1' } }
+  const apps = {
+    'connect-pg-simple': new App(run, { kind: 'connect-pg-simple', url: await newDatabase(url, 'first') }),
+    [CONTROL]: new App(run, { kind: 'connect-pg-simple', url: await newDatabase(url, 'second') }),
+    'connect-redis': redis && new App(run, { kind: 'redis', port: redis.port }, redis),
+    Sojourn: new App(run, { kind: 'production', options }),
+  }
+  const measured = await compareApps(run, apps, { title: 'two instances', workers: 2, loads: LOADS })
+  return { columns: COLUMNS, rows: [...measured.map(({ row }) => row), ...memoryRows('two instances', apps)] }
+}
