@@ -1,7 +1,9 @@
-# Two images: `server` (the replica of a region, and the command line), and `shop` (the demo app that is its client).
+# Three images: `server` (the replica of a region, and the command line), `shop` (the demo app that is its client),
+# and `app` (the app of docs/production.md, which needs no server).
 #
 #   docker build -t sojourn .                    the server
 #   docker build -t sojourn-shop --target shop .
+#   docker build -t sojourn-app --target app .
 ARG NODE_IMAGE=node:26-bookworm-slim
 
 # The manifests alone: the libraries are fetched anew only when one of these changes.
@@ -12,7 +14,7 @@ COPY packages packages
 COPY demo demo
 RUN find packages demo -type f ! -name package.json -delete
 
-# What both are built of.
+# What all are built of.
 FROM ${NODE_IMAGE} AS build
 WORKDIR /build
 ENV npm_config_update_notifier=false npm_config_fund=false npm_config_audit=false
@@ -50,6 +52,20 @@ RUN rm -r node_modules && npm ci --omit=dev --workspace @sojourn/demo --include-
  && mkdir /app/demo && cp -r demo/package.json demo/dist /app/demo/
 COPY deploy/docker /app/deploy/docker
 RUN sh /app/deploy/docker/trim.sh /app
+
+# Installs the package as the README does.
+FROM build AS app-files
+COPY examples/production/package.json examples/production/app.js /app/
+RUN npm pack --silent --pack-destination /tmp && cd /app && npm install /tmp/sojourn-*.tgz
+
+FROM ${NODE_IMAGE} AS app
+ENV NODE_ENV=production
+COPY --from=app-files /app /app
+WORKDIR /app
+USER node
+EXPOSE 3000
+# Not `npm start`, which would not pass SIGTERM on.
+CMD ["node", "app.js"]
 
 FROM ${NODE_IMAGE} AS shop
 ENV NODE_ENV=production SHOP_HOST=0.0.0.0 SHOP_PORT=3000 HEALTH_URL=http://127.0.0.1:3000/healthz

@@ -11,6 +11,8 @@ export interface RemoteSettings {
   readonly token: string
   /** Signs the cookies. The same in all regions, so that a cookie is valid in each. */
   readonly cookieSecret: string
+  /** How long the shop serves on after SIGTERM, while a load balancer still sends it requests. */
+  readonly stopDelayMs: number
 }
 
 /** @throws an error for the operator, which names the variable */
@@ -31,7 +33,13 @@ export const readRemoteSettings = (env: NodeJS.ProcessEnv): RemoteSettings => {
   const port = Number(env.SHOP_PORT || 3000)
   if (!Number.isInteger(port) || port < 0 || port > 65_535)
     throw new Error(`SHOP_PORT is ${JSON.stringify(env.SHOP_PORT)}; give a port, a number from 0 to 65535`)
+  const stopDelayMs = 1_000 * Number(env.SHOP_STOP_DELAY_SECONDS || 0)
+  if (!(stopDelayMs >= 0 && stopDelayMs <= 600_000))
+    throw new Error(
+      `SHOP_STOP_DELAY_SECONDS is ${JSON.stringify(env.SHOP_STOP_DELAY_SECONDS)}; give a number from 0 to 600`,
+    )
   return {
+    stopDelayMs,
     region: needed('SHOP_REGION', 'the name of the region that the shop stands in, such as eu'),
     host: env.SHOP_HOST || '127.0.0.1',
     port,

@@ -1,6 +1,7 @@
 /** The shop with its sessions in a server: that of its region or, if that is offline, the next one. */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
 import { type Client, type ClientOptions, connect, isSojournError } from '@sojourn/client'
 import type { RequestHandler } from 'express'
 import { readRemoteSettings } from './remote-settings.js'
@@ -32,7 +33,7 @@ const connected = async (options: ClientOptions): Promise<Client> => {
 }
 
 const start = async () => {
-  const { region, host, port, urls, token, cookieSecret } = readRemoteSettings(process.env)
+  const { region, host, port, urls, token, cookieSecret, stopDelayMs } = readRemoteSettings(process.env)
   const sessions = await connected({
     urls,
     token,
@@ -45,6 +46,9 @@ const start = async () => {
   log(`listens on ${(server.address() as AddressInfo).port}`)
   const stop = async () => {
     log('stopping')
+    // Each client closes its connection after its next request, and so has none in use when the server closes.
+    server.prependListener('request', (_req, res) => res.setHeader('connection', 'close'))
+    await pause(stopDelayMs)
     server.close()
     setTimeout(() => server.closeAllConnections(), STOP_MS).unref()
     await once(server, 'close')

@@ -14,7 +14,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: sojourn }
     spec:
-      # shutdownTimeout, and some.
+      # Longer than preStop and shutdownTimeout together.
       terminationGracePeriodSeconds: 40
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -58,10 +58,13 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 2
             failureThreshold: 2
+          # The Service lists a pod for a moment after its deletion, so the pod serves on before it gets SIGTERM.
+          lifecycle:
+            preStop: { sleep: { seconds: 5 } }
           resources:
-            # One thread does the work.
-            requests: { cpu: "1", memory: 512Mi }
-            limits: { memory: 1792Mi }
+            # One thread does the work: under load, ask for a whole core. The server sizes its caches by the memory limit.
+            requests: { cpu: 200m, memory: 512Mi }
+            limits: { memory: 512Mi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

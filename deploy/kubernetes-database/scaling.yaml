@@ -1,4 +1,4 @@
-# By CPU: a server has one busy thread, and answers slower when that is. Memory follows the limits of the settings, not the load.
+# By CPU: a server has one busy thread, and answers slower when that is. Memory follows the container's limit, not the load.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
@@ -13,7 +13,7 @@ spec:
     - type: Resource
       resource:
         name: cpu
-        target: { type: Utilization, averageUtilization: 60 }
+        target: { type: AverageValue, averageValue: 600m }
   behavior:
     # Each change moves shards, whose caches start empty.
     scaleUp:

@@ -12,17 +12,19 @@ data:
     links: { host: 0.0.0.0, port: 7400 }
     clients: { host: 0.0.0.0, port: 7401 }
     admin: { host: 0.0.0.0, port: 7402 }
-    # A pod that is deleted with its volume loses nothing that a majority has acknowledged.
-    consistency: { write: majority }
+    # A user's requests reach different pods, and each must see the last write. A pod that is deleted with its volume
+    # loses nothing that a majority has acknowledged.
+    consistency: { read: majority, write: majority, timeout: 3s }
     # Shorter than terminationGracePeriodSeconds.
     shutdownTimeout: 20s
   start.sh: |
-    # A pod is a region, by its own name; the others are its peers. REPLICAS is how many there are.
+    # A pod is a region, with the pod's name. Its peers are the first REPLICAS pods, and all with a lower number.
+    # It learns of later ones from `sojourn region add` (scale.sh).
     set -eu
     base=${HOSTNAME%-*}
     peers= admins=
     ordinal=0
-    while [ "$ordinal" -lt "$REPLICAS" ]; do
+    while [ "$ordinal" -lt "$REPLICAS" ] || [ "$ordinal" -lt "${HOSTNAME##*-}" ]; do
       name=$base-$ordinal
       if [ "$name" != "$HOSTNAME" ]; then
         peers=${peers:+$peers,}$name=ws://$name.$PEER_SERVICE:7400

@@ -7,6 +7,8 @@ metadata:
 spec:
   selector:
     matchLabels: { app.kubernetes.io/name: shop }
+  strategy:
+    rollingUpdate: { maxUnavailable: 0, maxSurge: 1 }
   template:
     metadata:
       # The second one opens the servers to it (network.yaml).
@@ -27,6 +29,8 @@ spec:
             - name: SHOP_REGION
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: SHOP_SESSIONS, value: "ws://sojourn:7401" }
+            # The Service lists a pod for a moment after SIGTERM.
+            - { name: SHOP_STOP_DELAY_SECONDS, value: "5" }
             - { name: SHOP_TOKEN_FILE, value: /etc/shop/secrets/shop_token }
             - { name: SHOP_COOKIE_SECRET_FILE, value: /etc/shop/secrets/cookie_secret }
           ports:
@@ -40,7 +44,7 @@ spec:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5
           resources:
-            requests: { cpu: 250m, memory: 128Mi }
+            requests: { cpu: 100m, memory: 128Mi }
             limits: { memory: 256Mi }
           securityContext:
             allowPrivilegeEscalation: false
@@ -76,7 +80,7 @@ spec:
     - type: Resource
       resource:
         name: cpu
-        target: { type: Utilization, averageUtilization: 70 }
+        target: { type: AverageValue, averageValue: 600m }
   behavior:
     # Connections to the servers are dear to make, and load comes back.
     scaleDown: { stabilizationWindowSeconds: 300 }

@@ -5,8 +5,8 @@ metadata:
   labels: { app.kubernetes.io/name: sojourn }
 spec:
   serviceName: sojourn-peers
-  # As many as REPLICAS below. Every pod holds every session and has a vote in each majority: more of them make it hold out longer, not
-  # work faster. So nothing scales it by itself.
+  # Change it with scale.sh. Every pod holds every session and counts in majorities, so more pods survive more
+  # failures, but are not faster.
   replicas: 3
   # They wait for each other when they start.
   podManagementPolicy: Parallel
@@ -18,7 +18,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: sojourn }
     spec:
-      # shutdownTimeout, and some.
+      # Longer than preStop and shutdownTimeout together.
       terminationGracePeriodSeconds: 40
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -46,6 +46,7 @@ spec:
           image: sojourn:0.2.0
           command: [sh, /etc/sojourn/config/start.sh]
           env:
+            # The pods that the cluster begins with. Leave it when you scale, or all pods restart.
             - { name: REPLICAS, value: "3" }
             - { name: PEER_SERVICE, value: sojourn-peers }
           ports:
@@ -69,10 +70,13 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 2
             failureThreshold: 2
+          # The Service lists a pod for a moment after its deletion, so the pod serves on before it gets SIGTERM.
+          lifecycle:
+            preStop: { sleep: { seconds: 5 } }
           resources:
-            # One thread does the work. What the limits allow in memory, added up, the server logs at its start: docs/server.md, "Memory".
-            requests: { cpu: "1", memory: 512Mi }
-            limits: { memory: 1792Mi }
+            # One thread does the work: under load, ask for a whole core. The server sizes its caches by the memory limit.
+            requests: { cpu: 200m, memory: 512Mi }
+            limits: { memory: 512Mi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
