@@ -25,7 +25,7 @@ export interface Plan {
   readonly stopMs: number
 }
 
-/** About twenty minutes on two cores. */
+/** About fifty minutes on two cores. */
 export const FULL: Plan = {
   name: 'full',
   rounds: 15,

@@ -30,9 +30,11 @@ const browserPlatform = {
     if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return shimPath('absent')
     return UNUSED.test(id) ? { id, external: true, moduleSideEffects: false } : null
   },
-  /** Only the manual shows the meanings in the table of errors. */
-  transform: (code, id) =>
-    id.endsWith('/errors/errors.ts') ? code.replace(/^( {2}[A-Z_]+: \[\d+), .*\],$/gm, '$1],') : null,
+  /** Only the manual shows the meanings in the tables of errors and limits. */
+  transform(code, id) {
+    if (id.endsWith('/options/limits.ts')) return code.replace(/(limit\(\s*[^,]+,\s*)(['"]).*?\2/g, "$1''")
+    return id.endsWith('/errors/errors.ts') ? code.replace(/^( {2}[A-Z_]+: \[\d+), .*\],$/gm, '$1],') : null
+  },
   generateBundle(_options, bundle) {
     const missing = Object.values(bundle).flatMap(({ imports = [] }) => imports.filter((id) => UNUSED.test(id)))
     if (missing.length > 0) this.error(`the page uses ${missing.join(', ')}. Add a port to ${shimPath('*')}`)

@@ -60,6 +60,7 @@ describe('the status of a replica', () => {
       unauthenticated: { connections: 0, evicted: 0 },
       recentBytes: expect.any(Number),
       store: {
+        bufferBytes: 0,
         indexBytes: expect.any(Number),
         journalBytes: expect.any(Number),
         uncheckpointed: { records: 2, bytes: expect.any(Number) },

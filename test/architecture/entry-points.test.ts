@@ -18,7 +18,18 @@ import { filesBelow, readSource, sourceFiles } from '../support/sources.js'
  */
 const FACE = [
   // The session API.
-  ...['AnyData', 'CreateOptions', 'Data', 'DataOptions', 'Duration', 'EndOptions', 'EndReason', 'Level', 'Lifetimes'],
+  ...[
+    'AnyData',
+    'CreateOptions',
+    'Data',
+    'DataOptions',
+    'Duration',
+    'Size',
+    'EndOptions',
+    'EndReason',
+    'Level',
+    'Lifetimes',
+  ],
   ...['ReadOptions', 'ReplaceOptions', 'Session', 'SessionApi', 'SessionKey', 'StoredSession', 'TouchOptions'],
   ...['Update', 'UpdateOptions', 'Value', 'WriteOptions', 'sessionKey'],
   // Logins, and sessions on other devices.

@@ -169,6 +169,9 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
       'SOJOURN_PEERS=sojourn-0=ws://sojourn-0.sojourn-peers:7400,sojourn-2=ws://sojourn-2.sojourn-peers:7400',
       'SOJOURN_REGION=sojourn-1',
     ])
+    // A pod that is added later knows all before it, while the first ones keep their settings.
+    const added = await output('sh', [join(directory, 'start.sh')], { env: { ...env, HOSTNAME: 'sojourn-4' } })
+    expect(/^SOJOURN_PEERS=(.*)$/m.exec(added)![1]!.match(/\d(?==)/g)).toEqual(['0', '1', '2', '3'])
     const mounts = container.volumeMounts.map(({ mountPath }: Manifest) => mountPath)
     for (const path of [container.command[1], '/etc/sojourn/config/sojourn.yaml'])
       expect(
@@ -182,6 +185,20 @@ describe('[DEPLOY-1] the Kubernetes manifests', () => {
       const { path, port } = container[probe].httpGet
       expect(port).toBe('admin')
       expect((await servers.get('eu').ask(path)).status, path).toBe(200)
+    }
+  })
+})
+
+describe('[DEPLOY-1] the Kubernetes manifests of the app', () => {
+  const app = manifestsIn('deploy/kubernetes-app')
+
+  it("the app's manifests match the Kubernetes schemas, and select its pods", () => {
+    const { labels } = app.find('Deployment', 'app').spec.template.metadata
+    expect(app.resources).toHaveLength(filesBelow('deploy/kubernetes-app', '.yaml').length - 1)
+    for (const manifest of app.manifests) {
+      const selector = manifest.spec.selector ?? manifest.spec.podSelector
+      expect(unknownNames(manifest)).toEqual([])
+      expect(selector.matchLabels ?? selector).toEqual(labels)
     }
   })
 })

@@ -220,7 +220,7 @@ export {
   shortTimeoutWarning,
 } from './options/duration.js'
 export { LIMITS, limitsFault } from './options/limits.js'
-export { budgeted, cacheWeight, MEMORY_OPTION, memoryShortage, warnOfMemory } from './options/memory.js'
+export { cacheWeight, memoryShortage, warnOfMemory } from './options/memory.js'
 export {
   DURATION_OR_ZERO_RULE,
   FLAG_RULE,
@@ -231,8 +231,10 @@ export {
   wholeNumberRule,
 } from './options/option-rules.js'
 export {
+  budgeted,
   defaultsOf,
   type InputOf,
+  MEMORY_OPTION,
   type Option,
   type Options,
   optionalGroup,

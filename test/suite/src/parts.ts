@@ -89,6 +89,11 @@ export const PARTS: { readonly [name: string]: Part } = {
       `${NEMESIS}/moves/main.js --seed $SOJOURN_SEED --sessions 50000 --kills 20 --outages 8 --untimed`,
     ],
   },
+  kubernetes: {
+    about: 'the manifests on a real cluster; skipped unless KUBE_CONTEXT names one',
+    runsIf: 'test -n "$KUBE_CONTEXT"',
+    commands: ['vitest run test/kubernetes'],
+  },
   containers: {
     about: 'the images and compose files; skipped without a Docker engine',
     runsIf: 'docker ps',

@@ -59,10 +59,10 @@ describe('a server that is down', () => {
           throw error
         }),
     }
-    const client = await opened.connect(
+    await using client = await connect(
       protocol === 'ws:'
         ? { url, timeout: '1m', linkChanged: ({ state }) => state === 'refused' && onRefused() }
-        : ({ url: url.replace('ws:', protocol), timeout: '1m', ports } as never),
+        : { url: url.replace('ws:', protocol), timeout: '1m', ports },
     )
     proxy.cut()
     expect(await client.count()).toBe(0)

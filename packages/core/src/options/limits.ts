@@ -1,7 +1,6 @@
 /** Declares the `limits` option: the bound and default of every queue, buffer and cache of a replica. */
 import { MAX_MAP_DEPTH } from '../document/fold.js'
-import { budgeted } from './memory.js'
-import { defaultsOf, limit, shared } from './option-table.js'
+import { budgeted, defaultsOf, limit, shared } from './option-table.js'
 import type { Limits } from './options.generated.js'
 import type { OptionFault } from './options.js'
 

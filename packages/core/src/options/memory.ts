@@ -4,14 +4,14 @@
  */
 import { warnOnce } from '../errors/warning.js'
 import { availableMemory } from '../ports/platform.js'
-import type { Option } from './option-table.js'
+import type { OptionRule } from './options.js'
 
 const MB = 1024 * 1024
 
 export const FULL_BUDGET = 256 * MB
 const MIN_BUDGET = 8 * MB
 /** The default's share of the container. Garbage takes as much again, and the rest is left to Node.js and the app. */
-const DEFAULT_SHARE = 1 / 8
+const CONTAINER_SHARE = 1 / 8
 /** What Node.js, Express and Sojourn's code take under load. */
 const PROCESS_BYTES = 96 * MB
 
@@ -29,28 +29,16 @@ const bytesOf = (size: unknown): number => {
 export const budgetOf = (memory: unknown): number =>
   Math.floor(
     memory === undefined
-      ? Math.max(MIN_BUDGET, Math.min(FULL_BUDGET, availableMemory() * DEFAULT_SHARE))
+      ? Math.max(MIN_BUDGET, Math.min(FULL_BUDGET, availableMemory() * CONTAINER_SHARE))
       : bytesOf(memory),
   )
 
-export const MEMORY_OPTION: Option<Size, number, false> = {
-  about: 'The budget for the caches and buffers of this process. The limits that are marked so follow from it',
+export const BUDGET_RULE: OptionRule<Size, number> = {
   allowed: "a size of 8 MB or more, such as '64MB' or '1GB'",
   type: 'Size',
   takes: (value) => bytesOf(value) >= MIN_BUDGET && bytesOf(value) <= Number.MAX_SAFE_INTEGER,
   read: budgetOf,
-  fallback: undefined,
-  fallbackFor: (budget) => budget,
-  otherwise: "an eighth of the container's memory, at most 256 MB",
-  isRequired: false,
 }
-
-/** Lets the default of a limit follow `memory`, down to a minimum. */
-export const budgeted = (limit: Option<number, number, false>, min: number): Option<number, number, false> => ({
-  ...limit,
-  about: `${limit.about}. Follows \`memory\``,
-  fallbackFor: (budget) => Math.max(min, Math.floor(((limit.fallback as number) * budget) / FULL_BUDGET)),
-})
 
 /** Estimates the memory of cached sessions, with their decoded data. test/long/memory.test.ts measures it. */
 export const cacheWeight = ({ entries, bytes }: { readonly entries: number; readonly bytes: number }): number =>

@@ -3,7 +3,7 @@
  * environment variable, flag, help and documentation are all derived from that declaration (ADR 17).
  */
 
-import { budgetOf, FULL_BUDGET, MEMORY_OPTION } from './memory.js'
+import { BUDGET_RULE, budgetOf, FULL_BUDGET, type Size } from './memory.js'
 import { tableRule, wholeNumberRule } from './option-rules.js'
 import { checkOptions, type OptionRule, type OptionTable, optionTable } from './options.js'
 
@@ -88,6 +88,24 @@ export const shared = <Given, Setting, R extends boolean>(
 /** Declares a limit: a whole number in the unit of its name. */
 export const limit = (fallback: number, about: string, max?: number): Option<number, number, false> =>
   option(wholeNumberRule(1, max), fallback, about)
+
+export const MEMORY_OPTION: Option<Size, number, false> = {
+  ...option(
+    BUDGET_RULE,
+    FULL_BUDGET,
+    'The budget for the caches and buffers of this process. Limits that follow it show their defaults for 256 MB',
+  ),
+  fallback: undefined,
+  fallbackFor: (budget) => budget,
+  otherwise: "an eighth of the container's memory, at most 256 MB",
+}
+
+/** Lets the default of a limit follow `memory`, down to a minimum. */
+export const budgeted = (limit: Option<number, number, false>, min: number): Option<number, number, false> => ({
+  ...limit,
+  about: `${limit.about}. Follows \`memory\``,
+  fallbackFor: (budget) => Math.max(min, Math.floor(((limit.fallback as number) * budget) / FULL_BUDGET)),
+})
 
 const groupRule = <T extends Options>(options: T): OptionRule<InputOf<T>, SettingsOf<T>> => ({
   ...tableRule<InputOf<T>>(optionTable<Options>(options)),

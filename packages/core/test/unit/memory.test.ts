@@ -1,8 +1,8 @@
 /** The option `memory`, and the limits that follow from it. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { DEFAULT_LIMITS, LIMITS } from '../../src/options/limits.js'
-import { cacheWeight, MEMORY_OPTION, memoryShortage } from '../../src/options/memory.js'
-import { group, settingsReader } from '../../src/options/option-table.js'
+import { cacheWeight, memoryShortage } from '../../src/options/memory.js'
+import { group, MEMORY_OPTION, settingsReader } from '../../src/options/option-table.js'
 
 const MB = 2 ** 20
 const read = settingsReader({ memory: MEMORY_OPTION, limits: group(LIMITS) }, 'openRegion')

@@ -82,7 +82,7 @@ describe('[STORE-8] named journal readers', () => {
   })
 
   it('a lagging reader retains only a bounded part of the journal, and is told which entries it missed', async () => {
-    const world = await newWorld({ limits: { maxHeldJournalBytes: 4_000, checkpointBytes: 1_000 } })
+    const world = await newWorld({ limits: { maxHeldJournalBytes: 5_000, checkpointBytes: 1_000 } })
     const [slow, quick] = [await follow(world, 'slow'), await follow(world, 'quick')]
     for (let from = 0; from < 100; from += 10) {
       const created = await create(world, from, 10)
@@ -94,7 +94,7 @@ describe('[STORE-8] named journal readers', () => {
     }
     const [missed, ...rest] = await read(world, slow)
     expect(missed!.commits).toBeUndefined()
-    expect(missed!.through).toBeGreaterThan(50)
+    expect(keysOf(rest).length).toBeLessThan(30)
     expect(keysOf(rest).at(-1)).toEqual(keyOf(99))
     // From now on, entries are kept again.
     slow.done(rest.at(-1)!.through)
