@@ -195,8 +195,8 @@ export class RequestLock {
     if (acquisition !== this.#acquisition) return
     if (reply === DESTROYED) this.#isDestroyed = true
     else if (reply !== GRANTED && reply !== REASSERTED) return this.#dropAcquisition(acquisition)
-    // A new owner has accepted this ticket unchecked. After a long gap, another request may have had the lock.
-    if (reply === REASSERTED && clock.monotonic() - acquisition.confirmedAt >= LOCK_GRACE_MS)
+    // A new owner has accepted this ticket unchecked. The previous one may have let it expire, and passed the lock on.
+    if (reply === REASSERTED && clock.monotonic() - acquisition.confirmedAt >= LOCK_TICKET_TTL_MS)
       this.#wasInterrupted = true
     acquisition.confirmedAt = Math.max(acquisition.confirmedAt, sentAt)
   }

@@ -31,7 +31,10 @@ export const LOCK_TICKET_TTL_MS = 3_000
 /** The longest time for which a stuck handler can block its session, and for which a silent holder is remembered. */
 export const LOCK_MAX_MS = 60_000
 
-/** A shard that has just opened grants no lock for this long, so that existing holders can reassert theirs. */
+/**
+ * A shard that has just opened grants no lock for this long after its first lock call, so that existing holders can
+ * reassert theirs. That ends {@link LOCK_TICKET_TTL_MS} after the opening at the latest.
+ */
 export const LOCK_GRACE_MS = 1_000
 
 /** For adapters, not for applications. */

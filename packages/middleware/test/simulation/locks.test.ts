@@ -85,6 +85,28 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
   },
 )
 
+it('[TURN-4] a holder keeps its lock through a takeover that serves no lock call for 1.8 seconds', async () => {
+  const { world, all, id, open, log } = await begin('slow takeover')
+  const [a, b, c] = all
+  const holder = await open(b)
+  const waiter = open(c)
+  await world.after(APART_MS)
+  for (const [{ region }, ms] of [
+    [c, 1_800],
+    [b, 1_900],
+  ] as const) {
+    const [{ turn }, silence] = [region, world.after(ms)]
+    region.turn = (...args) => silence.then(() => turn.apply(region, args))
+  }
+  await a.region.close()
+  // A request without the lock changes the same field, which is no reason to refuse the holder's write.
+  await c.region.update(id, { log: 'unlocked' })
+  await world.after(4_000)
+  await append(holder, '1')
+  await append(await waiter, '2')
+  expect(await log(c)).toBe('12')
+})
+
 it('[TURN-2] a request gets LOCK_TIMEOUT if it waits too long for a lock, and OVERLOADED if the queue is full', async () => {
   const { world, all, open, now } = await begin('bounds', { limits: { maxTurnsPerSession: 2, maxTurns: 4 } }, '1s')
   const [a, b] = all
@@ -162,12 +184,12 @@ it.each([1_200, 5_000])(
 )
 
 it('[TURN-5] a stalled lock holder that reclaims its lock from a new shard owner does not overwrite a newer write', async () => {
-  const { world, all, id, open } = await begin('late claim')
+  const { world, all, open } = await begin('late claim')
   const [a, b, c] = all
   const holder = await open(b)
   const { turn } = b.region
   const silence = world.after(1_500).then(async () => {
-    await c.region.update(id, { log: '1' })
+    await append(await open(c), '1')
     await a.region.close()
   })
   b.region.turn = (...args) => silence.then(() => turn.apply(b.region, args))

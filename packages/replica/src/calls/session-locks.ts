@@ -56,7 +56,7 @@ export class SessionLocks {
   readonly #options: SessionLocksOptions
   readonly #queues = new Map<SessionKey, Queue>()
   /** Until this monotonic time, only holders from the previous owner can get a lock. */
-  readonly #graceUntil: number
+  #graceUntil: number
   #ticketCount = 0
   #lastPosition = 0
   #sweptAt: number
@@ -66,7 +66,7 @@ export class SessionLocks {
   constructor(options: SessionLocksOptions) {
     this.#options = options
     this.#sweptAt = options.clock.monotonic()
-    this.#graceUntil = this.#sweptAt + (options.hadSessions ? LOCK_GRACE_MS : 0)
+    this.#graceUntil = this.#sweptAt + (options.hadSessions ? LOCK_TICKET_TTL_MS : 0)
   }
 
   static of({ settings, store }: Runtime): SessionLocks {
@@ -93,6 +93,8 @@ export class SessionLocks {
     const queue: Queue = this.#queues.get(key) ?? { holder: undefined, waiting: [] }
     const ownTicket = queue.holder?.name === name ? queue.holder : queue.waiting.find((other) => other.name === name)
     const now = clock.monotonic()
+    // The grace counts from the first call, because a new owner may be too busy to serve any at first.
+    this.#graceUntil = Math.min(this.#graceUntil, now + LOCK_GRACE_MS)
     if (ownTicket) ownTicket.renewedAt = now
     this.#sweep()
     if (step === 'leave') {
