@@ -62,6 +62,8 @@ export class Route {
   readonly #refusals = new Map<string, string>()
   /** The monotonic time at which every address had failed, since the client was last connected. */
   #allFailedAt: number | undefined
+  /** True if every address has failed again, `outageAfterMs` or more after {@link #allFailedAt}. */
+  #hasKeptFailing = false
 
   constructor(settings: ClientSettings, handler: RouteHandler) {
     this.#settings = settings
@@ -94,8 +96,7 @@ export class Route {
     const refusals = [...this.#refusals].map(([url, why]) => refusalOf(url, why))
     // A server that did not answer may return, and accept the client.
     const isFinal = refusals.length > 0 && refusals.every(({ code }) => FINAL_CODES.includes(code))
-    if (!isFinal && this.#settings.clock.monotonic() < this.#allFailedAt + this.#settings.outageAfterMs)
-      return undefined
+    if (!isFinal && !this.#hasKeptFailing) return undefined
     return { error: isFinal ? refusals[0]! : this.unavailableError(), isFinal }
   }
 
@@ -118,9 +119,15 @@ export class Route {
   }
 
   #backOff(): void {
-    this.#allFailedAt ??= this.#settings.clock.monotonic()
+    const { clock, outageAfterMs, urls } = this.#settings
+    const now = clock.monotonic()
+    this.#allFailedAt ??= now
+    const untilOutageMs = this.#allFailedAt + outageAfterMs - now
+    this.#hasKeptFailing = untilOutageMs <= 0
     this.#handler.onOutage()
-    this.#task.after(this.#backoff.next(), () => this.#dialInOrder(this.#settings.urls))
+    // Only a failed attempt begins an outage, so one is made at that time.
+    const delayMs = Math.min(this.#backoff.next(), this.#hasKeptFailing ? Infinity : Math.ceil(untilOutageMs))
+    this.#task.after(delayMs, () => this.#dialInOrder(urls))
   }
 
   /** Dials a server, and makes it the current one if it accepts the client. Otherwise, calls `onFailure`. */

@@ -69,6 +69,22 @@ describe('a server that is down', () => {
     expect(refusals).toBeGreaterThanOrEqual(2)
   })
 
+  it('[NET-12] a pause between two dials begins no outage', async () => {
+    const { url, proxy } = await opened.serve()
+    let skippedMs = 0
+    const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMs }
+    let onRefused = () => {}
+    const linkChanged = ({ state }: LinkChange) => state === 'refused' && onRefused()
+    await using client = await connect({ url, timeout: '1m', linkChanged, ports: { clock } })
+    await new Promise<void>((resolve) => {
+      onRefused = resolve
+      proxy.cut()
+    })
+    proxy.heal()
+    skippedMs = 2_000
+    expect(await client.count()).toBe(0)
+  })
+
   it('[NET-12] when its server is down, a read in flight fails, but a write that may have been applied waits', async () => {
     const gate = new Gate()
     const { url, proxy, replica, listener } = await opened.serve({ around: gate.around })
