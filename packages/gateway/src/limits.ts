@@ -30,21 +30,21 @@ export const CLIENT_LIMITS = {
   maxTokenPercent: limit(50, 'Percent of the `…InAll` limits that clients with one token may use'),
   maxInFlight: limit(4_096, 'Unanswered requests of one connection. Beyond it: `OVERLOADED`'),
   maxInFlightBytes: limit(16 * MB, `Bytes of those requests, plus ${WEIGHTS.request} each`),
-  maxInFlightBytesInAll: budgeted(limit(64 * MB, 'Bytes of the unanswered requests of all connections'), 16 * MB),
+  maxInFlightBytesInAll: limit(64 * MB, 'Bytes of the unanswered requests of all connections'),
   maxQuorums: limit(2_048, 'Requests of one connection that wait for other regions. Beyond it: `OVERLOADED`'),
   maxFrameBytes: limit(MB, 'Bytes of one frame from a client'),
-  maxFrameBytesInAll: budgeted(
-    limit(32 * MB, 'Bytes of incomplete frames of all connections. Beyond it, the connection with the most is closed'),
-    8 * MB,
+  maxFrameBytesInAll: limit(
+    32 * MB,
+    'Bytes of incomplete frames of all connections. Beyond it, the connection with the most is closed',
   ),
   targetFrameBytes: limit(32 * 1024, 'Bytes of answers in one frame. A low value delivers early answers sooner'),
   maxBufferedBytes: limit(
     MB,
     'Bytes of answers that a client has not read. Beyond it, the server stops reading its requests',
   ),
-  maxBufferedBytesInAll: budgeted(
-    limit(64 * MB, 'Bytes of unread answers of all clients. Beyond it, the connection with the most is closed'),
-    8 * MB,
+  maxBufferedBytesInAll: limit(
+    64 * MB,
+    'Bytes of unread answers of all clients. Beyond it, the connection with the most is closed',
   ),
   maxRemembered: limit(4_096, 'Answers to writes of one client that are kept for retries'),
   maxRememberedBytes: limit(4 * MB, `Bytes of those answers, plus ${WEIGHTS.reply} each`),
