@@ -48,11 +48,11 @@ export const PARTS: { readonly [name: string]: Part } = {
   processes: {
     about: 'the command, servers, examples, pages and deployment files',
     needs: ['redis', 'deploy-tools', 'porcupine'],
-    commands: ["vitest run test/processes test/deploy --exclude '**/framework-*'"],
+    commands: ["vitest run test/processes test/deploy --exclude '**/processes/frameworks/**'"],
   },
   frameworks: {
     about: 'frameworks in their oldest and newest versions, and their examples',
-    commands: ['vitest run test/processes/framework-'],
+    commands: ['vitest run test/processes/frameworks'],
   },
   packages: {
     about: 'the packages as apps install them, also on other versions of Node.js',
@@ -64,7 +64,7 @@ export const PARTS: { readonly [name: string]: Part } = {
     commands: [
       ...[20, 22, 24].map(
         (major) =>
-          `bin=$(test/services/node.sh path ${major}) && PATH=$bin:$PATH vitest run test/api test/processes/platforms`,
+          `bin=$(test/services/node.sh path ${major}) && PATH=$bin:$PATH vitest run test/api test/processes/runtimes/platforms`,
       ),
       'vitest run test/platforms',
     ],
