@@ -7,6 +7,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { noteOf, released } from './changelog.mjs'
+import { publicFacts } from './public-names.mjs'
 import { filesWithVersion, withVersion } from './version-mentions.mjs'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
@@ -27,5 +28,7 @@ writeFileSync(inRoot('CHANGELOG.md'), released(changelog, notes, version))
 const top = inRoot('package.json')
 writeFileSync(top, readFileSync(top, 'utf8').replace(/"version": "[^"]*"/, `"version": "${version}"`))
 for (const file of filesWithVersion(ROOT)) writeFileSync(file, withVersion(readFileSync(file, 'utf8'), version))
+run('npm', 'run', '--silent', 'build')
+writeFileSync(inRoot('test/architecture/public-names.txt'), `${publicFacts(ROOT).join('\n')}\n`)
 run('npm', 'install', '--package-lock-only', '--ignore-scripts', '--no-audit', '--no-fund')
 console.log(`${version}: read CHANGELOG.md and the difference, commit, and publish with: npx changeset publish`)
