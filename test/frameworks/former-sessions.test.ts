@@ -1,4 +1,5 @@
 /** Apps move from express-session and @fastify/session to Sojourn's own middleware. */
+import { createHmac } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -146,5 +147,22 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     const secret = 'signs the cookies of the tests, at length'
     const url = await moved({ sessions: eu, adoptFrom: formerSessions({ store, secret, cookie: 'sessionId' }) })
     expect((await browser.json('GET', url)).before).toEqual({ user: 'ada' })
+  })
+
+  it('formerSessions reads the cookies of @fastify/session 11.2, but none from before a login', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const secret = 'signs the cookies of the tests, at length'
+    const stored = { user: 'ada', cookie: { originalMaxAge: null }, __fastifySessionMetadata: { generation: 'second' } }
+    const store = { get: async (key: string) => (key === 'first' ? stored : undefined) }
+    const url = await moved({ sessions: eu, adoptFrom: formerSessions({ store, secret, cookie: 'sessionId' }) })
+    const seenWith = async (id: string) => {
+      const signature = createHmac('sha256', secret).update(id).digest('base64').replace(/=+$/, '')
+      const headers = { cookie: `sessionId=${encodeURIComponent(`${id}.${signature}`)}` }
+      return ((await (await fetch(url, { headers })).json()) as { before: object }).before
+    }
+    const idOf = (generation: string) =>
+      `@fastify/session:v1.${Buffer.from(JSON.stringify(['first', generation])).toString('base64url')}`
+    expect([await seenWith('first'), await seenWith(idOf('first'))]).toEqual([{}, {}])
+    expect(await seenWith(idOf('second'))).toEqual({ user: 'ada' })
   })
 })

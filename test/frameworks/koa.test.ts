@@ -1,7 +1,9 @@
 /** The adapter contract for Koa. */
 import { Readable } from 'node:stream'
-import type Koa from 'koa'
+import Koa from 'koa'
+import { openRegion } from 'sojourn'
 import { session } from 'sojourn/koa'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { change, describeAnswers, serving } from '../support/adapters/answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/adapters/contract.js'
 import { overHttp2 } from '../support/adapters/http2.js'
@@ -64,3 +66,15 @@ for (const [name, start] of [
     '/large': 413,
   })
 }
+
+it("a handler that sets koa-session's maxAge is told that it sets no lifetime", async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
+  const app = new Koa().use(session({ sessions })).use((ctx) => {
+    ctx.session.maxAge = 500
+  })
+  const { url, stop } = await serving(app.listen(0, '127.0.0.1'))
+  await fetch(url).finally(stop)
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining('session.remember()'), expect.anything())
+})

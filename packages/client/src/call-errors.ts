@@ -31,7 +31,7 @@ export const connectionLostError = (call: FailedCall, reason: string): SojournEr
 export const tooLargeError = ({ request }: FailedCall, bytes: number, limit: number): SojournError =>
   new SojournError(
     'SESSION_TOO_LARGE',
-    `${callNameOf(request)}: the data has ${bytes} bytes, and the server takes at most ${limit}`,
+    `${callNameOf(request)}: the data has ${bytes} bytes, and the server takes at most ${limit}. Keep large values outside the session`,
     {
       limit,
     },

@@ -359,11 +359,18 @@ export class Calls {
   #timeoutErrorOf(call: PendingCall): Failure {
     const callName = callNameOf(call.request)
     if (this.#queues.isWaiting(call))
-      return new SojournError('TIMEOUT', `${callName}: an earlier call about the session was not over in time`)
+      return new SojournError(
+        'TIMEOUT',
+        `${callName}: an earlier call for the same session did not finish within \`timeout\`, so this one was not sent`,
+      )
     if (call.lastChannel === undefined || (call.channel === undefined && isRead(call.request)))
       return this.#options.unavailableError(` in time for ${callName}`)
     if (call.channel === undefined) return connectionLostError(call, 'and the client reached no server in time')
-    return new SojournError('TIMEOUT', `${callName}: the server did not answer in time`, uncertaintyOf(call))
+    return new SojournError(
+      'TIMEOUT',
+      `${callName}: the server did not answer in time. Check its load, or raise the client's \`timeout\``,
+      uncertaintyOf(call),
+    )
   }
 }
 

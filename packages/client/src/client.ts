@@ -157,7 +157,11 @@ export class Client extends SessionCalls implements AsyncDisposable {
       return this.#replace<T>(id, data, result.next, result.isAssigned, writeOptions, { deadline, step })
     }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
-      if (read === undefined) throw new SojournError('SESSION_NOT_FOUND', 'no live session has this id here')
+      if (read === undefined)
+        throw new SojournError(
+          'SESSION_NOT_FOUND',
+          'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
+        )
       sharedDraft.run = { read, result: runDraft(read.data, edit) }
       return send(sharedDraft.run, step)
     }

@@ -290,11 +290,15 @@ export class Uplink {
     const { maxInFlight, maxBufferedBytes } = this.#settings.limits
     const limit = Math.min(maxInFlight, channel?.welcome.maxInFlight ?? maxInFlight)
     if (this.#calls.size >= limit)
-      return new SojournError('OVERLOADED', `${limit} calls wait for an answer (limits.maxInFlight)`, { limit })
+      return new SojournError(
+        'OVERLOADED',
+        `${limit} calls wait for an answer (limits.maxInFlight). Make fewer calls at once, or raise that limit`,
+        { limit },
+      )
     if (channel && channel.bufferedBytes >= maxBufferedBytes)
       return new SojournError(
         'OVERLOADED',
-        `${maxBufferedBytes} bytes wait for the connection (limits.maxBufferedBytes)`,
+        `${maxBufferedBytes} bytes wait for the connection (limits.maxBufferedBytes). The server or the network is slow: try again later`,
         { limit: maxBufferedBytes },
       )
     return undefined

@@ -107,7 +107,12 @@ export class ResultDelivery {
       const startTimer = (waitedMs: number) => {
         const timeoutMs = this.#timeoutMs()
         if (waitedMs >= timeoutMs)
-          return reject(new SojournError('TIMEOUT', `the session store did not answer within ${waitedMs} ms`))
+          return reject(
+            new SojournError(
+              'TIMEOUT',
+              `the session store did not answer within ${waitedMs} ms. Check its health, or raise the \`timeout\` of SojournStore`,
+            ),
+          )
         progress.hasProgressed = false
         timer = this.#clock.after(timeoutMs - waitedMs, () => startTimer(progress.hasProgressed ? 0 : timeoutMs))
         timer.hold()

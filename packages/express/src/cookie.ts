@@ -36,11 +36,14 @@ export const toStoredCookie = (cookie: unknown, previous: unknown): unknown => {
  * Returns a copy of the stored cookie in the form that middleware expects. It expires with the session, unless it is a
  * browser-session cookie or has a fixed expiry time.
  */
-export const fromStoredCookie = (stored: unknown, expiresAt: number): unknown => {
+export const fromStoredCookie = (stored: unknown, expiresAt: number, now: number): unknown => {
   const cookie = mutableCopy(stored)
   if (!isPlainObject(cookie)) return cookie
   cookie.originalMaxAge ??= null
-  cookie.expires = typeof cookie.originalMaxAge === 'number' ? new Date(expiresAt) : (cookie.expires ?? null)
+  // A renewal adds `touchGranularity`, which an app that writes `maxAge` back would add to the lifetime each time.
+  if (typeof cookie.originalMaxAge === 'number')
+    cookie.expires = new Date(Math.min(expiresAt, now + cookie.originalMaxAge))
+  else cookie.expires ??= null
   return cookie
 }
 

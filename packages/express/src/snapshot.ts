@@ -20,12 +20,13 @@ export const hasOnlyCookie = (data: Data): boolean => Object.keys(data).every((k
 export const fillSession = (
   data: Data,
   expiresAt: number,
+  now: number,
   session: Record<string, unknown> = {},
   onCopy?: OnCopy,
 ): SessionData => {
   for (const key of Object.keys(data)) {
     const value = data[key]
-    if (key === 'cookie') session[key] = fromStoredCookie(value, expiresAt)
+    if (key === 'cookie') session[key] = fromStoredCookie(value, expiresAt, now)
     else session[key] = typeof value === 'object' ? mutableCopy(value, onCopy) : value
   }
   return session as unknown as SessionData

@@ -193,10 +193,11 @@ export class SojournStore extends session.Store {
     context: object | undefined,
     data = found?.data,
   ): SessionData | null {
-    if (!found || !data || isCookieExpired(data, this.#clock.now())) return null
+    const now = this.#clock.now()
+    if (!found || !data || isCookieExpired(data, now)) return null
     if (context) this.#renewAtRequestStart(found)
     const sources = new Sources()
-    const sessionData = fillSession(data, found.expiresAt, newResultObject(), sources.add)
+    const sessionData = fillSession(data, found.expiresAt, now, newResultObject(), sources.add)
     this.#reads.linkResult(sessionData, new RequestRead(this.#reads, sid, { data, sources }, found), context)
     return sessionData
   }
@@ -432,7 +433,8 @@ export class SojournStore extends session.Store {
       const allSessions: SessionData[] = []
       for await (const { data, expiresAt } of this.#sessions.sessions()) {
         onProgress()
-        if (!isCookieExpired(data, this.#clock.now())) allSessions.push(fillSession(data, expiresAt))
+        const now = this.#clock.now()
+        if (!isCookieExpired(data, now)) allSessions.push(fillSession(data, expiresAt, now))
       }
       return allSessions
     })

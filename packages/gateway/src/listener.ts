@@ -70,7 +70,7 @@ export interface ListenForClientsOptions {
   /** Origins of web pages that may connect (`https://app.example.net`). Default: none. */
   readonly allowedOrigins?: readonly string[]
   readonly limits?: Partial<ListenerLimits>
-  /** Set if the clients are other processes of the region, whose cached copies must never be stale. */
+  /** @internal Set if the clients are other processes of the region, whose cached copies must never be stale. */
   readonly grants?: CacheGrantOptions | undefined
   /** The latest version of the client protocol to use. Default: the latest of this build. */
   readonly maxVersion?: number

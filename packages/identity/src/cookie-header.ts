@@ -5,7 +5,7 @@ import { warnOnce } from '@sojourn/core/internal'
 export const warnIgnored = (limit: 'maxHeaderBytes' | 'maxSameName'): void =>
   warnOnce(
     `SOJOURN_COOKIE_IGNORED: ${limit}`,
-    `a request was treated as logged out, because its Cookie header exceeds limits.${limit} of the session cookie`,
+    `a request was treated as logged out, because its Cookie header exceeds limits.${limit} of the session cookie. If browsers really send such headers, raise that limit`,
   )
 
 /** Returns the raw values of all cookies with this name, in order, or undefined if they exceed `maxSameName`. */
@@ -17,7 +17,9 @@ export const findCookieValues = (header: string, name: string, maxSameName: numb
     const equals = header.indexOf('=', start)
     if (equals >= 0 && equals < end && header.slice(start, equals).trim() === name) {
       if (values.length === maxSameName) return void warnIgnored('maxSameName')
-      values.push(header.slice(equals + 1, end).trim())
+      const value = header.slice(equals + 1, end).trim()
+      // RFC 6265 allows quotes, and some HTTP libraries add them.
+      values.push(value.length > 1 && value[0] === '"' && value.endsWith('"') ? value.slice(1, -1) : value)
     }
     start = end + 1
   }

@@ -174,7 +174,10 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
     checkId(id)
     const session = await this.#settings.sessions.get(id)
     if (session === undefined || deadlineInSeconds(session) <= toSeconds(this.#now()))
-      throw new SojournError('SESSION_NOT_FOUND', 'no live session has this id here')
+      throw new SojournError(
+        'SESSION_NOT_FOUND',
+        'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
+      )
     if (session.subject === undefined)
       throw new SojournError('INVALID_OPTION', 'id: the session has no subject. Log the user in with elevate first', {
         option: 'id',

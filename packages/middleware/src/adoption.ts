@@ -14,6 +14,7 @@ import {
   SojournError,
   warnOnce,
 } from '@sojourn/core/internal'
+import { readGeneration } from './fastify-generations.js'
 import { type LoginOptions, loginIn } from './subject.js'
 import { endTracked } from './tracking.js'
 
@@ -99,7 +100,9 @@ export class Adoption {
   }
 
   async #adopt(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
-    const legacy = await this.#readLegacy(sid, from, adopter.clock).catch((error: unknown) => this.#onReadError(error))
+    const legacy = await readGeneration(sid, (key) => this.#readLegacy(key, from, adopter.clock)).catch(
+      (error: unknown) => this.#onReadError(error),
+    )
     if (!legacy) return undefined
     try {
       // Another region may have adopted or ended it a moment ago.

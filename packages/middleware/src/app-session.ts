@@ -244,3 +244,12 @@ const defineFlashAccessor = (session: object, messages: FlashMessages): void => 
     set: (value) => overrideMember(session, 'flash', value),
   })
 }
+
+/** For an adapter whose framework's usual library takes a lifetime from the field `maxAge`. */
+export const warnOfMaxAge = (session: { readonly maxAge?: unknown } | null | undefined): void => {
+  if (session?.maxAge !== undefined)
+    warnOnce(
+      'SOJOURN_MAX_AGE',
+      'session.maxAge is ordinary data here, and sets no lifetime. Call session.remember() for that',
+    )
+}

@@ -11,6 +11,7 @@ export {
   type Callback,
   type SessionMethods,
   type SessionOwner,
+  warnOfMaxAge,
 } from './app-session.js'
 export { isRenewal } from './browser-cookies.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'

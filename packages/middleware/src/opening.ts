@@ -18,6 +18,7 @@ import {
   typedOption,
   warnOnce,
 } from '@sojourn/core/internal'
+import { statusOf, withStatus } from './error-status.js'
 import { watchRequests } from './framework-server.js'
 import type { ResilientSessions } from './sessions.js'
 
@@ -78,6 +79,11 @@ const startUnopened = ({ request }: { readonly request: { readonly headers: obje
   if (unopened.size > 0 && !(PRERENDER_HEADER in request.headers)) for (const source of unopened) source.start()
 }
 
+/** A store that does not open is never the visitor's fault, not even with a wrong option or token. */
+const asServerError = (error: unknown): never => {
+  throw error instanceof SojournError && statusOf(error) < 500 ? withStatus(error, 500) : error
+}
+
 /** Opens a store once, and closes it. A failure to open is not cached. */
 export class SessionsSource {
   readonly #option: SessionsOption
@@ -113,9 +119,11 @@ export class SessionsSource {
 
   readonly get: Opener = () => {
     if (this.#store) return this.#store
-    this.#opening ??= this.#open().finally(() => {
-      this.#opening = undefined
-    })
+    this.#opening ??= this.#open()
+      .catch(asServerError)
+      .finally(() => {
+        this.#opening = undefined
+      })
     return this.#opening
   }
 
@@ -133,7 +141,8 @@ export class SessionsSource {
   }
 
   async #open(): Promise<OpenStore> {
-    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the sessions were closed')
+    if (this.#isClosed)
+      throw new SojournError('REPLICA_CLOSED', 'the sessions were closed. Close them only after the last request')
     const option = this.#option
     const store = await (typeof option === 'function' ? callOpener(option) : option)
     if (!OPEN_SESSIONS_RULE.takes(store, 'sessions', 'session'))

@@ -32,6 +32,6 @@ export const checkPeer = (name: keyof typeof MIN_VERSIONS, version = installedVe
   if (foundMajor < major || (foundMajor === major && foundMinor < minor))
     warnOnce(
       `SOJOURN_OLD_PEER: ${name}`,
-      `${name} ${version} is installed, and its adapter needs ${major}.${minor} or later`,
+      `${name} ${version} is installed, and its adapter needs ${major}.${minor} or later. Upgrade it`,
     )
 }

@@ -383,8 +383,13 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Returns the cookies for an error response: a logout or a new id, but no renewal, as that id may have ended. */
   failureCookies(): readonly string[] {
-    const cookies = this.#responseCookies()
-    return isRenewal(cookies) ? NO_COOKIES : cookies
+    try {
+      const cookies = this.#responseCookies()
+      return isRenewal(cookies) ? NO_COOKIES : cookies
+    } catch {
+      // The app's `subject` has thrown again. The request already fails with that error.
+      return NO_COOKIES
+    }
   }
 
   #responseCookies(): readonly string[] {

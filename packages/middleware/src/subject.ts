@@ -23,6 +23,7 @@ import {
   warnOnce,
   withTruncatedLabels,
 } from '@sojourn/core/internal'
+import { withStatus } from './error-status.js'
 
 /** Returns the user's id, or undefined, null or '' if nobody is logged in. */
 export type SubjectOf = (session: AnyData) => string | number | null | undefined
@@ -33,7 +34,7 @@ export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string 
   if (subject === undefined || subject === null || subject === '') return undefined
   if (typeof subject === 'string' || typeof subject === 'number') return String(subject)
   const message = `subject: the function returned ${formatValue(subject)}; return the id of the user, as a string or a number`
-  throw new SojournError('INVALID_OPTION', message, { option: 'subject' })
+  throw withStatus(new SojournError('INVALID_OPTION', message, { option: 'subject' }), 500)
 }
 
 /** Returns the ID token claims of the login at an identity provider. Only `sid`, `acr`, `amr` and `iat` are used. */

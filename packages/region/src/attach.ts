@@ -99,9 +99,15 @@ export const visitRegion = async (
     ? 'it is taken for a directory, and'
     : JSON.stringify(location)
   const description = isDatabase ? 'the database, with its schema and prefix,' : printableLocation
-  const region = options.region ?? storedRegion ?? refuseOption('location', `${description} holds no region`)
+  const region =
+    options.region ??
+    storedRegion ??
+    refuseOption('location', `${description} holds no region. Give the \`location\` of an app or server that has run`)
   if (isDatabase && secret === undefined)
-    refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
+    refuseOption(
+      'secret',
+      'is not set. The processes of a region in a database recognise each other by it. Give all of them the same, such as the output of `openssl rand -base64 32`',
+    )
   const notes = await latestAppNotes(location, storedRegion)
   const storedFingerprint = notes.app?.subjectKey
   const knowsSubjects =

@@ -52,7 +52,10 @@ const refuseUsedLocation = async (storage: SharedStorage): Promise<void> => {
     return refuseOption('location', 'the region is running, or has crashed. Stop it, and give an empty location')
   const isUsed = await hasData(firstShard).finally(() => firstShard.close())
   if ((await isRestored(storage)) || isUsed || (await new MoveNotes(storage).arrival()))
-    refuseOption('location', 'the database contains a region already')
+    refuseOption(
+      'location',
+      'the database contains a region already. Give an empty one, or add another ?prefix= to its address',
+    )
 }
 
 /**

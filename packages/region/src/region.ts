@@ -99,7 +99,11 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   }
 
   #checkOpen(): void {
-    if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the region ${JSON.stringify(this.region)} was closed`)
+    if (this.#closing)
+      throw new SojournError(
+        'REPLICA_CLOSED',
+        `the region ${JSON.stringify(this.region)} was closed. Close it only after the last request`,
+      )
   }
 
   /** @internal Like `get`, but may return synchronously. */

@@ -123,7 +123,10 @@ const databaseLocation = async (
   const { processes, ports, secret, sockets, shared, currentLocation } = options
   const { clock = systemClock, random = systemRandom } = ports
   if (secret === undefined && !shared)
-    refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
+    refuseOption(
+      'secret',
+      'is not set. The processes of a region in a database recognise each other by it. Give all of them the same, such as the output of `openssl rand -base64 32`',
+    )
   if (secret === undefined && ports.processes === undefined)
     warnOnce('SOJOURN_NO_SECRET', 'secret is not set, so anybody who can reach processes.port has all sessions. Set it')
   const detectHost = async () => ownAddress(await engine.sourceAddress?.(String(root), clock))

@@ -109,7 +109,13 @@ const createSaveHook = (
 type Done = (error?: Error) => void
 
 const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) => {
-  const middleware = new SessionMiddleware(options, FastifySession)
+  let middleware: SessionMiddleware
+  try {
+    middleware = new SessionMiddleware(options, FastifySession)
+  } catch (error) {
+    // Fastify would let a thrown error escape `register`.
+    return done(error as Error)
+  }
   const saveHooks = new WeakMap<FastifyRequest, ReturnType<typeof createSaveHook>>()
   // If @fastify/session is registered too, this fails with Fastify's own error.
   if (!app.hasRequestDecorator('session') || app.hasRequestDecorator('sessionStore')) app.decorateRequest('session')

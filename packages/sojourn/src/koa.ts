@@ -6,6 +6,7 @@ import {
   holdResponse,
   type MiddlewareOptions,
   SessionMiddleware,
+  warnOfMaxAge,
 } from '@sojourn/middleware'
 import type { DefaultState, Middleware } from 'koa'
 import { type RegionAccess, withRegion } from './region-access.js'
@@ -40,6 +41,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
       (error) => ctx.app.emit('error', error, ctx),
     )
     await next()
+    warnOfMaxAge(ctx.session as object)
     await save()
   })
 }

@@ -200,7 +200,14 @@ export class BatchSender {
     const mayHaveApplied = changes && (this.#isRequestInFlight || this.#firstUncertain !== undefined)
     const details = mayHaveApplied ? { mayHaveApplied } : {}
     if (this.#isRequestInFlight && this.#roundErrors.length === 0)
-      this.#fail(index, new SojournError('TIMEOUT', `${name}: the server did not answer in time`, details))
+      this.#fail(
+        index,
+        new SojournError(
+          'TIMEOUT',
+          `${name}: the server did not answer in time. Check its load, or raise the client's \`timeout\``,
+          details,
+        ),
+      )
     else if (!mayHaveApplied) this.#fail(index, this.#unavailableError(` in time for ${name}`))
     else {
       const why = `${name}: the connection ended before the answer came, and the client reached no server in time`

@@ -128,7 +128,11 @@ export class FetchTransport implements CallTransport {
     // Some runtimes silently end an app's request, with its timers and pending responses. Drop such stale batches.
     for (const sender of this.#senders) if (sender.isPastDeadline(clock.monotonic())) this.#senders.delete(sender)
     if (this.#inFlight >= limit)
-      throw new SojournError('OVERLOADED', `${limit} calls wait for an answer (limits.maxInFlight)`, { limit })
+      throw new SojournError(
+        'OVERLOADED',
+        `${limit} calls wait for an answer (limits.maxInFlight). Make fewer calls at once, or raise that limit`,
+        { limit },
+      )
   }
 
   /** Sends the calls of this tick in order, in as few requests as the size limit allows. */
@@ -169,6 +173,10 @@ export class FetchTransport implements CallTransport {
 }
 
 const tooLargeError = ({ name }: CallDeclaration, bytes: number, limit: number): SojournError =>
-  new SojournError('SESSION_TOO_LARGE', `${name}: the call has ${bytes} bytes, and the server takes at most ${limit}`, {
-    limit,
-  })
+  new SojournError(
+    'SESSION_TOO_LARGE',
+    `${name}: the call has ${bytes} bytes, and the server takes at most ${limit}. Keep large values outside the session`,
+    {
+      limit,
+    },
+  )

@@ -68,7 +68,7 @@ export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unkno
     'QUORUM_UNMET',
     `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${
       isWrite ? '. The write is durable here and will spread' : ''
-    }`,
+    }. Check the links with \`sojourn status\``,
     {
       need: tally.need,
       got: tally.answered.length,

@@ -28,7 +28,9 @@ export const parseWritePosition = (token: string): WritePosition => {
   const [, feed, digits] = TOKEN_PATTERN.exec(token) ?? []
   const sequence = Number.parseInt(digits ?? '', 36)
   if (feed === undefined || !Number.isSafeInteger(sequence))
-    throw new SojournError('INVALID_OPTION', `after: it is ${WRITE_POSITION_RULE.allowed}`, { option: 'after' })
+    throw new SojournError('INVALID_OPTION', `after is not valid; give ${WRITE_POSITION_RULE.allowed}`, {
+      option: 'after',
+    })
   return { feed, sequence }
 }
 

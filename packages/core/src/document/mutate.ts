@@ -117,9 +117,13 @@ const writeChange = (
   conflicts?.detectInCreations(edits, fold.registers, registers)
   const { ops } = author
   if (maxOp + ops.length > MAX_COUNTER)
-    throw new SojournError('SESSION_TOO_LARGE', `the session has been changed too often: ${MAX_COUNTER} operations`, {
-      limit: MAX_COUNTER,
-    })
+    throw new SojournError(
+      'SESSION_TOO_LARGE',
+      `the session has been changed too often: ${MAX_COUNTER} operations. Give the user a new one`,
+      {
+        limit: MAX_COUNTER,
+      },
+    )
   const seq = (current.seen.get(actor)?.seq ?? 0) + 1
   if (ops.length > 0) addChange({ ...header, seq, deps: current.heads.map(({ hash }) => hash), ops }, registers)
   return changes.length === 0 ? undefined : { fold: current, changes }

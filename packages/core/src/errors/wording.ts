@@ -21,7 +21,9 @@ export const formatValue = (value: unknown): string => {
 
 /** Like {@link formatValue}, for values that may be secrets, ids or session data: shows only the length of a string. */
 export const maskedValue = (value: unknown): string =>
-  typeof value === 'string' ? `a string of ${value.length} characters` : kindOf(value)
+  typeof value === 'string'
+    ? `a string of ${value.length} characters${value.isWellFormed() ? '' : ', with half of a surrogate pair'}`
+    : kindOf(value)
 
 /** Formats the value of an unknown option. Long strings are masked, because they could be secrets. */
 export const formatUnknownValue = (value: unknown): string =>

@@ -85,7 +85,10 @@ export const UNCHANGED: Decision = { next: undefined, item: undefined, event: un
 export const NO_SESSION: Decision = { ...UNCHANGED, wasVisible: false }
 
 export const notFound = (): Refusal => ({
-  refusal: new SojournError('SESSION_NOT_FOUND', 'no live session has this id here'),
+  refusal: new SojournError(
+    'SESSION_NOT_FOUND',
+    'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
+  ),
 })
 
 export const createSession = (

@@ -106,7 +106,8 @@ describe('cookies that pass through a web framework', () => {
         const value = valueIn(cookie.serialize(session(id), { now: NOW, after: 'eu.12' }))
         expect(encodeURIComponent(value)).toBe(value)
         expect(decodeURIComponent(value)).toBe(value)
-        expect(cookie.read(`${cookie.name}=${value}`)).toEqual({ id, after: 'eu.12' })
+        for (const text of [value, `"${value}"`])
+          expect(cookie.read(`${cookie.name}=${text}`)).toEqual({ id, after: 'eu.12' })
       }
   })
 

@@ -263,7 +263,7 @@ describe('[COOKIE-6] reading a Cookie header', () => {
       '=',
       '__Host-sid',
       '__Host-sid=',
-      '__Host-sid="a"',
+      '__Host-sid="a',
       '__Host-sid=a%41',
       '__Host-sid=%e8%aa%9e',
       '__Host-sid=a b',

@@ -68,6 +68,8 @@ it.each([
   'jdbc:postgresql://db.test/shop?password=hunter2',
   'REDIS_URL=redis://:hunter2@db.test',
   'host=db.test password=hunter2',
+  'app:hunter2@db.test:5432/shop',
+  '$DATABASE_URL',
 ])('a database address is refused as the name of a data directory: %s', async (address) => {
   const parent = await temporary()
   const location = `${parent}/${address}`

@@ -150,7 +150,7 @@ export class CatchUp {
     if (this.#lookupCount >= limit)
       throw new SojournError(
         'OVERLOADED',
-        `${this.#lookupCount} calls wait for other regions (limits.maxPendingQuorums)`,
+        `${this.#lookupCount} calls wait for other regions (limits.maxPendingQuorums). Check the links with \`sojourn status\``,
         {
           limit,
         },

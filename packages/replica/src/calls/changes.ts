@@ -151,7 +151,13 @@ export class Changes {
   #refuseIfChanged(readAt: string, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
     const session = this.#commits.toSession(id, key, entry)
     if (session.written === readAt || entry.record.kind !== 'live') return undefined
-    return { refusal: new SojournError('SESSION_CHANGED', 'the session changed while the update ran', { session }) }
+    return {
+      refusal: new SojournError(
+        'SESSION_CHANGED',
+        'the session changed while the update ran. Nothing was saved: read it, and try again',
+        { session },
+      ),
+    }
   }
 
   /** Extends the idle deadline without changing the data. */

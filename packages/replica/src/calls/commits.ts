@@ -52,7 +52,10 @@ import { checkSize } from './size-limit.js'
 export type Decide = (record: SessionRecord | undefined, now: number, entry: Entry | undefined) => DecisionOrRefusal
 
 export const UNREADABLE: Refusal = {
-  refusal: new SojournError('STORE_CORRUPT', 'the stored record cannot be read, and no peer could supply a good copy'),
+  refusal: new SojournError(
+    'STORE_CORRUPT',
+    'the stored record cannot be read, and no peer could supply a good copy. Check the disk. The user can log in again after deleting the cookie',
+  ),
 }
 
 export class Commits {

@@ -43,7 +43,7 @@ export class HeldState {
   readonly #store: Runtime['store']
   readonly #entry: Entry
 
-  /** @param entry holds a live record */
+  /** @internal @param entry holds a live record */
   constructor(store: Runtime['store'], entry: Entry, now: number) {
     this.written = formatWritePosition({ feed: store.actor, sequence: entry.sequence })
     this.now = now

@@ -7,9 +7,12 @@ import { fileError, tryOrUndefined } from './small-files.js'
 const DIRECTORY_MODE = 0o700
 const FILE_MODE = 0o600
 
-/** Matches a database address: a URL, even if `path.join` has dropped a slash, or PostgreSQL's `host=… dbname=…`. */
+/**
+ * Matches a database address: a URL, even if `path.join` has dropped a slash; PostgreSQL's `host=… dbname=…`; a host
+ * with a port; or a variable for one that no shell has expanded.
+ */
 const DATABASE_ADDRESS =
-  /:\/\/|\b(postgres(ql)?|rediss?|valkeys?|mongodb(\+srv)?|ignites?):\/|\b(host|dbname|user|password)=\S+ +\w+=/i
+  /:\/\/|\b(postgres(ql)?|rediss?|valkeys?|mongodb(\+srv)?|ignites?):\/|\b(host|dbname|user|password)=\S+ +\w+=|(^|[/@])[\w.-]{2,}:\d{4,5}(\/|$)|\$\{?\w*_UR[LI]\b/i
 
 /** Returns the part of a path that does not exist yet. */
 const missingPartOf = (path: string): string => {

@@ -108,7 +108,7 @@ export class Checkpoint {
     if (this.#hasCapacity) return
     throw new SojournError(
       'OVERLOADED',
-      `${maxUncheckpointedBytes} bytes wait for a checkpoint (limits.maxUncheckpointedBytes)`,
+      `${maxUncheckpointedBytes} bytes wait for a checkpoint (limits.maxUncheckpointedBytes). The storage is slower than the writes: try again later, or raise \`memory\``,
       { limit: maxUncheckpointedBytes },
     )
   }

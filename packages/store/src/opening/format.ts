@@ -18,7 +18,7 @@ export const checkFormat = (format: number, dataName: string): number => {
   const supportedRange = `${OLDEST_FORMAT} to ${FORMATS.newest}`
   throw new SojournError(
     'STORE_FORMAT',
-    `${dataName} has format ${format}, and this build (${VERSION}) reads formats ${supportedRange}`,
+    `${dataName} has format ${format}, and this build (${VERSION}) reads formats ${supportedRange}. Run the version that wrote it, or a later one`,
   )
 }
 
