@@ -39,7 +39,7 @@ spec:
           livenessProbe:
             tcpSocket: { port: http }
             periodSeconds: 10
-            initialDelaySeconds: 30
+            initialDelaySeconds: 90
           readinessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5

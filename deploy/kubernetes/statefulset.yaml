@@ -67,6 +67,9 @@ spec:
           # Peers that are down make nobody unready.
           readinessProbe:
             httpGet: { path: /readyz, port: admin }
+            # The cluster's DNS may answer with this pod's old address for 30 seconds. If an update or a drain replaced
+            # the next pod before that, the two might not find each other, and lose the majority with the third.
+            initialDelaySeconds: 30
             periodSeconds: 5
             timeoutSeconds: 2
             failureThreshold: 2

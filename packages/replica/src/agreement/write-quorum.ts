@@ -110,7 +110,8 @@ export class WriteQuorum {
   ): Promise<void> {
     let tally = startTally(need, this.#memberCount(), this.#region)
     for (const [region, through] of this.#ackedThrough) if (through >= sequence) tally = addAnswer(tally, region)
-    if (verdictOf(tally) === 'met') return Promise.resolve()
+    // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
+    if (verdictOf(tally) === 'met' || sequence === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
       return Promise.reject(quorumUnmet(tally, true, result))
     return new Promise((resolve, reject) => {

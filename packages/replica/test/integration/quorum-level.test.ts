@@ -86,6 +86,11 @@ describe('consistency levels', () => {
       }
   })
 
+  it('[QUO-1] a call that changes nothing reaches its quorum in a region that has never written', async () => {
+    await using regions = await openRegions(THREE, { consistency })
+    expect(await regions.eu.end('the-id-of-a-visitor', { write: 'all' })).toBe(false)
+  })
+
   it('[QUO-1] a call that changes nothing reaches its quorum without a new commit', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(THREE, {
