@@ -19,15 +19,15 @@ count=$(field .spec.replicas)
 founders=$(field '.spec.template.spec.containers[0].env[?(@.name=="REPLICAS")].value')
 case $wanted in '' | 0* | *[!0-9]*) fail "the number of servers is \"$wanted\"; give $founders or more" ;; esac
 [ "$wanted" -ge "$founders" ] || fail "the number of servers is $wanted; give $founders or more, as many as the cluster began with"
-# Fails for a wrong token, before anything has changed.
-admin activity >/dev/null
+add() { admin region add "sojourn-$1" "ws://sojourn-$1.sojourn-peers:7400" --admin-url "http://sojourn-$1.sojourn-peers:7402" --force; }
+# Adding a member again changes nothing, but it fails for a token that is not an admin's.
+add 1 >/dev/null
 
 # A new pod is not ready until the others accept it, and it has caught up with them.
 join() {
-  host=sojourn-$1.sojourn-peers
   kube wait --for create "pod/sojourn-$1" --timeout 1m >/dev/null
   kube wait --for 'jsonpath={.status.containerStatuses[0].started}=true' "pod/sojourn-$1" --timeout 30m >/dev/null
-  admin region add "sojourn-$1" "ws://$host:7400" --admin-url "http://$host:7402" --force
+  add "$1"
   kube wait --for condition=Ready "pod/sojourn-$1" --timeout 30m
 }
 

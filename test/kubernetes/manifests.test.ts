@@ -93,8 +93,8 @@ const startApp = async (namespace: Namespace, links?: object): Promise<void> => 
     const specOf = (kind: string) => manifests.find((each) => each.kind === kind).spec
     const [{ template, selector }, policy] = [specOf('Deployment'), specOf('NetworkPolicy')]
     const app = readSource('examples/production/app.js').text.replace("region: 'eu',", `...${JSON.stringify(links)},`)
-    template.spec.volumes = [{ name: 'app', configMap: { name: 'app' } }]
-    template.spec.containers[0].volumeMounts = [{ name: 'app', mountPath: '/app/app.js', subPath: 'app.js' }]
+    template.spec.volumes.push({ name: 'app', configMap: { name: 'app' } })
+    template.spec.containers[0].volumeMounts.push({ name: 'app', mountPath: '/app/app.js', subPath: 'app.js' })
     policy.ingress.push({ ports: [{ port: 7400 }] })
     const service = serviceOf('links', selector.matchLabels, 7400, { publishNotReadyAddresses: true })
     manifests.unshift(configMapOf('app', { 'app.js': app }), service)
@@ -118,6 +118,8 @@ describe.runIf(hasCluster)('[CLUSTER-6] the manifests on Kubernetes', { timeout:
     using load = await namespace.startLoad('app')
     const status = 'npx sojourn status --location "$DATABASE_URL"'
     expect(await namespace.kubectl('exec', 'deploy/app', '--', 'sh', '-c', status)).toMatch(/eu\s+ready/)
+    const backup = 'npx sojourn backup /tmp/eu.backup --location "$DATABASE_URL" >&2 && wc -c </tmp/eu.backup'
+    expect(Number(await namespace.kubectl('exec', 'deploy/app', '--', 'sh', '-c', backup))).toBeGreaterThan(0)
     await scaleUpAndDown(namespace, load, 'deployment/app', 2)
     await disturb(namespace, load, 'deployment/app', 2)
   })
@@ -153,10 +155,12 @@ describe.runIf(hasCluster)('[CLUSTER-6] the manifests on Kubernetes', { timeout:
   it('servers with volumes and the shop lose nothing, and fail requests only when a pod is killed', async () => {
     await using namespace = await Namespace.create()
     using load = await startServers(namespace, 'deploy/kubernetes', 'statefulset/sojourn')
-    const scaleTo = (count: number) =>
-      execute(['sh', 'deploy/kubernetes/scale.sh', String(count), join(secrets, 'admin_token')], '', {
+    const scaleTo = (count: number, token = 'admin_token') =>
+      execute(['sh', 'deploy/kubernetes/scale.sh', String(count), join(secrets, token)], '', {
         KUBECTL: namespace.command.join(' '),
       })
+    await expect(scaleTo(4, 'shop_token')).rejects.toThrow(/scope/)
+    expect(await namespace.podsOf('statefulset/sojourn')).toHaveLength(3)
     /** Evaluates an expression with a client of one server. */
     const at = (pod: number, expression: string) =>
       namespace.evaluate(`import { connect } from 'sojourn/client'

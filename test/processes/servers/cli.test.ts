@@ -254,6 +254,7 @@ describe('[CLI-1] the command line', () => {
         5,
         'does not know the token from SOJOURN_TOKEN or --token-file',
       ],
+      [['get', 'x', ...here], { SOJOURN_TOKEN: 'ops:admin:one\nshop:write:two' }, 2, 'give one token'],
       [['end', 'x', '--reason', 'y', ...here], mine, 2, '--reason is "y"; give one of logout, revoked, rotated'],
       [['region', 'add', 'us', 'http://us:7402', ...here], mine, 2, 'its admin listener is --admin-url'],
       [

@@ -44,6 +44,11 @@ export const readCredentials = (
   env: NodeJS.ProcessEnv,
 ): { readonly token: string | undefined; readonly tls: TlsOptions } => {
   const token = flags.tokenFile === undefined ? env.SOJOURN_TOKEN : readText(flags.tokenFile, '--token-file').trim()
+  if (token?.includes('\n'))
+    throw new SojournError(
+      'INVALID_OPTION',
+      `${flags.tokenFile === undefined ? 'SOJOURN_TOKEN' : '--token-file'} has a line break; give one token, not the server's list of tokens`,
+    )
   const readOptionalFile = (path: string | undefined, flag: string) =>
     path === undefined ? undefined : readText(path, flag)
   const [ca, cert, key] = [
