@@ -30,9 +30,11 @@ const browserPlatform = {
     if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return shimPath('absent')
     return UNUSED.test(id) ? { id, external: true, moduleSideEffects: false } : null
   },
-  /** Only the manual shows the meanings in the tables of errors and limits. */
+  /** Only the manual shows the meanings in the tables of errors, limits and options. */
   transform(code, id) {
     if (id.endsWith('/options/limits.ts')) return code.replace(/(limit\(\s*[^,]+,\s*)(['"]).*?\2/g, "$1''")
+    // A meaning begins with a capital letter, and an error message does not.
+    if (/option(s|-table)\.ts$/.test(id)) return code.replace(/(,\s*)'[A-Z][a-z]* [^'\n]+'(?=,?\s*\))/g, "$1''")
     return id.endsWith('/errors/errors.ts') ? code.replace(/^( {2}[A-Z_]+: \[\d+), .*\],$/gm, '$1],') : null
   },
   generateBundle(_options, bundle) {

@@ -11,7 +11,7 @@ it("[PACK-4] an adapter warns about the framework's version only if the installe
   checkPeer('hono', '4.4.9')
   checkPeer('react-router', '6.30.6')
   expect(warn.mock.calls.map(([message]) => message)).toEqual([
-    'hono 4.4.9 is installed, and its adapter needs 4.5 or later',
-    'react-router 6.30.6 is installed, and its adapter needs 7.0 or later',
+    'hono 4.4.9 is installed, and its adapter needs 4.5 or later. Upgrade it',
+    'react-router 6.30.6 is installed, and its adapter needs 7.0 or later. Upgrade it',
   ])
 })
