@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
+import { promisify } from 'node:util'
 import type { Region, RegionOptions } from '@sojourn/region'
 import express, { type Request, type RequestHandler } from 'express'
 import expressSession, { type Store } from 'express-session'
@@ -28,9 +29,12 @@ const redisStore = async (port: number) => {
   return new RedisStore({ client: await client.connect() })
 }
 
-const pgSimpleStore = (conString: string): Store => {
+const pgSimpleStore = async (conString: string): Promise<Store> => {
   const PgStore = createRequire(import.meta.url)('connect-pg-simple')(expressSession)
-  return new PgStore({ conString, createTableIfMissing: true })
+  const store = new PgStore({ conString, createTableIfMissing: true })
+  // The first call creates the table, which fails if two workers do it at once.
+  await promisify(store.get.bind(store))('nobody')
+  return store
 }
 
 /** Speeds Express up as `session()` does (ADR 60), so that no store has that advantage. */
@@ -54,7 +58,7 @@ const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
     }
     return behindExpressSession(primary)
   }
-  if (store.kind === 'connect-pg-simple') return behindExpressSession(pgSimpleStore(store.url))
+  if (store.kind === 'connect-pg-simple') return behindExpressSession(await pgSimpleStore(store.url))
   const { session, SojournStore } = await import('@sojourn/express')
   if (store.kind === 'server') {
     const { connect } = await import('@sojourn/client')
