@@ -60,7 +60,7 @@ const leadingGroupIn = (processes: readonly ListedProcess[], { owners }: Roster,
 
 const CONFLICT_MESSAGES = {
   secret:
-    'differs from that of the running processes of the region. To rotate it, first give them the new one as acceptedSecret',
+    'differs from that of the running processes of the region, perhaps only by a line break at its end. To rotate it, first give them the new one as acceptedSecret',
   subjectKey:
     'differs from that of the running processes of the region, and must never change. Its default is the secret: to rotate that, set subjectKey to the old secret',
   encryption: 'is set in some processes of the region and not in others. Give all the same keys',
