@@ -41,12 +41,9 @@ export const PROTOCOL_LIMITS = {
   maxReplyBytes: limit(4 * MB, 'Bytes of a reply with several values'),
   maxInFlight: limit(128, 'Unanswered commands of one connection. Beyond it, the server stops reading'),
   maxBufferedBytes: limit(MB, 'Bytes of replies that a client has not read. Beyond it, the server stops reading'),
-  maxBytesInAll: budgeted(
-    limit(
-      64 * MB,
-      'Bytes of commands and replies of all connections. Beyond it, the connection with the most is closed',
-    ),
-    16 * MB,
+  maxBytesInAll: limit(
+    64 * MB,
+    'Bytes of commands and replies of all connections. Beyond it, the connection with the most is closed',
   ),
 }
 

@@ -16,7 +16,7 @@ export interface RegionStatus {
   /** The ids and addresses of all processes. */
   readonly processes: readonly { readonly id: string; readonly address: string }[]
   readonly shards: readonly ShardStatus[]
-  /** What this process holds against the option `memory`. */
+  /** The estimated memory use of this process, and its budget. */
   readonly memory: MemoryStatus
   /** Unauthenticated connections to this process's link listener, and the number evicted in favor of newer ones. */
   readonly unauthenticated: { readonly connections: number; readonly evicted: number }
