@@ -3,8 +3,8 @@
  * between all readers.
  */
 import type { Authenticated, Data, LoginInfo, Session, SessionSource } from '@sojourn/core/internal'
-import { identifyAll, LazySession } from '@sojourn/core/internal'
-import { applyRevision, decodeData, deepFreeze, type Revision, type WireLogin } from '@sojourn/wire'
+import { identifyAll, LazySession, readView, View } from '@sojourn/core/internal'
+import { applyRevision, decodeData, deepFreeze, isDocument, type Revision, type WireLogin } from '@sojourn/wire'
 
 interface AnsweredSession {
   readonly data: Uint8Array
@@ -41,7 +41,7 @@ export class SessionSnapshot {
   readonly #bytes: Uint8Array
   readonly #objects: readonly string[]
   readonly #metadata: WireLogin | undefined
-  #data: Data | undefined
+  #decoded: View | undefined
 
   constructor({ data, objects, createdAt, expiresAt, who: metadata }: AnsweredSession, size = data.length) {
     this.size = size
@@ -52,11 +52,11 @@ export class SessionSnapshot {
     this.#metadata = metadata
   }
 
-  /** Returns a snapshot whose `data` this is. Undefined for a copy, and for data with dates or bytes. */
+  /** Returns a snapshot whose `data` this is. Undefined for a copy, which data with dates or bytes is. */
   static of(data: object): SessionSnapshot | undefined {
     const header = headersByData.get(data)
     const snapshot = header && new SessionSnapshot(header, header.size)
-    if (snapshot) snapshot.#data = data as Data
+    if (snapshot) snapshot.#decoded = new View(data as Data)
     return snapshot
   }
 
@@ -76,19 +76,21 @@ export class SessionSnapshot {
       now,
       mark: versionStamp,
     }
-    const { data, createdAt } = this
+    const { createdAt } = this
     const revised = new SessionSnapshot(
       { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: metadata },
       size,
     )
-    revised.#setData(applyRevision(data, revision))
+    revised.#decoded = new View(applyRevision(this.#view.fields, revision))
     return revised
   }
 
-  #setData(data: Data): void {
-    this.#data = data
+  /** Lets {@link SessionSnapshot.of} find this snapshot by data that a caller gets. */
+  #linked(data: Data): Data {
+    if (headersByData.has(data)) return data
     const { size, createdAt, expiresAt } = this
     headersByData.set(data, { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: this.#metadata, size })
+    return data
   }
 
   /** If set, a cached copy is valid while the owner's file of version stamps has this number for the session. */
@@ -111,13 +113,26 @@ export class SessionSnapshot {
     return this.#metadata?.written
   }
 
-  /** Deep-frozen. Data with dates or bytes, which cannot be frozen, is decoded for each caller. */
+  /** The stored document, if the server sent that. */
+  get document(): Uint8Array | undefined {
+    return isDocument(this.#bytes) ? this.#bytes : undefined
+  }
+
+  get #view(): View {
+    if (this.#decoded) return this.#decoded
+    const { document } = this
+    this.#decoded = document ? readView(document, 'FRAME_INVALID') : new View(deepFreeze(decodeData(this.#bytes)))
+    identifyAll(this.#decoded.fields, this.#objects)
+    return this.#decoded
+  }
+
+  get fields(): Data {
+    return this.#linked(this.#view.fields)
+  }
+
   get data(): Data {
-    if (this.#data) return this.#data
-    const data = decodeData(this.#bytes)
-    if (deepFreeze(data)) this.#setData(data)
-    identifyAll(data, this.#objects)
-    return data
+    const { data } = this.#view
+    return this.#view.isShared(data) ? this.#linked(data) : data
   }
 
   /** Creates the session object for a caller. @param now returns the time of the server's clock, if it is known */
@@ -167,6 +182,14 @@ class SnapshotSession implements SessionSource {
 
   data(): Data {
     return this.#snapshot.data
+  }
+
+  fields(): Data {
+    return this.#snapshot.fields
+  }
+
+  document(): Uint8Array | undefined {
+    return this.#snapshot.document
   }
 
   identity(): LoginInfo {

@@ -17,6 +17,7 @@ export {
   type TaggedWithCaller,
 } from './api/calls.js'
 export type { LoginInfo, SessionSource } from './api/lazy-session.js'
+export { fieldsOf } from './api/lazy-session.js'
 export { callOpener, closeShared, isShared, openShared } from './api/open-regions.js'
 export {
   type QuorumTally,
@@ -77,10 +78,12 @@ export {
 } from './document/automerge/op.js'
 export type { Conflict } from './document/conflict.js'
 export { addItem, type DataEdit, editsAnArray, FIRST_PART } from './document/data-edit.js'
+export { accessorsBy, dataOfSlots, slotsOf, unsharedParts } from './document/deferred.js'
 export { type DiffOptions, diff, editsFor } from './document/diff.js'
 export type { Edit } from './document/edit.js'
 export { createDocument } from './document/encoded/creation.js'
 export { spliceChange, spliceEdits } from './document/encoded/splice.js'
+export { readView } from './document/encoded/view-reader.js'
 export {
   type ActorProgress,
   applyChange,
@@ -121,9 +124,10 @@ export {
 export { type ChangeDelta, type Mutation, mutate } from './document/mutate.js'
 export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
 export { asScalar, contentOf, isShareable, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
-export { deriveView, type FieldAssignment, materialize, setInView, type View, viewForCaller } from './document/view.js'
+export { deriveView, type FieldAssignment, materialize, setInView, View } from './document/view.js'
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'
+export { nibble } from './encoding/hex.js'
 export { asUncertain, httpStatusOf, parseError } from './errors/errors.js'
 export {
   isProduction,
@@ -276,6 +280,7 @@ export {
   CompactRecord,
   compactRecordOf,
   decodeTrustedRecord,
+  documentOf,
   newHeads,
   sharesDocument,
 } from './record/compact-record.js'

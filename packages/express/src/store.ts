@@ -11,7 +11,15 @@ import type {
   MaybePromise,
   Session as StoredSession,
 } from '@sojourn/core/internal'
-import { andThen, callAsPromise, isPlainObject, isSojournError, SojournError, sameValue } from '@sojourn/core/internal'
+import {
+  andThen,
+  callAsPromise,
+  fieldsOf,
+  isPlainObject,
+  isSojournError,
+  SojournError,
+  sameValue,
+} from '@sojourn/core/internal'
 import {
   type Adopter,
   Adoption,
@@ -191,7 +199,7 @@ export class SojournStore extends session.Store {
     sid: string,
     found: StoredSession | undefined,
     context: object | undefined,
-    data = found?.data,
+    data = found && fieldsOf(found),
   ): SessionData | null {
     const now = this.#clock.now()
     if (!found || !data || isCookieExpired(data, now)) return null
@@ -412,7 +420,7 @@ export class SojournStore extends session.Store {
    */
   #restoreIdleTimeout(found: StoredSession | undefined, cookie: unknown): MaybePromise<void> {
     if (!isPlainObject(cookie)) return
-    const stored = found?.data.cookie
+    const stored = found && fieldsOf(found).cookie
     if (!isPlainObject(stored) || stored.originalMaxAge === cookie.originalMaxAge) return
     const idleTimeout = this.#lifetimes.idleTimeoutFor({ cookie: stored } as unknown as SessionData, undefined)
     if (idleTimeout !== undefined && idleTimeout > 0)

@@ -1,18 +1,22 @@
 /** Builds answers: the messages of the client protocol that carry the result or the error of a call. */
 import type { Authenticated, Data, EndReceipt, ErrorCode, RecentEnds, Session } from '@sojourn/core/internal'
-import { isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
+import { fieldsOf, isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
 import {
   type Answer,
   type ClientRequest,
   callOf,
+  encodeData,
   type FailedAnswer,
+  isDocument,
   MAX_MESSAGE_BYTES,
-  packData,
   type WireLogin,
 } from '@sojourn/wire'
 
-/** The session metadata that a client understands: none, the login (`identity`), also the `timeouts`, or all. */
-export type SessionDetail = false | 'identity' | 'timeouts' | 'all'
+/** The capabilities that add to a session in an answer, the latest first. Each includes the earlier ones. */
+export const SESSION_DETAILS = ['documents', 'storedLogins', 'timeouts', 'identity'] as const
+
+/** The latest of those that a client understands. */
+export type SessionDetail = (typeof SESSION_DETAILS)[number] | false
 
 export interface AnswerOptions {
   readonly detail: SessionDetail
@@ -48,24 +52,15 @@ interface EncodedData {
   readonly objects: readonly string[]
 }
 
-/** Caches the encoding of data that is still in memory, so that a session is encoded once for many reads. */
-const encodingCache = new WeakMap<object, EncodedData>()
+const NO_OBJECTS: readonly string[] = []
 
-/** Encodes session data. The result is cached only for plain, frozen data, which cannot change. */
-const encodeCached = (data: object): EncodedData => {
-  const cached = encodingCache.get(data)
-  if (cached !== undefined) return cached
-  const { bytes, isPlain } = packData(data)
-  const encoded = { data: bytes, objects: tokensOf(data as Data) }
-  if (isPlain && Object.isFrozen(data)) encodingCache.set(data, encoded)
-  return encoded
+/** Prefers the stored document, which has the ids in it. */
+const encodedDataOf = (session: Session<object>, detail: SessionDetail): EncodedData => {
+  const document = detail === 'documents' && session instanceof LazySession ? session.document : undefined
+  if (document && isDocument(document)) return { data: document, objects: NO_OBJECTS }
+  const data = fieldsOf(session) as Data
+  return { data: encodeData(data), objects: tokensOf(data) }
 }
-
-const sessionFields = ({ data, createdAt, expiresAt }: Session<object>) => ({
-  createdAt,
-  expiresAt,
-  ...encodeCached(data),
-})
 
 /** Converts a login to its wire form, in which `amr` is required. */
 export const toWireAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, acr, amr })
@@ -87,7 +82,7 @@ const toWireLogin = (session: Session<object>, detail: SessionDetail, versionSta
     now: livesForMs === undefined ? undefined : session.expiresAt - livesForMs,
     // The protocol calls a version stamp `mark`.
     mark: versionStamp,
-    sid: detail === 'all' ? lazySession?.sid : undefined,
+    sid: detail === 'documents' || detail === 'storedLogins' ? lazySession?.sid : undefined,
   }
 }
 
@@ -99,7 +94,7 @@ const sessionAnswer = (
   { detail, watched, versionStamp }: AnswerOptions,
 ) => {
   const { id, createdAt, expiresAt } = session
-  const { data, objects } = encodeCached(session.data)
+  const { data, objects } = encodedDataOf(session, detail)
   const who = detail ? toWireLogin(session, detail, versionStamp) : undefined
   const type = isNew ? (who ? 'madeWho' : 'made') : who ? 'foundWho' : 'found'
   return { type, number, id, watched, createdAt, expiresAt, data, objects, who } as Answer
@@ -135,7 +130,12 @@ export const failedAnswer = (number: number, cause: unknown, detail: SessionDeta
 }
 
 const errorSessionOf = (session: Session<object>, detail: SessionDetail) => ({
-  session: { id: session.id, ...sessionFields(session) },
+  session: {
+    id: session.id,
+    createdAt: session.createdAt,
+    expiresAt: session.expiresAt,
+    ...encodedDataOf(session, detail),
+  },
   ...(detail && { who: toWireLogin(session, detail) }),
 })
 

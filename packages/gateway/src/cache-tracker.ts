@@ -3,7 +3,7 @@
  * invalidated when its session changes (ADR 26). A client is a remote app, or another process of this region.
  */
 import type { Call, LazySession, Session, SessionApi, SessionKey } from '@sojourn/core/internal'
-import { BATCH, resolveId, SojournError } from '@sojourn/core/internal'
+import { BATCH, fieldsOf, resolveId, SojournError } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import {
   type Answer,
@@ -17,7 +17,7 @@ import {
   STAMP_FILE_LENGTH,
   VERSION_STAMPS,
 } from '@sojourn/wire'
-import { answerOf, type SessionDetail } from './answers.js'
+import { answerOf, SESSION_DETAILS, type SessionDetail } from './answers.js'
 import type { ConnectionHost } from './connection-host.js'
 import { ReadLease } from './read-lease.js'
 import { revisionOf } from './revision.js'
@@ -56,7 +56,7 @@ export class CacheTracker {
     this.#sessions = sessions
     this.#subscriber = subscriber
     const { can } = subscriber
-    this.sessionDetail = can('identity') && (can('storedLogins') ? 'all' : can('timeouts') ? 'timeouts' : 'identity')
+    this.sessionDetail = can('identity') && SESSION_DETAILS.find(can)!
     if (can(VERSION_STAMPS)) {
       this.#stampReader = {
         pushesLeft: new Uint8Array(STAMP_FILE_LENGTH),
@@ -104,7 +104,7 @@ export class CacheTracker {
   async #dataAt({ id, at, choices }: EditsRequest): Promise<object | undefined> {
     const options = choices.batch === undefined ? LOCAL_READ : { ...LOCAL_READ, [BATCH]: choices.batch }
     const session = await this.#sessions.get(id, options)
-    return at !== undefined && session?.written === at ? session.data : undefined
+    return at !== undefined && session?.written === at ? fieldsOf(session) : undefined
   }
 
   /** A process of the region drops its copy when it writes a session. Returns true if it may cache the result. */

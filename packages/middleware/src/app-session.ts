@@ -3,11 +3,20 @@
  * methods live on the prototype. This file also handles clashes between the two, such as data named `id` or `flash`.
  */
 import type { Duration, SessionKey } from '@sojourn/core'
-import { type AnyData, type Data, SojournError, warnOnce } from '@sojourn/core/internal'
+import {
+  type AnyData,
+  type Data,
+  mutableCopy,
+  type OnCopy,
+  SojournError,
+  slotsOf,
+  warnOnce,
+} from '@sojourn/core/internal'
 import { withOutageStatus } from './error-status.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import type { Lockable } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
+import { addUnreadField } from './unread-fields.js'
 
 /** An error-first callback. Without one, a method returns a promise. */
 export type Callback = (error?: unknown) => void
@@ -132,6 +141,11 @@ export class BaseSession {
   remember(duration: Duration) {
     this.#owner.remember(duration)
   }
+
+  /** Shows the data in `console.log`, instead of getters. */
+  [Symbol.for('nodejs.util.inspect.custom')]() {
+    return { ...this }
+  }
 }
 
 export type SessionClass = typeof BaseSession
@@ -212,7 +226,8 @@ export const withOverridableMembers = (Base: SessionClass, fields: readonly stri
 }
 
 /**
- * Creates a session object, which takes ownership of `data` instead of copying it.
+ * Creates a session object.
+ * @param data stored data, which is copied if `onCopy` is given. Otherwise, the session takes it over
  * @param reused an existing session object to empty and refill
  */
 export const createAppSession = (
@@ -220,19 +235,27 @@ export const createAppSession = (
   owner: SessionOwner,
   data: Fields,
   reused?: object,
+  onCopy?: OnCopy,
 ): AppSession => {
   const session = (reused ?? new Session(owner)) as Fields
   if (reused) for (const key of Object.keys(reused)) delete session[key]
-  // A key that is already `in` the empty session is the name of a member, and needs special handling.
-  for (const key of Object.keys(data)) {
-    const value = data[key]
-    if (!(key in session)) session[key] = value
-    else if (key === 'flash' && Session.adoptsFlash && isFlashMessages(value) && !owner.settings.fields.includes(key))
-      defineFlashAccessor(session, value)
-    else if (key in Object.prototype || owner.settings.fields.includes(key)) setField(session, key, value)
-    else overrideMember(session, key, value)
+  const slots = slotsOf(data)
+  for (const key of Object.keys(slots)) {
+    const slot = slots[key]
+    // A key that is already `in` the empty session is the name of a member, and needs special handling.
+    if (key in session) setMemberField(Session, owner, session, key, onCopy ? mutableCopy(data[key], onCopy) : slot)
+    else if (onCopy && typeof slot === 'object' && slot !== null) addUnreadField(session, key, data as Data, onCopy)
+    else session[key] = slot
   }
   return session as unknown as AppSession
+}
+
+const setMemberField = (Session: SessionClass, owner: SessionOwner, session: object, key: string, value: unknown) => {
+  const isDeclared = owner.settings.fields.includes(key)
+  if (key === 'flash' && Session.adoptsFlash && isFlashMessages(value) && !isDeclared)
+    defineFlashAccessor(session, value)
+  else if (key in Object.prototype || isDeclared) setField(session, key, value)
+  else overrideMember(session, key, value)
 }
 
 /** Puts connect-flash's messages behind a getter, because only a read shows whether the app still uses that library. */

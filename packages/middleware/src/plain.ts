@@ -16,6 +16,8 @@ export interface PreviousCopy {
   readonly value: unknown
   /** Gives the original of each object and array in that copy. */
   readonly sources: { get(copy: object): object | undefined }
+  /** For the top level: the slot of a field that need not be copied, because the app has not read it. */
+  readonly unreadSlotOf?: (key: string) => unknown
 }
 
 /**
@@ -168,6 +170,11 @@ export const plainFields = (
   for (const key of Object.keys(object)) {
     if (key === PROTO_KEY) warnOnce('SOJOURN_PROTO', 'a field named __proto__ is left out of the session')
     if (key === PROTO_KEY || key === omittedKey) continue
+    const unread = previous?.unreadSlotOf?.(key)
+    if (unread !== undefined) {
+      copy[key] = unread
+      continue
+    }
     const previousValue = (previous?.value as Record<string, unknown> | undefined)?.[key]
     const previousField = isObject(previousValue) ? { value: previousValue, sources: previous!.sources } : undefined
     const item = toPlain((object as Record<string, unknown>)[key], onCopy, key, ancestors, previousField)

@@ -8,12 +8,12 @@ import type { Duration } from '@sojourn/core'
 import {
   andThen,
   type Data,
+  fieldsOf,
   headerOf,
   isSojournError,
   LazySession,
   type Lifetimes,
   type MaybePromise,
-  mutableCopy,
   parseDuration,
   rejectOnThrow,
   type Session,
@@ -95,19 +95,19 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#browserCookies = new BrowserCookies(settings, options, found)
     this.#saver = new Saver(this, state)
     const initial = state.name === 'displaced' ? state.last : found
-    this.#session = createAppSession(options.Session, this, initial ? this.#setBaseAndCopy(initial) : {})
+    this.#session = initial ? this.#sessionObjectOf(initial) : createAppSession(options.Session, this, {})
     expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
     const renewal = found && rejectOnThrow(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
     if (types.isPromise(renewal)) renewal.catch(() => {})
   }
 
-  /** Makes this state the base that the next save is compared with, and returns a mutable copy for the app. */
-  #setBaseAndCopy(found: Session): Record<string, unknown> {
-    const data = this.#options.Session.visible(found.data)
-    const sources = new Sources()
+  /** Makes this state the base that the next save is compared with, and returns the app's object for it. */
+  #sessionObjectOf(found: Session, reused?: object): AppSession {
+    const { Session } = this.#options
+    const [data, sources] = [Session.visible(fieldsOf(found)), new Sources()]
     this.#saver.base = { data, sources }
-    return mutableCopy(data as Record<string, unknown>, sources.add)
+    return createAppSession(Session, this, data, reused, sources.add)
   }
 
   /** Starts a new session with some fields of the previous one. */
@@ -219,7 +219,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
     saver.stored(found)
     // Refill the same object, because the app may hold it, as the handler of a socket does.
-    createAppSession(this.#options.Session, this, this.#setBaseAndCopy(found), this.#session)
+    this.#sessionObjectOf(found, this.#session)
     this.#options.expose?.(this.#session)
   }
 

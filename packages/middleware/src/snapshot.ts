@@ -9,6 +9,7 @@ import {
   assignedBy,
   copyIdentity,
   type Data,
+  dataOfSlots,
   type IsAssigned,
   identifyElements,
   idsOf,
@@ -16,11 +17,14 @@ import {
   matchElements,
   mutableCopy,
   NEW,
+  type OnCopy,
   type Session,
   sameValue,
+  slotsOf,
   tokenFor,
 } from '@sojourn/core/internal'
 import { plainFields, toPlain } from './plain.js'
+import { isUnread } from './unread-fields.js'
 
 type Fields = Record<string, unknown>
 
@@ -76,8 +80,11 @@ export const snapshotOf = (session: object, omittedKey?: string, base?: Snapshot
   // Share for one generation only. Otherwise, the snapshots of a long-lived WebSocket would form a chain.
   const previous = base && !base.sources.shared ? { value: base.data, sources: base.sources } : undefined
   const sources = new Sources(previous?.sources)
-  const data = plainFields(session, (copy, original) => sources.add(original, copy), [], omittedKey, previous) as Data
-  return { data, sources }
+  // So only a request's first save can leave fields unread. The next one reads them, while it can find their sources.
+  const unreadSlotOf = (key: string) => (isUnread(session, key, base!.data) ? slotsOf(base!.data)[key] : undefined)
+  const onCopy: OnCopy = (copy, original) => sources.add(original, copy)
+  const slots = plainFields(session, onCopy, [], omittedKey, previous && { ...previous, unreadSlotOf })
+  return { data: dataOfSlots(slots), sources }
 }
 
 /** Tells the objects that the app has assigned since `base` from those that it has edited in place. */
@@ -90,10 +97,9 @@ export const assignedBetween = (base: Snapshot, next: Snapshot): IsAssigned =>
 /** Returns true if a session object has exactly the fields and values of `base`. */
 export const hasSameData = (sessionObject: object, base: Data): boolean => {
   const keys = Object.keys(sessionObject)
-  return (
-    keys.length === Object.keys(base).length &&
-    keys.every((key) => Object.hasOwn(base, key) && sameValue((sessionObject as Data)[key], base[key]))
-  )
+  const isSame = (key: string) =>
+    isUnread(sessionObject, key, base) || sameValue((sessionObject as Data)[key], base[key])
+  return keys.length === Object.keys(base).length && keys.every((key) => Object.hasOwn(base, key) && isSame(key))
 }
 
 export const fieldOf = (object: unknown, key: string): unknown =>
@@ -152,6 +158,8 @@ export const asStored = (snapshot: Snapshot): Snapshot => {
  * @returns the new base. A field that both sides have changed keeps its previous base, so that a save merges the two
  */
 export const refreshFields = (sessionObject: Fields, written: Snapshot, data: Data): Snapshot => {
+  // Unread fields get their sources when they are read.
+  Object.values(sessionObject)
   const [base, sources] = [asStored(written), new Sources()]
   // An array stays the same object, and so do its unchanged items. Objects do not: apps compare old tokens with new ones.
   const refilled = (own: unknown, was: unknown, theirs: unknown): unknown[] | undefined => {

@@ -8,6 +8,7 @@ import {
   type Clock,
   type CreateOptions,
   type Data,
+  fieldsOf,
   formatValue,
   isSojournError,
   isThenable,
@@ -99,7 +100,7 @@ export const loginIn = (
   if (!auth) return { subject }
   const { sid, acr, amr, iat } = claimsIn(data, auth)
   const earlier =
-    previous && subjectIn(previous.data, subjectOf) === subject ? claimsIn(previous.data, auth) : undefined
+    previous && subjectIn(fieldsOf(previous), subjectOf) === subject ? claimsIn(fieldsOf(previous), auth) : undefined
   // With the time of a new ID token, the store refuses a login that the provider's logout has overtaken.
   const isNewToken = typeof iat === 'number' && iat >= MIN_ISSUED_AT && iat !== earlier?.iat
   const time = isNewToken && iat * 1_000 <= clock.now() ? Math.floor(iat * 1_000) : undefined
@@ -136,11 +137,11 @@ export const boundToUser = (
 ): MaybePromise<Session | undefined> => {
   if (stored === undefined || options.subject === undefined) return stored
   try {
-    const user = subjectIn(stored.data, options.subject)
-    const sid = user && sidOf(options.auth?.(stored.data))
+    const user = subjectIn(fieldsOf(stored), options.subject)
+    const sid = user && sidOf(options.auth?.(fieldsOf(stored)))
     if (user === undefined || (user === stored.subject && (sid === undefined || sid === storedSidOf(stored))))
       return stored
-    const { auth } = loginIn(stored.data, options)!
+    const { auth } = loginIn(fieldsOf(stored), options)!
     return sessions.elevate<Data>(stored.id, { subject: user, auth, rebind: true, write: 'local' }).catch((error) => {
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return undefined
       // The next request tries again. A server of an earlier version stores the `sid`, but does not show it.

@@ -18,12 +18,12 @@ import type {
   View,
 } from '@sojourn/core/internal'
 import {
+  documentOf,
   expiresAt,
   invisibleEverywhereAt,
   longestLifeMs,
-  materialize,
+  readView,
   SojournError,
-  viewForCaller,
 } from '@sojourn/core/internal'
 import { snapshotRows } from './copies/snapshot.js'
 import type { FeedCursor } from './index/feed-order.js'
@@ -214,8 +214,8 @@ export class RecordStore {
   /** Returns the visible data of a live record, which is built once per state. */
   viewOf(entry: Entry): View | undefined {
     if (entry.record.kind !== 'live') return undefined
-    entry.view ??= materialize(entry.record.document)
-    return viewForCaller(entry.view)
+    entry.view ??= readView(documentOf(entry.record)!, 'STORE_CORRUPT')
+    return entry.view
   }
 
   /**

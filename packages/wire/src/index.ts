@@ -74,7 +74,7 @@ export {
   wireOptionsIn,
   wireOptionsOf,
 } from './client/calls.js'
-export { decodeData, deepFreeze, encodeData, type PackedData, packData } from './client/data.js'
+export { decodeData, deepFreeze, encodeData, isDocument } from './client/data.js'
 export {
   CALLS_PATH,
   callToJson,

@@ -26,6 +26,10 @@ export interface SessionSource {
   readonly isNamed: boolean
   /** Called until it succeeds, then never again. */
   data(): unknown
+  /** See {@link fieldsOf}. */
+  fields?(): unknown
+  /** See {@link LazySession.document}. */
+  document?(): Uint8Array | undefined
   /** Called once, and only if {@link isNamed}. */
   identity(): LoginInfo
   written(): string | undefined
@@ -89,6 +93,16 @@ export class LazySession<T extends object> implements Session<T> {
    */
   get opensUntil(): number | undefined {
     return this.#source.opensUntil()
+  }
+
+  /** @internal See {@link fieldsOf}. */
+  get fields(): Readonly<T> {
+    return (this.#source.fields?.() as T | undefined) ?? this.data
+  }
+
+  /** @internal The encoded document, if this process has it. */
+  get document(): Uint8Array | undefined {
+    return this.#source.document?.()
   }
 
   /** @internal The login's session at its identity provider; undefined if an earlier version stored or sent it. */
@@ -160,3 +174,7 @@ export class LazySession<T extends object> implements Session<T> {
     },
   }
 }
+
+/** Returns a session's data without decoding the fields that are not used. Its dates and bytes must not be changed. */
+export const fieldsOf = <T extends object>(session: Session<T>): Readonly<T> =>
+  session instanceof LazySession ? session.fields : session.data

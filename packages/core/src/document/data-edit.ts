@@ -8,7 +8,8 @@
  * It says what the caller did, and not how that merges. The owner's options decide that (diff.ts).
  */
 import { isSojournError, SojournError } from '../errors/errors.js'
-import { copyIdentity, tokenFor } from './identity.js'
+import { unsharedParts, withFields } from './deferred.js'
+import { copyIdentity, identityOf } from './identity.js'
 import { type IsAssigned, type Lineage, matchElements, NEW } from './lineage.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 import { checkTopLevel, contentOf, dataKeys, isPlainObject, sameValue } from './value.js'
@@ -42,7 +43,7 @@ export const checkData = (data: unknown): PlainObject => {
 /** False for a value that cannot have been read from a session. Such a value in a base counts as absent. */
 const isData = (value: unknown): boolean => {
   try {
-    if (typeof value !== 'object' || value === null || tokenFor(value) === undefined) checkData({ value })
+    if (typeof value !== 'object' || value === null || identityOf(value) === undefined) checkData({ value })
     return true
   } catch (error) {
     if (isSojournError(error, 'INVALID_DATA')) return false
@@ -85,7 +86,7 @@ export const editBetween = (base: PlainObject, next: object, isAssigned: IsAssig
     })
     return edit
   }
-  return fieldsEdit(base, checkTopLevel(next), '', 0, false)
+  return fieldsEdit(...unsharedParts(base, checkTopLevel(next)), '', 0, false)
 }
 
 /** Appends an item to the edit of an array. @param item undefined if the item is unchanged */
@@ -132,10 +133,10 @@ export const applyEdit = (base: object, edit: unknown): Lineage & { readonly nex
   const apply = (was: unknown, child: unknown, path: Pointer): unknown => {
     if (!Array.isArray(child)) return refuse()
     if (child[0] === 'set' && child.length === 2) return child[1]
-    if (child[0] === 'fields' && isPlainObject(was)) return withFields(was, child, path)
+    if (child[0] === 'fields' && isPlainObject(was)) return withPairs(was, child, path)
     return child[0] === 'items' && Array.isArray(was) ? withItems(was, child, path) : refuse()
   }
-  const withFields = (was: PlainObject, pairs: readonly unknown[], path: Pointer) => {
+  const withPairs = (was: PlainObject, pairs: readonly unknown[], path: Pointer) => {
     if (pairs[1]) assigned.push(path)
     const changed = new Map<string, unknown>()
     for (let at = FIRST_PART; at < pairs.length; at += 2) {
@@ -144,16 +145,7 @@ export const applyEdit = (base: object, edit: unknown): Lineage & { readonly nex
       const old = Object.hasOwn(was, key) ? was[key] : undefined
       changed.set(key, child?.[0] === 'delete' ? undefined : apply(old, child, childOf(path, key)))
     }
-    const keys = Object.keys(was)
-    const oldCount = keys.length
-    for (const key of changed.keys()) if (!Object.hasOwn(was, key)) keys.push(key)
-    const object: PlainObject = {}
-    // Stored data has sorted keys.
-    for (const key of keys.length > oldCount ? keys.sort() : keys) {
-      const value = changed.has(key) ? changed.get(key) : was[key]
-      if (value !== undefined) object[key] = value
-    }
-    return object
+    return withFields(was, changed)
   }
   const withItems = (was: readonly unknown[], triples: readonly unknown[], path: Pointer) => {
     const [array, known]: [unknown[], number[]] = [[], []]

@@ -14,6 +14,7 @@ import { isConversion } from './arrays/conversion.js'
 import { fitsList } from './arrays/list.js'
 import { hasMergingField, isUnchanged, simpleOrigins } from './arrays/simple-edit.js'
 import { isInteger } from './automerge/op.js'
+import { unsharedParts } from './deferred.js'
 import { asOneValue, type Edit, type ElementEdit, isMiddlewareField, type ListEdit } from './edit.js'
 import { elementIdsOf, identityOf, type ObjectIdentity } from './identity.js'
 import { assignedBy, type IsAssigned, itemIdOf, matchElements, NEW, type Origins, selfAsSource } from './lineage.js'
@@ -55,7 +56,8 @@ export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[]
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => estimateBytes(base))
   // Every field is set, so that V8 sees one object shape and the property reads for each key stay fast.
   const context = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined, isInItem: false }
-  diffObjects(isPlainObject(base) ? base : {}, checkTopLevel(next), '', maxDepth, context, edits)
+  const [was, current] = unsharedParts(isPlainObject(base) ? base : {}, checkTopLevel(next))
+  diffObjects(was, current, '', maxDepth, context, edits)
   // The whole session is atomic, so it is written as one value. But a renewed cookie alone must not undo other writes.
   if (atomic?.has('') && !edits.every(({ path }) => isMiddlewareField(path)))
     return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]

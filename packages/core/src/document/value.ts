@@ -22,7 +22,7 @@ const TAG_BYTES = 0
 const TAG_ARRAY = 1
 const TAG_OBJECT = 2
 /** Tags of document format 2: an array that became a list, the marker of a list, and a session as one object. */
-const TAG_CONVERTED = 3
+export const TAG_CONVERTED = 3
 export const TAG_LIST = 4
 export const TAG_WHOLE = 5
 
@@ -247,7 +247,8 @@ const fromJson = (json: unknown, depth: number): Value => {
   if (typeof json !== 'object' || json === null) return json as Value
   if (Array.isArray(json)) return Object.freeze(json.map((item) => fromJson(item, depth + 1)))
   const keys = Object.keys(json)
-  if (keys.length === 1 && /^\$[^$]/.test(keys[0]!)) return decodeSpecialValue(keys[0]!, json[keys[0] as never])
+  if (keys.length === 1 && keys[0]![0] === '$' && /^\$[^$]/.test(keys[0]!))
+    return decodeSpecialValue(keys[0]!, json[keys[0] as never])
   return fieldsFromJson(json as Record<string, unknown>, depth, keys)
 }
 
@@ -331,8 +332,10 @@ export const fromScalar = (scalar: Scalar): Value => {
 /** True if a value can be deeply frozen and so shared between readers, which excludes `Date` and bytes. */
 export const isShareable = (value: Value): boolean => {
   if (typeof value !== 'object' || value === null) return true
-  if (isDate(value) || isBytes(value)) return false
-  return Object.values(value).every(isShareable)
+  if (!Array.isArray(value) && !isPlainObject(value)) return false
+  for (const child of Array.isArray(value) ? value : Object.values(value))
+    if (!isShareable(child as Value)) return false
+  return true
 }
 
 /** Unlike `Object.hasOwn`, V8 optimizes this away inside a for-in loop. */

@@ -257,16 +257,30 @@ const TINY_TEXT_BYTES = 12
 const tinyText = (b: Uint8Array, at: number): string =>
   String.fromCharCode(b[at]!, b[at + 1]!, b[at + 2]!, b[at + 3]!, b[at + 4]!, b[at + 5]!, b[at + 6]!, b[at + 7]!, b[at + 8]!, b[at + 9]!, b[at + 10]!, b[at + 11]!)
 
+const isAsciiAt = (bytes: Uint8Array, at: number, size: number): boolean => {
+  for (let index = at; index < at + size; index++) if (bytes[index]! >= 0x80) return false
+  return true
+}
+
+/** Decodes UTF-8 without validating it. */
+export const textAt = (buffer: Buffer, at: number, size: number): string =>
+  size <= TINY_TEXT_BYTES && at + TINY_TEXT_BYTES <= buffer.length && isAsciiAt(buffer, at, size)
+    ? tinyText(buffer, at).slice(0, size)
+    : buffer.toString(undefined, at, at + size)
+
 /** Reads the output of {@link ByteWriter} from untrusted bytes. */
 export class ByteReader {
   readonly #buffer: Buffer
   readonly #code: ErrorCode
   #at = 0
+  /** The end of the input, or of the part that is being read. */
+  #end: number
 
   /** @param code the code of all errors */
   constructor(bytes: Uint8Array, code: ErrorCode) {
     this.#buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
     this.#code = code
+    this.#end = bytes.length
   }
 
   get offset(): number {
@@ -275,7 +289,7 @@ export class ByteReader {
 
   /** The number of unread bytes. */
   get left(): number {
-    return this.#buffer.length - this.#at
+    return this.#end - this.#at
   }
 
   fail(problem: string): never {
@@ -283,7 +297,7 @@ export class ByteReader {
   }
 
   u8(): number {
-    if (this.#at >= this.#buffer.length) this.fail('the bytes end too soon')
+    if (this.#at >= this.#end) this.fail('the bytes end too soon')
     return this.#buffer[this.#at++]!
   }
 
@@ -359,12 +373,23 @@ export class ByteReader {
     return this.raw(this.uint(max))
   }
 
+  /** Reads a length-prefixed part. For `read`, the input ends with the part, and must be read completely. */
+  part<T>(read: (reader: ByteReader) => T): T {
+    const [size, end] = [this.uint(), this.#end]
+    if (size > this.left) this.skip(size)
+    this.#end = this.#at + size
+    const value = read(this)
+    this.end()
+    this.#end = end
+    return value
+  }
+
   /** Reads length-prefixed, valid UTF-8 of at most `max` bytes. */
   text(max: number): string {
     const size = this.uint(max)
-    if (size <= SHORT_TEXT_CHARS && size <= this.left) {
-      const ascii = this.#tryAscii(size)
-      if (ascii !== undefined) return ascii
+    if (size <= SHORT_TEXT_CHARS && size <= this.left && isAsciiAt(this.#buffer, this.#at, size)) {
+      this.#at += size
+      return textAt(this.#buffer, this.#at - size, size)
     }
     const bytes = this.raw(size)
     try {
@@ -372,18 +397,6 @@ export class ByteReader {
     } catch {
       return this.fail('a text is not well-formed UTF-8')
     }
-  }
-
-  /** Reads the next bytes as a string if they are all ASCII. */
-  #tryAscii(size: number): string | undefined {
-    const end = this.#at + size
-    for (let at = this.#at; at < end; at++) if (this.#buffer[at]! >= 0x80) return undefined
-    const text =
-      size <= TINY_TEXT_BYTES && this.left >= TINY_TEXT_BYTES
-        ? tinyText(this.#buffer, this.#at).slice(0, size)
-        : this.#buffer.toString('latin1', this.#at, end)
-    this.#at = end
-    return text
   }
 
   /** Reads `count` bytes as lower-case hex. */

@@ -13,7 +13,7 @@ import { type Authentication, type Identity, readAuthentication, writeAuthentica
 import type { Limits } from '../options/limits.js'
 import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
 import { END_REASONS } from './lifetime.js'
-import type { SessionRecord, UnknownParts } from './record.js'
+import { type LiveRecord, liveRecord, type RecordParts, type SessionRecord, type UnknownParts } from './record.js'
 import { MAX_STAMP_COUNT, type Stamp } from './stamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
@@ -113,7 +113,15 @@ export const decodeRecord = (
   bytes: Uint8Array,
   limits: RecordLimits,
   code: ErrorCode = 'RECORD_INVALID',
-  documentIn = (reader: ByteReader) => readDocument(reader, limits),
+): SessionRecord => decodeParts(bytes, limits, code, (reader) => readDocument(reader, limits), liveRecord)
+
+/** Like {@link decodeRecord}, with a choice of how the document is read and kept. */
+export const decodeParts = <Document>(
+  bytes: Uint8Array,
+  limits: RecordLimits,
+  code: ErrorCode,
+  documentIn: (reader: ByteReader) => Document,
+  liveRecordOf: (document: Document, parts: RecordParts) => LiveRecord,
 ): SessionRecord => {
   const reader = new ByteReader(bytes, code)
   if (bytes.length > limits.maxRecordBytes) reader.fail(`a record exceeds ${limits.maxRecordBytes} bytes`)
@@ -122,14 +130,20 @@ export const decodeRecord = (
   if (kind === KIND.ended)
     record = {
       kind: 'ended',
-      end: readPart(reader, PART.end, code, readEnd),
-      ...readOptionalParts(reader, code, ENDED_PART_READERS),
+      end: readPart(reader, PART.end, readEnd),
+      ...readOptionalParts(reader, ENDED_PART_READERS),
     }
   else if (kind === KIND.live) {
-    const idle = readPart(reader, PART.idle, code, readIdleDeadline)
-    const limit = readPart(reader, PART.limit, code, readLimit)
-    const document = readPart(reader, PART.document, code, documentIn)
-    record = { kind: 'live', idle, limit, document, ...identityIn(readOptionalParts(reader, code, LIVE_PART_READERS)) }
+    const idle = readPart(reader, PART.idle, readIdleDeadline)
+    const limit = readPart(reader, PART.limit, readLimit)
+    const document = readPart(reader, PART.document, documentIn)
+    const { authentication, credentials, others } = withEarlierCredentials(readOptionalParts(reader, LIVE_PART_READERS))
+    record = liveRecordOf(document, {
+      idle,
+      limit,
+      identity: (authentication || credentials) && { authentication, credentials },
+      others,
+    })
   } else return reader.fail('a record has an unknown kind')
   return record
 }
@@ -140,12 +154,9 @@ const readLimit = (reader: ByteReader): LifetimeLimit => ({
   horizon: reader.uint(MAX_TIME),
 })
 
-const readPart = <T>(reader: ByteReader, tag: number, code: ErrorCode, read: (reader: ByteReader) => T): T => {
+const readPart = <T>(reader: ByteReader, tag: number, read: (reader: ByteReader) => T): T => {
   if (reader.uint() !== tag) reader.fail('a part is missing, or out of order')
-  const partReader = new ByteReader(reader.bytes(reader.left), code)
-  const value = read(partReader)
-  partReader.end()
-  return value
+  return reader.part(read)
 }
 
 interface OptionalParts {
@@ -169,29 +180,18 @@ const LIVE_PART_READERS: PartReaders = {
   },
 }
 
-const readOptionalParts = (reader: ByteReader, code: ErrorCode, readers: PartReaders): OptionalParts => {
+const readOptionalParts = (reader: ByteReader, readers: PartReaders): OptionalParts => {
   const parts: OptionalParts = {}
   let others: Map<number, Uint8Array> | undefined
   for (let previousTag: number = PART.end; reader.left > 0; ) {
     const tag = reader.uint(MAX_TAG)
     if (tag <= previousTag) reader.fail('a part is out of order')
     previousTag = tag
-    const bytes = reader.bytes(reader.left)
-    if (tag > PART.cutoff) others = (others ?? new Map<number, Uint8Array>()).set(tag, new Uint8Array(bytes))
-    else {
-      const partReader = new ByteReader(bytes, code)
-      const read = readers[tag] ?? reader.fail('a part belongs to another kind of record')
-      Object.assign(parts, read(partReader))
-      partReader.end()
-    }
+    if (tag > PART.cutoff) others = (others ?? new Map()).set(tag, new Uint8Array(reader.bytes(reader.left)))
+    else Object.assign(parts, reader.part(readers[tag] ?? reader.fail('a part belongs to another kind of record')))
   }
   if (others) parts.others = others
   return parts
-}
-
-const identityIn = (parts: OptionalParts): Pick<OptionalParts, 'others'> & { identity?: Identity } => {
-  const { authentication, credentials, ...rest } = withEarlierCredentials(parts)
-  return authentication || credentials ? { identity: { authentication, credentials }, ...rest } : rest
 }
 
 /** Moves the part with the older credentials, if there is a valid one, from the unknown parts into `credentials`. */

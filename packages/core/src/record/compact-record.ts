@@ -4,22 +4,22 @@
  */
 
 import { decodeDocument, decodeFrontier, forEachHeadWord } from '../document/encoded/codec.js'
-import { EMPTY_FOLD, type FoldedDocument } from '../document/fold.js'
+import type { FoldedDocument } from '../document/fold.js'
+import type { ByteReader } from '../encoding/bytes.js'
 import type { Identity } from '../logins/identity.js'
-import { decodeRecord, NO_RECORD_LIMITS, sliceEncodedParts } from './codec.js'
+import { decodeParts, NO_RECORD_LIMITS, sliceEncodedParts } from './codec.js'
 import type { IdleDeadline, LifetimeLimit } from './lifetime.js'
-import type { Frontier, LiveRecord, SessionRecord, UnknownParts } from './record.js'
+import {
+  type Frontier,
+  type LiveRecord,
+  liveRecord,
+  type RecordParts,
+  type SessionRecord,
+  type UnknownParts,
+} from './record.js'
 
 /** Caches the last decoded document, because a transaction reads it several times. */
 let lastDecoded: { readonly bytes: Uint8Array; readonly document: FoldedDocument } | undefined
-
-/** The parts of a record besides its document. */
-export interface RecordParts {
-  readonly idle: IdleDeadline
-  readonly limit: LifetimeLimit
-  readonly identity?: Identity | undefined
-  readonly others?: UnknownParts | undefined
-}
 
 export class CompactRecord implements LiveRecord {
   readonly kind = 'live'
@@ -67,22 +67,15 @@ export const compactRecordOf = (record: SessionRecord, encoded: Uint8Array): Ses
 }
 
 /** Decodes a record that was validated before, and leaves its document encoded. @throws STORE_CORRUPT */
-export const decodeTrustedRecord = (encoded: Uint8Array): SessionRecord => {
-  const parts = decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT', (reader) => {
-    reader.skip(reader.left)
-    return EMPTY_FOLD
-  })
-  return parts.kind === 'ended' ? parts : new CompactRecord(sliceEncodedParts(encoded).document, parts)
-}
+export const decodeTrustedRecord = (encoded: Uint8Array): SessionRecord =>
+  decodeParts(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT', rawDocument, compactRecord)
 
-export const liveRecord = (document: FoldedDocument, { idle, limit, identity, others }: RecordParts): LiveRecord => ({
-  kind: 'live',
-  document,
-  idle,
-  limit,
-  ...(identity && { identity }),
-  ...(others && { others }),
-})
+const rawDocument = (reader: ByteReader): Uint8Array => reader.raw(reader.left)
+const compactRecord = (document: Uint8Array, parts: RecordParts): LiveRecord => new CompactRecord(document, parts)
+
+/** Returns the encoded document of a record, if it is available without encoding. */
+export const documentOf = (record: SessionRecord): Uint8Array | undefined =>
+  record instanceof CompactRecord ? record.bytes : undefined
 
 /** Returns a record with the same document and different parts. */
 export const withParts = (record: LiveRecord, parts: RecordParts): LiveRecord =>

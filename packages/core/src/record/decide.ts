@@ -18,7 +18,7 @@ import { SojournError } from '../errors/errors.js'
 import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from '../logins/identity.js'
 import { providerSubjectOf, withProviderLink } from '../logins/provider-session.js'
 import { encodeRecord } from './codec.js'
-import { CompactRecord, sharesDocument, withIdleDeadline } from './compact-record.js'
+import { CompactRecord, documentOf, sharesDocument, withIdleDeadline } from './compact-record.js'
 import type { Item } from './item.js'
 import {
   changeTime,
@@ -151,7 +151,7 @@ export const changeSession = (
   conflictSet.detectInEdits(edits, data, ROOT_SCOPE)
   let edited = editRecord(current, data, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet })
   // Lists take more space than plain arrays. If the record has grown too large, write again without converting arrays.
-  if (edited && exceedsHalfOfLimit(edited, maxRecordBytes))
+  if (edited && exceedsHalfOfLimit(current, edited, maxRecordBytes))
     edited = editRecord(current, data, writer, edits, {
       timeAfter,
       maxKeyBytes,
@@ -184,12 +184,16 @@ interface EditedRecord {
 
 /** A smaller change cannot create a list that is large enough to matter. */
 const LARGE_CHANGE_BYTES = 1_024
+/** A record grows by less than this for each byte of a change. */
+const MAX_GROWTH = 64
 
 /** True if new lists take the record beyond half of the peers' limit. Merged edits need the other half. */
-const exceedsHalfOfLimit = ({ record, changes, sets }: EditedRecord, maxRecordBytes: number): boolean =>
-  sets === undefined &&
-  changes.some(({ bytes }) => bytes.length > LARGE_CHANGE_BYTES) &&
-  encodeRecord(record).length > maxRecordBytes / 2
+const exceedsHalfOfLimit = (before: LiveRecord, { record, changes, sets }: EditedRecord, maxRecordBytes: number) => {
+  const growth = changes.reduce((sum, { bytes }) => sum + (bytes.length > LARGE_CHANGE_BYTES ? bytes.length : 0), 0)
+  if (sets !== undefined || growth === 0) return false
+  const bound = (documentOf(before)?.length ?? maxRecordBytes) + MAX_GROWTH * growth
+  return bound > maxRecordBytes / 2 && encodeRecord(record).length > maxRecordBytes / 2
+}
 
 /** Edits the encoded document if possible, and otherwise the decoded one. Undefined if the edits change nothing. */
 const editRecord = (

@@ -6,11 +6,13 @@
 import { covers, joinFolds } from '../document/fold.js'
 import { joinCutoffs } from '../logins/cutoff.js'
 import { compareAuthentications, joinIdentities, sameIdentity } from '../logins/identity.js'
-import { liveRecord, type RecordParts, withParts } from './compact-record.js'
+import { withParts } from './compact-record.js'
 import { type End, type IdleDeadline, joinEnds, joinIdleDeadlines, joinLimits, type LifetimeLimit } from './lifetime.js'
 import {
   frontierOf,
   type LiveRecord,
+  liveRecord,
+  type RecordParts,
   type SessionRecord,
   sameLimit,
   sameOtherParts,

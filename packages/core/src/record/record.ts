@@ -44,6 +44,23 @@ export interface EndedRecord {
 
 export type SessionRecord = LiveRecord | EndedRecord
 
+/** The parts of a record besides its document. */
+export interface RecordParts {
+  readonly idle: IdleDeadline
+  readonly limit: LifetimeLimit
+  readonly identity?: Identity | undefined
+  readonly others?: UnknownParts | undefined
+}
+
+export const liveRecord = (document: FoldedDocument, { idle, limit, identity, others }: RecordParts): LiveRecord => ({
+  kind: 'live',
+  document,
+  idle,
+  limit,
+  ...(identity && { identity }),
+  ...(others && { others }),
+})
+
 export const sameOtherParts = (a: UnknownParts | undefined, b: UnknownParts | undefined): boolean =>
   a === b || (a?.size === b?.size && [...(a ?? [])].every(([tag, bytes]) => sameBytes(bytes, b?.get(tag))))
 

@@ -24,7 +24,6 @@ const isFrozenThrough = (data: Data): boolean =>
 
 const expectSame = (derived: View, whole: View): void => {
   expect(entriesOf(derived.data)).toEqual(entriesOf(whole.data))
-  expect(derived.shareable).toBe(whole.shareable)
   // Edits of an object in the data belong to the map that it shows.
   expect(tokensOf(derived.data)).toEqual(tokensOf(whole.data))
   expect(isFrozenThrough(derived.data)).toBe(true)

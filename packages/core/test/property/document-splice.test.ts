@@ -217,14 +217,14 @@ describe('editing an encoded list in place', () => {
           const [region, { run }] = [random.below(2), anyHandler(random)]
           const fold = rested(random.below(4) === 0 ? joinFolds(folds[region]!, folds[1 - region]!) : folds[region]!)
           const view = materialize(fold)
-          const { next, isAssigned } = runDraft(view.data, (draft: Draft) => void run(isNested ? draft.shop : draft))
-          const edits = diff(view.data, next, { ...options, maxDepth: MAX_DEPTH, isAssigned })
+          const { next, isAssigned } = runDraft(view.fields, (draft: Draft) => void run(isNested ? draft.shop : draft))
+          const edits = diff(view.fields, next, { ...options, maxDepth: MAX_DEPTH, isAssigned })
           const [actor, timeAfter] = [`0${region + 1}`.repeat(16), (latest: number) => Math.max(latest + 1, now)]
           const plain = mutate(fold, actor, edits, { timeAfter })
           folds[region] = plain?.fold ?? fold
           const [edit, other] = edits
           const spliced =
-            edit?.kind === 'list' && !other && spliceList(bytesOf(fold), () => actor, edit, view.data, timeAfter)
+            edit?.kind === 'list' && !other && spliceList(bytesOf(fold), () => actor, edit, view.fields, timeAfter)
           if (!spliced) continue
           count++
           expect([spliced.change]).toEqual(plain!.changes)

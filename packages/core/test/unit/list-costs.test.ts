@@ -1,5 +1,4 @@
 /** The size and CPU cost of arrays that are edited element by element. */
-import { viewForCaller } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 import { type Change, type Draft, listRegions } from '../../../../test/support/documents/list-world.js'
 import { EVERYTHING } from '../../../../test/support/runs.js'
@@ -87,7 +86,7 @@ test('[DATA-1] [LIST-5] a date in one array element is copied for each caller, w
   const [first] = region.data.cart
   region.write((draft) => draft.visits++)
   region.write(({ cart }) => cart[1].quantity++)
-  const copy: Draft = viewForCaller(region.view).data
+  const copy: Draft = region.view.data
   expect(copy).toEqual(region.data)
   expect(tokensOf(copy)).toEqual(tokensOf(region.data))
   expect(copy.cart[0]).toBe(first)

@@ -104,7 +104,7 @@ export class Changes {
           changeSession(record, now, {
             key,
             edit,
-            view: () => store.viewOf(entry!)!.data,
+            view: () => store.viewOf(entry!)!.fields,
             touch,
             renewal,
             writer,

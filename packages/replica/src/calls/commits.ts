@@ -23,6 +23,7 @@ import type {
 import {
   andThen,
   callerOf,
+  documentOf,
   endSession,
   formatWritePosition,
   isSojournError,
@@ -328,6 +329,14 @@ class StoredSession implements SessionSource {
 
   data(): unknown {
     return this.#context.store.viewOf(this.#entry)!.data
+  }
+
+  fields(): unknown {
+    return this.#context.store.viewOf(this.#entry)!.fields
+  }
+
+  document(): Uint8Array | undefined {
+    return documentOf(this.#record)
   }
 
   identity(): LoginInfo {

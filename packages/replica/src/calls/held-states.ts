@@ -56,7 +56,7 @@ export class HeldState {
   }
 
   get data(): Data {
-    return this.#store.viewOf(this.#entry)!.data
+    return this.#store.viewOf(this.#entry)!.fields
   }
 
   /** The size of the encoded record, in bytes. */

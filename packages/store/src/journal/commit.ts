@@ -8,6 +8,7 @@ import {
   ByteWriter,
   compactRecordOf,
   deriveView,
+  documentOf,
   encodeRecord,
   encodeRecordItem,
   fitsReceiver,
@@ -20,7 +21,6 @@ import {
 import type { Origin } from '../index/session-index.js'
 import { type Entry, newEntry } from '../records/entry.js'
 import type { PendingRecord, RecordBookmark, RecordRead } from '../records/reader.js'
-import { documentOf } from '../records/reader.js'
 import type { RecordRow } from '../records/row.js'
 import type { JournalCommit } from './entry.js'
 

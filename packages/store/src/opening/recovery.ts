@@ -8,6 +8,7 @@ import {
   applyItem,
   decodeItem,
   decodeTrustedRecord,
+  documentOf,
   type ErrorCode,
   encodeRecord,
   isSojournError,
@@ -19,7 +20,6 @@ import type { Checkpoint } from '../journal/checkpoint.js'
 import { decodeEntry, type EntryContent, type JournalCommit } from '../journal/entry.js'
 import type { WriteIds } from '../journal/write-ids.js'
 import { ReadAhead } from '../records/read-ahead.js'
-import { documentOf } from '../records/reader.js'
 import {
   decodeRecordRow,
   indexChangeOf,

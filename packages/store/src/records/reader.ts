@@ -8,10 +8,9 @@
 import type { Bookmark, Clock, Limits, MaybePromise, Rows, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
   Cache,
-  CompactRecord,
-  compactRecordOf,
   decodeRecord,
   decodeTrustedRecord,
+  documentOf,
   encodeRecord,
   isSojournError,
   NO_RECORD_LIMITS,
@@ -233,15 +232,21 @@ export class RecordReader<P extends QueuedRecord> {
     const row = checkpoint.row(key)
     if (row) return this.#build(key, row, fromRow)
     try {
-      const value = this.#prefetcher.take(key, sequence) ?? rows.get(recordRowKey(key))
-      if (!(value instanceof Promise)) return this.#verifyAndBuild(key, value, fromRow)
+      const rowKey = recordRowKey(key)
+      const value = this.#prefetcher.take(key, sequence) ?? rows.get(rowKey)
+      // An older version, which a damaged engine may return, is treated as corrupt.
+      const verifyAndBuild = (bytes: Uint8Array | undefined) => {
+        const stored = bytes && decodeRecordRow(rowKey, bytes)
+        return stored?.sequence === sequence ? this.#build(key, stored, fromRow) : this.#reportCorrupt(key)
+      }
+      if (!(value instanceof Promise)) return verifyAndBuild(value)
       // If the record changed meanwhile, the row is out of date.
       const isOutdated = () => {
         this.#checkOwner()
         return index.sequenceOf(key) !== sequence
       }
       return value.then(
-        (loaded) => (isOutdated() ? this.#readRow(key, fromRow) : this.#verifyAndBuild(key, loaded, fromRow)),
+        (loaded) => (isOutdated() ? this.#readRow(key, fromRow) : verifyAndBuild(loaded)),
         (error: unknown) => (isOutdated() ? this.#readRow(key, fromRow) : this.#handleReadError(key, error)),
       )
     } catch (error) {
@@ -253,17 +258,6 @@ export class RecordReader<P extends QueuedRecord> {
   #handleReadError(key: SessionKey, error: unknown): MissingRecord {
     if (isSojournError(error, 'STORE_CORRUPT')) return this.#reportCorrupt(key)
     throw error
-  }
-
-  /** Verifies a row against the index. An older version, which a damaged engine may return, is treated as corrupt. */
-  #verifyAndBuild<Result>(
-    key: SessionKey,
-    value: Uint8Array | undefined,
-    fromRow: FromRow<Result>,
-  ): Result | MissingRecord {
-    const row = value && decodeRecordRow(recordRowKey(key), value)
-    if (row && row.sequence === this.#options.index.sequenceOf(key)) return this.#build(key, row, fromRow)
-    return this.#reportCorrupt(key)
   }
 
   #reportCorrupt(key: SessionKey): MissingRecord {
@@ -328,17 +322,12 @@ type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
 
 /** The row's checksum is right, and its document was validated before it was written. */
 const entryOf = ({ encoded, sequence }: Pick<RecordRow, 'encoded' | 'sequence'>): Entry => {
-  const record = compactRecordOf(decodeTrustedRecord(encoded), encoded)
-  return newEntry(record, sequence, encoded.length)
+  return newEntry(decodeTrustedRecord(encoded), sequence, encoded.length)
 }
 
 /** Decodes the record at once, so that damaged bytes are never sent to a peer. */
 const journaledRecordOf: FromRow<JournaledRecord> = ({ encoded, sequence }) =>
   new JournaledRecord(sequence, decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT'), encoded)
-
-/** Returns the encoded document of a record, if it is available without encoding. */
-export const documentOf = (record: SessionRecord): Uint8Array | undefined =>
-  record instanceof CompactRecord ? record.bytes : undefined
 
 /** A record as an object, as bytes, or both. The missing form is computed on first use. */
 class JournaledRecord {

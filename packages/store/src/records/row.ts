@@ -11,6 +11,7 @@ import {
   invisibleEverywhereAt,
   isEndedRecord,
   KEY_BYTES,
+  nibble,
   versionHash,
 } from '@sojourn/core/internal'
 import type { IndexChange } from '../index/index-entry.js'
@@ -65,7 +66,8 @@ export const isIndexRow = (rowKey: Uint8Array): boolean => rowKey[0] === KEY_PRE
 export const recordRowKey = (key: SessionKey): Uint8Array => {
   const rowKey = Buffer.allocUnsafe(1 + KEY_BYTES)
   rowKey[0] = KEY_PREFIX.record
-  rowKey.write(key, 1, KEY_BYTES, 'hex')
+  for (let at = 0; at < KEY_BYTES; at++)
+    rowKey[1 + at] = (nibble(key.charCodeAt(2 * at)) << 4) | nibble(key.charCodeAt(2 * at + 1))
   return rowKey
 }
 
@@ -103,7 +105,7 @@ const fillChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
 export const verifyChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array | undefined => {
   if (row.length < CHECKSUM_BYTES) return undefined
   const body = row.subarray(CHECKSUM_BYTES)
-  const storedChecksum = Buffer.from(row.buffer, row.byteOffset, CHECKSUM_BYTES).readUInt32LE()
+  const storedChecksum = (row[0]! | (row[1]! << 8) | (row[2]! << 16) | (row[3]! << 24)) >>> 0
   return crc32(body, crc32(key)) === storedChecksum ? body : undefined
 }
 
@@ -181,12 +183,13 @@ export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array): RecordRow 
   if (body === undefined) return undefined
   const reader = new ByteReader(body, 'STORE_CORRUPT')
   const sequence = reader.uint()
-  const times = { expiresAt: reader.uint(), dueAt: reader.uint() }
+  const expiresAt = reader.uint()
+  const dueAt = reader.uint()
   const version = { high: reader.uint(), low: reader.uint() }
   const flags = reader.u8()
   const origin = flags & ROW_FLAG.origin ? { feed: reader.hex(16), sequence: reader.uint() } : undefined
   const subject = flags & ROW_FLAG.subject ? reader.hex(KEY_BYTES) : undefined
   const encoded = body.subarray(reader.offset)
   const isCutoff = (flags & ROW_FLAG.cutoff) !== 0
-  return { sequence, origin, version, ...times, isEnded: isEndedRecord(encoded), isCutoff, subject, encoded }
+  return { sequence, origin, version, expiresAt, dueAt, isEnded: isEndedRecord(encoded), isCutoff, subject, encoded }
 }

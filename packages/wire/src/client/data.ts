@@ -20,43 +20,21 @@ const ESCAPE = '.'
 const MINUS_ZERO = '-'
 const BYTE_ORDER_MARK = '\ufeff'
 
-export interface PackedData {
-  readonly bytes: Uint8Array
-  /** True if the data has no dates or bytes, which stay mutable even in a frozen object. */
-  readonly isPlain: boolean
-}
-
 /** Encodes session data, which must have been validated. */
-export const packData = (data: object): PackedData => {
-  const kind = classify(data)
-  const packed = pack(kind === NEEDS_ESCAPING ? [escapeValue(data)] : data)
-  return { bytes: new Uint8Array(packed), isPlain: kind === PLAIN }
-}
+export const encodeData = (data: object): Uint8Array =>
+  new Uint8Array(pack(needsEscaping(data) ? [escapeValue(data)] : data))
 
-/** Like {@link packData}, but returns the bytes only. */
-export const encodeData = (data: object): Uint8Array => packData(data).bytes
+/** True if an answer's data is a document. That begins with its number of actors, and packed data with a higher byte. */
+export const isDocument = (bytes: Uint8Array): boolean => bytes[0]! < 0x80
 
-/** The kinds of data, in ascending order: a container has the highest kind of its values. `PLAIN` fits JSON. */
-const PLAIN = 0
-const WITH_DATES_OR_BYTES = 1
-const NEEDS_ESCAPING = 2
-
-const classify = (value: unknown): number => {
-  if (typeof value === 'string') return value.startsWith(BYTE_ORDER_MARK) ? NEEDS_ESCAPING : PLAIN
-  if (typeof value === 'number') return Object.is(value, -0) ? NEEDS_ESCAPING : PLAIN
-  if (typeof value !== 'object' || value === null) return PLAIN
-  let kind = PLAIN
-  if (Array.isArray(value)) {
-    for (const item of value) kind = Math.max(kind, classify(item))
-    return kind
-  }
-  if (isDate(value)) return value instanceof Date ? WITH_DATES_OR_BYTES : NEEDS_ESCAPING
-  if (isBytes(value)) return value instanceof Uint8Array ? WITH_DATES_OR_BYTES : NEEDS_ESCAPING
-  for (const key in value) {
-    if (key.startsWith(BYTE_ORDER_MARK)) return NEEDS_ESCAPING
-    kind = Math.max(kind, classify((value as Record<string, unknown>)[key]))
-  }
-  return kind
+const needsEscaping = (value: unknown): boolean => {
+  if (typeof value === 'string') return value.startsWith(BYTE_ORDER_MARK)
+  if (typeof value !== 'object' || value === null) return Object.is(value, -0)
+  if (Array.isArray(value)) return value.some(needsEscaping)
+  if (isDate(value) || isBytes(value)) return !(value instanceof Date || value instanceof Uint8Array)
+  for (const key in value)
+    if (key.startsWith(BYTE_ORDER_MARK) || needsEscaping((value as Record<string, unknown>)[key])) return true
+  return false
 }
 
 const escapeValue = (value: unknown): unknown => {
@@ -70,7 +48,7 @@ const escapeValue = (value: unknown): unknown => {
 }
 
 /**
- * Decodes the result of {@link packData}. The caller must check that a session can hold it.
+ * Decodes the result of {@link encodeData}. The caller must check that a session can hold it.
  * @throws FRAME_INVALID
  */
 export const decodeData = (bytes: Uint8Array): Data => {
@@ -85,15 +63,11 @@ export const encodeEdit = (edit: DataEdit): Uint8Array => encodeData({ edit })
 /** `applyEdit` validates the result. @throws FRAME_INVALID */
 export const decodeEdit = (bytes: Uint8Array): DataEdit => decodeData(bytes).edit as DataEdit
 
-/** Freezes a decoded value deeply. Returns false if it contains dates or bytes. */
-export const deepFreeze = (value: unknown): boolean => {
-  if (typeof value !== 'object' || value === null) return true
-  if (!Array.isArray(value) && !isPlainObject(value)) return false
-  let isFullyFrozen = true
-  for (const child of Array.isArray(value) ? value : Object.values(value))
-    if (typeof child === 'object' && !deepFreeze(child)) isFullyFrozen = false
-  Object.freeze(value)
-  return isFullyFrozen
+/** Freezes the objects and arrays of a decoded value. */
+export const deepFreeze = <T>(value: T): T => {
+  if (!Array.isArray(value) && !isPlainObject(value)) return value
+  for (const child of Array.isArray(value) ? value : Object.values(value)) deepFreeze(child)
+  return Object.freeze(value)
 }
 
 const malformedError = (problem: string) =>

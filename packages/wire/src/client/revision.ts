@@ -20,6 +20,7 @@ import {
   isShareable,
   NEW,
   tokenOfElement,
+  unsharedParts,
   type Value,
 } from '@sojourn/core/internal'
 import { decodeEdit, deepFreeze, encodeEdit } from './data.js'
@@ -29,7 +30,7 @@ type RevisedData = Pick<Revision, 'edit' | 'objects'>
 
 /**
  * Compares two views by reference, because they share what is unchanged. A changed item is sent whole.
- * @returns undefined if the data has dates or bytes, which a client cannot share between its callers
+ * @returns undefined if a new value has dates or bytes, which a client of an earlier version cannot revise
  */
 export const revisionBetween = (before: Data, after: Data): RevisedData | undefined => {
   const objects: string[] = []
@@ -65,7 +66,7 @@ export const revisionBetween = (before: Data, after: Data): RevisedData | undefi
     for (const key of Object.keys(was)) if (!Object.hasOwn(object, key)) edit.push(key, ['delete'])
     return edit
   }
-  const edit = fieldsEdit(before, after)
+  const edit = fieldsEdit(...unsharedParts(before, after))
   return isPlain ? { edit: encodeEdit(edit), objects } : undefined
 }
 

@@ -77,7 +77,7 @@ export const code: Shape<ErrorCode> = {
 }
 
 export const id = text(MAX_ID_BYTES)
-/** Encoded by `packData`; limited by the frame. */
+/** Encoded by `encodeData`, or in an answer a document; limited by the frame. */
 export const data = bytes
 export const message = text(MAX_MESSAGE_BYTES)
 export const path = text(MAX_PATH_BYTES)

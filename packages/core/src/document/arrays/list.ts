@@ -53,7 +53,9 @@ export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
   return elements
 }
 
-const compareElements = (a: Element, b: Element): number =>
+type Placed = Pick<Element, 'id' | 'position'>
+
+export const compareElements = (a: Placed, b: Placed): number =>
   a.position < b.position || (a.position === b.position && a.id < b.id) ? -1 : 1
 
 const positionOf = (maps: readonly LiveMap[]): unknown => {

@@ -1,11 +1,19 @@
 /**
  * Walks an encoded document to find actors, heads and fields without decoding it. The fast paths use
- * it to change a field in place. It validates nothing, so the bytes must be trusted.
+ * it to read and change a field in place. It validates only that each step ends within the bytes.
  */
 
 import { hexAt } from '../../encoding/hex.js'
 import { TAG_LIST, TAG_WHOLE } from '../value.js'
 import { SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
+
+/** Thrown and caught by a fast path, if the edit or the document needs the general one. */
+export const NOT_IN_PLACE = Symbol('not in place')
+
+export const orGiveUp = <T>(value: T | undefined | false): T => {
+  if (value === undefined || value === false) throw NOT_IN_PLACE
+  return value
+}
 
 /** A map on the path to a field. `counter` and `actor` name the operation that created it. */
 export interface MapPosition {
@@ -55,7 +63,7 @@ export interface FieldVisitor {
   onMapEnd: (position: FieldsPosition) => void
 }
 
-/** A read position in an encoded document that was validated before. */
+/** A read position in an encoded document. */
 export class DocumentCursor {
   readonly bytes: Uint8Array
   at = 0
@@ -77,16 +85,23 @@ export class DocumentCursor {
   #longUint(firstByte: number): number {
     let value = firstByte & 0x7f
     for (let scale = 0x80; ; scale *= 0x80) {
-      const next = this.bytes[this.at++]!
+      const next = orGiveUp(this.bytes[this.at++])
       value += (next & 0x7f) * scale
       if (next < 0x80) return value
     }
   }
 
+  /** Reads a length, or a number of parts, which cannot exceed the remaining bytes. */
+  count(): number {
+    const count = this.uint()
+    if (count <= this.bytes.length - this.at) return count
+    throw NOT_IN_PLACE
+  }
+
   int(): number {
     let value = 0
     for (let scale = 1; ; scale *= 0x80) {
-      const byte = this.bytes[this.at++]!
+      const byte = orGiveUp(this.bytes[this.at++])
       const low = byte & 0x7f
       if (byte < 0x80) return value + (low & 0x40 ? low - 0x80 : low) * scale
       value += low * scale
@@ -106,7 +121,7 @@ export class DocumentCursor {
   }
 
   #skipBytes(): void {
-    const length = this.uint()
+    const length = this.count()
     this.at += length
   }
 
@@ -168,17 +183,22 @@ export class DocumentCursor {
   }
 
   /** Skips `count` fields. By default it reads the count first, and so skips a whole map. */
-  skipFields(count = this.uint()): void {
+  skipFields(count = this.count()): void {
     for (let fields = count; fields > 0; fields--) {
       this.#skipBytes()
-      for (let ops = this.uint(); ops > 0; ops--) {
-        // Actor and counter.
-        this.#skipInt()
-        this.#skipInt()
-        const type = this.type()
-        if (type === SCALAR.map) this.enterMap()
-        this.skipContent(type)
-      }
+      this.skipOps()
+    }
+  }
+
+  /** Skips the operations of a field. */
+  skipOps(): void {
+    for (let ops = this.count(); ops > 0; ops--) {
+      // Actor and counter.
+      this.#skipInt()
+      this.#skipInt()
+      const type = this.type()
+      if (type === SCALAR.map) this.enterMap()
+      this.skipContent(type)
     }
   }
 
@@ -214,7 +234,7 @@ export class DocumentCursor {
     else if (type === SCALAR.integer) {
       // The value, then an actor and a sum for each writer that has incremented it.
       this.#skipInt()
-      for (let count = this.uint(); count > 0; count--) {
+      for (let count = this.count(); count > 0; count--) {
         this.#skipInt()
         this.#skipInt()
       }
@@ -223,7 +243,7 @@ export class DocumentCursor {
 
   /** Skips a map's overwritten initial values. Each key is followed by 0 and a hash, or by 1 and a nested map. */
   #skipOverwrittenValues(): void {
-    for (let count = this.uint(); count > 0; count--) {
+    for (let count = this.count(); count > 0; count--) {
       this.#skipBytes()
       if (this.bytes[this.at++] === 0) this.at += SCALAR_HASH_BYTES
       else this.#skipOverwrittenValues()

@@ -14,23 +14,16 @@ import type { ListEdit } from '../edit.js'
 import { copyIdentity, elementIdOf, elementIdsOf, identifyElements, tokenOf } from '../identity.js'
 import { type LiveMap, type LiveOp, liveOp, MapNode, summarize, TAG_KEY, type ValueSummary } from '../live.js'
 import { keysOf } from '../pointer.js'
-import { type Content, type Data, isContentMap, isShareable, type Value } from '../value.js'
+import { type Content, type Data, isContentMap, type Value } from '../value.js'
 import { valueIn } from '../view.js'
 import { decodeMapAt, writeInitialValues, writeOp } from './codec.js'
+import { NOT_IN_PLACE, orGiveUp } from './cursor.js'
 import { SCALAR } from './layout.js'
 import { maxOpOf, type Patch, type Preamble, patch, readPreamble, type SplicedEdits, spliceOps } from './splice.js'
 import { isAscii, isOnPath, keyEquals, targetOf, walkTargets } from './targets.js'
 
 /** Each of these items is found by a scan of the keys. */
 const MAX_CHANGED_ITEMS = 8
-
-/** Thrown and caught in this file, if the edit or the document needs the general path. */
-const NOT_IN_PLACE = Symbol('not in place')
-
-const orGiveUp = <T>(value: T | undefined | false): T => {
-  if (value === undefined || value === false) throw NOT_IN_PLACE
-  return value
-}
 
 /** An operation and its offsets. A scalar's content begins at `contentAt`, and so do the fields of a map. */
 interface EncodedOp extends OpId {
@@ -258,7 +251,6 @@ const editItems = (
   const array = elements.map(({ from }) => (was as Value[])[from!]!)
   const show = (index: number, live: LiveOp) => {
     array[index] = valueIn([new Map([[VALUE, [live]]])], VALUE)!
-    orGiveUp(isShareable(array[index]))
   }
   const elementAt = (index: number) => new EncodedMap(preamble, list.opOf(ids[index]!))
   const contentOf = ({ contentAt }: EncodedOp) =>

@@ -1,0 +1,110 @@
+/**
+ * Lets a request pay only for the fields that it uses (ADR 79). The top level of a session's data may hold getters, which
+ * decode an object or array at its first use. Such data reads like any other. The functions here copy and compare it by
+ * its *slots*, and so decode nothing: a slot holds a field's value, or the {@link Deferred} behind its getter.
+ */
+import type { Data, Value } from './value.js'
+
+/** A value that is decoded at its first use. */
+export class Deferred {
+  #decode: (() => Value) | undefined
+  #value: Value | undefined
+
+  constructor(decode: () => Value) {
+    this.#decode = decode
+  }
+
+  get value(): Value {
+    if (this.#decode) {
+      this.#value = this.#decode()
+      this.#decode = undefined
+    }
+    return this.#value!
+  }
+}
+
+type Slots = Record<string, unknown>
+
+/** Its subclass adds private fields to the given object, instead of a new one. */
+class Given {
+  constructor(object: object) {
+    // biome-ignore lint/correctness/noConstructorReturn: unlike a WeakMap, a private field costs the collector nothing
+    return object
+  }
+}
+
+class WithGetters extends Given {
+  readonly #slots: Slots
+
+  constructor(data: object, slots: Slots) {
+    super(data)
+    this.#slots = slots
+  }
+
+  static slotsOf(data: object): Slots {
+    return #slots in data ? data.#slots : (data as Slots)
+  }
+}
+
+/** Returns the slots of data, which must not be changed. Data without getters is its own slots. */
+export const slotsOf = WithGetters.slotsOf
+
+const MAX_ACCESSOR_KEYS = 1_024
+
+/** Returns one descriptor for each key. With its own functions, each object would get its own V8 hidden class. */
+export const accessorsBy = (create: (key: string) => PropertyDescriptor): ((key: string) => PropertyDescriptor) => {
+  const accessors = new Map<string, PropertyDescriptor>()
+  return (key) => {
+    if (accessors.size === MAX_ACCESSOR_KEYS) accessors.clear()
+    return accessors.get(key) ?? accessors.set(key, create(key)).get(key)!
+  }
+}
+
+const getterOf = accessorsBy((key) => ({
+  enumerable: true,
+  get() {
+    return (slotsOf(this)[key] as Deferred).value
+  },
+}))
+
+/** Returns the data of these slots, which it takes over. */
+export const dataOfSlots = (slots: Slots): Data => {
+  const keys = Object.keys(slots)
+  if (!keys.some((key) => slots[key] instanceof Deferred)) return slots as Data
+  const data = new WithGetters({}, slots) as object as Slots
+  for (const key of keys)
+    if (slots[key] instanceof Deferred) Object.defineProperty(data, key, getterOf(key))
+    else data[key] = slots[key]
+  return data as Data
+}
+
+/** Returns a frozen copy with these fields set, or left out where the value is undefined. New keys are sorted in. */
+export const withFields = (data: object, changes: ReadonlyMap<string, unknown>): Data => {
+  const old = slotsOf(data)
+  const keys = Object.keys(old)
+  const oldCount = keys.length
+  for (const key of changes.keys()) if (!Object.hasOwn(old, key)) keys.push(key)
+  // Copied field by field, because a spread can give each object its own hidden class, which is larger than the object.
+  const slots: Slots = {}
+  for (const key of keys.length > oldCount ? keys.sort() : keys) {
+    const slot = changes.has(key) ? changes.get(key) : old[key]
+    if (slot !== undefined) slots[key] = slot
+  }
+  return Object.freeze(old === data ? (slots as Data) : dataOfSlots(slots))
+}
+
+/** Returns two states of the data without the deferred fields that they share, for a comparison. */
+export const unsharedParts = <T extends object>(base: T, next: T): readonly [base: T, next: T] => {
+  const [old, current] = [slotsOf(base), slotsOf(next)]
+  if (old === base || current === next) return [base, next]
+  const partOf = (slots: Slots, others: Slots) => {
+    const part: Slots = {}
+    for (const key of Object.keys(slots)) {
+      const slot = slots[key]
+      if (!(slot instanceof Deferred)) part[key] = slot
+      else if (slot !== others[key]) part[key] = slot.value
+    }
+    return part as T
+  }
+  return [partOf(old, current), partOf(current, old)]
+}

@@ -1,0 +1,240 @@
+/**
+ * Reads a document's view directly from its bytes, and each top-level object or array only at its first use. A field with
+ * concurrent values takes the general path (view.ts), which gives the same result. A client gets the bytes from a socket,
+ * so malformed ones must fail quickly.
+ */
+import { ByteReader, textAt } from '../../encoding/bytes.js'
+import type { ErrorCode } from '../../errors/errors.js'
+import { isConversion } from '../arrays/conversion.js'
+import { compareElements, POSITION, VALUE } from '../arrays/list.js'
+import type { ActorId, OpId } from '../automerge/op.js'
+import { Deferred, dataOfSlots } from '../deferred.js'
+import type { FoldedDocument } from '../fold.js'
+import { identifyElements, setIdentity } from '../identity.js'
+import { TAG_KEY } from '../live.js'
+import { segmentFault } from '../pointer.js'
+import { fromScalar, TAG_CONVERTED, TAG_LIST, type Value } from '../value.js'
+import { materialize, View, valueIn } from '../view.js'
+import { readDocument } from './codec.js'
+import { DocumentCursor, NOT_IN_PLACE, orGiveUp } from './cursor.js'
+import { ACTOR_BYTES, HASH_BYTES, SCALAR } from './layout.js'
+import { keyEquals } from './targets.js'
+
+/** Keys are sorted by insertion, so a larger object takes the general path. */
+const MAX_FIELDS = 256
+
+/** Recent keys, by a hash of their bytes. Most sessions have the same ones, and V8 looks a new string up at each use. */
+const recentKeys = new Array<string>(1_024).fill('')
+const MAX_RECENT_KEY_BYTES = 32
+
+/** Returns the view of an encoded document, whose bytes it keeps. @throws `code`, also at the first use of a field */
+export const readView = (bytes: Uint8Array, code: ErrorCode): View => new ViewReader(bytes, code).view()
+
+/** Each method reads one part of the layout (SPEC.md), and throws if that needs the general path. */
+class ViewReader extends DocumentCursor {
+  readonly #buffer: Buffer
+  readonly #code: ErrorCode
+  #actors: ActorId[] | undefined
+  #document: FoldedDocument | undefined
+
+  constructor(bytes: Uint8Array, code: ErrorCode) {
+    super(bytes)
+    this.#buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    this.#code = code
+  }
+
+  view(): View {
+    try {
+      this.#actorTable(undefined)
+      for (let heads = this.count(); heads > 0; heads--) {
+        this.uint()
+        this.uint()
+        this.at += HASH_BYTES
+      }
+      return new View(Object.freeze(dataOfSlots(this.#fields(this.count(), true))))
+    } catch {
+      return materialize(this.#decoded())
+    }
+  }
+
+  /** The general path, which also names the fault of malformed bytes. */
+  #decoded(): FoldedDocument {
+    this.#document ??= readDocument(new ByteReader(this.bytes, this.#code), { maxKeyBytes: this.bytes.length })
+    return this.#document
+  }
+
+  #actorTable(ids: ActorId[] | undefined): ActorId[] | undefined {
+    this.at = 0
+    for (let count = this.count(); count > 0; count--) {
+      if (ids) ids.push(this.hex(ACTOR_BYTES))
+      else this.at += ACTOR_BYTES
+      this.uint()
+      this.uint()
+    }
+    return ids
+  }
+
+  #fields(count: number, isRoot: boolean): Record<string, unknown> {
+    orGiveUp(count <= MAX_FIELDS)
+    const keys = new Array<string>(count)
+    const values = new Array<unknown>(count)
+    for (let index = 0; index < count; index++) {
+      const key = this.#key()
+      const value = isRoot ? this.#slot(key) : this.#register()
+      let at = index
+      for (; at > 0 && keys[at - 1]! > key; at--) {
+        keys[at] = keys[at - 1]!
+        values[at] = values[at - 1]
+      }
+      keys[at] = key
+      values[at] = value
+    }
+    const fields: Record<string, unknown> = {}
+    for (let index = 0; index < count; index++) fields[keys[index]!] = values[index]
+    return fields
+  }
+
+  #key(): string {
+    const length = this.count()
+    const { bytes, at } = this
+    this.at += length
+    orGiveUp(length > TAG_KEY.length)
+    let hash = length
+    for (let index = Math.min(length, MAX_RECENT_KEY_BYTES); index-- > 0; ) hash = (hash * 31 + bytes[at + index]!) | 0
+    hash &= recentKeys.length - 1
+    if (keyEquals(bytes, at, length, recentKeys[hash]!)) return recentKeys[hash]!
+    const key = textAt(this.#buffer, at, length)
+    orGiveUp(segmentFault(key) === undefined)
+    // Only ASCII has as many characters as bytes.
+    if (key.length === length && length <= MAX_RECENT_KEY_BYTES && !key.includes('\ufffd')) recentKeys[hash] = key
+    return key
+  }
+
+  /** Reads a top-level scalar, and skips anything else. */
+  #slot(key: string): Value | Deferred {
+    const { at } = this
+    if (this.uint() === 1) {
+      this.uint()
+      this.uint()
+      const type = this.type()
+      if (type !== SCALAR.map && type !== SCALAR.bytes) return this.#scalar(type)
+    }
+    this.at = at
+    this.skipOps()
+    return new Deferred(() => {
+      try {
+        this.#actors ??= this.#actorTable([])
+        this.at = at
+        return this.#register()
+      } catch {
+        return valueIn([this.#decoded().registers], key) ?? null
+      }
+    })
+  }
+
+  /** Reads a field with one operation, or a converted array, which keeps its operation before that of its list. */
+  #register(): Value {
+    const count = this.uint()
+    const id = this.#opId()
+    const type = this.type()
+    if (count === 1 && type === SCALAR.map) return this.#map(id)
+    if (count === 1) return type === SCALAR.bytes ? this.#tagged(id) : this.#scalar(type)
+    orGiveUp(count === 2 && type === SCALAR.bytes && this.#skipTag() === TAG_CONVERTED)
+    const list = this.#opId()
+    orGiveUp(isConversion(list) && list.counter === id.counter + 1 && this.type() === SCALAR.map)
+    const array = this.#map(id)
+    return orGiveUp(Array.isArray(array) && array)
+  }
+
+  #opId(): OpId {
+    const actor = orGiveUp(this.#actors![this.uint()])
+    return { counter: this.uint(), actor }
+  }
+
+  #map(id: OpId): Value {
+    this.enterMap()
+    const count = this.count()
+    const isList = count > 0 && this.bytes[this.at] === TAG_KEY.length
+    const value = Object.freeze(isList ? this.#list(count - 1) : this.#fields(count, false))
+    setIdentity(value, [id])
+    return value as Value
+  }
+
+  #list(count: number): Value[] {
+    orGiveUp(this.bytes[this.at + 1] === 1 && this.skipToValue() === SCALAR.bytes && this.#skipTag() === TAG_LIST)
+    const elements = new Array<{ id: string; position: string; value: Value }>(count)
+    let isSorted = true
+    for (let index = 0; index < count; index++) {
+      const id = orGiveUp(this.#text() || undefined)
+      orGiveUp(this.uint() === 1)
+      this.uint()
+      this.uint()
+      orGiveUp(this.type() === SCALAR.map)
+      this.enterMap()
+      orGiveUp(this.uint() === 2 && this.isAtSingleOpField(POSITION) && this.skipToValue() === SCALAR.text)
+      const position = this.#text()
+      orGiveUp(this.#key() === VALUE)
+      elements[index] = { id, position, value: this.#register() }
+      isSorted &&= index === 0 || compareElements(elements[index - 1]!, elements[index]!) < 0
+    }
+    if (!isSorted) elements.sort(compareElements)
+    const array = elements.map(({ value }) => value)
+    identifyElements(
+      array,
+      elements.map(({ id }) => id),
+    )
+    return array
+  }
+
+  /** Skips a value of bytes, and returns its tag. */
+  #skipTag(): number | undefined {
+    const length = this.count()
+    this.at += length
+    return length > 0 ? this.bytes[this.at - length] : undefined
+  }
+
+  #tagged(id: OpId): Value {
+    const length = this.count()
+    const value = fromScalar(new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at, length))
+    this.at += length
+    if (Array.isArray(value)) setIdentity(value, [id])
+    return value
+  }
+
+  #text(): string {
+    const length = this.count()
+    this.at += length
+    return textAt(this.#buffer, this.at - length, length)
+  }
+
+  #scalar(type: number): Value {
+    switch (type) {
+      case SCALAR.text:
+        return this.#text()
+      case SCALAR.integer:
+        return this.#counter()
+      case SCALAR.null:
+        return null
+      case SCALAR.false:
+      case SCALAR.true:
+        return type === SCALAR.true
+      case SCALAR.date:
+        return new Date(this.int())
+      case SCALAR.float:
+        this.skipContent(type)
+        return this.#buffer.readDoubleLE(this.at - Float64Array.BYTES_PER_ELEMENT)
+      default:
+        throw NOT_IN_PLACE
+    }
+  }
+
+  #counter(): number {
+    let sum = this.int()
+    for (let increments = this.count(); increments > 0; increments--) {
+      this.uint()
+      sum += this.int()
+      orGiveUp(Number.isSafeInteger(sum))
+    }
+    return sum
+  }
+}
