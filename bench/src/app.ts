@@ -4,6 +4,7 @@ import type { ChildProcess } from 'node:child_process'
 import type { AppMethods, AppStore } from './app-process.js'
 import { Browser, browse, flawless, type Load } from './browser.js'
 import { Child } from './child.js'
+import { inContainer } from './container.js'
 import { residentBytes } from './footprint.js'
 import { CALLERS, type Run } from './plan.js'
 import { CONTROL, type Row } from './results.js'
@@ -16,11 +17,11 @@ export interface Worker {
   readonly port: number
 }
 
-export const startWorker = async (run: Run, store: AppStore): Promise<Worker> => {
+export const startWorker = async (run: Run, store: AppStore, containerBytes?: number): Promise<Worker> => {
   // Users who change regions cause conflicts on purpose.
-  const child = new Child<AppMethods>(run, './app-process.js', {
-    execArgv: ['--disable-warning=SojournConflictWarning'],
-  })
+  const execArgv = ['--disable-warning=SojournConflictWarning']
+  const options = containerBytes === undefined ? { execArgv } : inContainer(run, containerBytes, execArgv)
+  const child = new Child<AppMethods>(run, './app-process.js', options)
   return { child, port: await child.call('open', store) }
 }
 
@@ -41,7 +42,7 @@ export const logIn = (
     }),
   )
 
-const MIX = { writes: 0.15, edits: 0.05 }
+export const MIX = { writes: 0.15, edits: 0.05 }
 const MEMORY_SAMPLE_MS = 250
 
 type Server = Contender['processes'][number] & { readonly process: ChildProcess }
@@ -96,9 +97,14 @@ export class App {
     const { warmUpMs, warmUpRequests } = this.#run.plan
     const requests = warmUpRequests * (workers - this.workers.length)
     while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store))
-    if (this.#browsers.length === 0) await this.logIn('cart of 10', users)
-    for (const load of [{ ...this.load('reads of 64 users'), writes: 0.35, edits: 0.35 }, this.load('a mix')])
-      for (let sent = 0; sent < requests; ) sent += flawless(await browse(load, warmUpMs / 4)).latencies.length
+    const isNew = this.#browsers.length === 0
+    if (isNew) await this.logIn('cart of 10', users)
+    const warmUp = async (load: Load, count: number) => {
+      for (let sent = 0; sent < count; ) sent += flawless(await browse(load, warmUpMs / 4)).latencies.length
+    }
+    await warmUp({ ...this.load('reads of 64 users'), writes: 0.35, edits: 0.35 }, requests)
+    // The first request after a login renews the session, so rounds would get faster until most users have made one.
+    await warmUp(this.load('a mix'), Math.max(requests, isNew ? users : 0))
   }
 
   /** Replaces the users by new ones, whose sessions have this size. */

@@ -7,6 +7,7 @@ import { awaitIdle, BUSY_SHARE, commitOf, ROOT, thisMachine } from './machine.js
 import { showOrigin, showResult, writePages } from './pages.js'
 import type { Run } from './plan.js'
 import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
+import { containers } from './suites/containers.js'
 import { database } from './suites/database.js'
 import { million } from './suites/million.js'
 import { oneProcess } from './suites/process.js'
@@ -22,6 +23,7 @@ const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   sizes,
   workers,
   production,
+  containers,
   server,
   database,
   regions,

@@ -9,6 +9,7 @@ export const SUITE_NAMES = [
   'sizes',
   'workers',
   'production',
+  'containers',
   'server',
   'database',
   'regions',

@@ -1,6 +1,7 @@
 /** The app of "Going to production" in two instances on PostgreSQL, beside connect-pg-simple and connect-redis. */
 import pg from 'pg'
 import { App, compareApps, memoryRows } from '../app.js'
+import type { AppStore } from '../app-process.js'
 import type { Run } from '../plan.js'
 import { CONTROL, type Table } from '../results.js'
 import { RedisServer, startPostgres } from '../servers.js'
@@ -16,6 +17,11 @@ const newDatabase = async (url: string, name: string): Promise<string> => {
   return Object.assign(new URL(url), { pathname: name }).href
 }
 
+export const productionOn = (location: string): AppStore => {
+  const secret = 'a secret of the benchmark, for cookies too'
+  return { kind: 'production', options: { region: 'eu', location, secret, processes: { host: '127.0.0.1' } } }
+}
+
 export const production = async (run: Run): Promise<Table> => {
   const url = await startPostgres(run)
   if (url === undefined) {
@@ -23,13 +29,11 @@ export const production = async (run: Run): Promise<Table> => {
     return { columns: COLUMNS, rows: [] }
   }
   const redis = run.hasRedis ? await RedisServer.start(run) : undefined
-  const secret = 'a secret of the benchmark, for cookies too'
-  const options = { region: 'eu', location: url, secret, processes: { host: '127.0.0.1' } }
   const apps = {
     'connect-pg-simple': new App(run, { kind: 'connect-pg-simple', url: await newDatabase(url, 'first') }),
     [CONTROL]: new App(run, { kind: 'connect-pg-simple', url: await newDatabase(url, 'second') }),
     'connect-redis': redis && new App(run, { kind: 'redis', port: redis.port }, redis),
-    Sojourn: new App(run, { kind: 'production', options }),
+    Sojourn: new App(run, productionOn(url)),
   }
   const measured = await compareApps(run, apps, { title: 'two instances', workers: 2, loads: LOADS })
   return { columns: COLUMNS, rows: [...measured.map(({ row }) => row), ...memoryRows('two instances', apps)] }

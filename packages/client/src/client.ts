@@ -3,7 +3,7 @@
  * `update` (*draft functions*), and computes differences. A transport, WebSocket or `fetch`, delivers the calls.
  */
 
-import { isSojournError, SojournError } from '@sojourn/core'
+import { isSojournError } from '@sojourn/core'
 import {
   assignedFor,
   batchOf,
@@ -25,6 +25,7 @@ import {
   runDraft,
   SessionCalls,
   SUBJECT_RULE,
+  sessionNotFound,
   subjectText,
   writeIdOf,
 } from '@sojourn/core/edge'
@@ -157,11 +158,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
       return this.#replace<T>(id, data, result.next, result.isAssigned, writeOptions, { deadline, step })
     }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
-      if (read === undefined)
-        throw new SojournError(
-          'SESSION_NOT_FOUND',
-          'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
-        )
+      if (read === undefined) throw sessionNotFound()
       sharedDraft.run = { read, result: runDraft(read.data, edit) }
       return send(sharedDraft.run, step)
     }

@@ -89,7 +89,7 @@ const LIMITS = {
 
 const NEAR_CACHE = {
   maxEntries: budgeted(limit(10_000, 'Sessions kept'), 1),
-  maxBytes: budgeted(limit(16 * MB, 'Bytes of their data, as JSON'), 1),
+  maxBytes: budgeted(limit(16 * MB, 'Encoded bytes of their data'), 1),
   maxStale: option(
     DURATION_RULE,
     '2s',

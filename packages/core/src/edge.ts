@@ -21,7 +21,7 @@ export {
   isPlainObject,
   sameValue,
 } from './document/value.js'
-export { messageOf } from './errors/errors.js'
+export { messageOf, sessionNotFound } from './errors/errors.js'
 export { deviceName } from './logins/device-name.js'
 export { optionalDuration } from './options/duration.js'
 export {

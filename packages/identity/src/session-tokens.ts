@@ -10,6 +10,7 @@ import {
   optionTable,
   type SettingsOf,
   SojournError,
+  sessionNotFound,
   settingsReader,
   systemClock,
   systemRandom,
@@ -173,11 +174,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   async #getLoggedInSession(id: string): Promise<TokenSession> {
     checkId(id)
     const session = await this.#settings.sessions.get(id)
-    if (session === undefined || deadlineInSeconds(session) <= toSeconds(this.#now()))
-      throw new SojournError(
-        'SESSION_NOT_FOUND',
-        'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
-      )
+    if (session === undefined || deadlineInSeconds(session) <= toSeconds(this.#now())) throw sessionNotFound()
     if (session.subject === undefined)
       throw new SojournError('INVALID_OPTION', 'id: the session has no subject. Log the user in with elevate first', {
         option: 'id',

@@ -26,7 +26,7 @@ export { unknownVariables } from './config/sources.js'
 export { dataPathsIn } from './data-paths.js'
 export { checkKeyFiles } from './identity/keys.js'
 export { openLog } from './log.js'
-export { warnOfRiskySettings } from './warnings.js'
+export { reportMemory, warnOfRiskySettings } from './warnings.js'
 
 /** The version of this build. */
 export const VERSION = BUILD

@@ -69,8 +69,8 @@ const holdsPrivateKey = (path: string, maxBytes: number): boolean => {
 }
 
 /** Logs the budget of memory, and warns if the container is too small for it. */
-export const reportMemory = ({ settings: { memory } }: Config, log: Logger): void => {
+export const reportMemory = ({ settings: { memory } }: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
   log.info({ budgetMb: Math.round(memory / 2 ** 20) }, 'memory')
   const shortage = memoryShortage(memory)
-  if (shortage) log.warn({}, shortage)
+  if (shortage) log.warn(shortage)
 }

@@ -18,6 +18,7 @@ import {
   loadCertificates,
   loadConfig,
   redactDestination,
+  reportMemory,
   SETTINGS,
   type Setting,
   unknownVariables,
@@ -97,7 +98,7 @@ const startupWarnings = (config: Config): string[] => {
   const warn = (fields: object | string, message?: unknown): void => {
     warnings.push(typeof fields === 'string' ? fields : `${Object.values(fields).join()} ${message}`)
   }
-  warnOfRiskySettings(config, { info: () => {}, warn })
+  for (const report of [warnOfRiskySettings, reportMemory]) report(config, { info: () => {}, warn })
   const timeoutWarning = shortTimeoutWarning(config.settings.session)
   if (timeoutWarning !== undefined) warnings.push(`session.${timeoutWarning}`)
   const periodWarning = shortPeriodWarning(config.settings)

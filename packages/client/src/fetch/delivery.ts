@@ -113,12 +113,13 @@ export class BatchSender {
 
   /** Tries one address, and retries if the runtime reused a dead connection. Returns the error if calls remain. */
   async #tryAddress(address: ServerAddress): Promise<SojournError | undefined> {
+    const startedAt = this.#options.settings.clock.monotonic()
     let failure: SojournError | undefined
     for (let attempt = 0; attempt < MAX_ATTEMPTS_PER_ADDRESS && this.#pending.size > 0; attempt++) {
       failure = await this.#attempt(address)
       if (failure?.code !== 'CONNECTION_LOST') break
     }
-    address.failingSince = failure && (address.failingSince ?? this.#options.settings.clock.monotonic())
+    address.recordOutcome(startedAt, failure !== undefined)
     return failure
   }
 

@@ -40,6 +40,7 @@ export class ServerAddress {
   readonly #settings: FetchSettings
   /** The servers that have answered here. */
   readonly #seenServers = new Set<string>()
+  #lastOutcomeAt = 0
   #isLoadBalanced = false
   #lastServer: string | undefined
 
@@ -51,6 +52,14 @@ export class ServerAddress {
   /** The id of the server that will answer. Undefined if there are several, or none has answered yet. */
   get server(): string | undefined {
     return this.#isLoadBalanced ? undefined : this.#lastServer
+  }
+
+  /** After a pause of a whole timeout, earlier failures no longer count: the server may have been up in between. */
+  recordOutcome(startedAt: number, hasFailed: boolean): void {
+    const { clock, timeoutMs } = this.#settings
+    const earlier = startedAt - this.#lastOutcomeAt > timeoutMs ? undefined : this.failingSince
+    this.#lastOutcomeAt = clock.monotonic()
+    this.failingSince = hasFailed ? (earlier ?? this.#lastOutcomeAt) : undefined
   }
 
   /** If an earlier id reappears, several servers share the address, because a restarted server has a new id. */

@@ -197,7 +197,7 @@ describe('the near cache', () => {
     for (const id of ids) await few.client.get(id)
     expect(few.cache().entries).toBe(3)
     const small = await cached({}, { maxBytes: 1_000 })
-    for (let n = 0; n < 10; n++) await small.client.get((await small.replica.create({ text: 'x'.repeat(300) })).id)
+    for (let n = 0; n < 10; n++) await small.client.get((await small.replica.create({ text: 'x'.repeat(240) })).id)
     expect(small.cache().entries).toBe(3)
     expect(small.cache().bytes).toBeLessThanOrEqual(1_000)
   })

@@ -86,6 +86,16 @@ const shortHash = (text: string): string => {
   return String.fromCharCode.apply(undefined, hashDigits)
 }
 
+/** Each layer of a call asks for the same key. A locator alone opens nothing, so comparing it reveals no secret. */
+let lastLocator = ''
+let lastKey = ''
+
+const keyOfLocator = (locator: string): SessionKey => {
+  if (locator !== lastLocator) lastKey = shortHash(locator)
+  lastLocator = locator
+  return lastKey
+}
+
 const isGenerated = (id: string): boolean =>
   id.length === 2 * PART_CHARS + 1 && id[PART_CHARS] === '.' && GENERATED_ID_PATTERN.test(id)
 
@@ -93,7 +103,7 @@ const isGenerated = (id: string): boolean =>
 export const resolveId = (rawId: string): ResolvedId => {
   const id = boundedId(checkId(rawId))
   return isGenerated(id)
-    ? { key: shortHash(id.slice(0, PART_CHARS)), secret: shortHash(id.slice(PART_CHARS + 1)) }
+    ? { key: keyOfLocator(id.slice(0, PART_CHARS)), secret: shortHash(id.slice(PART_CHARS + 1)) }
     : { key: shortHash(id), secret: undefined }
 }
 
@@ -105,7 +115,7 @@ export const resolveId = (rawId: string): ResolvedId => {
  */
 export const sessionKey = (rawId: string): SessionKey => {
   const id = boundedId(checkId(rawId))
-  return shortHash(isGenerated(id) ? id.slice(0, PART_CHARS) : id)
+  return isGenerated(id) ? keyOfLocator(id.slice(0, PART_CHARS)) : shortHash(id)
 }
 
 const encodeIdPart = (bytes: Buffer, from: number): string => bytes.toString('base64url', from, from + PART_BYTES)

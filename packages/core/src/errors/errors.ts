@@ -183,3 +183,9 @@ export const parseError = (text: string, details?: ErrorDetails): SojournError |
   const [, code = '', message = ''] = /^([A-Z_]+): (.*)$/s.exec(text) ?? []
   return Object.hasOwn(ERRORS, code) ? new SojournError(code as ErrorCode, message, details) : undefined
 }
+
+export const sessionNotFound = (): SojournError =>
+  new SojournError(
+    'SESSION_NOT_FOUND',
+    'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
+  )

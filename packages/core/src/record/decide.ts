@@ -14,7 +14,7 @@ import { ROOT_SCOPE } from '../document/field-slot.js'
 import { type ChangeDelta, type MutateOptions, mutate } from '../document/mutate.js'
 import type { Data } from '../document/value.js'
 import type { FieldAssignment } from '../document/view.js'
-import { SojournError } from '../errors/errors.js'
+import { SojournError, sessionNotFound } from '../errors/errors.js'
 import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from '../logins/identity.js'
 import { providerSubjectOf, withProviderLink } from '../logins/provider-session.js'
 import { encodeRecord } from './codec.js'
@@ -84,12 +84,7 @@ export const UNCHANGED: Decision = { next: undefined, item: undefined, event: un
 /** The session does not exist, and the call returns that as a result instead of failing. */
 export const NO_SESSION: Decision = { ...UNCHANGED, wasVisible: false }
 
-export const notFound = (): Refusal => ({
-  refusal: new SojournError(
-    'SESSION_NOT_FOUND',
-    'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
-  ),
-})
+export const notFound = (): Refusal => ({ refusal: sessionNotFound() })
 
 export const createSession = (
   current: SessionRecord | undefined,

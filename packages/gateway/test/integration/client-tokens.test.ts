@@ -1,8 +1,10 @@
 /** Authentication of clients by token, and the scopes that tokens grant. */
+
 import { type Client, connect } from '@sojourn/client'
 import type { SojournError } from '@sojourn/core/internal'
+import { readView } from '@sojourn/core/internal'
 import type { Bearer, TokenBook } from '@sojourn/server'
-import { decodeData, encodeData } from '@sojourn/wire'
+import { encodeData } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
 import { direct, joined } from '../../../../test/support/hostile/client.js'
 import { hex } from '../../../../test/support/hostile/peer.js'
@@ -122,6 +124,6 @@ describe('client tokens', () => {
     const thief = await joined(direct(served), { client, token: 'other' })
     expect((await thief.hears('welcome')).resumes).toBeUndefined()
     thief.say({ type: 'create', number: 5, data: encodeData({ other: 1 }), choices: {} })
-    expect(decodeData((await thief.hears('madeWho')).data)).toEqual({ other: 1 })
+    expect(readView((await thief.hears('madeWho')).data, 'FRAME_INVALID').data).toEqual({ other: 1 })
   })
 })

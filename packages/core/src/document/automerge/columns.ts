@@ -29,7 +29,7 @@ const writeRuns = <T extends number | string>(
       write(out, first)
     } else {
       // A literal run: distinct values, up to the next repetition or null.
-      while (end < count && values[end] !== null && values[end] !== values[end + 1]) end++
+      while (end < count && values[end] !== null && (end + 1 === count || values[end] !== values[end + 1])) end++
       out.int(at - end)
       for (let index = at; index < end; index++) write(out, values[index]!)
     }
@@ -41,24 +41,15 @@ const writeUint: WriteValue<number> = (out, value) => void out.uint(value)
 const writeInt: WriteValue<number> = (out, value) => void out.int(value)
 const writeText: WriteValue<string> = (out, value) => void out.text(value)
 
-/** Writes non-negative safe integers and nulls. Not all may be null: the caller must omit such a column. */
-export const writeNullableUints = (out: ByteWriter, values: readonly (number | null)[]): void =>
-  writeRuns(out, values, writeUint)
+/** Not all of its values may be null: the caller must omit such a column. */
+type Column<T> = (T | null)[]
 
-export const writeUints = (out: ByteWriter, values: readonly number[]): void => writeRuns(out, values, writeUint)
+/** All columns are one kind of array for V8. With several, it discards the compiled `writeRuns` again and again. */
+export const newColumn = <T>(length: number): Column<T> => new Array<T | null>(length).fill(null)
 
-/** Writes a column of safe integers as the differences between them, starting from 0. */
-export const writeDeltas = (out: ByteWriter, values: readonly number[]): void => {
-  let previous = 0
-  const deltas = values.map((value) => {
-    const delta = value - previous
-    previous = value
-    return delta
-  })
-  writeRuns(out, deltas, writeInt)
-}
-
-export const writeTexts = (out: ByteWriter, values: readonly string[]): void => writeRuns(out, values, writeText)
+export const writeUints = (out: ByteWriter, values: Column<number>): void => writeRuns(out, values, writeUint)
+export const writeInts = (out: ByteWriter, values: Column<number>): void => writeRuns(out, values, writeInt)
+export const writeTexts = (out: ByteWriter, values: Column<string>): void => writeRuns(out, values, writeText)
 
 type ReadValue<T> = (reader: ByteReader, bound: number) => T
 

@@ -4,7 +4,7 @@
  */
 import { ByteWriter } from '../../encoding/bytes.js'
 import { SojournError } from '../../errors/errors.js'
-import { writeDeltas, writeNullableUints, writeTexts, writeUints } from './columns.js'
+import { newColumn, writeInts, writeTexts, writeUints } from './columns.js'
 import { type ActorId, type Change, compareOpIds, isInteger, type Op, type OpId, type Scalar } from './op.js'
 import {
   ACTION,
@@ -103,38 +103,36 @@ const ACTIONS: { readonly [action in Op['action']]: number } = { make: MAKE_MAP,
 /** Splits operations into one array for each column (undefined if it is empty), and writes values to `valueWriter`. */
 const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
   const count = ops.length
-  const keys = new Array<string>(count)
-  const actions = new Array<number>(count)
-  const metas = new Array<number>(count)
-  const predCounts = new Array<number>(count)
-  let objectActors: (number | null)[] | undefined
-  let objectCounters: (number | null)[] | undefined
-  let predActors: number[] | undefined
-  let predCounters: number[] | undefined
+  const predCount = ops.reduce((sum, { pred }) => sum + pred.length, 0)
+  const hasObjects = ops.some(({ obj }) => obj !== undefined)
+  const keys = newColumn<string>(count)
+  const actions = newColumn<number>(count)
+  const metas = newColumn<number>(count)
+  const predCounts = newColumn<number>(count)
+  const objectActors = hasObjects ? newColumn<number>(count) : undefined
+  const objectCounters = hasObjects ? newColumn<number>(count) : undefined
+  const predActors = predCount > 0 ? newColumn<number>(predCount) : undefined
+  const predDeltas = predCount > 0 ? newColumn<number>(predCount) : undefined
   // Most changes name only their author.
   const actorIndexes = others.length === 0 ? undefined : new Map(others.map((other, index) => [other, index + 1]))
-  for (let index = 0; index < count; index++) {
+  for (let index = 0, predIndex = 0, previousCounter = 0; index < count; index++) {
     const op = ops[index]!
     const { obj, pred } = op
     if (obj) {
-      objectActors ??= new Array<number | null>(count).fill(null)
-      objectCounters ??= new Array<number | null>(count).fill(null)
-      objectActors[index] = actorIndexes?.get(obj.actor) ?? 0
-      objectCounters[index] = obj.counter
+      objectActors![index] = actorIndexes?.get(obj.actor) ?? 0
+      objectCounters![index] = obj.counter
     }
     keys[index] = op.key
     actions[index] = ACTIONS[op.action]
     metas[index] = writeValue(op)
     predCounts[index] = pred.length
-    if (pred.length === 0) continue
-    predActors ??= []
-    predCounters ??= []
-    for (const predId of pred.length > 1 ? pred.toSorted(compareOpIds) : pred) {
-      predActors.push(actorIndexes?.get(predId.actor) ?? 0)
-      predCounters.push(predId.counter)
+    for (const { actor, counter } of pred.length > 1 ? pred.toSorted(compareOpIds) : pred) {
+      predActors![predIndex] = actorIndexes?.get(actor) ?? 0
+      predDeltas![predIndex++] = counter - previousCounter
+      previousCounter = counter
     }
   }
-  return { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters }
+  return { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predDeltas }
 }
 
 /**
@@ -153,7 +151,7 @@ export const writeOps = (
   }
   // A failed call may have left partial output.
   valueWriter.clear()
-  const { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters } = columnsOf(
+  const { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predDeltas } = columnsOf(
     ops,
     others,
   )
@@ -167,9 +165,9 @@ export const writeOps = (
     start = columns.length
   }
   if (objectActors && objectCounters) {
-    writeNullableUints(columns, objectActors)
+    writeUints(columns, objectActors)
     endColumn(OBJECT_ACTOR)
-    writeNullableUints(columns, objectCounters)
+    writeUints(columns, objectCounters)
     endColumn(OBJECT_COUNTER)
   }
   writeTexts(columns, keys)
@@ -187,10 +185,10 @@ export const writeOps = (
   }
   writeUints(columns, predCounts)
   endColumn(PRED_COUNT)
-  if (predActors && predCounters) {
+  if (predActors && predDeltas) {
     writeUints(columns, predActors)
     endColumn(PRED_ACTOR)
-    writeDeltas(columns, predCounters)
+    writeInts(columns, predDeltas)
     endColumn(PRED_COUNTER)
   }
 }

@@ -1,0 +1,71 @@
+/** A stored object is copied when the app first reads it. The session must still behave like a plain object. */
+import { inspect } from 'node:util'
+import type { AnyData } from '@sojourn/core'
+import { SessionMiddleware } from '@sojourn/middleware'
+import { afterEach, describe, expect, it } from 'vitest'
+import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
+import { Opened } from '../support/regions/serve.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+const stored = () => ({ cart: [{ sku: 'tea' }], profile: { name: 'Ada' }, seenAt: new Date(7), views: 1 })
+
+describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
+  /** Returns a function that makes a request with a stored session. */
+  const browser = async () => {
+    const { replica, url } = await opened.serve()
+    const sessions = place === 'a client' ? await opened.connect({ url }) : replica
+    const middleware = new SessionMiddleware({ sessions, cookie: CONTRACT_OPTIONS.cookie })
+    let cookie = ''
+    const request = async (use: (session: AnyData) => unknown) => {
+      const visit = await middleware.open({ method: 'GET', headers: { cookie } })
+      const result = await use(visit.session)
+      cookie = (await visit.close())[0]?.split(';')[0] ?? cookie
+      return result
+    }
+    await request((session) => Object.assign(session, stored()))
+    return request
+  }
+
+  it.each<[string, (session: AnyData) => unknown]>([
+    ['is deleted', (session) => delete session.cart],
+    ['is deleted and added again', (session) => delete session.cart && Object.assign(session, { cart: [] })],
+    ['is assigned', (session) => Object.assign(session, { cart: null, profile: { name: 'Bo' } })],
+    ['moves to another key', (session) => Object.assign(session, { cart: session.profile, profile: session.cart })],
+    ['is changed through a proxy', (session) => new Proxy(session, {}).cart.pop()],
+    ['is changed in a frozen session', (session) => Object.freeze(session).cart.pop()],
+    ['is changed through a copy of the session', (session) => ({ ...session }).cart.pop()],
+    ['is redefined', (session) => Object.defineProperty(session, 'cart', { value: [1] })],
+    ['is a date that is changed in place', (session) => session.seenAt.setTime(9)],
+  ])('[MEMORY-5] a field that %s is saved as with a plain object', async (_, change) => {
+    const [request, expected] = [await browser(), stored()]
+    change(expected)
+    await request(change)
+    expect(await request((session) => ({ ...session }))).toStrictEqual({ ...expected })
+  })
+
+  it('[MEMORY-5] a date that a request changes without saving reaches no other request', async () => {
+    const request = await browser()
+    await request(async ({ seenAt }) => {
+      seenAt.setTime(9)
+      expect(await request((other) => other.seenAt)).toEqual(new Date(7))
+    })
+  })
+
+  it.each([1, 2, 3])('[LIST-3] an array that is first read after %i saves still merges', async (saves) => {
+    const request = await browser()
+    await request(async (session) => {
+      for (let save = 0; save < saves; save++) await Object.assign(session, { views: save + 2 }).save()
+      await request(({ cart }) => cart.push({ sku: 'pot' }))
+      session.cart.push({ sku: 'cup' })
+    })
+    expect(await request(({ cart }) => cart.map(({ sku }: AnyData) => sku))).toEqual(['tea', 'pot', 'cup'])
+  })
+
+  it('[MEMORY-5] console.log and structuredClone show the values', async () => {
+    const request = await browser()
+    expect(await request(inspect)).toBe(inspect(stored()))
+    expect(await request(structuredClone)).toEqual(stored())
+  })
+})
