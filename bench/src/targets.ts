@@ -54,6 +54,7 @@ export const TARGETS: readonly Target[] = [
   }),
   ...ratios('workers', '`SojournStore`', 'connect-redis', { 'two workers: writes of 64 users': 0.75 }),
   ...ratios('production', 'Sojourn', 'connect-pg-simple', { 'two instances: a mix': 1.5 }),
+  { suite: 'containers', row: 'peak memory of an instance', column: 'Sojourn', max: 170 * MB, unit: 'B' },
   ...['`session()`', '`SojournStore`'].map(
     (column): Target => ({
       suite: 'workers',

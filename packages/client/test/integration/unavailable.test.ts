@@ -69,6 +69,24 @@ describe('a server that is down', () => {
     expect(refusals).toBeGreaterThanOrEqual(2)
   })
 
+  it('[NET-12] over HTTP, a failure before an idle time begins no outage', async () => {
+    const { url } = await opened.serve()
+    let [skippedMs, refusals] = [0, 0]
+    const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMs }
+    const refusing = (address: string, init: RequestInit) =>
+      refusals-- > 0 ? Promise.reject(new Error('ECONNREFUSED')) : fetch(address, init)
+    const options = { url: url.replace('ws:', 'http:'), timeout: '1m', ports: { clock, fetch: refusing } } as const
+    await using client = await connect(options)
+    refusals = Infinity
+    const skipping = setInterval(() => {
+      skippedMs += 1_000
+    })
+    await isAway(client).finally(() => clearInterval(skipping))
+    skippedMs += 120_000
+    refusals = 1
+    expect(await client.count()).toBe(0)
+  })
+
   it('[NET-12] a pause between two dials begins no outage', async () => {
     const { url, proxy } = await opened.serve()
     let skippedMs = 0

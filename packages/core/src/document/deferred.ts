@@ -1,12 +1,12 @@
 /**
  * Lets a request pay only for the fields that it uses (ADR 79). The top level of a session's data may hold getters, which
  * decode an object or array at its first use. Such data reads like any other. The functions here copy and compare it by
- * its *slots*, and so decode nothing: a slot holds a field's value, or the {@link Deferred} behind its getter.
+ * its *slots*, and so decode nothing: a slot holds a field's value, or the {@link DeferredValue} behind its getter.
  */
 import type { Data, Value } from './value.js'
 
 /** A value that is decoded at its first use. */
-export class Deferred {
+export class DeferredValue {
   #decode: (() => Value) | undefined
   #value: Value | undefined
 
@@ -63,17 +63,17 @@ export const accessorsBy = (create: (key: string) => PropertyDescriptor): ((key:
 const getterOf = accessorsBy((key) => ({
   enumerable: true,
   get() {
-    return (slotsOf(this)[key] as Deferred).value
+    return (slotsOf(this)[key] as DeferredValue).value
   },
 }))
 
 /** Returns the data of these slots, which it takes over. */
 export const dataOfSlots = (slots: Slots): Data => {
   const keys = Object.keys(slots)
-  if (!keys.some((key) => slots[key] instanceof Deferred)) return slots as Data
+  if (!keys.some((key) => slots[key] instanceof DeferredValue)) return slots as Data
   const data = new WithGetters({}, slots) as object as Slots
   for (const key of keys)
-    if (slots[key] instanceof Deferred) Object.defineProperty(data, key, getterOf(key))
+    if (slots[key] instanceof DeferredValue) Object.defineProperty(data, key, getterOf(key))
     else data[key] = slots[key]
   return data as Data
 }
@@ -101,7 +101,7 @@ export const unsharedParts = <T extends object>(base: T, next: T): readonly [bas
     const part: Slots = {}
     for (const key of Object.keys(slots)) {
       const slot = slots[key]
-      if (!(slot instanceof Deferred)) part[key] = slot
+      if (!(slot instanceof DeferredValue)) part[key] = slot
       else if (slot !== others[key]) part[key] = slot.value
     }
     return part as T

@@ -8,7 +8,7 @@ import type { ErrorCode } from '../../errors/errors.js'
 import { isConversion } from '../arrays/conversion.js'
 import { compareElements, POSITION, VALUE } from '../arrays/list.js'
 import type { ActorId, OpId } from '../automerge/op.js'
-import { Deferred, dataOfSlots } from '../deferred.js'
+import { DeferredValue, dataOfSlots } from '../deferred.js'
 import type { FoldedDocument } from '../fold.js'
 import { identifyElements, setIdentity } from '../identity.js'
 import { TAG_KEY } from '../live.js'
@@ -111,7 +111,7 @@ class ViewReader extends DocumentCursor {
   }
 
   /** Reads a top-level scalar, and skips anything else. */
-  #slot(key: string): Value | Deferred {
+  #slot(key: string): Value | DeferredValue {
     const { at } = this
     if (this.uint() === 1) {
       this.uint()
@@ -121,7 +121,7 @@ class ViewReader extends DocumentCursor {
     }
     this.at = at
     this.skipOps()
-    return new Deferred(() => {
+    return new DeferredValue(() => {
       try {
         this.#actors ??= this.#actorTable([])
         this.at = at
