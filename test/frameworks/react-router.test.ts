@@ -52,6 +52,22 @@ describe('the session storage for React Router', () => {
     return (await storage.commitSession(session, options)).split(';')[0]!
   }
 
+  it.each([{ maxAge: 0 }, { expires: new Date(0) }])('[WEB-10] a commit with %j ends the session', async (expiry) => {
+    const cookie = await requestWith('', (session) => session.set('user', 'ada'))
+    await requestWith(cookie, () => {}, expiry)
+    expect((await storage.getSession(cookie)).data).toEqual({})
+  })
+
+  it('[WEB-10] a logout does not uncover the session in the spare cookie', async () => {
+    const expired = await requestWith('', (session) => session.set('tea', 1))
+    await storage.destroySession(await storage.getSession(expired))
+    const spare = await requestWith(expired, (session) => session.set('tea', 2))
+    const both = `${await requestWith('', (session) => session.set('user', 'bob'))}; ${spare}`
+    expect(spare).toContain('-guest=')
+    await storage.destroySession(await storage.getSession(both))
+    expect((await storage.getSession(both)).data).toEqual({})
+  })
+
   it("React Router's session storage keeps the writes of concurrent requests", async () => {
     const cookie = await requestWith('', (session) => session.set('user', 'ada'))
     const [one, other] = [await storage.getSession(cookie), await storage.getSession(cookie)]

@@ -353,4 +353,5 @@ export {
   type VectorEntry,
 } from './record/vector.js'
 export { versionHash } from './record/version-hash.js'
+export { ReturnedObject } from './returned-object.js'
 export { backoffMs, type Deferred, deferred, type Pause, pause, sleep, Task, WorkCounter, yieldToLoop } from './task.js'

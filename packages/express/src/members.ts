@@ -97,8 +97,9 @@ export class ExpressSession extends BaseSession {
     return answer(ownerOf(this).reload(), callback)
   }
 
-  /** Does nothing, because every request renews its session anyway. */
+  /** Only a socket needs this, because every request renews its session anyway. */
   touch(): this {
+    ownerOf(this).touch()
     return this
   }
 

@@ -5,7 +5,7 @@
  * returned. So this file links each returned object, and its copies, to a `RequestRead`: the record of that `get`.
  */
 
-import { type Data, LazySession, type Session } from '@sojourn/core/internal'
+import { type Data, LazySession, ReturnedObject, type Session } from '@sojourn/core/internal'
 import { NO_DATA, type SaveOrder, type Snapshot, type Tracked, type Watchable } from '@sojourn/middleware'
 
 /** The state of one session as one request has read or written it. */
@@ -47,18 +47,7 @@ export class RequestRead implements SaveOrder, Tracked {
 export const isRenewed = (found: Session | undefined, idleTimeoutMs?: number): boolean =>
   found instanceof LazySession && found.isRenewed(idleTimeoutMs)
 
-/** Its constructor returns the given object instead of `this`, so a subclass adds its private fields to that object. */
-class ReturnedObject {
-  constructor(object: object) {
-    // biome-ignore lint/correctness/noConstructorReturn: that is what it is for.
-    return object
-  }
-}
-
-/**
- * Attaches a read to any object as a private field, which cannot be seen, printed or copied. A WeakMap would also work,
- * but would need three entries per request, which slows the garbage collector.
- */
+/** Attaches a read to any object. */
 class ReadField extends ReturnedObject {
   #read: RequestRead
 

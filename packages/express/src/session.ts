@@ -52,7 +52,8 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
       sessionRequest.sessionStore = sessionStore
       defineSessionId(request, requestSession)
       const save = (isLate: boolean) => requestSession.close((sessionRequest.session ?? null) as object | null, isLate)
-      if (!isHandshake(request, response)) holdResponse(response, save, next, () => requestSession.failureCookies())
+      if (isHandshake(request, response)) requestSession.withoutResponse()
+      else holdResponse(response, save, next, () => requestSession.failureCookies())
       next()
     }
     const setSession = (session: unknown) => {

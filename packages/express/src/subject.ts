@@ -21,7 +21,7 @@ export const rejectLoginWithoutNewId = (next: Data, base: Data, subjectOf: Subje
   if (!isLogin(next, base, subjectOf)) return
   throw new SojournError(
     'INVALID_DATA',
-    'a user logged in to a session that is stored already. Call req.session.regenerate() first, and set the user before the new session is saved',
+    'a user logged in to a session that is stored already. Call req.session.regenerate() first, and set the user before the new session is saved. With koa-session, set the user first, because its regenerate() saves',
   )
 }
 

@@ -69,6 +69,7 @@ export interface SessionOwner {
   readonly idleTimeoutMs: number | undefined
   /** Returns the id that the browser will have after this request, and reserves a new one if necessary. */
   lastingId(): string
+  touch(): void
   save(): Promise<void>
   reload(): Promise<void>
   lockable(): Lockable

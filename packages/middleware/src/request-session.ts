@@ -98,8 +98,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#session = initial ? this.#sessionObjectOf(initial) : createAppSession(options.Session, this, {})
     expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
-    const renewal = found && rejectOnThrow(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
-    if (types.isPromise(renewal)) renewal.catch(() => {})
+    if (found) this.touch()
   }
 
   /** Makes this state the base that the next save is compared with, and returns the app's object for it. */
@@ -195,12 +194,25 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'idleTimeout')
   }
 
+  /** Renews the session in the background, if that is due. */
+  touch(): void {
+    const renewal = rejectOnThrow(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
+    if (types.isPromise(renewal)) renewal.catch(() => {})
+  }
+
+  /** For the handshake of a socket, which has no response. Its stored session must keep the id that the browser has. */
+  withoutResponse(): void {
+    this.#isClosed = this.found !== undefined
+  }
+
   /** Waits for the renewal at the start of the request, for frameworks that may never call {@link close}. */
   async renew(): Promise<void> {
     await this.#saveOrder.saving
   }
 
   async save(): Promise<void> {
+    // After the headers, an unchanged session would not be renewed.
+    if (this.#isClosed) this.touch()
     try {
       await this.#save(this.#session, this.#isClosed)
     } catch (error) {
@@ -274,13 +286,23 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (keep) this.#saver.idleTimeout = previousSaver.idleTimeout
     this.#browserCookies.onLogout()
     const ending = saveInOrder(this.#saveOrder, () =>
-      this.#endSessions({ state: previousSaver.state, reason: 'logout' }),
+      this.#endSessions({ state: previousSaver.state, reason: 'logout' }, ...(keep ? [] : this.#hiddenSessions())),
     )
     try {
       this.#options.send?.(this.#responseCookies())
     } finally {
       await ending
     }
+  }
+
+  /** The sessions of the request's other cookies, which would take the place of its own after a logout. */
+  #hiddenSessions(): SessionToEnd[] {
+    const { values } = this.#options
+    const at = values.findIndex(({ id }) => id === this.found?.id)
+    return (at < 0 ? [] : values.slice(at + 1)).map(({ id }) => ({
+      state: { name: 'away', find: () => andThen(this.sessions(), (sessions) => getSession(sessions, id)) },
+      reason: 'logout',
+    }))
   }
 
   /** Ends a stored session. If that fails, the next save retries it. */

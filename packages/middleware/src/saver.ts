@@ -140,7 +140,7 @@ export class Saver implements Tracked {
         ? sessions.getNow<Data>(stored.id, LOCAL_READ)
         : touchSession(sessions, stored.id, this.#idleTimeoutOption(sessions))
     return andThen(andThen(this.#context.sessions(), confirmOrTouch), (renewed) => {
-      this.#renewedAt = clock.now()
+      if (!isRenewed) this.#renewedAt = clock.now()
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
   }

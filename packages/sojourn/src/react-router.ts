@@ -89,6 +89,11 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
     if (!requestSessions.has(session)) requestSessions.set(session, middleware.open({ headers: {} }) as RequestSession)
     return requestSessions.get(session)!
   }
+  const destroySession = async (session: Session<Data, FlashData>): Promise<string> => {
+    // A later commit, such as for a flash message, must not log the user in again.
+    for (const key of Object.keys(session.data)) session.unset(key as keyof Data & string)
+    return (await requestSessionOf(session).close(null)).at(-1) ?? ''
+  }
   return withRegion(middleware, {
     async getSession(cookie?: string | null): Promise<Session<Data, FlashData>> {
       const requestSession = await middleware.open({ headers: cookie ? { cookie } : {} })
@@ -101,18 +106,16 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
     /** Returns the value of the `Set-Cookie` header, which is empty for a session without data. */
     async commitSession(session: Session<Data, FlashData>, { maxAge, expires }: CommitOptions = {}): Promise<string> {
       const requestSession = requestSessionOf(session)
-      if (maxAge !== undefined) requestSession.remember(maxAge * 1_000)
-      else if (expires !== undefined) requestSession.remember(expires.getTime() - (options.clock ?? systemClock).now())
+      const lifetimeMs =
+        maxAge === undefined ? expires && expires.getTime() - (options.clock ?? systemClock).now() : maxAge * 1_000
+      if (lifetimeMs !== undefined && lifetimeMs < 1) return destroySession(session)
+      if (lifetimeMs !== undefined) requestSession.remember(lifetimeMs)
       requestSession.resendCookie()
       const cookies = await requestSession.close(session.data)
       // A loader that only reads the session sends no cookie, so this one must last for the maximum lifetime.
-      const needsFullLifetime = maxAge === undefined && expires === undefined && requestSession.id !== undefined
+      const needsFullLifetime = lifetimeMs === undefined && requestSession.id !== undefined
       return (needsFullLifetime ? requestSession.lastingCookies() : cookies).at(-1) ?? ''
     },
-    async destroySession(session: Session<Data, FlashData>): Promise<string> {
-      // A later commit, such as for a flash message, must not log the user in again.
-      for (const key of Object.keys(session.data)) session.unset(key as keyof Data & string)
-      return (await requestSessionOf(session).close(null)).at(-1) ?? ''
-    },
+    destroySession,
   } satisfies SessionStorage<Data, FlashData>)
 }

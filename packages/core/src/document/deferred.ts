@@ -3,6 +3,7 @@
  * decode an object or array at its first use. Such data reads like any other. The functions here copy and compare it by
  * its *slots*, and so decode nothing: a slot holds a field's value, or the {@link DeferredValue} behind its getter.
  */
+import { ReturnedObject } from '../returned-object.js'
 import type { Data, Value } from './value.js'
 
 /** A value that is decoded at its first use. */
@@ -25,15 +26,7 @@ export class DeferredValue {
 
 type Slots = Record<string, unknown>
 
-/** Its subclass adds private fields to the given object, instead of a new one. */
-class Given {
-  constructor(object: object) {
-    // biome-ignore lint/correctness/noConstructorReturn: unlike a WeakMap, a private field costs the collector nothing
-    return object
-  }
-}
-
-class WithGetters extends Given {
+class WithGetters extends ReturnedObject {
   readonly #slots: Slots
 
   constructor(data: object, slots: Slots) {
