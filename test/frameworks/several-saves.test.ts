@@ -132,6 +132,30 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
       await fc.assert(property, { numRuns: runs(50) })
     })
 
+    it('[WEB-3] a login merges with another request as any other save does, whichever way changes the id', async () => {
+      const { replica, url } = await opened.serve({ region: { subjectKey: 'names the users of several saves' } })
+      const options = { merge: [''], counters: COUNTERS, subject: (data: AnyData) => data.user }
+      const newBrowser = await site(mount(place === 'a client' ? await opened.connect({ url }) : replica, options))
+      // A new document knows no ids of the old one's items, so they must differ.
+      const distinct = () => ({ ...start(), cart: [2, 3, 4].map((sku) => ({ ...line(0), sku })), roles: ['a', 'b'] })
+      const edit = fc.tuple(fc.constantFrom('push', 'unshift', 'shift', 'splice', 'grant', 'revoke', 'view'), fc.nat(1))
+      const property = fc.asyncProperty(edit, edit, async (own, other) => {
+        const play = async (logIn: (held: AnyData) => unknown) => {
+          const visit = newBrowser()
+          await visit((request) => void Object.assign(request.session, distinct()))
+          await visit(async (request) => {
+            await visit((second) => void EDITS[other[0]]!(second.session, other[1]))
+            EDITS[own[0]]!(request.session, own[1])
+            logIn(request.session)
+          })
+          const { cart, roles, stats } = (await dataOf(visit)) as AnyData
+          return [cart.map(({ sku }: AnyData) => sku).sort(), roles.sort(), stats]
+        }
+        expect(await play((held) => Object.assign(held, { user: 'ada' }).id)).toEqual(await play(() => {}))
+      })
+      await fc.assert(property, { numRuns: runs(150) })
+    })
+
     it.each([false, true])(
       '[LIST-6] a string that takes the place of a removed one stays (saved first: %s)',
       async (isFirst) => {

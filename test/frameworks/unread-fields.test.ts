@@ -11,6 +11,16 @@ afterEach(() => opened.close())
 
 const stored = () => ({ cart: [{ sku: 'tea' }], profile: { name: 'Ada' }, seenAt: new Date(7), views: 1 })
 
+const deepProxy = (object: object): AnyData =>
+  new Proxy(object, {
+    get(target, key, receiver) {
+      const value = Reflect.get(target, key, receiver)
+      return typeof value === 'object' && value !== null ? deepProxy(value) : value
+    },
+  })
+
+const withDescriptorsOf = (object: object): AnyData => Object.create(null, Object.getOwnPropertyDescriptors(object))
+
 describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
   /** Returns a function that makes a request with a stored session. */
   const browser = async () => {
@@ -34,6 +44,11 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     ['is assigned', (session) => Object.assign(session, { cart: null, profile: { name: 'Bo' } })],
     ['moves to another key', (session) => Object.assign(session, { cart: session.profile, profile: session.cart })],
     ['is changed through a proxy', (session) => new Proxy(session, {}).cart.pop()],
+    ['is changed through a deep proxy', (session) => deepProxy(session).cart.pop()],
+    ['is assigned through a proxy', (session) => Object.assign(deepProxy(session), { cart: [] })],
+    ['is changed through a copy of its descriptor', (session) => withDescriptorsOf(session).cart.pop()],
+    ['is assigned in a copy of its descriptor', (session) => Object.assign(withDescriptorsOf(session), { cart: [] })],
+    ['is assigned in a derived object', (session) => Object.assign(Object.create(session), { cart: [] })],
     ['is changed in a frozen session', (session) => Object.freeze(session).cart.pop()],
     ['is changed through a copy of the session', (session) => ({ ...session }).cart.pop()],
     ['is redefined', (session) => Object.defineProperty(session, 'cart', { value: [1] })],

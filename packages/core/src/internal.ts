@@ -78,7 +78,7 @@ export {
 } from './document/automerge/op.js'
 export type { Conflict } from './document/conflict.js'
 export { addItem, type DataEdit, editsAnArray, FIRST_PART } from './document/data-edit.js'
-export { accessorsBy, dataOfSlots, slotsOf, unsharedParts } from './document/deferred.js'
+export { dataOfSlots, slotsOf, unsharedParts, withFields } from './document/deferred.js'
 export { type DiffOptions, diff, editsFor } from './document/diff.js'
 export type { Edit } from './document/edit.js'
 export { createDocument } from './document/encoded/creation.js'

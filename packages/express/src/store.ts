@@ -32,6 +32,7 @@ import {
   isReauthenticated,
   loginIn,
   NO_DATA,
+  ownSuccessor,
   type ResilientSessions,
   reportDrop,
   type Snapshot,
@@ -39,7 +40,7 @@ import {
   type SubjectOf,
   saveInOrder,
   subjectIn,
-  successorData,
+  successorOf,
   touchSession,
   writeTracked,
 } from '@sojourn/middleware'
@@ -345,14 +346,15 @@ export class SojournStore extends session.Store {
   async #create(read: RequestRead, next: Snapshot, lifetime: IdleTimeoutOption, login: CreateOptions): Promise<void> {
     const [sessions, { sid: id, replaced }] = [this.#sessions, read]
     const rules = { subject: this.#subjectOf, ...this.#atomicOption }
-    const data =
+    const first =
       replaced?.data && login.subject !== undefined
-        ? await successorData(sessions, replaced.sid, [replaced.data, next.data], rules)
-        : next.data
-    read.hasEnded = data === undefined
-    if (data === undefined) return reportDrop('ended', this.#onDropped)
+        ? await successorOf(sessions, replaced.sid, [replaced.base, next], rules)
+        : ownSuccessor(next)
+    read.hasEnded = first === undefined
+    if (first === undefined) return reportDrop('ended', this.#onDropped)
     try {
-      return await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomicOption }, data)
+      await createTracked(sessions, read, first, { id, ...lifetime, ...login, ...this.#atomicOption })
+      return await (first.written === next ? undefined : this.#writeChanges(read, next, lifetime))
     } catch (error) {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       const { state = 'ended' } = error

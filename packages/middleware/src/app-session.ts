@@ -16,7 +16,7 @@ import { withOutageStatus } from './error-status.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import type { Lockable } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
-import { addUnreadField } from './unread-fields.js'
+import { addUnreadField, ordinaryField } from './unread-fields.js'
 
 /** An error-first callback. Without one, a method returns a promise. */
 export type Callback = (error?: unknown) => void
@@ -157,7 +157,7 @@ const hasFlashField = (session: object): boolean =>
   (Object.getPrototypeOf(session).constructor as SessionClass).hasFlashField(ownerOf(session).request)
 
 const setField = (session: object, key: string, value: unknown): void => {
-  Object.defineProperty(session, key, { value, configurable: true, enumerable: true, writable: true })
+  Object.defineProperty(session, key, ordinaryField(value))
 }
 
 /** Maps each `session.flash` proxy (see `methodWithFields`) to the plain object that holds its fields. */

@@ -81,10 +81,11 @@ export {
   createTracked,
   type DropReason,
   endTracked,
+  ownSuccessor,
   reportDrop,
   type SaveOrder,
   saveInOrder,
-  successorData,
+  successorOf,
   type Tracked,
   writeTracked,
 } from './tracking.js'

@@ -20,8 +20,9 @@ import {
   changeTracked,
   createTracked,
   type DropReason,
+  ownSuccessor,
   reportDrop,
-  successorData,
+  successorOf,
   type Tracked,
   writeTracked,
 } from './tracking.js'
@@ -197,18 +198,19 @@ export class Saver implements Tracked {
     return login && { ...login, device: this.#context.device() ?? null }
   }
 
-  async #create(next: Snapshot, reservedId: string | undefined, data = next.data): Promise<void> {
+  async #create(next: Snapshot, reservedId: string | undefined, first = ownSuccessor(next)): Promise<void> {
     const { atomic, random } = this.#context.settings
     const login = this.#loginOptionsFor(next)
     // Choose the id here, so that retrying a login whose response was lost creates no second device.
     const id = reservedId ?? (login && newSessionId(random))
     const sessions = await this.#context.sessions()
     const options = { ...this.#idleTimeoutOption(sessions), atomic }
-    await createTracked(sessions, this, next, { ...options, ...login, id }, data).catch((error: unknown) => {
+    await createTracked(sessions, this, first, { ...options, ...login, id }).catch((error: unknown) => {
       if (id === undefined || !isSojournError(error, 'SESSION_EXISTS') || error.state !== 'live') throw error
       // An earlier save of this request created the session, but timed out.
-      return writeTracked(this, next, () => sessions.replace(id, data, options))
+      return writeTracked(this, first.written, () => sessions.replace(id, first.data, options))
     })
+    if (first.written !== next && this.state.name === 'live') await this.#writeChanges(this.state.stored.id, next)
   }
 
   #writeChanges(id: string, next: Snapshot): MaybePromise<void> {
@@ -254,20 +256,15 @@ export class Saver implements Tracked {
   async #replaceSession(next: Snapshot, id: string | undefined): Promise<void> {
     const { state } = this
     const previous = state.name === 'live' ? state.stored : undefined
-    const data = previous
-      ? await successorData(
-          await this.#context.sessions(),
-          previous.id,
-          [this.base.data, next.data],
-          this.#context.settings,
-        )
-      : next.data
-    if (data === undefined) return this.#onEnded(previous!.id, next)
+    const first = previous
+      ? await successorOf(await this.#context.sessions(), previous.id, [this.base, next], this.#context.settings)
+      : ownSuccessor(next)
+    if (first === undefined) return this.#onEnded(previous!.id, next)
     // Keep a "remember me" timeout, unless the session passes from one user to another.
     if (previous instanceof LazySession && [undefined, this.userIn(next.data)].includes(this.userIn(this.base.data)))
       this.idleTimeout ??= previous.idleTimeoutMs
     try {
-      await this.#create(next, id, data)
+      await this.#create(next, id, first)
     } finally {
       // End the previous session even if too few regions have confirmed the new one.
       if (this.state !== state) await this.#context.end({ state, reason: 'rotated' })

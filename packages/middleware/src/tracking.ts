@@ -19,6 +19,7 @@ import {
   type Session,
   sameValue,
   warnOnce,
+  withFields,
 } from '@sojourn/core/internal'
 import { writesAllFields } from './lockable.js'
 import {
@@ -76,40 +77,51 @@ export const writeTracked = (
   })
 }
 
-/**
- * Returns the data of the session that succeeds a stored one at a login: `next`, with the fields that only other
- * requests have changed. Undefined if the same user was logged in and that session has ended, because a step-up or a
- * refresh must not undo a logout.
- */
-export const successorData = async (
-  sessions: ResilientSessions,
-  id: string,
-  [base, next]: readonly [Data, Data],
-  { subject, atomic }: { readonly subject?: SubjectOf | undefined; readonly atomic?: readonly string[] | undefined },
-): Promise<Data | undefined> => {
-  const previousUser = subjectIn(base, subject)
-  if (previousUser !== undefined && previousUser !== subjectIn(next, subject)) return next
-  const stored = (await getSession(sessions, id))?.data
-  if (stored === undefined) return previousUser === undefined ? next : undefined
-  if (writesAllFields(sessions, atomic)) return next
-  const fields = Object.keys({ ...stored, ...next }).map((key) => [
-    key,
-    fieldOf(sameValue(fieldOf(base, key), fieldOf(next, key)) ? stored : next, key),
-  ])
-  return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
+/** The first state of a session that succeeds a stored one at a login. */
+export interface Successor {
+  /** The data to create it with. */
+  readonly data: Data
+  /** The request's part of that. Unless it is the whole snapshot, an ordinary save must merge the rest afterwards. */
+  readonly written: Snapshot
 }
 
 /**
- * Creates a session, and retries if the response is lost.
- * @param data the result of {@link successorData}
- * @throws SESSION_EXISTS if the id is or was in use
+ * Combines the data of a login with the changes that other requests have made to the stored session. A field that both
+ * have changed is left to the second save. Returns undefined if the same user was logged in and that session has ended,
+ * because a step-up or a refresh must not undo a logout.
  */
+export const successorOf = async (
+  sessions: ResilientSessions,
+  id: string,
+  [base, next]: readonly [Snapshot, Snapshot],
+  { subject, atomic }: { readonly subject?: SubjectOf | undefined; readonly atomic?: readonly string[] | undefined },
+): Promise<Successor | undefined> => {
+  const previousUser = subjectIn(base.data, subject)
+  if (previousUser !== undefined && previousUser !== subjectIn(next.data, subject)) return ownSuccessor(next)
+  const stored = (await getSession(sessions, id))?.data
+  if (stored === undefined) return previousUser === undefined ? ownSuccessor(next) : undefined
+  if (writesAllFields(sessions, atomic)) return ownSuccessor(next)
+  const [theirs, postponed, sources] = [new Map(), new Map(), new Sources(next.sources)]
+  for (const key of Object.keys({ ...base.data, ...stored })) {
+    const was = fieldOf(base.data, key)
+    if (sameValue(was, fieldOf(stored, key))) continue
+    theirs.set(key, fieldOf(stored, key))
+    if (sameValue(was, fieldOf(next.data, key))) continue
+    postponed.set(key, was)
+    sources.inherit(was, was, base.sources)
+  }
+  const written = postponed.size === 0 ? next : { data: withFields(next.data, postponed), sources }
+  return { data: withFields(next.data, theirs), written }
+}
+
+export const ownSuccessor = (next: Snapshot): Successor => ({ data: next.data, written: next })
+
+/** Creates a session, and retries if the response is lost. @throws SESSION_EXISTS if the id is or was in use */
 export const createTracked = async (
   sessions: ResilientSessions,
   tracked: Tracked,
-  next: Snapshot,
+  { data, written }: Successor,
   options: CreateOptions,
-  data = next.data,
 ): Promise<void> => {
   let attempts = 0
   const create = () =>
@@ -119,7 +131,7 @@ export const createTracked = async (
       if (found) return found
       throw error
     })
-  await writeTracked(tracked, next, () => retryIfResponseLost(create))
+  await writeTracked(tracked, written, () => retryIfResponseLost(create))
 }
 
 /**

@@ -42,23 +42,19 @@ class WithGetters extends ReturnedObject {
 /** Returns the slots of data, which must not be changed. Data without getters is its own slots. */
 export const slotsOf = WithGetters.slotsOf
 
-const MAX_ACCESSOR_KEYS = 1_024
+/** One getter for each key. With its own functions, each object would get its own V8 hidden class. */
+const getters = new Map<string, PropertyDescriptor>()
+const MAX_GETTERS = 1_024
 
-/** Returns one descriptor for each key. With its own functions, each object would get its own V8 hidden class. */
-export const accessorsBy = (create: (key: string) => PropertyDescriptor): ((key: string) => PropertyDescriptor) => {
-  const accessors = new Map<string, PropertyDescriptor>()
-  return (key) => {
-    if (accessors.size === MAX_ACCESSOR_KEYS) accessors.clear()
-    return accessors.get(key) ?? accessors.set(key, create(key)).get(key)!
-  }
-}
-
-const getterOf = accessorsBy((key) => ({
-  enumerable: true,
-  get() {
+const getterOf = (key: string): PropertyDescriptor => {
+  const shared = getters.get(key)
+  if (shared) return shared
+  if (getters.size === MAX_GETTERS) getters.clear()
+  const get = function (this: object) {
     return (slotsOf(this)[key] as DeferredValue).value
-  },
-}))
+  }
+  return getters.set(key, { enumerable: true, get }).get(key)!
+}
 
 /** Returns the data of these slots, which it takes over. */
 export const dataOfSlots = (slots: Slots): Data => {
