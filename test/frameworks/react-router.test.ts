@@ -58,6 +58,14 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(cookie)).data).toEqual({})
   })
 
+  it('[WEB-10] a logout holds if the clock was ahead, so that its session looked expired', async () => {
+    const cookie = await requestWith('', (session) => session.set('user', 'ada'))
+    clock.advance(3_600_000)
+    await storage.destroySession(await storage.getSession(cookie))
+    clock.advance(-3_600_000)
+    expect((await storage.getSession(cookie)).data).toEqual({})
+  })
+
   it('[WEB-10] a logout does not uncover the session in the spare cookie', async () => {
     const expired = await requestWith('', (session) => session.set('tea', 1))
     await storage.destroySession(await storage.getSession(expired))

@@ -123,7 +123,7 @@ export {
 } from './document/live.js'
 export { type ChangeDelta, type Mutation, mutate } from './document/mutate.js'
 export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
-export { asScalar, contentOf, isShareable, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
+export { asScalar, contentOf, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
 export { deriveView, type FieldAssignment, materialize, setInView, View } from './document/view.js'
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'

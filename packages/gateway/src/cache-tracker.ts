@@ -83,7 +83,8 @@ export class CacheTracker {
     const shouldCache = request.type === 'get' ? request.watch && caller === undefined : this.#releaseCopyForWrite(call)
     if (shouldCache && request.type === 'get' && !this.#stampReader) return this.#readAndWatch(request, call)
     // An edit names the version that the client has. If that was the latest one, the answer can be just a difference.
-    const baseVersion = request.type === 'edits' ? request.at : undefined
+    // A client without `documents` would share the dates and bytes of revised data between its callers.
+    const baseVersion = request.type === 'edits' && this.sessionDetail === 'documents' ? request.at : undefined
     const before = baseVersion === undefined ? undefined : this.#host.latestStateOf(call.key!)
     const result = await call.on(this.#sessions)
     const latest = shouldCache || before ? this.#stateOfResult(call, result as Session | undefined) : undefined

@@ -294,7 +294,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
 
   push(message: PushedRevision): void {
     // Skip a process that is not reading, because the update would be outdated when it arrives.
-    if (this.#socket.bufferedBytes > 0 || !this.can('dataEdits')) return
+    if (this.#socket.bufferedBytes > 0 || !this.can('documents')) return
     this.#send(message)
     // This tick's pushes must leave before its HTTP responses. Otherwise, the user's next request overtakes them.
     void Promise.resolve().then(() => this.#flush())

@@ -12,7 +12,7 @@ export type RequestSessionState =
   /** A logout, a login or expiry has ended the id since it was read. `last` has the data that the app may still see. */
   | { readonly name: 'displaced'; readonly id: string; readonly last?: Session }
   /** The store was unreachable (option `guestsWhenAway`). A logout or login must `find` the session to end it. */
-  | { readonly name: 'away'; readonly find: () => MaybePromise<Session | undefined> }
+  | { readonly name: 'away'; readonly find: () => MaybePromise<Pick<Session, 'id'> | undefined> }
   /** The request has logged out, and nothing has been stored since. */
   | { readonly name: 'ended' }
 

@@ -286,7 +286,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (keep) this.#saver.idleTimeout = previousSaver.idleTimeout
     this.#browserCookies.onLogout()
     const ending = saveInOrder(this.#saveOrder, () =>
-      this.#endSessions({ state: previousSaver.state, reason: 'logout' }, ...(keep ? [] : this.#hiddenSessions())),
+      this.#endSessions({ state: previousSaver.state, reason: 'logout' }, ...(keep ? [] : this.#otherCookies())),
     )
     try {
       this.#options.send?.(this.#responseCookies())
@@ -295,14 +295,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     }
   }
 
-  /** The sessions of the request's other cookies, which would take the place of its own after a logout. */
-  #hiddenSessions(): SessionToEnd[] {
-    const { values } = this.#options
-    const at = values.findIndex(({ id }) => id === this.found?.id)
-    return (at < 0 ? [] : values.slice(at + 1)).map(({ id }) => ({
-      state: { name: 'away', find: () => andThen(this.sessions(), (sessions) => getSession(sessions, id)) },
-      reason: 'logout',
-    }))
+  /** A cookie that another one hides, or whose session looks expired to a wrong clock, could open it after a logout. */
+  #otherCookies(): SessionToEnd[] {
+    const others = this.#options.values.filter(({ id }) => id !== '' && id !== this.found?.id)
+    return others.map(({ id }) => ({ state: { name: 'away', find: () => ({ id }) }, reason: 'logout' }))
   }
 
   /** Ends a stored session. If that fails, the next save retries it. */

@@ -105,8 +105,12 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     await opened(archiveSink({ to, keep: '7d' }), { ...systemClock, after, now: () => now.getTime() })
     expect(await days()).toEqual([4, 3, 2])
     now = day(11)
-    minutes[0]!()
-    await until(() => minutes[1], 'the next round')
+    // The clock has jumped, which counts only after ten rounds.
+    for (let round = 0; round <= 10; round++) {
+      expect(await days()).toEqual([4, 3, 2])
+      minutes[round]!()
+      await until(() => minutes[round + 1], 'the next round')
+    }
     expect(await days()).toEqual([4])
   })
 }

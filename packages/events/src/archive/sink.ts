@@ -6,6 +6,8 @@ import { connectStore, erasureHash } from './archive.js'
 import { type ArchiveEntry, type ArchiveStore, entriesOf } from './store.js'
 
 const PRUNE_INTERVAL_MS = 60_000
+/** A jump of the clock counts only after this many intervals, because a deletion cannot be undone. */
+const JUMP_GRACE_INTERVALS = 10
 
 /** Returns the entries whose subject (user) was erased after the session logged in. */
 const findErased = async (entries: readonly ArchiveEntry[], store: ArchiveStore): Promise<ArchiveEntry[]> => {
@@ -36,11 +38,13 @@ const startPruning = async (store: ArchiveStore, keepMs: number, destination: De
   const { clock } = destination
   let timer: Timer | undefined
   destination.addResource(undefined, () => timer?.cancel())
-  const prune = async (): Promise<void> => {
-    const hasMore = await store.prune(new Date(clock.now() - keepMs))
+  let offsets: number[] = []
+  const prune = async (isContinued = false): Promise<void> => {
+    if (!isContinued) offsets = [...offsets.slice(-JUMP_GRACE_INTERVALS), clock.now() - clock.monotonic()]
+    const hasMore = await store.prune(new Date(Math.round(clock.monotonic() + Math.min(...offsets)) - keepMs))
     destination.checkOpen()
     // A failure closes the connection. The next batch then reopens the sink, and reports the error if it persists.
-    timer = clock.after(hasMore ? 1 : PRUNE_INTERVAL_MS, () => prune().catch(() => destination.close()))
+    timer = clock.after(hasMore ? 1 : PRUNE_INTERVAL_MS, () => prune(hasMore).catch(() => destination.close()))
   }
   await prune()
 }

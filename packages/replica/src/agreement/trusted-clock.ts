@@ -145,6 +145,13 @@ export class TrustedClock implements Clock {
     return this.#wasVerified || this.#peerClocks.size > 0
   }
 
+  /** The current times of the peers whose clocks are too far ahead of ours for a link. */
+  get timesAhead(): number[] {
+    const [now, monotonic] = [this.now(), this.monotonic()]
+    const times = [...this.#peerClocks.values()].map(({ offset }) => Math.ceil(monotonic + offset))
+    return times.filter((time) => time > now + this.#options.maxSkewMs)
+  }
+
   /** True if records that are due by this clock may be purged. */
   get mayPurge(): boolean {
     return this.isTrusted && this.isInitialCheckDone && this.#options.clock.monotonic() >= this.#noPurgeBefore

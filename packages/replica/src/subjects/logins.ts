@@ -143,7 +143,7 @@ export class Logins {
     // The provider's logout may have arrived before this login. For a former login, the caller checks all cutoffs.
     if (
       loggedInAt === undefined &&
-      providerCutoffs.some(({ time }) => time >= (auth?.time ?? Number.POSITIVE_INFINITY))
+      providerCutoffs.some((stamp) => stamp.time >= (auth?.time ?? Infinity) && !isFarAhead({ stamp }, now))
     )
       refuseOption(
         'auth.sid',
@@ -151,7 +151,7 @@ export class Logins {
       )
     const stamp =
       loggedInAt === undefined
-        ? this.#nextLoginStamp([previous?.stamp, ...cutoffs, ...providerCutoffs], now)
+        ? this.#nextLoginStamp(previous, [...cutoffs, ...providerCutoffs], now)
         : nextStamp(undefined, Math.min(loggedInAt, now), this.#actor)
     const givenTime = auth?.time ?? loggedInAt
     // A provider's logout ends all logins with an earlier time, even if the clock of its region is ahead of ours.
@@ -207,12 +207,12 @@ export class Logins {
    * in this region. Otherwise, two logins in the same millisecond could have equal stamps, and their order would depend
    * on their keys.
    */
-  #nextLoginStamp(earlierStamps: readonly (Stamp | undefined)[], now: number): Stamp {
-    // Ignore stamps from a wrong clock: a stamp after them would be refused by other regions.
+  #nextLoginStamp(previous: Authentication | undefined, cutoffs: readonly Stamp[], now: number): Stamp {
+    // Ignore logins from a wrong clock, because other regions refuse later stamps. A cutoff from one would end the login.
     const regionStamp =
       this.#lastStamp && this.#lastStamp.time <= now + this.#maxClockSkewMs ? this.#lastStamp : undefined
-    const sessionStamps = earlierStamps.filter((stamp) => stamp && !isFarAhead({ stamp }, now))
-    const candidates = [regionStamp, ...sessionStamps].filter((stamp) => stamp !== undefined)
+    const sessionStamp = previous && !isFarAhead(previous, now) ? previous.stamp : undefined
+    const candidates = [regionStamp, sessionStamp, ...cutoffs].filter((stamp) => stamp !== undefined)
     this.#lastStamp = nextStamp(candidates.sort(compareStamps).at(-1), now, this.#actor)
     return this.#lastStamp
   }

@@ -220,6 +220,8 @@ export class SubjectCalls {
     const stamps: Stamp[] = [
       ...liveSessions.map(({ authentication }) => authentication.stamp),
       ...(subjects.cutoffOf(subject)?.entries ?? []).map(({ stamp }) => stamp),
+      // Either clock may be the wrong one, and the cutoff must cover that peer's logins.
+      ...settings.ports.clock.timesAhead.map((time) => nextStamp(undefined, time, store.actor)),
     ]
     const latest = stamps
       .filter((stamp) => !isFarAhead({ stamp }, now))

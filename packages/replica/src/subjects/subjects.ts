@@ -27,6 +27,7 @@ import {
   endByCutoff,
   entryThatEnds,
   everyProviderSession,
+  isFarAhead,
   isVisible,
   joinRecords,
   NO_SESSION,
@@ -82,6 +83,8 @@ export class Subjects {
   readonly #cutoffKeys = new Map<SessionKey, SubjectHash>()
   /** The scopes whose sessions must be checked. The number of sessions bounds this set. */
   readonly #scopesToCheck = new Set<SubjectHash>()
+  /** Those of them in which a peer has written a cutoff. */
+  readonly #scopesOfPeers = new Set<SubjectHash>()
   /** The logins whose provider session is not stored yet. The number of sessions bounds this map. */
   readonly #providerLogins = new Map<ProviderSession, ProviderLogin>()
   readonly #task: Task
@@ -122,6 +125,7 @@ export class Subjects {
       else if (entry.record.kind === 'ended') {
         if (!entry.record.cutoff) continue
         this.#loadCutoff(key, entry)
+        if (source !== 'local') this.#scopesOfPeers.add(entry.record.cutoff.subject)
         this.scheduleCheck(entry.record.cutoff.subject)
       } else {
         const isLogin = event?.name === 'created' || event?.name === 'elevated'
@@ -277,6 +281,7 @@ export class Subjects {
       try {
         await this.#recordProviderSession(scope)
         await this.#applyCutoff(scope)
+        if (this.#scopesOfPeers.has(scope)) await this.#endFutureLogins(scope)
         await this.#enforceLimit(scope)
       } catch (error) {
         this.#options.onError(error)
@@ -315,6 +320,22 @@ export class Subjects {
       })
       await committed.done
     }
+  }
+
+  /** A login that a wrong clock has stamped is later than a peer's cutoff, and that peer has refused to store it. */
+  async #endFutureLogins(scope: SubjectHash): Promise<void> {
+    const { store, clock } = this.#options
+    const entry = this.#cutoffs.get(scope)?.entries.at(-1)
+    for (const { key, authentication } of await this.liveSessionsOf(scope)) {
+      if (!entry || !isFarAhead(authentication, clock.now()) || entry.except.some((each) => each.key === key)) continue
+      const committed = await store.transact(key, (reading) =>
+        reading.state === 'held' && reading.record.kind === 'live'
+          ? endByCutoff(key, reading.record, entry)
+          : NO_SESSION,
+      )
+      await committed.done
+    }
+    this.#scopesOfPeers.delete(scope)
   }
 
   /** Ends the sessions above the limit, chosen by login stamp and key, so that all regions end the same ones. */

@@ -5,9 +5,10 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { systemClock } from '@sojourn/core/internal'
+import { type Clock, systemClock } from '@sojourn/core/internal'
 import { openReplica } from '@sojourn/replica'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { until } from '../../../../test/support/until.js'
 
 const DAY = 86_400_000
 
@@ -60,4 +61,51 @@ it('[EXP-3] a session that is used while the clock is days behind keeps its norm
   for (const [use, id] of Object.entries(ids)) expect(await eu.get(id), use).toBeDefined()
   off.byMs = 2 * 3_600_000
   expect(await eu.get(shorter!)).toBeUndefined()
+})
+
+const SECRET = 'the same secret in all regions of this test'
+
+it.each([2, 400])('[CLOCK-2] a logout everywhere from a clock %i days ahead ends no later login', async (days) => {
+  const { off, clock } = wallClock()
+  await using eu = await openReplica({ region: 'eu', location: ':memory:', secret: SECRET, ports: { clock } })
+  off.byMs = days * DAY
+  await eu.endSubject('ada')
+  off.byMs = 0
+  const { id } = await eu.create({}, { subject: 'ada' })
+  expect(await eu.get(id)).toBeDefined()
+  expect(await eu.endSubject('ada')).toMatchObject({ ended: 1 })
+  expect(await eu.get(id)).toBeUndefined()
+})
+
+/** Returns two regions that are not peers yet, and a function that makes them dial. */
+const twoRegions = async (clock: Clock) => {
+  const common = { location: ':memory:', secret: SECRET }
+  const eu = await openReplica({ ...common, region: 'eu', ports: { clock } })
+  const us = await openReplica({ ...common, region: 'us', listen: { port: 0 }, peers: { eu: null } })
+  onTestFinished(async () => void (await Promise.all([eu.close(), us.close()])))
+  return { eu, us, link: () => eu.addPeer('us', `ws://127.0.0.1:${us.address!.port}`) }
+}
+
+it("[CLOCK-2] a peer's logout everywhere ends a login from a clock that was days ahead", async () => {
+  const { off, clock } = wallClock()
+  const { eu, us, link } = await twoRegions(clock)
+  off.byMs = 2 * DAY
+  const { id } = await eu.create({}, { subject: 'ada' })
+  off.byMs = 0
+  expect(await eu.get(id)).toBeDefined()
+  link()
+  await us.endSubject('ada')
+  await until(async () => (await eu.get(id)) === undefined, 'the login to end')
+})
+
+it('[CUT-1] a logout everywhere covers the logins of a peer that is refused for its later clock', async () => {
+  const { off, clock } = wallClock()
+  off.byMs = -600_000
+  const { eu, us, link } = await twoRegions(clock)
+  const { id } = await us.create({}, { subject: 'ada' })
+  link()
+  await until(() => eu.runtime.settings.ports.clock.timesAhead.length > 0, "the peer's time")
+  await eu.endSubject('ada')
+  off.byMs = 0
+  await until(async () => (await us.get(id)) === undefined, 'the login to end')
 })

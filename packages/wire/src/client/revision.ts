@@ -17,26 +17,19 @@ import {
   identifyElements,
   isPlainObject,
   isSameObject,
-  isShareable,
   NEW,
   tokenOfElement,
   unsharedParts,
-  type Value,
 } from '@sojourn/core/internal'
 import { decodeEdit, deepFreeze, encodeEdit } from './data.js'
 import type { Revision } from './shapes.js'
 
 type RevisedData = Pick<Revision, 'edit' | 'objects'>
 
-/**
- * Compares two views by reference, because they share what is unchanged. A changed item is sent whole.
- * @returns undefined if a new value has dates or bytes, which a client of an earlier version cannot revise
- */
-export const revisionBetween = (before: Data, after: Data): RevisedData | undefined => {
+/** Compares two views by reference, because they share what is unchanged. A changed item is sent whole. */
+export const revisionBetween = (before: Data, after: Data): RevisedData => {
   const objects: string[] = []
-  let isPlain = true
   const set = (value: unknown): DataEdit => {
-    isPlain &&= isShareable(value as Value)
     arrayTokensOf(value, objects, true)
     return ['set', value]
   }
@@ -67,7 +60,7 @@ export const revisionBetween = (before: Data, after: Data): RevisedData | undefi
     return edit
   }
   const edit = fieldsEdit(...unsharedParts(before, after))
-  return isPlain ? { edit: encodeEdit(edit), objects } : undefined
+  return { edit: encodeEdit(edit), objects }
 }
 
 /** Returns the revised data: frozen, and with its identities, like that of a replica. @throws FRAME_INVALID */
