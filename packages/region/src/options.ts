@@ -43,6 +43,7 @@ export interface RegionSettings {
   readonly hasCustomEngine: boolean
   readonly leaseMs: number
   readonly timeoutMs: number
+  readonly maxClockSkewMs: number
   readonly links: ReturnType<typeof linkSettings>
   /** The sink of the option `archive`, which all shards share. */
   readonly archive: EventSink | undefined
@@ -92,6 +93,7 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     hasCustomEngine: ports.shared !== undefined,
     leaseMs: processes.lease,
     timeoutMs: processes.timeout,
+    maxClockSkewMs: settings.maxClockSkew,
     links,
     archive,
     eventData: events.isOn ? combinedEventData([events, ...events.sinks]) : undefined,

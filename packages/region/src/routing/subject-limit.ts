@@ -1,5 +1,5 @@
 /** Enforces `session.maxPerSubject`, the number of sessions per user, across shards: a replica counts only its own. */
-import { Call, isSojournError, type SessionKey, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
+import { Call, isSojournError, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
 import { ExcessSessions, type Replica, type SessionEvent } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
 
@@ -27,7 +27,8 @@ export class SubjectLimit {
     this.#perform = perform
     this.#reportError = onError
     this.#task = new Task(settings.clock)
-    this.#excess = new ExcessSessions({ maxPerSubject, atLimit, task: this.#task, recheck: (s) => this.#enqueue(s) })
+    const recheck = (subject: string) => this.#enqueue(subject)
+    this.#excess = new ExcessSessions({ ...settings, maxPerSubject, atLimit, task: this.#task, recheck })
   }
 
   /** Checks the limit after each login in a replica, and for recent logins that its previous owner may have missed. */
@@ -42,7 +43,7 @@ export class SubjectLimit {
 
   /** @throws SUBJECT_LIMIT if the login would exceed the limit */
   async check({ subject, key }: Call): Promise<void> {
-    const others = (await this.#handlesOf(subject!)).filter((handle) => handle !== key)
+    const others = (await this.#sessionsOf(subject!)).filter(({ handle }) => handle !== key)
     if (others.length >= this.#maxSessions)
       throw new SojournError(
         'SUBJECT_LIMIT',
@@ -77,7 +78,7 @@ export class SubjectLimit {
   async #endExcessSessions(subject: string): Promise<void> {
     this.#runningChecks++
     try {
-      for (const handle of await this.#excess.select(subject, () => this.#handlesOf(subject)))
+      for (const handle of await this.#excess.select(subject, () => this.#sessionsOf(subject)))
         await this.#perform(new Call('endHandle', [handle, { reason: 'displaced', write: 'local' }]))
     } catch (error) {
       this.#onError(error)
@@ -88,10 +89,10 @@ export class SubjectLimit {
     this.#startChecks()
   }
 
-  async #handlesOf(subject: string): Promise<SessionKey[]> {
-    const handles: SessionKey[] = []
-    const sessions = this.#perform(new Call('sessionsOf', [subject])) as AsyncIterable<SubjectSession>
-    for await (const { handle } of sessions) handles.push(handle)
-    return handles
+  async #sessionsOf(subject: string): Promise<SubjectSession[]> {
+    const sessions: SubjectSession[] = []
+    for await (const session of this.#perform(new Call('sessionsOf', [subject])) as AsyncIterable<SubjectSession>)
+      sessions.push(session)
+    return sessions
   }
 }

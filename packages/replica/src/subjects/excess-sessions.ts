@@ -4,15 +4,19 @@
  * A peer's login can arrive before the logout that made room for it, in an earlier frame or through another shard. So
  * an excess must still be there after a grace period. Only a local login with `endOldest` ends sessions at once.
  */
-import type { SessionKey, Task } from '@sojourn/core/internal'
+import type { Clock, SessionKey, SubjectSession, Task } from '@sojourn/core/internal'
 
 const GRACE_MS = 1_000
 
 export type AtLimit = 'endOldest' | 'refuse'
 
+type Login = Pick<SubjectSession, 'handle' | 'loggedInAt'>
+
 export interface ExcessOptions {
   readonly maxPerSubject: number
   readonly atLimit: AtLimit
+  readonly clock: Clock
+  readonly maxClockSkewMs: number
   readonly task: Task
   /** Asks for another call of {@link ExcessSessions.select}. */
   readonly recheck: (subject: string) => void
@@ -38,10 +42,14 @@ export class ExcessSessions {
   }
 
   /** Returns the sessions to end now. @param list returns the subject's live sessions, the oldest login first */
-  async select(subject: string, list: () => Promise<readonly SessionKey[]>): Promise<readonly SessionKey[]> {
-    const { maxPerSubject, atLimit, task, recheck } = this.#options
+  async select(subject: string, list: () => Promise<readonly Login[]>): Promise<readonly SessionKey[]> {
+    const { maxPerSubject, atLimit, clock, maxClockSkewMs, task, recheck } = this.#options
     const isLocal = this.#localLogins.delete(subject)
-    const sessions = await list()
+    const logins = await list()
+    // A login from a clock that was ahead counts as the oldest, or it would displace each new one.
+    const latestTime = clock.now() + maxClockSkewMs
+    const isFuture = ({ loggedInAt }: Login) => Number(loggedInAt !== undefined && loggedInAt > latestTime)
+    const sessions = logins.toSorted((a, b) => isFuture(b) - isFuture(a)).map(({ handle }) => handle)
     const excess = atLimit === 'refuse' ? sessions.slice(maxPerSubject) : sessions.slice(0, -maxPerSubject)
     const suspects = this.#suspects.get(subject)
     if (suspects?.isDue) this.#suspects.delete(subject)

@@ -25,6 +25,7 @@ import {
   createSuccessorSession,
   cutoffKey,
   elevateSession,
+  isFarAhead,
   isVisible,
   notFound,
   optionalDuration,
@@ -186,7 +187,7 @@ export class LoginCalls {
     // A retry must take the same path as the first attempt, which ended the old session only if it made a successor.
     const hasSuccessor = this.#commits.wasApplied(options)
       ? entry?.record.kind !== 'live'
-      : needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs)
+      : needsSuccessor(resolved, entry, subject, clock.now(), lifetimeMs)
     if (hasSuccessor)
       return this.#withinSubjectLimit(subject, key, options, () =>
         this.#moveToSuccessor<T>(id, options, onCreated, (newSecret) => ({
@@ -350,10 +351,18 @@ export class LoginCalls {
  * - The new deadline is after the session's `horizon`, when other regions may forget that it has ended.
  * - The subject changes. A handle that was issued for one subject, for example in a token, must not stand for another.
  */
-const needsSuccessor = ({ secret }: ResolvedId, entry: Entry | undefined, subject: SubjectHash, deadline: number) => {
+const needsSuccessor = (
+  { secret }: ResolvedId,
+  entry: Entry | undefined,
+  subject: SubjectHash,
+  now: number,
+  lifetimeMs: number,
+) => {
   if (secret === undefined) return true
   if (entry?.record.kind !== 'live') return false
   const { limit, identity } = entry.record
-  const currentSubject = identity?.authentication?.subject
-  return deadline > limit.horizon || (currentSubject !== undefined && currentSubject !== subject)
+  const previous = identity?.authentication
+  // The new login could not outrank one that is far ahead, whichever clock is wrong.
+  if (previous && isFarAhead(previous, now)) return true
+  return now + lifetimeMs > limit.horizon || (previous?.subject ?? subject) !== subject
 }

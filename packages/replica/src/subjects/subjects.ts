@@ -50,6 +50,7 @@ const RETRY_MS = 1_000
 export interface SubjectsOptions {
   readonly store: RecordStore
   readonly clock: Clock
+  readonly maxClockSkewMs: number
   /** Undefined for no limit. */
   readonly maxPerSubject: number | undefined
   readonly atLimit: AtLimit
@@ -94,10 +95,10 @@ export class Subjects {
   constructor(options: SubjectsOptions) {
     this.#options = options
     this.#task = new Task(options.clock)
-    const { maxPerSubject, atLimit } = options
+    const { maxPerSubject } = options
     const recheck = (subject: SubjectHash) => this.scheduleCheck(subject)
     if (maxPerSubject !== undefined)
-      this.#excess = new ExcessSessions({ maxPerSubject, atLimit, task: this.#task, recheck })
+      this.#excess = new ExcessSessions({ ...options, maxPerSubject, task: this.#task, recheck })
   }
 
   /** Loads all cutoffs, and resumes applying them, in case the previous process did not finish. */
@@ -346,7 +347,10 @@ export class Subjects {
     const list = async () =>
       store.index.keysOfSubject(subject).length <= maxPerSubject!
         ? []
-        : (await this.liveSessionsOf(subject)).map(({ key }) => key)
+        : (await this.liveSessionsOf(subject)).map(({ key, authentication }) => ({
+            handle: key,
+            loggedInAt: authentication.stamp.time,
+          }))
     for (const key of await this.#excess.select(subject, list)) await displace(key)
   }
 

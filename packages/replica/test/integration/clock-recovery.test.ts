@@ -77,6 +77,29 @@ it.each([2, 400])('[CLOCK-2] a logout everywhere from a clock %i days ahead ends
   expect(await eu.get(id)).toBeUndefined()
 })
 
+it.each([10 * 60_000, 3 * DAY])('[SUBJ-2] logins from a clock %i ms ahead displace no later one', async (byMs) => {
+  const { off, clock } = wallClock()
+  const options = { location: ':memory:', secret: SECRET, ports: { clock }, session: { maxPerSubject: 2 } }
+  await using eu = await openReplica({ region: 'eu', ...options })
+  off.byMs = byMs
+  const first = await eu.create({}, { subject: 'ada' })
+  await eu.create({}, { subject: 'ada' })
+  off.byMs = 0
+  const { id } = await eu.create({}, { subject: 'ada' })
+  await until(async () => (await eu.count()) === 2, 'the excess to end')
+  expect([(await eu.get(id))?.id, await eu.get(first.id)]).toEqual([id, undefined])
+})
+
+it('[CLOCK-2] a login that cannot outrank the previous one moves to a new handle', async () => {
+  const { off, clock } = wallClock()
+  await using eu = await openReplica({ region: 'eu', location: ':memory:', secret: SECRET, ports: { clock } })
+  off.byMs = 3 * DAY
+  const before = await eu.create({ cart: ['tea'] }, { subject: 'ada' })
+  off.byMs = 0
+  const after = await eu.elevate(before.id, { subject: 'ada' })
+  expect([after.handle === before.handle, after.data, await eu.get(before.id)]).toEqual([false, before.data, undefined])
+})
+
 /** Returns two regions that are not peers yet, and a function that makes them dial. */
 const twoRegions = async (clock: Clock) => {
   const common = { location: ':memory:', secret: SECRET }
