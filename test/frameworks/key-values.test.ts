@@ -187,6 +187,33 @@ describe('[KV-1] key-value storage in two regions', () => {
   })
 })
 
+describe('[KV-1] a sign-out of Better Auth', () => {
+  const [token, value] = ['t'.repeat(32), JSON.stringify({ session: { userId: 'ada' } })]
+
+  it.each(['is on its way', 'is being refreshed'])('holds for a session that %s in another region', async (state) => {
+    const clock = steppedClock()
+    const regions = await openRegions(['eu', 'us'], { ports: { clock }, session: { maxLifetime: '1h' } })
+    onTestFinished(() => regions.close())
+    const [eu, us] = [secondaryStorage({ sessions: regions.eu }), secondaryStorage({ sessions: regions.us })]
+    if (state === 'is being refreshed') {
+      await us.set(token, value, 3_600)
+      await until(() => eu.get(token), 'the login')
+      clock.advance(1_000)
+    }
+    await Promise.all([us.set(token, value, 3_600), eu.delete(token)])
+    await Promise.all([regions.us.create({}, { write: 'all' }), regions.eu.create({}, { write: 'all' })])
+    clock.advance(2 * MINUTE_MS)
+    expect([await eu.get(token), await us.get(token)]).toEqual([null, null])
+  })
+
+  it('finds a session whose user has half of an emoji in the name', async () => {
+    const storage = secondaryStorage({ sessions: (await regionOfTest()).sessions })
+    const cut = JSON.stringify({ user: { name: '😀'.slice(0, 1) } })
+    await storage.set(token, cut, 60)
+    expect(await storage.getAndDelete(token)).toBe(cut)
+  })
+})
+
 describe("[KV-1] the lifetime of Better Auth's values", () => {
   it('a value without a ttl outlasts the idle timeout, and a warning names its limit', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})

@@ -24,7 +24,8 @@ export type Entries = ReadonlyMap<string, number>
 const encodeValue = (text: string): ValueSessionData => {
   try {
     const fields: unknown = JSON.parse(text)
-    if (isPlainObject(fields)) return { fields: fields as Data }
+    // Fields cannot hold half of a surrogate pair, which JSON escapes.
+    if (isPlainObject(fields) && !/\\ud[89a-f]/i.test(text)) return { fields: fields as Data }
   } catch {}
   return { text }
 }
@@ -84,13 +85,19 @@ export class KeyValues {
     await valueSessions.endSuperseded()
   }
 
-  /** @param deletedFor how long the key rejects new values, in milliseconds */
+  /**
+   * @param deletedFor how long the key rejects new values, in milliseconds. `Infinity` is for a key that is never used
+   * again: it rejects values for as long as one can live, even if none has reached this region yet
+   */
   async delete(key: string, deletedFor = this.#settings.deletedFor): Promise<void> {
     const valueSessions = await this.#sessionsOf(key)
     const { values } = await valueSessions.read()
     await valueSessions.end(values)
-    if (deletedFor === 0 || values.length === 0) return
-    await valueSessions.create({ deletedUntil: currentTime(valueSessions.sessions) + deletedFor }, deletedFor / 1_000)
+    const isFinal = deletedFor === Number.POSITIVE_INFINITY
+    if (!isFinal && (deletedFor === 0 || values.length === 0)) return
+    const { sessions } = valueSessions
+    const durationMs = isFinal ? sessions.lifetimes().maxLifetimeMs : deletedFor
+    await valueSessions.create({ deletedUntil: currentTime(sessions) + durationMs }, durationMs / 1_000)
     await valueSessions.endSuperseded()
   }
 

@@ -9,7 +9,7 @@ import { withRegion } from './region-access.js'
 const LIST_PREFIX = 'active-sessions-'
 /** Matches a session token, which is the key of its session. Better Auth's other keys contain punctuation. */
 const TOKEN = /^[a-z\d]{32}$/i
-/** How long a deleted token refuses writes from requests that had already read it. Tokens are never reused. */
+/** How long a plugin's deleted key that looks like a token refuses writes from requests that had already read it. */
 const DELETED_FOR_MS = 60_000
 
 interface ListEntry {
@@ -53,8 +53,9 @@ const parseUserId = (stored: string | null): unknown => {
 
 const deleteSession = async (store: KeyValues, token: string): Promise<void> => {
   const stored = await store.get(token)
-  await store.delete(token, DELETED_FOR_MS)
   const userId = parseUserId(stored)
+  // Tokens are never reused, and another region may have the login or have just refreshed it.
+  await store.delete(token, stored === null || userId !== undefined ? Number.POSITIVE_INFINITY : DELETED_FOR_MS)
   if (userId !== undefined) await store.removeEntries(`${LIST_PREFIX}${userId}`, (listedToken) => listedToken === token)
 }
 
