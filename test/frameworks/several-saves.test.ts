@@ -257,3 +257,48 @@ it.each(['[', '{"a":'])('[EXPR-5] a value that is nested 3,000 deep by %s is ref
   })
   expect(code).toBe('INVALID_DATA')
 })
+
+describe('[WEB-3] logins and logouts that overlap', () => {
+  const browserOn = async (mount: string) => {
+    const { replica } = await opened.serve({ region: { subjectKey: 'names the users of overlapping logins' } })
+    const options = { subject: (data: AnyData) => data.user, auth: (data: AnyData) => data.claims }
+    return { replica, visit: (await site(MOUNTS[mount]!(replica, options)))() }
+  }
+  const logIn = (acr: string) => (request: AnyData) =>
+    void Object.assign(request.session, { user: 'ada', claims: { acr } })
+
+  it.each([
+    ['a user', 0],
+    ['a visitor', 1],
+  ])('the logout of %s leaves %i sessions after a login that finished first', async (who, left) => {
+    const { replica, visit } = await browserOn('session')
+    await visit(who === 'a user' ? logIn('1') : (request) => void Object.assign(request.session, start()))
+    await visit(async (request) => {
+      await visit(logIn('2'))
+      await request.session.destroy()
+    })
+    expect(await replica.count()).toBe(left)
+  })
+
+  it('SojournStore ends the previous session even if a login cannot merge its data', async () => {
+    const { replica, visit } = await browserOn('SojournStore')
+    await visit((request) => void Object.assign(request.session, { notes: {} }))
+    await visit(async (request) => {
+      await visit(({ session }) => void Object.assign(session.notes, { theirs: 'x'.repeat(40_000) }))
+      request.session.notes.own = 'y'.repeat(40_000)
+      logIn('1')(request)
+      await called(request.session, 'save').catch(() => {})
+    }).catch(() => {})
+    expect(await replica.count()).toBe(1)
+  })
+
+  it.each(Object.keys(MOUNTS))('%s logs in and out through a proxy of the session', async (mount) => {
+    const { replica, visit } = await browserOn(mount)
+    const wrap = (request: AnyData) => Object.assign(request, { session: new Proxy(request.session, {}) })
+    await visit((request) => void Object.assign(request.session, { user: 'bo' }))
+    await visit((request) => logIn('1')(wrap(request)))
+    expect(await visit(({ session }) => session.user)).toBe('ada')
+    await visit((request) => called(wrap(request).session, 'destroy'))
+    expect(await replica.count()).toBe(0)
+  })
+})

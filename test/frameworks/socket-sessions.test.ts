@@ -1,5 +1,5 @@
 /** The session that a socket keeps from its handshake. */
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { type IncomingMessage, ServerResponse } from 'node:http'
 import type { AnyData } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
 import { session } from 'sojourn/express'
@@ -7,7 +7,8 @@ import { expect, it, onTestFinished } from 'vitest'
 import { openRegions } from '../support/regions/region.js'
 import { steppedClock } from '../support/regions/regions.js'
 
-const openSocket = async () => {
+/** @param response what the socket library passes as the response */
+const openSocket = async (response: object = {}, isVisitor = false) => {
   const [clock, dropped] = [steppedClock(), [] as string[]]
   const options = {
     ports: { clock },
@@ -20,11 +21,11 @@ const openSocket = async () => {
   const stored = await sessions.create({ cart: ['tea'] })
   const request: AnyData = {
     method: 'GET',
-    headers: { upgrade: 'websocket', cookie: cookie.serialize(stored).split(';')[0] },
+    headers: { upgrade: 'websocket', cookie: isVisitor ? '' : cookie.serialize(stored).split(';')[0] },
   }
   const onDropped = (reason: string) => dropped.push(reason)
   const middleware = session({ sessions, cookie, clock, subject: (data) => data.user, onDropped })
-  await new Promise((resolve) => middleware(request as IncomingMessage, {} as ServerResponse, resolve))
+  await new Promise((resolve) => middleware(request as IncomingMessage, response as ServerResponse, resolve))
   return { held: request.session, clock, dropped, read: async () => (await sessions.get(stored.id))?.data }
 }
 
@@ -40,8 +41,18 @@ it.each(['touch', 'save'])(
   },
 )
 
-it('[WEB-3] a login on a socket is dropped, and the browser keeps its session', async () => {
-  const { held, dropped, read } = await openSocket()
+it("[WEB-7] a visitor's session that is saved in Socket.IO's handshake gets its cookie", async () => {
+  const headers = new Map<string, string>()
+  const { held } = await openSocket({ setHeader: headers.set.bind(headers) }, true)
+  await Object.assign(held, { seen: 1 }).save()
+  expect(headers.get('Set-Cookie')).toContain(held.id)
+})
+
+it.each([
+  ['ws', () => ({})],
+  ['express-ws', () => new ServerResponse({ method: 'GET' } as IncomingMessage)],
+])('[WEB-3] a login on a socket of %s is dropped, and the browser keeps its session', async (_, response) => {
+  const { held, dropped, read } = await openSocket(response())
   await Object.assign(held, { user: 'ada' }).save()
   expect([dropped, await read()]).toEqual([['late'], { cart: ['tea'] }])
 })

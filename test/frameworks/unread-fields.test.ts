@@ -46,7 +46,6 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     ['is changed through a proxy', (session) => new Proxy(session, {}).cart.pop()],
     ['is changed through a deep proxy', (session) => deepProxy(session).cart.pop()],
     ['is assigned through a proxy', (session) => Object.assign(deepProxy(session), { cart: [] })],
-    ['is changed through a copy of its descriptor', (session) => withDescriptorsOf(session).cart.pop()],
     ['is assigned in a copy of its descriptor', (session) => Object.assign(withDescriptorsOf(session), { cart: [] })],
     ['is assigned in a derived object', (session) => Object.assign(Object.create(session), { cart: [] })],
     ['is changed in a frozen session', (session) => Object.freeze(session).cart.pop()],
@@ -58,6 +57,16 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     change(expected)
     await request(change)
     expect(await request((session) => ({ ...session }))).toStrictEqual({ ...expected })
+  })
+
+  it('[MEMORY-5] a clone that has copied the getters shares no value with the session', async () => {
+    const request = await browser()
+    await request((session) => {
+      const clone = withDescriptorsOf(session)
+      clone.cart.pop()
+      session.profile.name = 'Bo'
+      expect([clone.cart, clone.profile, session.cart]).toEqual([[], stored().profile, stored().cart])
+    })
   })
 
   it('[MEMORY-5] a date that a request changes without saving reaches no other request', async () => {

@@ -124,10 +124,7 @@ export class RequestReads {
     this.source = source
   }
 
-  /**
-   * Links a result of `get` to its read.
-   * @param data created by {@link newResultObject}, and not yet returned to anyone
-   */
+  /** Links a result of `get`, or a session object, to its read. Its copies and proxies are found by its cookie. */
   linkResult(data: object, read: RequestRead, context: object | undefined): void {
     this.#linkWithContext(data, read, context)
     const { cookie } = data as { cookie?: unknown }
@@ -159,11 +156,9 @@ export class RequestReads {
    */
   transferRead(result: object, sessionObject: object): void {
     const read = this.#readOf(result)
-    if (read)
-      this.link(
-        sessionObject,
-        new RequestRead(this, read.sid, restrictTo(read.base, sessionObject), read.storedSession),
-      )
+    if (!read) return
+    const own = new RequestRead(this, read.sid, restrictTo(read.base, sessionObject), read.storedSession)
+    this.linkResult(sessionObject, own, undefined)
   }
 
   /** Links an object to a read, on which its next save will build. */

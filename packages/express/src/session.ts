@@ -2,9 +2,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { type AnyData, refuseOption, rejectOnThrow } from '@sojourn/core/internal'
-import { holdResponse, type MiddlewareOptions, type RequestSession, SessionMiddleware } from '@sojourn/middleware'
+import {
+  holdResponse,
+  isUpgrade,
+  type MiddlewareOptions,
+  type RequestSession,
+  SessionMiddleware,
+} from '@sojourn/middleware'
 import { useDictionaryMode } from './dictionary-mode.js'
-import { isHandshake, isSocket } from './handshake.js'
+import { isHandshake, isSocket, sendByStub } from './handshake.js'
 import { defineSessionId, ExpressSession } from './members.js'
 import { SojournStore } from './store.js'
 
@@ -48,18 +54,21 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
         'adoptFrom',
         'express-session has already given this request a session. Remove it, and take its sessions over with this option',
       )
+    const isStub = isHandshake(request, response)
     const onOpened = (requestSession: RequestSession) => {
       sessionRequest.sessionStore = sessionStore
       defineSessionId(request, requestSession)
       const save = (isLate: boolean) => requestSession.close((sessionRequest.session ?? null) as object | null, isLate)
-      if (isHandshake(request, response)) requestSession.withoutResponse()
-      else holdResponse(response, save, next, () => requestSession.failureCookies())
+      if (isStub || isUpgrade(request)) requestSession.withoutResponse()
+      if (!isStub) holdResponse(response, save, next, () => requestSession.failureCookies())
       next()
     }
     const setSession = (session: unknown) => {
       sessionRequest.session = session
     }
-    const opened = rejectOnThrow(() => middleware.open(request, setSession, undefined, isSocket(request, response)))
+    const opened = rejectOnThrow(() =>
+      middleware.open(request, setSession, isStub ? sendByStub(response) : undefined, isSocket(request, response)),
+    )
     if (types.isPromise(opened)) opened.then(onOpened, next)
     else onOpened(opened)
   })

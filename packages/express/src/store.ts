@@ -308,7 +308,14 @@ export class SojournStore extends session.Store {
     // End the old session first, because a logout must hold even if the remaining data cannot be stored.
     if (subjectIn(next.data, this.#subjectOf) === undefined)
       return saveInOrder(read, () => andThen(end('logout'), save))
-    return andThen(saveInOrder(read, save), () => end('rotated'))
+    return callAsPromise(() => saveInOrder(read, save)).then(
+      () => end('rotated'),
+      async (error: unknown) => {
+        // Once the new session exists, the old one must end, even if the rest of the save has failed.
+        if (read.data) await end('rotated')
+        throw error
+      },
+    )
   }
 
   /** Saves the request's new session. If it cannot be created, the request gets its previous session back. */

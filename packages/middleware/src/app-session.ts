@@ -88,17 +88,18 @@ export const answer = (operation: Promise<void>, callback: Callback | undefined)
 
 type Fields = Record<string, unknown>
 
+/** Not a private field, which a proxy of the session would hide. It holds a function, which no deep copy enters. */
+const OWNER = Symbol('sojourn.owner')
+
 /** The base class of session objects. Its own properties are the data, and adapters add members in subclasses. */
 export class BaseSession {
-  readonly #owner: SessionOwner
-
   constructor(owner: SessionOwner) {
-    this.#owner = owner
+    Object.defineProperty(this, OWNER, { value: () => owner, configurable: true })
   }
 
   /** Returns undefined for a session of other middleware. */
   static ownerOf(session: unknown): SessionOwner | undefined {
-    return typeof session === 'object' && session !== null && #owner in session ? session.#owner : undefined
+    return (session as { readonly [OWNER]?: () => SessionOwner } | null | undefined)?.[OWNER]?.()
   }
 
   /** Returns the part of the stored data that the app sees. A subclass may hide fields. */
@@ -115,11 +116,11 @@ export class BaseSession {
   }
 
   get id() {
-    return this.#owner.lastingId()
+    return ownerOf(this).lastingId()
   }
 
   get handle() {
-    return this.#owner.handle
+    return ownerOf(this).handle
   }
 
   get flash() {
@@ -127,20 +128,20 @@ export class BaseSession {
   }
 
   save(callback?: Callback) {
-    return answer(this.#owner.save(), callback)
+    return answer(ownerOf(this).save(), callback)
   }
 
   destroy(callback?: Callback) {
-    return answer(this.#owner.destroy(), callback)
+    return answer(ownerOf(this).destroy(), callback)
   }
 
   regenerate(...args: [keep?: readonly string[] | Callback, callback?: Callback]) {
     const [keep = [], callback] = Array.isArray(args[0]) ? args : [[], args[0]]
-    return answer(this.#owner.destroy(keep as readonly string[]), callback as Callback | undefined)
+    return answer(ownerOf(this).destroy(keep as readonly string[]), callback as Callback | undefined)
   }
 
   remember(duration: Duration) {
-    this.#owner.remember(duration)
+    ownerOf(this).remember(duration)
   }
 
   /** Shows the data in `console.log`, instead of getters. */

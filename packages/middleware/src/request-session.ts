@@ -29,10 +29,10 @@ import { ReplacedSession } from './replaced-session.js'
 import { RequestLock } from './request-lock.js'
 import { ENDED, type RequestSessionState } from './request-session-state.js'
 import { Saver, type SaverContext, type SessionToEnd } from './saver.js'
-import { getSession, type ResilientSessions } from './sessions.js'
+import { getSession, type ResilientSessions, retryIfResponseLost } from './sessions.js'
 import { hasSameData, overwritesAChange, refreshFields, Sources, snapshotOf } from './snapshot.js'
 import { decodeUserAgent } from './subject.js'
-import { endTracked, reportDrop, type SaveOrder, saveInOrder } from './tracking.js'
+import { reportDrop, type SaveOrder, saveInOrder } from './tracking.js'
 
 const CLOSED_TEXT = 'changes were dropped: a handler was still running when the sessions were closed'
 
@@ -200,7 +200,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (types.isPromise(renewal)) renewal.catch(() => {})
   }
 
-  /** For the handshake of a socket, which has no response. Its stored session must keep the id that the browser has. */
+  /** For the handshake of a socket, after which no cookie can be sent. Its stored session must keep the id that the browser has. */
   withoutResponse(): void {
     this.#isClosed = this.found !== undefined
   }
@@ -306,7 +306,12 @@ export class RequestSession implements SessionOwner, SaverContext {
     const { state, reason } = end
     try {
       const found = state.name === 'away' ? await state.find() : state.name === 'live' ? state.stored : undefined
-      if (found) await endTracked(await this.sessions(), found.id, reason)
+      if (!found) return
+      const sessions = await this.sessions()
+      const wasLive = await retryIfResponseLost(() => sessions.end(found.id, { reason }))
+      // A step-up may have changed the id meanwhile. Only a user's logout follows it: a visitor must not end a login.
+      if (!wasLive && reason === 'logout' && state.name === 'live' && state.stored.subject !== undefined)
+        await sessions.endHandle(state.stored.handle, { reason })
     } catch (error) {
       this.#failedEnds = [...this.#failedEnds, end]
       throw error

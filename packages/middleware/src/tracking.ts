@@ -78,7 +78,7 @@ export const writeTracked = (
 }
 
 /** The first state of a session that succeeds a stored one at a login. */
-export interface Successor {
+export interface FirstState {
   /** The data to create it with. */
   readonly data: Data
   /** The request's part of that. Unless it is the whole snapshot, an ordinary save must merge the rest afterwards. */
@@ -95,7 +95,7 @@ export const successorOf = async (
   id: string,
   [base, next]: readonly [Snapshot, Snapshot],
   { subject, atomic }: { readonly subject?: SubjectOf | undefined; readonly atomic?: readonly string[] | undefined },
-): Promise<Successor | undefined> => {
+): Promise<FirstState | undefined> => {
   const previousUser = subjectIn(base.data, subject)
   if (previousUser !== undefined && previousUser !== subjectIn(next.data, subject)) return ownSuccessor(next)
   const stored = (await getSession(sessions, id))?.data
@@ -114,13 +114,13 @@ export const successorOf = async (
   return { data: withFields(next.data, theirs), written }
 }
 
-export const ownSuccessor = (next: Snapshot): Successor => ({ data: next.data, written: next })
+export const ownSuccessor = (next: Snapshot): FirstState => ({ data: next.data, written: next })
 
 /** Creates a session, and retries if the response is lost. @throws SESSION_EXISTS if the id is or was in use */
 export const createTracked = async (
   sessions: ResilientSessions,
   tracked: Tracked,
-  { data, written }: Successor,
+  { data, written }: FirstState,
   options: CreateOptions,
 ): Promise<void> => {
   let attempts = 0

@@ -18,15 +18,18 @@ export const ordinaryField = (value: unknown): PropertyDescriptor => ({
 
 /**
  * Gives a session object a field of `stored`, which becomes an ordinary property at its first use. Its getter does not
- * use `this`, because apps wrap their sessions in proxies, and libraries copy getters to other objects.
+ * find the field by `this`, because apps wrap their sessions in proxies, and libraries copy getters to their clones.
  */
 export const addUnreadField = (session: object, key: string, stored: Data, onCopy: OnCopy): void => {
   let copy: unknown
-  const get: Getter = () => {
+  const get: Getter = function (this: object) {
     copy ??= mutableCopy(stored[key], onCopy)
     get.unreadSlot = undefined
     if (getterOf(session, key) === get) Reflect.defineProperty(session, key, ordinaryField(copy))
-    return copy
+    // A proxy shows the ordinary property by now. A clone still has the getter, and must not share the session's value.
+    if (this === session || getterOf(session, key) === get || getterOf(this, key) !== get) return copy
+    const own = mutableCopy(stored[key], onCopy)
+    return Reflect.defineProperty(this, key, ordinaryField(own)) ? own : copy
   }
   get.unreadSlot = slotsOf(stored)[key]
   Object.defineProperty(session, key, {

@@ -6,6 +6,7 @@ import {
   answerFailure,
   BaseSession,
   holdResponse,
+  isUpgrade,
   type MiddlewareOptions,
   type RequestSession,
   SessionMiddleware,
@@ -124,6 +125,7 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
   app.addHook('onRequest', async (request, reply) => {
     if (!middleware.tagOnce(request.raw)) return
     const requestSession = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
+    if (isUpgrade(request.raw)) requestSession.withoutResponse()
     saveHooks.set(request, createSaveHook(requestSession, request, reply))
   })
   // Not async, so that a reply without a save is sent before `send` returns.
