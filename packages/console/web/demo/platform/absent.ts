@@ -1,7 +1,7 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
- * event sinks, locks, `endAll`, the limit of logins, states for clients, and inspection. vite.config.mjs redirects
- * their imports here, to keep them out of the browser bundle.
+ * event sinks, locks, `endAll`, the calls on a subject, the limit of logins, states for clients, and inspection.
+ * vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
 import { optionalGroup } from '@sojourn/core/internal'
@@ -40,6 +40,7 @@ export class CertificateWatch {
 }
 
 export class HeldStates {}
+export class SubjectCalls {}
 
 /** The demo has only one key for subjects. */
 export class ForeignLogins {
