@@ -1,5 +1,7 @@
 /** A stored object is copied when the app first reads it. The session must still behave like a plain object. */
 import { inspect } from 'node:util'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import type { AnyData } from '@sojourn/core'
 import { SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -67,6 +69,18 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
       session.profile.name = 'Bo'
       expect([clone.cart, clone.profile, session.cart]).toEqual([[], stored().profile, stored().cart])
     })
+  })
+
+  it('[MEMORY-5] a getter does not keep its request in memory', async () => {
+    setFlagsFromString('--expose-gc')
+    const [request, collect] = [await browser(), runInNewContext('gc')]
+    const [getter, held] = (await request((session) => [
+      Object.getOwnPropertyDescriptor(session, 'cart')!.get,
+      new WeakRef(session),
+    ])) as [unknown, WeakRef<object>]
+    await new Promise(setImmediate)
+    collect()
+    expect([typeof getter, held.deref()]).toEqual(['function', undefined])
   })
 
   it('[MEMORY-5] a date that a request changes without saving reaches no other request', async () => {

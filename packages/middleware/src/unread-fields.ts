@@ -17,12 +17,19 @@ export const ordinaryField = (value: unknown): PropertyDescriptor => ({
 })
 
 /**
- * Gives a session object a field of `stored`, which becomes an ordinary property at its first use. Its getter does not
- * find the field by `this`, because apps wrap their sessions in proxies, and libraries copy getters to their clones.
+ * Returns a field of `stored` for a session object, which becomes an ordinary property at its first use. V8 keeps
+ * getters in its old generation, so this one must not hold the session, and with it the whole request.
+ * @param sessionOf finds the session by the getter's `this`, which may be a proxy, or a clone that has copied the getter
  */
-export const addUnreadField = (session: object, key: string, stored: Data, onCopy: OnCopy): void => {
+export const unreadField = (
+  key: string,
+  stored: Data,
+  onCopy: OnCopy,
+  sessionOf: (receiver: object) => object,
+): PropertyDescriptor => {
   let copy: unknown
   const get: Getter = function (this: object) {
+    const session = sessionOf(this)
     copy ??= mutableCopy(stored[key], onCopy)
     get.unreadSlot = undefined
     if (getterOf(session, key) === get) Reflect.defineProperty(session, key, ordinaryField(copy))
@@ -32,14 +39,14 @@ export const addUnreadField = (session: object, key: string, stored: Data, onCop
     return Reflect.defineProperty(this, key, ordinaryField(own)) ? own : copy
   }
   get.unreadSlot = slotsOf(stored)[key]
-  Object.defineProperty(session, key, {
+  return {
     configurable: true,
     enumerable: true,
     get,
     set(this: object, value: unknown) {
       Object.defineProperty(this, key, ordinaryField(value))
     },
-  })
+  }
 }
 
 /** True if a field of a session object is unread, or one of a snapshot deferred, and `base` still has that value. */
