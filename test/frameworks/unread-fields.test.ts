@@ -1,11 +1,10 @@
 /** A stored object is copied when the app first reads it. The session must still behave like a plain object. */
 import { inspect } from 'node:util'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import type { AnyData } from '@sojourn/core'
 import { SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
 import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
+import { heldBytes } from '../support/heap.js'
 import { Opened } from '../support/regions/serve.js'
 
 const opened = new Opened()
@@ -72,14 +71,12 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
   })
 
   it('[MEMORY-5] a getter does not keep its request in memory', async () => {
-    setFlagsFromString('--expose-gc')
-    const [request, collect] = [await browser(), runInNewContext('gc')]
+    const request = await browser()
     const [getter, held] = (await request((session) => [
       Object.getOwnPropertyDescriptor(session, 'cart')!.get,
       new WeakRef(session),
     ])) as [unknown, WeakRef<object>]
-    await new Promise(setImmediate)
-    collect()
+    await heldBytes()
     expect([typeof getter, held.deref()]).toEqual(['function', undefined])
   })
 

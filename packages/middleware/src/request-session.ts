@@ -200,7 +200,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (types.isPromise(renewal)) renewal.catch(() => {})
   }
 
-  /** For the handshake of a socket, after which no cookie can be sent. Its stored session must keep the id that the browser has. */
+  /** For the handshake of a socket. No cookie can follow it, so a stored session must keep its id. */
   withoutResponse(): void {
     this.#isClosed = this.found !== undefined
   }

@@ -19,7 +19,7 @@ export const ordinaryField = (value: unknown): PropertyDescriptor => ({
 /**
  * Returns a field of `stored` for a session object, which becomes an ordinary property at its first use. V8 keeps
  * getters in its old generation, so this one must not hold the session, and with it the whole request.
- * @param sessionOf finds the session by the getter's `this`, which may be a proxy, or a clone that has copied the getter
+ * @param sessionOf finds the session by the getter's `this`, which may be a proxy, or a clone with the same getter
  */
 export const unreadField = (
   key: string,

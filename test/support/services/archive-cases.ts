@@ -102,7 +102,8 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     const minutes: (() => void)[] = []
     const after: typeof systemClock.after = (ms, call) =>
       systemClock.after(ms, ms === 60_000 && minutes.push(call) ? () => {} : call)
-    await opened(archiveSink({ to, keep: '7d' }), { ...systemClock, after, now: () => now.getTime() })
+    const clock = { ...systemClock, after, now: () => now.getTime(), monotonic: () => 0 }
+    await opened(archiveSink({ to, keep: '7d' }), clock)
     expect(await days()).toEqual([4, 3, 2])
     now = day(11)
     // The clock has jumped, which counts only after ten rounds.

@@ -349,6 +349,7 @@ export class LoginCalls {
  * Returns true if a login needs a new handle, for one of three reasons:
  * - The id has no secret that could be replaced.
  * - The new deadline is after the session's `horizon`, when other regions may forget that it has ended.
+ * - The previous login is far ahead, so that the new one could not outrank it, whichever clock is wrong.
  * - The subject changes. A handle that was issued for one subject, for example in a token, must not stand for another.
  */
 const needsSuccessor = (
@@ -362,7 +363,6 @@ const needsSuccessor = (
   if (entry?.record.kind !== 'live') return false
   const { limit, identity } = entry.record
   const previous = identity?.authentication
-  // The new login could not outrank one that is far ahead, whichever clock is wrong.
   if (previous && isFarAhead(previous, now)) return true
   return now + lifetimeMs > limit.horizon || (previous?.subject ?? subject) !== subject
 }
