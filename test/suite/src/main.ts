@@ -1,9 +1,12 @@
 /** The command `npm run test:all`. */
-import { spawnSync } from 'node:child_process'
+
+import { spawn, spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
+import { once } from 'node:events'
 import { appendFileSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { parseArgs } from 'node:util'
 import { PARTS } from './parts.js'
 import { showReportsIn } from './reports.js'
@@ -38,28 +41,34 @@ const testFiles = (): string[] =>
   )
 
 /** Runs all commands, also after a failure. @returns the parts that failed */
-const runParts = (names: readonly string[], seed: string, reports: string): string[] => {
+const runParts = async (names: readonly string[], seed: string, reports: string): Promise<string[]> => {
   const env = { ...process.env, SOJOURN_TESTS: 'all', SOJOURN_SEED: seed, TEST_REPORTS: reports }
-  const passes = (command: string): boolean => {
-    console.log(`\n$ ${command.replaceAll('$SOJOURN_SEED', seed)}`)
-    return spawnSync(command, { shell: true, stdio: 'inherit', env }).status === 0
-  }
-  return names.filter((name) => {
-    const { needs = [], runsIf, commands } = PARTS[name]!
+  const failed: string[] = []
+  const runPart = async (name: string): Promise<void> => {
+    const { needs = [], runsIf, commands, isBeside } = PARTS[name]!
     const started = performance.now()
-    const checks = needs.map((service) => `test/services/${service}.sh check`)
-    const hasFailed = [...checks, ...commands].map(passes).includes(false)
+    for (const command of [...needs.map((service) => `test/services/${service}.sh check`), ...commands]) {
+      const title = `\n$ ${command.replaceAll('$SOJOURN_SEED', seed)}`
+      if (!isBeside) console.log(title)
+      const child = spawn(command, { shell: true, stdio: ['ignore', isBeside ? 'pipe' : 'inherit', 'inherit'], env })
+      const [[status], output] = await Promise.all([once(child, 'close'), child.stdout && text(child.stdout)])
+      if (isBeside) console.log(`${title}\n${output}`)
+      if (status !== 0 && !failed.includes(name)) failed.push(name)
+    }
     const isSkipped = runsIf !== undefined && spawnSync(runsIf, { shell: true }).status !== 0
-    const seconds = Math.round((performance.now() - started) / 1_000)
+    const result = failed.includes(name) ? 'FAILED' : isSkipped ? 'SKIPPED' : 'passed'
     appendFileSync(
       join(reports, 'steps.tsv'),
-      `${name}\t${hasFailed ? 'FAILED' : isSkipped ? 'SKIPPED' : 'passed'}\t${seconds}\n`,
+      `${name}\t${result}\t${Math.round((performance.now() - started) / 1_000)}\n`,
     )
-    return hasFailed
-  })
+  }
+  const beside = names.filter((name) => PARTS[name]!.isBeside).map(runPart)
+  for (const name of names) if (!PARTS[name]!.isBeside) await runPart(name)
+  await Promise.all(beside)
+  return failed
 }
 
-const main = ({ names, seed, table, help }: ReturnType<typeof readArguments>): number => {
+const main = async ({ names, seed, table, help }: ReturnType<typeof readArguments>): Promise<number> => {
   // `.ci/run` has its own steps, and asks for the table alone.
   if (help || table) {
     console.log(table ? showReportsIn(table, testFiles()) : USAGE)
@@ -67,7 +76,7 @@ const main = ({ names, seed, table, help }: ReturnType<typeof readArguments>): n
   }
   const reports = mkdtempSync(join(tmpdir(), 'sojourn-reports-'))
   console.log(`seed ${seed}`)
-  const failed = runParts(names, seed, reports)
+  const failed = await runParts(names, seed, reports)
   console.log(`\n${showReportsIn(reports)}\n`)
   rmSync(reports, { recursive: true })
   console.log(failed.length > 0 ? `Repeat: npm run test:all -- ${failed.join(' ')} --seed ${seed}` : `seed ${seed}`)
@@ -81,4 +90,4 @@ try {
   console.error(`${(error as Error).message}\n\n${USAGE}`)
   process.exit(2)
 }
-process.exitCode = main(given)
+process.exitCode = await main(given)

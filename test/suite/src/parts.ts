@@ -6,11 +6,13 @@ export interface Part {
   readonly needs?: readonly string[]
   /** A command that fails if the tests skip themselves on this machine. */
   readonly runsIf?: string
+  /** True for a part in virtual time, which runs beside the others, on the processor time that they leave. */
+  readonly isBeside?: boolean
   /** Lines for a shell at the top of the repository. `$SOJOURN_SEED` is the seed of the run. */
   readonly commands: readonly string[]
 }
 
-const SIM = 'node packages/sim/dist/main.js --from $SOJOURN_SEED'
+const SIM = 'nice node packages/sim/dist/main.js --from $SOJOURN_SEED'
 const NEMESIS = 'node test/nemesis/dist'
 
 /** The number of new worlds, by the flag of their kind. */
@@ -35,6 +37,7 @@ export const PARTS: { readonly [name: string]: Part } = {
   },
   worlds: {
     about: 'new simulated worlds of each kind',
+    isBeside: true,
     commands: Object.entries(WORLDS).map(([kind, seeds]) => `${SIM} --seeds ${seeds}${kind}`),
   },
   bugs: {
