@@ -4,6 +4,7 @@ import { createRequire } from 'node:module'
 import { Readable } from 'node:stream'
 import { SojournError } from '@sojourn/core'
 import { session } from '@sojourn/express'
+import { holdResponse } from '@sojourn/middleware'
 import express, { type ErrorRequestHandler, type RequestHandler } from 'express'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { change, serving } from '../support/adapters/answers.js'
@@ -133,4 +134,16 @@ it.each<[string, ErrorRequestHandler]>([
   expect([response.status, await response.text()]).toEqual([503, 'UNAVAILABLE'])
   expect(response.headers.getSetCookie()).toEqual([expect.stringMatching(/^__Host-sid=;/)])
   expect(logged.mock.calls).toEqual([[expect.objectContaining({ code: 'UNAVAILABLE' })]])
+})
+
+it('[WEB-5] a response waits for the sessions of two apps, if one is mounted in the other', async () => {
+  const app = express().use((_req, res, next) => {
+    for (const name of ['outer', 'inner']) holdResponse(res, async () => [`${name}=1`], next)
+    res.write('one')
+    res.end('two')
+  })
+  const server = await serving(createServer(app).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await server.stop()))
+  const response = await fetch(server.url)
+  expect([response.headers.getSetCookie(), await response.text()]).toEqual([['inner=1', 'outer=1'], 'onetwo'])
 })

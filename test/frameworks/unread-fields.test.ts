@@ -60,6 +60,12 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     expect(await request((session) => ({ ...session }))).toStrictEqual({ ...expected })
   })
 
+  it('[WEB-6] a session that the app has frozen can be destroyed', async () => {
+    const request = await browser()
+    await request((session) => Object.freeze(session).destroy())
+    expect(await request((session) => ({ ...session }))).toEqual({})
+  })
+
   it('[MEMORY-5] a clone that has copied the getters shares no value with the session', async () => {
     const request = await browser()
     await request((session) => {

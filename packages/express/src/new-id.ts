@@ -3,15 +3,22 @@
  * user in or out without calling `regenerate` or `destroy`, which prevents session fixation.
  */
 import type { ServerResponse } from 'node:http'
+import { andThen, type MaybePromise } from '@sojourn/core/internal'
+import { answerFailure, hasSentHeaders, holdResponse } from '@sojourn/middleware'
 import type { Cookie, Session } from 'express-session'
 
 const HEADER_HOOK = Symbol('sojourn.watch')
 
-interface Response {
-  readonly headersSent: boolean
-  writeHead(...args: unknown[]): unknown
-  /** The original `writeHead`, and the function that {@link onBeforeCookie} runs before it. */
-  [HEADER_HOOK]?: { readonly writeHead: Response['writeHead']; readonly before: () => void }
+interface HeaderHook {
+  /** The original method. */
+  readonly writeHead: Response['writeHead']
+  /** The ids whose cookies it must not send. */
+  readonly endedIds: string[]
+  isHeld: boolean
+}
+
+interface Response extends ServerResponse {
+  [HEADER_HOOK]?: HeaderHook
 }
 
 /** The fields that express-session and Express add to a request. */
@@ -20,6 +27,7 @@ export interface SessionRequest {
   readonly sessionID: string
   readonly sessionStore: { generate?(request: object): void }
   readonly res?: Response | undefined
+  readonly next?: (error: unknown) => void
 }
 
 export interface RotatedSession {
@@ -43,7 +51,8 @@ export const withChangeableId = (req: SessionRequest): Session => {
  */
 export const rotateSessionId = (session: object): RotatedSession | undefined => {
   const { req } = session as { readonly req?: SessionRequest }
-  if (req?.session !== session || req.res?.headersSent !== false || !req.sessionStore.generate) return undefined
+  if (req?.session !== session || !req.res || hasSentHeaders(req.res) !== false || !req.sessionStore.generate)
+    return undefined
   const { sessionID: previousId, res } = req
   req.sessionStore.generate(req)
   // If another store wraps this one, it has made the object, and the data moves to a new one.
@@ -52,28 +61,39 @@ export const rotateSessionId = (session: object): RotatedSession | undefined => 
     : Object.assign(req.session!, session)
   Object.assign(req, { session: rotated })
   const undo = () => {
-    if (res.headersSent) return false
+    if (hasSentHeaders(res)) return false
     Object.assign(req, { session, sessionID: previousId })
     return Reflect.defineProperty(session, 'id', { value: previousId })
   }
   return { session: rotated as Session, undo }
 }
 
-/**
- * Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. It
- * wraps `setHeader`, the only hook that runs after express-session has added its cookie in `writeHead`.
- */
+/** Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. */
 export const withholdCookie = (request: object | undefined, id: string): void => {
-  const response = (request as { readonly res?: ServerResponse } | undefined)?.res
-  if (typeof response?.setHeader !== 'function' || response.headersSent) return
-  const { setHeader } = response
-  const isOtherCookie = (line: unknown) => !String(line).includes(`=${encodeURIComponent(`s:${id}.`)}`)
-  response.setHeader = (name, value) =>
-    setHeader.call(
-      response,
-      name,
-      /^set-cookie$/i.test(name) ? ([value].flat().filter(isOtherCookie) as string[]) : value,
-    )
+  const response = (request as SessionRequest | undefined)?.res
+  if (typeof response?.setHeader === 'function') hookOf(response).endedIds.push(id)
+}
+
+const hookOf = (response: Response): HeaderHook => {
+  if (!response[HEADER_HOOK]) {
+    response[HEADER_HOOK] = { writeHead: response.writeHead, endedIds: [], isHeld: false }
+    response.writeHead = writeHead
+  }
+  return response[HEADER_HOOK]
+}
+
+/**
+ * Wraps `setHeader`, the only hook that runs after express-session has added its cookie in its own `writeHead`. All
+ * responses share this function, so that they keep a common V8 hidden class.
+ */
+function writeHead(this: Response, ...args: unknown[]): Response {
+  const [hook, { setHeader }] = [this[HEADER_HOOK]!, this]
+  const isLive = (line: unknown) =>
+    !hook.endedIds.some((id) => `${line}`.includes(`=${encodeURIComponent(`s:${id}.`)}`))
+  if (hook.endedIds.length > 0)
+    this.setHeader = (name, value) =>
+      setHeader.call(this, name, /^set-cookie$/i.test(name) ? ([value].flat().filter(isLive) as string[]) : value)
+  return Reflect.apply(hook.writeHead, this, args)
 }
 
 /** Builds the `cookie` object that a session lacks if express-session did not create it, from the app's options. */
@@ -88,16 +108,16 @@ export const createDefaultCookie = (
   return scratchRequest.session.cookie.toJSON()
 }
 
-/** All responses share this function, so that they keep a common V8 hidden class. */
-function writeHead(this: Response, ...args: unknown[]): unknown {
-  const hook = this[HEADER_HOOK]!
-  hook.before()
-  return hook.writeHead.apply(this, args)
-}
-
-/** Calls `before` just before express-session sets its cookie. In a streamed response, that is before the save. */
-export const onBeforeCookie = ({ res }: SessionRequest, before: () => void): void => {
-  if (typeof res?.writeHead !== 'function' || res[HEADER_HOOK]) return
-  res[HEADER_HOOK] = { writeHead: res.writeHead, before }
-  res.writeHead = writeHead
+/**
+ * Holds the response until `save` is done. express-session sends its cookie while its own save is still running, which
+ * for a new id would replace the browser's session with one that may never be stored.
+ */
+export const saveBeforeCookie = (request: SessionRequest, save: () => MaybePromise<void>): void => {
+  const { res } = request
+  // The stub of a socket library cannot be held.
+  if (typeof res?.flushHeaders !== 'function' || res[HEADER_HOOK]?.isHeld) return
+  // This hook must lie below the hold, which replays its calls on the methods that it has found.
+  hookOf(res).isHeld = true
+  const onFailure = (error: unknown) => (request.next ? request.next(error) : answerFailure(res, error))
+  holdResponse(res, (isLate) => andThen(isLate ? undefined : save(), () => []), onFailure)
 }

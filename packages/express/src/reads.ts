@@ -20,10 +20,14 @@ export class RequestRead implements SaveOrder, Tracked {
   saving: Promise<void> | undefined
   /** True once a save has found that the session has ended. */
   hasEnded = false
+  /** True once a login has failed the response. Saving it again would send a new id. */
+  isAbandoned = false
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The read of the previous session, if a login or logout has moved the request to this one. */
   replaced: RequestRead | undefined
+  /** Resolves when that move has succeeded or has been undone. */
+  rotating: Promise<void> | undefined
 
   constructor(owner: RequestReads, sid: string, base = NO_DATA, found?: Session) {
     this.owner = owner

@@ -3,6 +3,7 @@
  * the last writer would win. This class saves only the difference from what the request read (see `reads.ts`).
  */
 
+import { promisify } from 'node:util'
 import type {
   Clock,
   CreateOptions,
@@ -29,7 +30,6 @@ import {
   type DropReason,
   endTracked,
   getSession,
-  isReauthenticated,
   loginIn,
   NO_DATA,
   ownSuccessor,
@@ -52,10 +52,10 @@ import { CookieLifetimes } from './lifetimes.js'
 import { StoreLocks } from './locks.js'
 import {
   createDefaultCookie,
-  onBeforeCookie,
   type RotatedSession,
   rotateSessionId,
   type SessionRequest,
+  saveBeforeCookie,
   withChangeableId,
   withholdCookie,
 } from './new-id.js'
@@ -66,6 +66,7 @@ import { createErrorReporter, type SaveFailure } from './save-failure.js'
 import { fillSession, hasOnlyCookie, snapshotOf } from './snapshot.js'
 import {
   foundSessionOf,
+  mayNeedNewId,
   needsNewId,
   rejectLoginWithoutNewId,
   rememberFound,
@@ -111,8 +112,6 @@ export class SojournStore extends session.Store {
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
   readonly #adopter: Omit<Adopter, 'sessions'>
-  /** Logouts that `#rotateBeforeSave` has started, by the request's new id. There is at most one for each request. */
-  readonly #pendingLogouts = new Map<string, Promise<void>>()
   #generate: GenerateSession | undefined
 
   /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
@@ -148,7 +147,7 @@ export class SojournStore extends session.Store {
           generate(request)
           if (subject) withChangeableId(request as SessionRequest)
           this.#lifetimes.capCookieExpiry(request.session, undefined)
-          this.#rotateBeforeCookie(request)
+          this.#saveLoginBeforeCookie(request)
         }
       },
     })
@@ -230,46 +229,28 @@ export class SojournStore extends session.Store {
     if (startsRequest) this.#renewAtRequestStart(found)
     rememberFound(request, found, this.#adopter)
     this.#lifetimes.capCookieExpiry(sessionObject, found?.createdAt)
-    this.#rotateBeforeCookie(request)
+    this.#saveLoginBeforeCookie(request)
     return sessionObject
   }
 
-  #rotateBeforeCookie(request: Request): void {
-    if (this.#subjectOf) onBeforeCookie(request as SessionRequest, () => this.#rotateBeforeSave(request.session))
+  #saveLoginBeforeCookie(request: Request): void {
+    if (this.#subjectOf) saveBeforeCookie(request as SessionRequest, () => this.#saveIfUserChanged(request))
   }
 
-  /** Changes the id after a login or logout that is not saved yet, because the cookie is about to be sent. */
-  #rotateBeforeSave(session: Session | null | undefined): void {
+  /** Saves a login or logout, which changes the id. After a failure, the request saves nothing more. */
+  #saveIfUserChanged(request: Request): MaybePromise<void> {
+    const { session } = request
     const read = session && this.#reads.find(session.id, session, undefined)
-    if (!read?.data) return
-    try {
-      // Most requests keep their user, and need no snapshot.
-      const isSameUser = this.#subjectOf!(session) === this.#subjectOf!(read.data)
-      if (isSameUser && !isReauthenticated(session as never, read.data, this.#adopter, read.storedSession)) return
-      const { data } = snapshotOf(session as unknown as SessionData)
-      const id = this.#rotateIfUserChanged(read, session!, data)?.session.id
-      if (id === undefined || subjectIn(data, this.#subjectOf) !== undefined) return
-      // A logout. End the old session now, because the app may destroy the new one instead of saving it.
-      const removePending = () => void this.#pendingLogouts.delete(id)
-      this.#pendingLogouts.set(
-        id,
-        callAsPromise(() => saveInOrder(read, () => this.#end(read.sid))).then(removePending, removePending),
-      )
-    } catch {
-      // If the `subject` function throws, the save reports that.
-    }
-  }
-
-  /**
-   * If the data shows a login without `regenerate`, or a logout without `destroy`, moves the request to a new session
-   * and returns it. A session's user cannot change, so the old session would still be listed as logged in.
-   */
-  #rotateIfUserChanged(read: RequestRead, session: object, next: Data): RotatedSession | undefined {
-    const previous = (read.saving && read.latestSaveData) ?? read.data
-    if (!previous || !needsNewId(next, previous, this.#adopter, read.storedSession)) return undefined
-    const rotated = rotateSessionId(session)
-    if (rotated) this.#reads.findOrCreate(rotated.session.id, rotated.session, undefined).replaced = read
-    return rotated
+    if (read?.rotating) return read.rotating.then(() => this.#saveIfUserChanged(request))
+    if (!read?.data || !mayNeedNewId(session, read.data, this.#adopter, read.storedSession)) return
+    // The app has tried this save itself, and its response deals with the error.
+    if (sameValue(read.latestSaveData, snapshotOf(session).data)) return
+    return promisify(session.save)
+      .call(session)
+      .then(noop, (error: unknown) => {
+        read.isAbandoned = true
+        throw error
+      })
   }
 
   override set(sid: string, data: SessionData, callback?: SecondArgument<void>, call?: KoaCall): Promise<void> {
@@ -283,16 +264,20 @@ export class SojournStore extends session.Store {
 
   #set(sid: string, data: SessionData, secondArgument: unknown, context: object | undefined): MaybePromise<void> {
     const read = this.#reads.findOrCreate(sid, data, context)
+    if (read.isAbandoned) return
     const base = read.data
     const idleTimeoutMs = this.#lifetimes.idleTimeoutFor(data, secondArgument, base)
     if (base === undefined) warnIfCookieNotSent(sid, data, this.#warnings)
     this.#lifetimes.capCookieExpiry(data, read.storedSession?.createdAt)
     if (context) capKoaCookie(context, this.#lifetimes.maxExpiryOf(read.storedSession?.createdAt) - this.#clock.now())
     const next = snapshotOf(data, read.base)
-    const rotated = this.#rotateIfUserChanged(read, data, next.data)
+    const previous = (read.saving && read.latestSaveData) ?? read.data
+    // A session's user cannot change, so a login without `regenerate` or a logout without `destroy` needs a new one.
+    const rotated =
+      previous && needsNewId(next.data, previous, this.#adopter, read.storedSession) && rotateSessionId(data)
+    read.latestSaveData = next.data
     if (rotated) return this.#saveRotated(rotated, read)
     const { replaced } = read
-    read.latestSaveData = next.data
     const device = base ? undefined : userAgentOf(data, context)
     // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
     if (this.#subjectOf && 'encryptedSessionId' in data && !base && !read.saving && hasOnlyCookie(next.data)) return
@@ -319,13 +304,18 @@ export class SojournStore extends session.Store {
   }
 
   /** Saves the request's new session. If it cannot be created, the request gets its previous session back. */
-  async #saveRotated({ session, undo }: RotatedSession, previous: RequestRead): Promise<void> {
-    try {
-      await this.#set(session.id, session as unknown as SessionData, undefined, undefined)
-    } catch (error) {
-      if (!this.#reads.find(session.id, session, undefined)?.data && undo()) this.#reads.link(session, previous)
+  #saveRotated({ session, undo }: RotatedSession, previous: RequestRead): Promise<void> {
+    const read = this.#reads.findOrCreate(session.id, session, undefined)
+    read.replaced = previous
+    const save = () => this.#set(read.sid, session as unknown as SessionData, undefined, undefined)
+    const saved = callAsPromise(save).catch((error: unknown) => {
+      if (!read.data && undo()) this.#reads.link(session, previous)
       throw error
-    }
+    })
+    read.rotating = saved.catch(noop).then(() => {
+      read.rotating = undefined
+    })
+    return saved
   }
 
   /** Writes the request's changes, or creates the session if the request had not read it. */
@@ -437,7 +427,7 @@ export class SojournStore extends session.Store {
   }
 
   override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {
-    return this.#runAndDeliver(callback, () => andThen(this.#pendingLogouts.get(sid), () => this.#end(sid)))
+    return this.#runAndDeliver(callback, () => this.#end(sid))
   }
 
   #end(sid: string): Promise<void> {

@@ -1,6 +1,8 @@
 /** Detects logins and logouts in a session's data for `SojournStore`, and finds the request and device of a session. */
 import { type Data, type Session, SojournError } from '@sojourn/core/internal'
 import { decodeUserAgent, isReauthenticated, type LoginOptions, type SubjectOf, subjectIn } from '@sojourn/middleware'
+import type { SessionData } from 'express-session'
+import { snapshotOf } from './snapshot.js'
 
 /** Returns true if the data names a user who was not logged in before. */
 const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): boolean => {
@@ -12,6 +14,18 @@ const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): bool
 export const needsNewId = (next: Data, base: Data, options: LoginOptions, stored?: Session): boolean =>
   subjectIn(next, options.subject) !== subjectIn(base, options.subject) ||
   isReauthenticated(next, base, options, stored)
+
+/** Like {@link needsNewId}, for the app's session object. Most requests keep their user, and need no snapshot. */
+export const mayNeedNewId = (session: object, base: Data, options: LoginOptions, stored?: Session): boolean => {
+  try {
+    const isSameUser = options.subject!(session) === options.subject!(base)
+    if (isSameUser && !isReauthenticated(session as Data, base, options, stored)) return false
+    return needsNewId(snapshotOf(session as SessionData).data, base, options, stored)
+  } catch {
+    // If a function of the app throws, the save reports that.
+    return false
+  }
+}
 
 /**
  * Rejects a login to an existing session, because anyone who knew its id beforehand would be logged in too.

@@ -23,23 +23,22 @@ const HOLD = Symbol('sojourn.hold')
 type Send = (...args: unknown[]) => unknown
 type SendingMethods = Record<(typeof SENDING_METHODS)[number], Send>
 /** `flush` is added by the compression middleware. */
-type HeldResponse = ServerResponse & { [HOLD]: ResponseHold; flush?: Send }
+type HeldResponse = ServerResponse & { [HOLD]?: ResponseHold; flush?: Send }
+
+const interceptorsOf = (holdOf: (response: HeldResponse) => ResponseHold) =>
+  Object.fromEntries(
+    SENDING_METHODS.map((name) => [
+      name,
+      function (this: HeldResponse, ...args: unknown[]) {
+        return holdOf(this).intercept(name, args)
+      },
+    ]),
+  ) as unknown as SendingMethods
 
 /** All responses share these functions. Closures would give each response its own V8 hidden class, which is slow. */
-const INTERCEPTORS = Object.fromEntries(
-  SENDING_METHODS.map((name) => [
-    name,
-    function (this: HeldResponse, ...args: unknown[]) {
-      return this[HOLD].intercept(name, args)
-    },
-  ]),
-) as unknown as SendingMethods
+const INTERCEPTORS = interceptorsOf((response) => response[HOLD]!)
 
 type QueuedCall = [name: keyof SendingMethods | 'flush', args: unknown[]]
-
-function interceptFlush(this: HeldResponse, ...args: unknown[]) {
-  this[HOLD].intercept('flush', args)
-}
 
 /** Mimics Node.js's own error, which apps recognize by its code. */
 class HeadersSentError extends Error {
@@ -50,10 +49,19 @@ const throwHeadersSent = (): never => {
   throw new HeadersSentError('Cannot set headers after they are sent to the client')
 }
 
+const isHeld = (response: ServerResponse): boolean => response.setHeader === throwHeadersSent
+
+const nativeHeadersSent = (response: ServerResponse): boolean =>
+  Reflect.get(Object.getPrototypeOf(response), 'headersSent', response)
+
+/** Like `headersSent`, but false while the first call is held. */
+export const hasSentHeaders = (response: ServerResponse): boolean =>
+  isHeld(response) ? nativeHeadersSent(response) : response.headersSent
+
 const HEADERS_SENT: PropertyDescriptor & ThisType<HeldResponse> = {
   configurable: true,
   get() {
-    return this[HOLD].isHeld || Reflect.get(Object.getPrototypeOf(this), 'headersSent', this)
+    return isHeld(this) || nativeHeadersSent(this)
   },
 }
 
@@ -61,14 +69,10 @@ const HEADERS_SENT: PropertyDescriptor & ThisType<HeldResponse> = {
  * Makes a held response look as if its headers were sent, so that the app does not respond a second time.
  * @returns a function that undoes this
  */
-const simulateHeadersSent = (response: HeldResponse): (() => void) => {
+const simulateHeadersSent = (response: HeldResponse, flush: Send): (() => void) => {
   const { setHeader, removeHeader, flush: originalFlush } = response
   if (!Object.hasOwn(response, 'headersSent')) Object.defineProperty(response, 'headersSent', HEADERS_SENT)
-  Object.assign(
-    response,
-    { setHeader: throwHeadersSent, removeHeader: throwHeadersSent },
-    originalFlush && { flush: interceptFlush },
-  )
+  Object.assign(response, { setHeader: throwHeadersSent, removeHeader: throwHeadersSent }, originalFlush && { flush })
   return () => Object.assign(response, { setHeader, removeHeader }, originalFlush && { flush: originalFlush })
 }
 
@@ -103,6 +107,7 @@ class ResponseHold {
   readonly #options: HoldOptions
   /** The response's original methods. */
   readonly #original: SendingMethods
+  readonly #interceptors: SendingMethods
   #state = OPEN
   /** The error of a failed save. No further save is attempted. */
   #failure: unknown
@@ -110,18 +115,16 @@ class ResponseHold {
   constructor(response: ServerResponse, options: HoldOptions) {
     this.#response = response as HeldResponse
     this.#options = options
-    const sending = response as unknown as SendingMethods & { [HOLD]: ResponseHold }
+    const sending = response as unknown as SendingMethods & { [HOLD]?: ResponseHold }
     const { writeHead, flushHeaders, write, end } = sending
     this.#original = { writeHead, flushHeaders, write, end }
-    sending[HOLD] = this
-    sending.writeHead = INTERCEPTORS.writeHead
-    sending.flushHeaders = INTERCEPTORS.flushHeaders
-    sending.write = INTERCEPTORS.write
-    sending.end = INTERCEPTORS.end
-  }
-
-  get isHeld(): boolean {
-    return this.#state.name === 'held'
+    // An app that is mounted in another one may hold the same response.
+    this.#interceptors = sending[HOLD] ? interceptorsOf(() => this) : INTERCEPTORS
+    sending[HOLD] ??= this
+    sending.writeHead = this.#interceptors.writeHead
+    sending.flushHeaders = this.#interceptors.flushHeaders
+    sending.write = this.#interceptors.write
+    sending.end = this.#interceptors.end
   }
 
   /** Handles an intercepted call of the app according to the current state. */
@@ -211,7 +214,7 @@ class ResponseHold {
     nextState: State,
   ): Promise<void> {
     const response = this.#response
-    const restore = simulateHeadersSent(response)
+    const restore = simulateHeadersSent(response, (...args) => void this.intercept('flush', args))
     let cookies: readonly string[]
     try {
       cookies = await saving
@@ -232,7 +235,7 @@ class ResponseHold {
 
   /** Reports a failed save. It resets the methods, so the error response bypasses wrappers such as compression. */
   #fail(error: unknown, calls: readonly QueuedCall[]): void {
-    const response = Object.assign(this.#response, INTERCEPTORS)
+    const response = Object.assign(this.#response, this.#interceptors)
     const state: State = { name: 'failed', status: response.statusCode, isAppWriting: false }
     this.#state = state
     this.#failure = error

@@ -113,8 +113,11 @@ export class RequestSession implements SessionOwner, SaverContext {
   #replaceSessionObject(keep: readonly string[]): void {
     const [{ Session, expose }, previous] = [this.#options, this.#session]
     const keptFields = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
-    this.#session = createAppSession(Session, this, keptFields, expose ? undefined : previous)
-    if (!expose) return
+    // An object that the app has frozen stays as it is, and must not prevent the logout.
+    const isChangeable = Object.isExtensible(previous)
+    this.#session = createAppSession(Session, this, keptFields, expose || !isChangeable ? undefined : previous)
+    expose?.(this.#session)
+    if (!expose || !isChangeable) return
     const saver = this.#saver
     const user = saver.userIn(saver.base.data)
     const replaced = new ReplacedSession(previous, {
@@ -123,7 +126,6 @@ export class RequestSession implements SessionOwner, SaverContext {
       onDropped: () => reportDrop('ended', this.settings.onDropped),
     })
     this.#replacedSessions = [...(this.#replacedSessions ?? []), replaced].slice(-MAX_REPLACED)
-    expose(this.#session)
   }
 
   #forwardReplacedChanges(): void {

@@ -222,6 +222,49 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     expect(await devicesOf(eu, 'ada')).toEqual([])
   })
 
+  const FAILING_ANSWERS: [string, RequestHandler, number][] = [
+    ['at once', ANSWERS[0]![1], 500],
+    ['in a stream', ANSWERS[1]![1], 500],
+    ['after a save whose error it ignores', ANSWERS[2]![1], 200],
+    ['during a save', (req, res) => void [req.session.save(() => {}), res.json({})], 200],
+  ]
+  it.each(FAILING_ANSWERS)(
+    'a login that cannot be stored leaves the browser its session, if the app answers %s',
+    async (_name, answer, status) => {
+      const { eu } = await regionsOf(['eu'])
+      const login = set({ user: 'ada', note: 'x'.repeat(100_000) }, answer)
+      const { url } = await serve(eu, { '/guest': set({ views: 1 }), '/login': login, '/': set({}) }, { subject })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/guest`)
+      expect((await browser.request('GET', `${url}/login`)).status).toBe(status)
+      expect(await browser.json('GET', url)).toEqual({ views: 1, cookie: expect.anything() })
+    },
+  )
+
+  it.each(ANSWERS)(
+    'a step-up that another one has overtaken sends no cookie, if the app answers %s',
+    async (_name, answer) => {
+      const { eu } = await regionsOf(['eu'])
+      const slow = pause()
+      const stepUp = set({ claims: { acr: 'gold' } }, answer)
+      const routes: Record<string, RequestHandler> = {
+        '/login': set({ user: 'ada' }),
+        '/up': stepUp,
+        '/slow-up': (req, res, next) => void slow.wait().then(() => stepUp(req, res, next)),
+        '/': set({}),
+      }
+      const { url } = await serve(eu, routes, { subject, auth: (data) => data.claims })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/login`)
+      const overtaken = browser.json('GET', `${url}/slow-up`)
+      await slow.arrived
+      await browser.json('GET', `${url}/up`)
+      slow.go()
+      await overtaken
+      expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', claims: { acr: 'gold' } })
+    },
+  )
+
   it('a save fails with INVALID_OPTION if the `subject` function returns an object', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, subject: (() => ({})) as never })

@@ -74,7 +74,7 @@ describe('wrong clocks', () => {
       clock.advance(1)
       await us.endSubject('bob')
       regions.healAll()
-      await until(async () => !(await eu.isLive(made.handle)), 'the session of before to go')
+      await until(async () => !(await eu.isLive(made.handle)), 'the earlier session to end')
 
       // Sessions stamped by the wrong clock end too, and later ones live.
       await eu.endSubject('zoe')
