@@ -12,6 +12,7 @@ describe('[RELEASE-1] version numbers at a release', () => {
     ['npm install ../sojourn-0.1.0.tgz express', 'npm install ../sojourn-0.2.0.tgz express'],
     ['"sojourn": "^0.1.0",', '"sojourn": "^0.2.0",'],
     ['image: sojourn-shop:0.2.0-next.1', 'image: sojourn-shop:0.2.0'],
+    ['image: sojourn-app:0.1.0', 'image: sojourn-app:0.2.0'],
     ['- { name: sojourn, newTag: 0.1.0 }', '- { name: sojourn, newTag: 0.2.0 }'],
     ['# converts a store of version 0.1.0', '# converts a store of version 0.1.0'],
     ['image: nginx:1.29.0', 'image: nginx:1.29.0'],

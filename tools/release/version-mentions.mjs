@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** The text in front of the version: in a tarball's name, an example's dependency, and the tag of an image. */
-const PREFIXES = ['sojourn-(?=\\S+\\.tgz)', '"sojourn": "\\^', 'image: sojourn(?:-shop)?:', 'newTag: ']
+const PREFIXES = ['sojourn-(?=\\S+\\.tgz)', '"sojourn": "\\^', 'image: sojourn(?:-\\w+)?:', 'newTag: ']
 const MENTION = new RegExp(`(${PREFIXES.join('|')})\\d+\\.\\d+\\.\\d+(?:-[a-z]+\\.\\d+)?`, 'g')
 
 /**
