@@ -51,7 +51,9 @@ export class CallRequests implements RequestHandler {
     if (principal === undefined)
       throw new SojournError(
         'TOKEN_REFUSED',
-        token === '' ? 'send Authorization: Bearer and a token' : 'the server does not know the token',
+        token === ''
+          ? 'send Authorization: Bearer and a token'
+          : 'the server does not know the token. Compare it with its tokens file',
       )
     if (isDraining()) throw new SojournError('UNAVAILABLE', 'the server is stopping')
     onAuthenticated()

@@ -105,12 +105,19 @@ export class ConnectionQuota {
    */
   admit({ scope }: Bearer, call: CallDeclaration, levels: Levels, dataBytes: number): RequestReservation {
     if (!allows(scope, call.scope))
-      throw new SojournError('SCOPE_REFUSED', `${call.name} needs the scope ${call.scope}, and the token has ${scope}`)
+      throw new SojournError(
+        'SCOPE_REFUSED',
+        `${call.name} needs the scope ${call.scope}, and the token has ${scope}. Use a token with that scope`,
+      )
     const { maxInFlight } = this.#host.limits
     if (this.#inFlight >= maxInFlight)
-      throw new SojournError('OVERLOADED', `${maxInFlight} requests of this client are unanswered (maxInFlight)`, {
-        limit: maxInFlight,
-      })
+      throw new SojournError(
+        'OVERLOADED',
+        `${maxInFlight} requests of this client are unanswered (maxInFlight). Make fewer calls at once, or raise it in the server's clients.limits`,
+        {
+          limit: maxInFlight,
+        },
+      )
     const reservation = {
       bytes: WEIGHTS.request + 2 * dataBytes,
       isQuorum: waitsForOtherRegions(call, levels, this.#host.levels),

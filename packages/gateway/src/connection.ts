@@ -163,7 +163,10 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     const agreement = negotiate(protocolOffer(offer), offer)
     const principal = tokens.check(token)
     if (principal === undefined)
-      throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN_MESSAGE : 'the server does not know the token')
+      throw new SojournError(
+        'TOKEN_REFUSED',
+        token === '' ? NO_TOKEN_MESSAGE : 'the server does not know the token. Compare it with its tokens file',
+      )
     this.#capabilities = agreedCapabilities(CLIENT_DIALECT, agreement)
     this.#missingCapabilities = CAPABILITIES.filter((capability) => !this.can(capability))
     this.#host.admit(this)

@@ -47,9 +47,13 @@ export class Connections {
     const { maxConnections } = this.#limits
     if (this.#authenticated.size >= maxConnections) {
       const displaced = connection.isDirect ? undefined : [...this.#authenticated].find(({ isDirect }) => isDirect)
-      const error = new SojournError('OVERLOADED', `${maxConnections} clients are connected (maxConnections)`, {
-        limit: maxConnections,
-      })
+      const error = new SojournError(
+        'OVERLOADED',
+        `${maxConnections} clients are connected (maxConnections). Connect once in each process, or raise it in the server's clients.limits`,
+        {
+          limit: maxConnections,
+        },
+      )
       if (displaced === undefined) throw error
       this.#authenticated.delete(displaced)
       displaced.drain()

@@ -58,7 +58,7 @@ export const checkPeer = (
   url: string | null,
 ): void => {
   checkOption({ [region]: url }, 'peers', PEERS_RULE, 'addPeer')
-  if (region === settings.region) refuseOption(`peers.${region}`, 'a region is not its own peer')
+  if (region === settings.region) refuseOption(`peers.${region}`, 'a region is not its own peer. List only the others')
   if (settings.secret === '') refuseOption('secret', `links need a secret of at least ${MIN_SECRET_CHARS} characters`)
   const hostOf = settings.certificates?.transport.hostOf
   if (hostOf && hostOf(region) === undefined) refuseOption(`peers.${region}`, NO_HOST_NAME)

@@ -406,7 +406,11 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
   /** Validates the options of `call`, if given, and returns the runtime. Throws if the replica is closed or fenced. */
   #checkedRuntime(call?: CallName, options?: object): Runtime {
     if (call) checkCall(call, options)
-    if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the replica of ${quoted(this.region)} was closed`)
+    if (this.#closing)
+      throw new SojournError(
+        'REPLICA_CLOSED',
+        `the replica of ${quoted(this.region)} was closed. Make no calls after close()`,
+      )
     if (this.#runtime.fenced) throw this.#runtime.fenced
     return this.#runtime
   }

@@ -202,7 +202,7 @@ export class Contacts {
     if (failedSince !== undefined)
       return `cannot reach ${owner}. Open the network between them, or set its processes.host or processes.advertise`
     if (!answer!.isListed) return `${owner}, does not list this one. It may use a copy of the database`
-    return `${owner}, cannot reach this one. Open the network between them, or set processes.host or processes.advertise`
+    return `${owner}, cannot reach this one. If that lasts, open the network between them, or set processes.host or processes.advertise`
   }
 
   #isNew({ listedAt }: Contact): boolean {

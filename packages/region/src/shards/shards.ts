@@ -421,7 +421,11 @@ export class Shards implements ShardStates {
       // A database that has answered before may be in a failover.
       const mayRecover = this.hasExpiringLeases && this.roster.members.length > 0 && !isLate
       if (this.#rosterFailure && !mayRecover) throw this.#rosterFailure.error
-      if (isLate) throw new SojournError('UNAVAILABLE', `no process opened shard ${Math.max(0, firstUnserved)} in time`)
+      if (isLate)
+        throw new SojournError(
+          'UNAVAILABLE',
+          `no process opened shard ${Math.max(0, firstUnserved)} in time. Look for a paused process with \`sojourn status\``,
+        )
       await this.nextChange()
     }
   }

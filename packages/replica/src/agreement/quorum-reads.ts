@@ -92,9 +92,13 @@ export class QuorumReads {
   ): Promise<QuorumTally> {
     const { clock, region, peers, linkedPeerOf, maxPending, unverified } = this.#options
     if (this.#questions.size >= maxPending)
-      throw new SojournError('OVERLOADED', `${maxPending} reads wait for other regions (limits.maxPendingQuorums)`, {
-        limit: maxPending,
-      })
+      throw new SojournError(
+        'OVERLOADED',
+        `${maxPending} reads wait for other regions (limits.maxPendingQuorums). Check the links`,
+        {
+          limit: maxPending,
+        },
+      )
     const unanswered = new Set<Peer>()
     const unlinked: string[] = []
     for (const peerRegion of peers.keys()) {

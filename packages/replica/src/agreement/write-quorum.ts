@@ -71,7 +71,7 @@ export class WriteQuorum {
     if (this.#pendingCount >= this.#maxPending)
       throw new SojournError(
         'OVERLOADED',
-        `${this.#maxPending} writes wait for other regions (limits.maxPendingQuorums)`,
+        `${this.#maxPending} writes wait for other regions (limits.maxPendingQuorums). Check the links`,
         {
           limit: this.#maxPending,
         },
@@ -79,7 +79,7 @@ export class WriteQuorum {
     if (this.#pendingBytes >= this.#maxPendingBytes)
       throw new SojournError(
         'OVERLOADED',
-        `${this.#maxPendingBytes} bytes of sessions wait for other regions (limits.maxPendingQuorumBytes)`,
+        `${this.#maxPendingBytes} bytes of sessions wait for other regions (limits.maxPendingQuorumBytes). Check the links`,
         { limit: this.#maxPendingBytes },
       )
     // While this is above 0, links send without batching, and ask their peers to acknowledge at once.

@@ -148,7 +148,11 @@ export class SessionLocks {
   #throwOverloaded(option: keyof SessionLocksOptions['limits'], description: string): never {
     const limit = this.#options.limits[option]
     this.#refusedCount++
-    throw new SojournError('OVERLOADED', `${limit} ${description} (limits.${option})`, { limit })
+    throw new SojournError(
+      'OVERLOADED',
+      `${limit} ${description} (limits.${option}). Exempt slow requests from \`lock\``,
+      { limit },
+    )
   }
 
   #enqueue({ waiting }: Queue, ticket: Ticket): Ticket {

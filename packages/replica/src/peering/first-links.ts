@@ -47,9 +47,13 @@ export class FirstLinks {
     const { clock, maxWaiting } = this.#options
     while (this.expectsMoreLinks(neededLinks) && clock.monotonic() < deadline) {
       if (this.#waitingReads.size >= maxWaiting)
-        throw new SojournError('OVERLOADED', `${maxWaiting} reads wait for links (limits.maxPendingQuorums)`, {
-          limit: maxWaiting,
-        })
+        throw new SojournError(
+          'OVERLOADED',
+          `${maxWaiting} reads wait for links (limits.maxPendingQuorums). Check the links`,
+          {
+            limit: maxWaiting,
+          },
+        )
       await new Promise<void>((resolve) => {
         const wake = () => {
           this.#waitingReads.delete(wake)

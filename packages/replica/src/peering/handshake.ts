@@ -151,7 +151,7 @@ export class Handshake {
     if (message.region !== dialedRegion)
       throw new SojournError(
         'LINK_REGION',
-        `the address of ${quoted(dialedRegion!)} is that of ${quoted(message.region)}`,
+        `the address of ${quoted(dialedRegion!)} is that of ${quoted(message.region)}. Correct \`peers\``,
       )
     checkAgreement(protocolOffer, message)
     this.#transcript = { dialer: { ...protocolOffer, region, nonce: this.#nonce }, listener: message }
@@ -189,7 +189,10 @@ export class Handshake {
   #verifyProof(proof: string, role: keyof Transcript): void {
     const { secret, acceptedSecret = secret } = this.#options
     if (![secret, acceptedSecret].some((key) => sameProof(proof, computeProof(key, role, this.#transcript!))))
-      throw new SojournError('LINK_SECRET', `the region ${quoted(this.#peerRegion)} does not know the secret`)
+      throw new SojournError(
+        'LINK_SECRET',
+        `the region ${quoted(this.#peerRegion)} does not know the secret. Give all regions the same`,
+      )
     this.#options.onAuthenticated()
   }
 
@@ -197,7 +200,10 @@ export class Handshake {
     const { connection } = this.#options
     this.#peerRegion = region
     if (region === this.#options.region || !this.#options.isMember(region))
-      throw new SojournError('LINK_REGION', `${quoted(region)} is not a peer of ${quoted(this.#options.region)}`)
+      throw new SojournError(
+        'LINK_REGION',
+        `${quoted(region)} is not a peer of ${quoted(this.#options.region)}. Add it to its \`peers\``,
+      )
     // All regions share the secret, so only a certificate can prove which region this is.
     const refusal = connection.refusalOf?.(region) ?? shardRefusal(parseLinkShard(connection.url), ONLY_SHARD)
     if (refusal !== undefined) throw parseError(refusal) ?? new SojournError('LINK_CERTIFICATE', refusal)

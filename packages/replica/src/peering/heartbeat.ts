@@ -105,7 +105,7 @@ export class LinkHeartbeat {
     if (aheadMs > maxClockSkewMs || aheadMs + ageMs < -maxClockSkewMs)
       throw new SojournError(
         'LINK_SKEW',
-        `the clock of ${region} is off by ${Math.round(this.#skewMs)} ms. The limit maxClockSkew is ${maxClockSkewMs} ms`,
+        `the clock of ${region} is off by ${Math.round(this.#skewMs)} ms. The limit maxClockSkew is ${maxClockSkewMs} ms. Run NTP on both machines`,
       )
   }
 }

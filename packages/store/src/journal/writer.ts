@@ -124,13 +124,17 @@ export class JournalWriter<C extends JournalCommit> {
     if (this.#fenceError) throw this.#fenceError
     const { maxPending, maxPendingBytes } = this.#options
     if (this.#pendingCount >= maxPending)
-      throw new SojournError('OVERLOADED', `${maxPending} commits wait for the disk (limits.maxPendingCommits)`, {
-        limit: maxPending,
-      })
+      throw new SojournError(
+        'OVERLOADED',
+        `${maxPending} commits wait for the disk (limits.maxPendingCommits). Try again later, and check the disk`,
+        {
+          limit: maxPending,
+        },
+      )
     if (this.#pendingBytes >= maxPendingBytes)
       throw new SojournError(
         'OVERLOADED',
-        `${maxPendingBytes} bytes of commits wait for the disk (limits.maxPendingBytes)`,
+        `${maxPendingBytes} bytes of commits wait for the disk (limits.maxPendingBytes). Try again later, and check the disk`,
         { limit: maxPendingBytes },
       )
   }
