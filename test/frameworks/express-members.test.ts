@@ -191,3 +191,23 @@ describe('[WEB-8] flash messages', () => {
     expect([(await get('/slow'))[0], await get('/show')]).toEqual([['Saved'], ['Uploaded']])
   })
 })
+
+describe("[WEB-7] the members of express-session's store", () => {
+  it('generate and regenerate give the request a new session', async () => {
+    const get = await visitor({
+      '/id': (req) => req.sessionID,
+      '/generate': (req) => [req.sessionStore.generate(req), req.sessionID][1],
+      '/regenerate': (req) =>
+        promisify(req.sessionStore.regenerate)
+          .call(req.sessionStore, req)
+          .then(() => req.sessionID),
+    })
+    const ids = [await get('/id'), await get('/generate'), await get('/regenerate')]
+    expect([new Set(ids).size, await get.sessions.count(), await get('/id')]).toEqual([3, 1, ids[2]])
+  })
+
+  it('createSession refuses to give a request the data of another session', async () => {
+    const get = await visitor({ '/attach': (req) => req.sessionStore.createSession(req, { user: 'ada' }) })
+    expect([await get.status('/attach'), await get.sessions.count()]).toEqual([500, 0])
+  })
+})

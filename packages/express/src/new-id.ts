@@ -109,15 +109,15 @@ export const createDefaultCookie = (
 }
 
 /**
- * Holds the response until `save` is done. express-session sends its cookie while its own save is still running, which
- * for a new id would replace the browser's session with one that may never be stored.
+ * Holds the response until `settle` is done. express-session sends its cookie before its own save or renewal has ended,
+ * and so could replace the browser's session with one that has ended, or is never stored.
  */
-export const saveBeforeCookie = (request: SessionRequest, save: () => MaybePromise<void>): void => {
+export const holdCookie = (request: SessionRequest, settle: () => MaybePromise<void>): void => {
   const { res } = request
   // The stub of a socket library cannot be held.
   if (typeof res?.flushHeaders !== 'function' || res[HEADER_HOOK]?.isHeld) return
   // This hook must lie below the hold, which replays its calls on the methods that it has found.
   hookOf(res).isHeld = true
   const onFailure = (error: unknown) => (request.next ? request.next(error) : answerFailure(res, error))
-  holdResponse(res, (isLate) => andThen(isLate ? undefined : save(), () => []), onFailure)
+  holdResponse(res, (isLate) => andThen(isLate ? undefined : settle(), () => []), onFailure)
 }

@@ -26,8 +26,6 @@ export class RequestRead implements SaveOrder, Tracked {
   latestSaveData: Data | undefined
   /** The read of the previous session, if a login or logout has moved the request to this one. */
   replaced: RequestRead | undefined
-  /** Resolves when that move has succeeded or has been undone. */
-  rotating: Promise<void> | undefined
 
   constructor(owner: RequestReads, sid: string, base = NO_DATA, found?: Session) {
     this.owner = owner

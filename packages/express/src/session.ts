@@ -12,6 +12,7 @@ import {
 import { useDictionaryMode } from './dictionary-mode.js'
 import { isHandshake, isSocket, sendByStub } from './handshake.js'
 import { defineSessionId, ExpressSession } from './members.js'
+import type { SojournStoreOptions } from './options.js'
 import { SojournStore } from './store.js'
 
 type Next = (error?: unknown) => void
@@ -19,6 +20,28 @@ type Next = (error?: unknown) => void
 interface SessionRequest extends IncomingMessage {
   session?: unknown
   sessionStore?: unknown
+}
+
+type StoreRequest = Parameters<SojournStore['createSession']>[0]
+
+/** `request.sessionStore`, with which apps read or end other sessions by their ids. */
+class StoreOfMiddleware extends SojournStore {
+  constructor(options: SojournStoreOptions) {
+    super(options)
+    Object.defineProperty(this, 'generate', { value: (request: StoreRequest) => void this.regenerate(request) })
+  }
+
+  override regenerate(request: StoreRequest, callback?: (error?: unknown) => void): this {
+    request.session.regenerate(callback!)
+    return this
+  }
+
+  /** Only `load` may call this. The middleware would save the result as a second login. */
+  override createSession(...[request, data]: Parameters<SojournStore['createSession']>) {
+    if ('headers' in request)
+      refuseOption('sessionStore', "cannot change a request's session. Send its cookie, or call sessionStore.load")
+    return super.createSession(request, data)
+  }
 }
 
 /**
@@ -31,8 +54,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
   const middleware = new SessionMiddleware(options, ExpressSession)
   const { counters, atomic, merge, subject, auth, clock, adoptFrom } = options
   const adoptionOptions = { adoptFrom: adoptFrom?.from, adoptTimeout: adoptFrom?.timeoutMs }
-  // Becomes `request.sessionStore`, for apps that read or end other sessions by their ids.
-  const sessionStore = new SojournStore({
+  const sessionStore = new StoreOfMiddleware({
     sessions: middleware.source.get,
     counters,
     atomic,
@@ -43,6 +65,11 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     ...adoptionOptions,
   })
   return middleware.source.handOut((request: IncomingMessage, response: ServerResponse, next: Next): void => {
+    if (typeof next !== 'function')
+      refuseOption(
+        'session',
+        "is middleware for Express, and got no `next`. Import your framework's, such as sojourn/koa",
+      )
     const sessionRequest: SessionRequest = request
     useDictionaryMode(request)
     if (!middleware.tagOnce(request)) {

@@ -18,6 +18,7 @@ import {
   fieldsOf,
   isPlainObject,
   isSojournError,
+  rejectOnThrow,
   SojournError,
   sameValue,
 } from '@sojourn/core/internal'
@@ -52,10 +53,10 @@ import { CookieLifetimes } from './lifetimes.js'
 import { StoreLocks } from './locks.js'
 import {
   createDefaultCookie,
+  holdCookie,
   type RotatedSession,
   rotateSessionId,
   type SessionRequest,
-  saveBeforeCookie,
   withChangeableId,
   withholdCookie,
 } from './new-id.js'
@@ -112,6 +113,8 @@ export class SojournStore extends session.Store {
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
   readonly #adopter: Omit<Adopter, 'sessions'>
+  /** The changes of id that are being saved, by the new id. Each resolves to the id that holds afterwards. */
+  readonly #rotations = new Map<string, Promise<string>>()
   #generate: GenerateSession | undefined
 
   /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
@@ -147,7 +150,7 @@ export class SojournStore extends session.Store {
           generate(request)
           if (subject) withChangeableId(request as SessionRequest)
           this.#lifetimes.capCookieExpiry(request.session, undefined)
-          this.#saveLoginBeforeCookie(request)
+          this.#checkBeforeCookie(request)
         }
       },
     })
@@ -171,6 +174,8 @@ export class SojournStore extends session.Store {
   }
 
   #findOrAdopt(sid: string): MaybePromise<StoredSession | undefined> {
+    const rotation = this.#rotations.get(sid)
+    if (rotation) return rotation.then(() => this.#findOrAdopt(sid))
     const adopt = () => this.adoption.take(sid, { ...this.#adopter, sessions: this.#sessions })
     return andThen(getSession(this.#sessions, sid), (found) =>
       found ? boundToUser(found, this.#sessions, this.#adopter) : adopt(),
@@ -229,28 +234,38 @@ export class SojournStore extends session.Store {
     if (startsRequest) this.#renewAtRequestStart(found)
     rememberFound(request, found, this.#adopter)
     this.#lifetimes.capCookieExpiry(sessionObject, found?.createdAt)
-    this.#saveLoginBeforeCookie(request)
+    this.#checkBeforeCookie(request)
     return sessionObject
   }
 
-  #saveLoginBeforeCookie(request: Request): void {
-    if (this.#subjectOf) saveBeforeCookie(request as SessionRequest, () => this.#saveIfUserChanged(request))
+  #checkBeforeCookie(request: Request): void {
+    if (this.#subjectOf) holdCookie(request as SessionRequest, () => this.#settleId(request))
   }
 
-  /** Saves a login or logout, which changes the id. After a failure, the request saves nothing more. */
-  #saveIfUserChanged(request: Request): MaybePromise<void> {
+  /** Makes sure that the response's cookie names a live session, although a login or logout changes the id. */
+  #settleId(request: Request): MaybePromise<void> {
     const { session } = request
     const read = session && this.#reads.find(session.id, session, undefined)
-    if (read?.rotating) return read.rotating.then(() => this.#saveIfUserChanged(request))
-    if (!read?.data || !mayNeedNewId(session, read.data, this.#adopter, read.storedSession)) return
-    // The app has tried this save itself, and its response deals with the error.
-    if (sameValue(read.latestSaveData, snapshotOf(session).data)) return
-    return promisify(session.save)
-      .call(session)
-      .then(noop, (error: unknown) => {
-        read.isAbandoned = true
-        throw error
-      })
+    const rotation = read && this.#rotations.get(read.sid)
+    if (rotation) return rotation.then(() => this.#settleId(request))
+    if (!read?.data) return
+    // If the app has tried this save itself, its response deals with the error.
+    const isDue =
+      mayNeedNewId(session, read.data, this.#adopter, read.storedSession) &&
+      !sameValue(read.latestSaveData ?? read.data, snapshotOf(session).data)
+    if (isDue)
+      return promisify(session.save)
+        .call(session)
+        .then(noop, (error: unknown) => {
+          read.isAbandoned = true
+          throw error
+        })
+    // A cookie with a lifetime may be sent again, and would overwrite that of a concurrent login.
+    if (!session.cookie?.expires) return
+    const confirmed = rejectOnThrow(() =>
+      andThen(getSession(this.#sessions, read.sid), (found) => void (found || withholdCookie(request, read.sid))),
+    )
+    if (confirmed) return this.#runAndDeliver(undefined, () => confirmed).catch(noop)
   }
 
   override set(sid: string, data: SessionData, callback?: SecondArgument<void>, call?: KoaCall): Promise<void> {
@@ -308,13 +323,19 @@ export class SojournStore extends session.Store {
     const read = this.#reads.findOrCreate(session.id, session, undefined)
     read.replaced = previous
     const save = () => this.#set(read.sid, session as unknown as SessionData, undefined, undefined)
+    let lastingId = read.sid
     const saved = callAsPromise(save).catch((error: unknown) => {
-      if (!read.data && undo()) this.#reads.link(session, previous)
+      if (!read.data && undo()) {
+        this.#reads.link(session, previous)
+        lastingId = previous.sid
+      }
       throw error
     })
-    read.rotating = saved.catch(noop).then(() => {
-      read.rotating = undefined
+    const settled = saved.catch(noop).then(() => {
+      this.#rotations.delete(read.sid)
+      return lastingId
     })
+    this.#rotations.set(read.sid, settled)
     return saved
   }
 
@@ -427,7 +448,7 @@ export class SojournStore extends session.Store {
   }
 
   override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {
-    return this.#runAndDeliver(callback, () => this.#end(sid))
+    return this.#runAndDeliver(callback, () => andThen(this.#rotations.get(sid) ?? sid, (id) => this.#end(id)))
   }
 
   #end(sid: string): Promise<void> {

@@ -22,8 +22,8 @@ export const mayNeedNewId = (session: object, base: Data, options: LoginOptions,
     if (isSameUser && !isReauthenticated(session as Data, base, options, stored)) return false
     return needsNewId(snapshotOf(session as SessionData).data, base, options, stored)
   } catch {
-    // If a function of the app throws, the save reports that.
-    return false
+    // This may be a logout, so the save must report the error of the app's function before the response.
+    return true
   }
 }
 

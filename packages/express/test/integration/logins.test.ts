@@ -1,5 +1,6 @@
 /** Logins with express-session and Passport; the store finds them by subject. */
 import type { SessionApi } from '@sojourn/core'
+import { deferred } from '@sojourn/core/internal'
 import { SojournStore, type SojournStoreOptions } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
@@ -264,6 +265,56 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
       expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', claims: { acr: 'gold' } })
     },
   )
+
+  it.each([
+    ['reads', {}],
+    ['writes', { views: 2 }],
+  ])('a request that %s while a login changes the id does not send the old cookie back', async (_name, fields) => {
+    const { eu } = await regionsOf(['eu'])
+    const slow = pause()
+    const routes: Record<string, RequestHandler> = {
+      '/guest': set({ views: 1 }),
+      '/login': set({ user: 'ada' }),
+      '/slow': (req, res, next) => void slow.wait().then(() => set(fields)(req, res, next)),
+      '/': set({}),
+    }
+    const { url } = await serve(eu, routes, { subject, session: { rolling: true, cookie: { maxAge: 60_000 } } })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/guest`)
+    const overtaken = browser.json('GET', `${url}/slow`)
+    await slow.arrived
+    await browser.json('GET', `${url}/login`)
+    slow.go()
+    await overtaken
+    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
+  })
+
+  it('a logout follows a step-up whose new session is still being stored', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const destroyed = deferred()
+    const answerAndDestroy: RequestHandler = (req, res) => {
+      res.json({})
+      req.session.destroy(() => destroyed.resolve())
+    }
+    const routes = { '/login': set({ user: 'ada' }), '/up': set({ claims: { acr: 'gold' } }, answerAndDestroy) }
+    const { url } = await serve(eu, routes, { subject, auth: (data) => data.claims })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    await Promise.all([browser.json('GET', `${url}/up`), destroyed.promise])
+    expect(await devicesOf(eu, 'ada')).toEqual([])
+  })
+
+  it.each([
+    ['false', false, 200, 0],
+    ['an object', {}, 500, 1],
+  ])('a user that becomes %s is a logout, or fails the response', async (_name, user, status, devices) => {
+    const { eu } = await regionsOf(['eu'])
+    const { url } = await serve(eu, { '/login': set({ user: 'ada' }), '/logout': set({ user }) }, { subject })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    expect((await browser.request('GET', `${url}/logout`)).status).toBe(status)
+    expect(await devicesOf(eu, 'ada')).toHaveLength(devices)
+  })
 
   it('a save fails with INVALID_OPTION if the `subject` function returns an object', async () => {
     const { eu } = await regionsOf(['eu'])
