@@ -147,3 +147,27 @@ it('[WEB-5] a response waits for the sessions of two apps, if one is mounted in 
   const response = await fetch(server.url)
   expect([response.headers.getSetCookie(), await response.text()]).toEqual([['inner=1', 'outer=1'], 'onetwo'])
 })
+
+it('[WEB-5] a piped body ends if the response has no high-water mark, as under serverless-http', async () => {
+  const app = express().use((_req, res, next) => {
+    holdResponse(Object.defineProperty(res, 'writableHighWaterMark', { value: undefined }), async () => [], next)
+    Readable.from(['one', 'two']).pipe(res)
+  })
+  const server = await serving(createServer(app).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await server.stop()))
+  expect(await (await fetch(server.url)).text()).toBe('onetwo')
+})
+
+it('[WEB-5] a renewal does not undo the clearing of the cookie', async () => {
+  const { sessions } = await regionOfTest()
+  const { id } = await sessions.create({ user: 'ada' })
+  const clear: RequestHandler = (req, res) => {
+    req.session.cookie.maxAge = 86_400_000
+    res.clearCookie(req.path.slice(1)).end()
+  }
+  const server = await serving(createServer(express().use(session({ sessions }), clear)).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await server.stop()))
+  const cookiesAfterClearing = async (name: string) =>
+    (await fetch(`${server.url}/${name}`, { headers: { cookie: `__Host-sid=${id}` } })).headers.getSetCookie()
+  expect(await cookiesAfterClearing('__Host-sid')).toEqual([expect.stringMatching(/^__Host-sid=;/)])
+})

@@ -1,10 +1,12 @@
 /** The adapter contract for Koa. */
 import { Readable } from 'node:stream'
+import type { AnyData } from '@sojourn/core'
 import Koa from 'koa'
 import { openRegion } from 'sojourn'
 import { session } from 'sojourn/koa'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { change, describeAnswers, serving } from '../support/adapters/answers.js'
+import { Browser } from '../support/adapters/browser.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/adapters/contract.js'
 import { overHttp2 } from '../support/adapters/http2.js'
 import { answer } from './routes.mjs'
@@ -77,4 +79,26 @@ it("a handler that sets koa-session's maxAge is told that it sets no lifetime", 
   const { url, stop } = await serving(app.listen(0, '127.0.0.1'))
   await fetch(url).finally(stop)
   expect(warn).toHaveBeenCalledWith(expect.stringContaining('session.remember()'), expect.anything())
+})
+
+it('assigning an object to ctx.session replaces its data and keeps its methods, and null logs out', async () => {
+  await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
+  const app = new Koa().use(session({ sessions })).use(async (ctx) => {
+    if (ctx.path === '/fill') Object.assign(ctx.session, { cart: ['tea'], theme: 'dark' })
+    if (ctx.path === '/assign') await Object.assign(ctx, { session: { cart: ctx.session.cart } }).session.save()
+    if (ctx.path === '/unset') Object.assign(ctx, { session: null })
+    ctx.body = { ...ctx.session }
+  })
+  const { url, stop } = await serving(app.listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await stop()))
+  const [browser, bodies] = [new Browser(), [] as unknown[]]
+  for (const path of ['/fill', '/assign', '/', '/unset']) bodies.push(await browser.json('GET', url + path))
+  expect([bodies.slice(1), await sessions.count()]).toEqual([[{ cart: ['tea'] }, { cart: ['tea'] }, {}], 0])
+})
+
+it('[WEB-7] a socket whose context has no response gets its session', async () => {
+  await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
+  const { id } = await sessions.create({ user: 'ada' })
+  const ctx: AnyData = { req: { method: 'GET', headers: { upgrade: 'websocket', cookie: `__Host-sid=${id}` } } }
+  expect(await session({ sessions })(ctx, async () => ctx.session.user)).toBe('ada')
 })

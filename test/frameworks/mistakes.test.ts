@@ -1,13 +1,16 @@
 /** A mistake in the app's options or functions fails its requests with status 500, and never ends the process. */
 import type { Server } from 'node:http'
+import type { Data } from '@sojourn/core'
+import { subjectIn } from '@sojourn/middleware'
 import express from 'express'
 import fastify from 'fastify'
 import Koa from 'koa'
 import { openRegion } from 'sojourn'
+import { devicesRouter } from 'sojourn/devices'
 import { session as forExpress } from 'sojourn/express'
 import { session as forFastify, type MiddlewareOptions } from 'sojourn/fastify'
 import { session as forKoa } from 'sojourn/koa'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { serving } from '../support/adapters/answers.js'
 
 const APPS: Record<string, (options: MiddlewareOptions) => Server | Promise<Server>> = {
@@ -57,4 +60,22 @@ it("a wrong option of the plugin rejects Fastify's register", async () => {
       .register(forFastify, { sessions: 1 as never })
       .ready(),
   ).rejects.toThrow('sessions is 1')
+})
+
+it("a handler for another framework's way of mounting names the right one", async () => {
+  await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
+  const callAsKoa = (handler: unknown) => () => (handler as (...args: unknown[]) => void)({}, () => {})
+  expect(callAsKoa(forExpress({ sessions }))).toThrow('sojourn/koa')
+  expect(callAsKoa(devicesRouter({ sessions }))).toThrow('devicesHandler')
+  expect(callAsKoa(forFastify)).toThrow('app.register(session, options)')
+})
+
+it("a subject that overlooks Passport's login causes a warning", async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const warnsOf = (passport: Data[string]) => {
+    subjectIn({ passport }, (data) => data.passport?.user)
+    return warn.mock.calls.some(([, options]) => Object(options).code === 'SOJOURN_NO_SUBJECT')
+  }
+  expect([{}, { user: 'ada' }, 'ada'].map(warnsOf)).toEqual([false, false, true])
 })

@@ -88,7 +88,13 @@ type State =
   /** The app has sent nothing yet. `saved` holds the cookies from `saveEarly`, if that was called. */
   | { readonly name: 'open'; readonly saved?: MaybePromise<readonly string[]> }
   /** The app's calls are queued until a save finishes. `bytes` counts the queued body, for backpressure. */
-  | { readonly name: 'held'; readonly status: number; readonly calls: QueuedCall[]; bytes: number }
+  | {
+      readonly name: 'held'
+      readonly status: number
+      readonly calls: QueuedCall[]
+      bytes: number
+      needsDrain?: boolean
+    }
   /** The headers and cookies are sent, and `end` will save again. */
   | { readonly name: 'streaming' }
   /** Calls pass through. The replaced methods stay in place, because later middleware may have wrapped them. */
@@ -152,7 +158,8 @@ class ResponseHold {
         state.calls.push([name, args])
         if (name !== 'write') return response
         state.bytes += Buffer.byteLength(args[0] as string)
-        return state.bytes < response.writableHighWaterMark
+        state.needsDrain = !(state.bytes < response.writableHighWaterMark)
+        return !state.needsDrain
       case 'failed':
         // An error handler sets a new status or a length. Any other call continues the app's body, and is dropped.
         if (!state.isAppWriting || response.statusCode !== state.status || response.hasHeader('content-length'))
@@ -230,7 +237,7 @@ class ResponseHold {
     response.statusCode = heldState.status
     this.#release(this.#failure ? RELEASED : nextState, cookies, ...heldState.calls[0]!)
     for (const [name, args] of heldState.calls.slice(1)) this.intercept(name, args)
-    if (heldState.bytes >= response.writableHighWaterMark) response.emit('drain')
+    if (heldState.needsDrain) response.emit('drain')
   }
 
   /** Reports a failed save. It resets the methods, so the error response bypasses wrappers such as compression. */

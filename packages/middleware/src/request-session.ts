@@ -193,7 +193,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   remember(duration: Duration | 'default'): void {
-    this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'idleTimeout')
+    this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'remember')
   }
 
   /** Renews the session in the background, if that is due. */

@@ -55,9 +55,16 @@ const isPublic = (headers: ResponseHeaders): boolean => {
   )
 }
 
-/** Returns true if there are no cookies, or if the response should stay public instead of carrying them. */
+/** True if the app has set one of these cookies itself, for example to clear it. */
+const isSetByApp = (headers: ResponseHeaders, cookies: readonly string[]): boolean => {
+  const appCookies = headers.get('set-cookie')?.split(/, ?/) ?? []
+  return appCookies.some((line) => cookies.some((cookie) => line.startsWith(`${cookie.split('=', 1)[0]}=`)))
+}
+
+/** Returns true if there are no cookies, or only a renewal that would undo the app's cookie or a public response. */
 export const shouldSkipCookies = (headers: ResponseHeaders, cookies: readonly string[]): boolean => {
-  if (!isRenewal(cookies) || !isPublic(headers)) return cookies.length === 0
+  if (!isRenewal(cookies)) return cookies.length === 0
+  if (!isPublic(headers)) return isSetByApp(headers, cookies)
   if (isOverdueRenewal(cookies))
     warnOnce(
       'SOJOURN_ONLY_PUBLIC',

@@ -26,13 +26,23 @@ import {
 } from '@sojourn/core/internal'
 import { withStatus } from './error-status.js'
 
-/** Returns the user's id, or undefined, null or '' if nobody is logged in. */
-export type SubjectOf = (session: AnyData) => string | number | null | undefined
+/** Returns the user's id, or undefined, null, false or '' if nobody is logged in. */
+export type SubjectOf = (session: AnyData) => string | number | false | null | undefined
+
+/** Passport's variants store the user in different places, and a function for the wrong one finds nobody. */
+const warnOfMissedLogin = ({ passport }: Data): undefined => {
+  if (typeof passport === 'object' ? Object.values(passport ?? {}).some(Boolean) : passport)
+    warnOnce(
+      'SOJOURN_NO_SUBJECT',
+      'a session has a login of Passport, but `subject` returns no user, so endSubject misses it. Return session.passport?.user, or with @fastify/passport session.passport',
+    )
+}
 
 /** Returns the user in the data. @throws INVALID_OPTION if the function returns neither a string nor a number */
 export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string | undefined => {
   const subject: unknown = subjectOf?.(data)
-  if (subject === undefined || subject === null || subject === '') return undefined
+  if (subject === undefined || subject === null || subject === false || subject === '')
+    return subjectOf && warnOfMissedLogin(data)
   if (typeof subject === 'string' || typeof subject === 'number') return String(subject)
   const message = `subject: the function returned ${formatValue(subject)}; return the id of the user, as a string or a number`
   throw withStatus(new SojournError('INVALID_OPTION', message, { option: 'subject' }), 500)

@@ -1,5 +1,6 @@
 /** The entry point `sojourn/devices`: a page on which users see their devices, and log them out. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { refuseOption } from '@sojourn/core/internal'
 import { BaseSession, type DevicesOptions, devices } from '@sojourn/middleware'
 
 export type { DevicesOptions, DeviceTexts } from '@sojourn/middleware'
@@ -24,23 +25,31 @@ interface SessionRequest extends IncomingMessage {
 export const devicesRouter = (options: DevicesOptions) => {
   const handleRequest = devices(options)
   return (request: SessionRequest, response: ServerResponse, next: (error?: unknown) => void): void => {
+    if (typeof response.writeHead !== 'function')
+      refuseOption('devicesRouter', 'is for Express. In this framework, respond with the result of devicesHandler')
     const { method, headers, url = '/' } = request
-    handleRequest({ method, headers, url }, ...sessionIdAndOrigin(request.session)).then(
-      ({ status, headers, body }) => response.writeHead(status, headers).end(body),
-      next,
-    )
+    handleRequest({ method, headers, url }, ...sessionIdAndOrigin(request.session))
+      .then(({ status, headers, body }) => response.writeHead(status, headers).end(body))
+      .catch(next)
   }
 }
 
 /**
- * Returns the page's handler for frameworks that use the Fetch standard.
+ * Returns the page's handler for other frameworks. It takes a request of Fetch or of Node.js.
  * @example app.all('/devices', (c) => answerDevices(c.req.raw, c.get('session')))
  * @throws INVALID_OPTION
  */
 export const devicesHandler = (options: DevicesOptions) => {
   const handleRequest = devices(options)
-  return async (request: Request, session: { readonly id?: string | undefined } | undefined): Promise<Response> => {
-    const { status, headers, body } = await handleRequest(request, ...sessionIdAndOrigin(session))
+  return async (
+    request: Request | IncomingMessage,
+    session: { readonly id?: string | undefined } | undefined,
+  ): Promise<Response> => {
+    const { method, url = '/' } = request
+    const { status, headers, body } = await handleRequest(
+      { method, headers: request.headers, url },
+      ...sessionIdAndOrigin(session),
+    )
     return new Response(status === 303 ? null : body, { status, headers })
   }
 }

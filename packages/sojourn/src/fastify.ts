@@ -1,6 +1,6 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
 import { types } from 'node:util'
-import { systemClock } from '@sojourn/core'
+import { refuseOption, systemClock } from '@sojourn/core/internal'
 import {
   type AppSession,
   answerFailure,
@@ -110,6 +110,7 @@ const createSaveHook = (
 type Done = (error?: Error) => void
 
 const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) => {
+  if (typeof done !== 'function') refuseOption('session', 'is a plugin. Call app.register(session, options)')
   let middleware: SessionMiddleware
   try {
     middleware = new SessionMiddleware(options, FastifySession)

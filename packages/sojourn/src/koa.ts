@@ -2,8 +2,10 @@
 import type { AnyData } from '@sojourn/core'
 import {
   type AppSession,
+  BaseSession,
   checkPeer,
   holdResponse,
+  isUpgrade,
   type MiddlewareOptions,
   SessionMiddleware,
   warnOfMaxAge,
@@ -15,6 +17,33 @@ export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
 export type { AppSession, MiddlewareOptions }
 
 checkPeer('koa')
+
+const HELD = Symbol('sojourn.session')
+
+interface HeldSession {
+  session: Record<string, unknown>
+  /** True after `ctx.session = null`, which logs out. */
+  isUnset: boolean
+}
+
+/** As in koa-session, assigning an object replaces the data, and keeps the methods. All requests share this accessor. */
+const SESSION: PropertyDescriptor & ThisType<{ [HELD]: HeldSession }> = {
+  configurable: true,
+  enumerable: true,
+  get() {
+    return this[HELD].isUnset ? null : this[HELD].session
+  },
+  set(value: HeldSession['session'] | null | undefined) {
+    const held = this[HELD]
+    held.isUnset = !value
+    if (BaseSession.ownerOf(value)) held.session = value!
+    else if (value) {
+      const fields = { ...value }
+      for (const key of Object.keys(held.session)) delete held.session[key]
+      Object.assign(held.session, fields)
+    }
+  },
+}
 
 /**
  * Middleware that gives each request its session as `ctx.session`, and saves the changes before the response.
@@ -30,8 +59,11 @@ export const session = <T extends object = { [key: string]: AnyData }>(
     // Skip a request that already has a session, as when the middleware is mounted twice.
     if (!middleware.tagOnce(ctx.req)) return next()
     const requestSession = await middleware.open(ctx.req, (session) => {
-      ctx.session = session as AppSession<T>
+      Object.defineProperty(Object.assign(ctx, { [HELD]: { session, isUnset: false } }), 'session', SESSION)
     })
+    if (isUpgrade(ctx.req)) requestSession.withoutResponse()
+    // koa-websocket makes a context without a response.
+    if (!ctx.res) return next()
     // Delays the response until the session is saved. `isLate` is true if the headers have already been sent.
     const save = holdResponse(
       ctx.res,

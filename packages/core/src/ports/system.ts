@@ -8,6 +8,9 @@ const uptime = node?.getBuiltinModule?.('node:os')?.uptime
 const randomBytes =
   node?.getBuiltinModule?.('node:crypto')?.randomBytes ??
   ((count: number) => crypto.getRandomValues(new Uint8Array(count)))
+/** Taken now, because a batch of writes that waits for a test's fake timer would hold up all later ones. */
+const immediately =
+  node?.getBuiltinModule?.('node:timers')?.setImmediate ?? ((callback: () => void) => setImmediate(callback))
 const nextTick = node?.nextTick ?? queueMicrotask
 
 /** Its callbacks serve many requests, such as a batch of writes, so they run in the async context of none. */
@@ -32,7 +35,7 @@ export const systemClock: Clock = {
       release: () => void timer.unref?.(),
     }
   },
-  soon: (callback) => void detached(() => setImmediate(callback)),
+  soon: (callback) => void detached(() => immediately(callback)),
   endOfTurn: (callback) => detached(() => nextTick(callback)),
 }
 
