@@ -214,12 +214,13 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     return numbers.map((number, index) => ({ number, bytes: entries[index] }))
   }
 
-  dropEntries({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
+  dropEntries({ shard, run, head, written }: ShardEnd, first: number, last: number): Promise<number | undefined> {
     const keys = range(first, last).map((number) => entryKey(shard, number))
     return this.#transact('bulk', async (read, changes) => {
-      const [droppedEnd, ...entries] = await read([endKey(shard, 'dropped'), ...keys])
+      const [journal, rows, droppedEnd, ...entries] = await read([...LOGS.map((log) => endKey(shard, log)), ...keys])
       const end = decodeLogEnd(droppedEnd)
-      if (end.run !== run) return undefined
+      if (end.run !== run || decodeLogEnd(journal).number < head || decodeLogEnd(rows).number < written)
+        return undefined
       const size = entries.reduce((sum, entry) => sum + (entry?.length ?? 0), 0)
       for (const key of keys) changes.set(key, undefined)
       await removePieces(read, changes)

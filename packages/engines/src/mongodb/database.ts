@@ -235,10 +235,18 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
    * If this process is paused after the ownership check, the late drop is still harmless: the rows already contain
    * these entries, so the next owner does not need them.
    */
-  dropEntries({ journal, run }: MongoOpening, _first: number, last: number): Promise<number | undefined> {
-    return this.#run('bulk', async (session) =>
-      (await readLastRecord(session, journal.name)).run === run ? dropEntries(session, journal, last) : undefined,
-    )
+  dropEntries(
+    { opening, run, head, written }: ConfirmedShard<MongoOpening>,
+    _first: number,
+    last: number,
+  ): Promise<number | undefined> {
+    return this.#run('bulk', async (session) => {
+      const [journal, rows] = await Promise.all(
+        [opening.journal, opening.rows.log].map(({ name }) => readLastRecord(session, name)),
+      )
+      const isIntact = journal!.run === run && journal!.number >= head && rows!.number >= written
+      return isIntact ? dropEntries(session, opening.journal, last) : undefined
+    })
   }
 
   readRows(wanted: readonly RowKey<MongoOpening>[]): Promise<(Uint8Array | undefined)[]> {

@@ -5,7 +5,16 @@
 import type { Clock, JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
 import { Batcher } from '../shared/batcher.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
-import type { Append, Database, Leases, LogWrite, OpenedShard, RegionDescription, RowKey } from '../shared/database.js'
+import type {
+  Append,
+  Database,
+  Leases,
+  LogWrite,
+  OpenedShard,
+  RegionDescription,
+  RowKey,
+  ShardEnd,
+} from '../shared/database.js'
 import { fencingErrorOf, type LogEnd } from '../shared/fencing.js'
 import type { DatabaseLocation } from '../shared/login.js'
 import { paginate } from '../shared/pages.js'
@@ -130,8 +139,18 @@ export class PostgresDatabase implements Database {
     return this.#query('bulk', this.#sql.entries, [shard, after])
   }
 
-  async dropEntries({ shard, run }: OpenedShard, _first: number, last: number): Promise<number | undefined> {
-    const [dropped] = await this.#query<{ owners: number; bytes: number }>('bulk', this.#sql.drop, [shard, run, last])
+  async dropEntries(
+    { shard, run, head, written }: ShardEnd,
+    _first: number,
+    last: number,
+  ): Promise<number | undefined> {
+    const [dropped] = await this.#query<{ owners: number; bytes: number }>('bulk', this.#sql.drop, [
+      shard,
+      run,
+      last,
+      head,
+      written,
+    ])
     return dropped!.owners === 0 ? undefined : dropped!.bytes
   }
 

@@ -73,8 +73,13 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
     select shard, run, number::float8 as number, last from ${heads} where shard = any($1::int[]) and part = $2`,
   entries: `select number::float8 as number, bytes from (
     ${pageSql(journal, 'number', 'bytes', 'and number > $2')}) entry order by 1`,
-  /** Deletes journal entries up to $3, and returns their size. `owners` is 0 if the token $2 is outdated. */
-  drop: `with owner as (select shard from ${heads} where shard = $1 and part = ${JOURNAL_PART} and run = $2),
+  /**
+   * Deletes journal entries up to $3, and returns their size. `owners` is 0 if the token $2 is outdated, or if the logs
+   * end before $4 and $5.
+   */
+  drop: `with owner as (
+      select shard from ${heads} j join ${heads} r using (shard)
+      where shard = $1 and j.part = ${JOURNAL_PART} and r.part = ${ROWS_PART} and j.run = $2 and j.number >= $4 and r.number >= $5),
     dropped as (
       delete from ${journal} j using owner where j.shard = owner.shard and number <= $3
       returning octet_length(bytes) as bytes)

@@ -178,8 +178,11 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     return page.map(([number, bytes]) => ({ number, bytes: bytes ?? undefined }))
   }
 
-  async dropEntries({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
-    return (await this.#runScript<number | null>('bulk', SCRIPTS.drop, shard, [run, first, last])) ?? undefined
+  async dropEntries({ shard, run, head, written }: ShardEnd, first: number, last: number): Promise<number | undefined> {
+    return (
+      (await this.#runScript<number | null>('bulk', SCRIPTS.drop, shard, [run, first, last, head, written])) ??
+      undefined
+    )
   }
 
   async readRows(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {

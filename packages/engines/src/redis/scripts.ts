@@ -69,11 +69,15 @@ export const SCRIPTS = {
       if call('HSET', rows, ARGV[at], ARGV[at + 1]) == 1 then call('ZADD', order, 0, ARGV[at]) end
     end`,
   ),
-  /** Drops journal entries, and returns their size. Arguments: the fencing token, and the first and last entry. */
+  /**
+   * Drops journal entries, and returns their size. Arguments: the fencing token, the first and last entry, and the
+   * confirmed ends of both logs.
+   */
   drop: script(
     'writes',
     ['ends', 'journal'],
-    `if call('HGET', ends, 'run') ~= ARGV[1] then return end
+    `local run, head, written = unpack(call('HMGET', ends, 'run', 'head', 'written'))
+    if run ~= ARGV[1] or head - ARGV[4] < 0 or written - ARGV[5] < 0 then return end
     local size = 0
     for number = tonumber(ARGV[2]), tonumber(ARGV[3]) do
       size = size + call('HSTRLEN', journal, number)
@@ -117,7 +121,8 @@ export const SCRIPTS = {
     local run = call('HGET', ends, 'run') or ''
     if run ~= ARGV[1] and run ~= ARGV[2] then return end
     if run == '' then call('HSET', ends, 'head', 0, 'written', 0, 'first', 1, 'bytes', 0) end
-    call('HSET', ends, 'run', ARGV[2])
+    -- Version 0.2.0 could drop beyond the end of a journal that was set back, which hid the following entries.
+    call('HSET', ends, 'run', ARGV[2], 'first', math.min(call('HGET', ends, 'first'), call('HGET', ends, 'head') + 1))
     return {server, unpack(call('HMGET', ends, 'head', 'written', 'first', 'bytes'))}`,
   ),
   /** Stores the region's description unless there is one, and returns the stored one. */

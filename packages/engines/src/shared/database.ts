@@ -101,8 +101,11 @@ export interface Database<Opening extends OpenedShard = OpenedShard> {
   append(appends: readonly Append<Opening>[]): Promise<readonly (SojournError | undefined)[]>
   /** Returns the page of journal entries that follows the entry `after`. An empty page is the end. */
   readEntries(opening: Opening, after: number): Promise<readonly JournalEntry[]>
-  /** Deletes journal entries and returns their size, or undefined if another process has opened the shard. */
-  dropEntries(opening: Opening, first: number, last: number): Promise<number | undefined>
+  /**
+   * Deletes journal entries and returns their size. Returns undefined if another process has opened the shard, or if
+   * confirmed writes are lost: the rows may then lack these entries, and later ones will reuse their numbers.
+   */
+  dropEntries(confirmed: ConfirmedShard<Opening>, first: number, last: number): Promise<number | undefined>
   /** Writes rows atomically. Each key must occur only once. */
   writeRows(write: LogWrite<Opening>, rows: readonly RowWrite[]): Promise<void>
   readRows(keys: readonly RowKey<Opening>[]): Promise<readonly (Uint8Array | undefined)[]>

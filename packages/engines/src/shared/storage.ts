@@ -72,7 +72,7 @@ export class ShardStorage implements OpenedStorage {
     this.#opening = opening
     this.#requests = requests
     this.place = opening.storageId
-    this.journal = new ShardJournal(opening, requests)
+    this.journal = new ShardJournal(opening, requests, () => this.confirmed)
     this.rows = new ShardRows(opening, requests)
   }
 
@@ -114,14 +114,16 @@ class ShardJournal implements Journal {
   readonly readsAnytime = true
   readonly #opening: OpenedShard
   readonly #requests: SharedRequests
+  readonly #confirmed: () => ConfirmedShard
   #head: number
   #firstEntry: number
   #bytes: number
   #isAppending = false
 
-  constructor(opening: OpenedShard, requests: SharedRequests) {
+  constructor(opening: OpenedShard, requests: SharedRequests, confirmed: () => ConfirmedShard) {
     this.#opening = opening
     this.#requests = requests
+    this.#confirmed = confirmed
     this.#head = opening.head
     this.#firstEntry = opening.firstEntry
     this.#bytes = opening.bytes
@@ -164,8 +166,9 @@ class ShardJournal implements Journal {
   async drop(through: number): Promise<void> {
     while (this.#firstEntry <= through) {
       const last = Math.min(through, this.#firstEntry + PAGE_ROWS - 1)
-      const bytes = await this.#requests.database.dropEntries(this.#opening, this.#firstEntry, last)
-      if (bytes === undefined) throw new SojournError('STORE_FENCED', TAKEN_OVER_MESSAGE)
+      const bytes = await this.#requests.database.dropEntries(this.#confirmed(), this.#firstEntry, last)
+      if (bytes === undefined)
+        throw new SojournError('STORE_FENCED', `${TAKEN_OVER_MESSAGE}, or the database has lost writes`)
       this.#bytes -= bytes
       this.#firstEntry = last + 1
     }

@@ -120,6 +120,26 @@ export const FAULT_CASES: SharedCases = {
     assert.deepEqual(await readEntryTexts(reopened), ['kept', 'next'])
   },
 
+  'a drop after a loss of writes keeps the remaining entries, and hides no later one': async (harness) => {
+    const forget = harness.requirePart('forget')
+    const losses = [
+      (storage: Storage) => append(storage, 'lost'),
+      (storage: Storage) => storage.rows.write([put('key', 'lost')], true),
+    ]
+    let storage = await (await harness.startProcess({ leaseMs: 1 })).open()
+    const expected: string[] = []
+    for (const lose of losses) {
+      await append(storage, 'kept')
+      await forget(async () => lose(storage))
+      await assert.rejects(async () => storage.journal.drop(storage.journal.head), hasCode('STORE_FENCED'))
+      await storage.close()
+      storage = await (await harness.startProcess({ leaseMs: 1 })).open()
+      await append(storage, 'next')
+      expected.push('kept', 'next')
+      assert.deepEqual(await readEntryTexts(storage), expected)
+    }
+  },
+
   'an owner cannot write if the database has lost its lease': async (harness) => {
     const forget = harness.requirePart('forget')
     const [a, b] = [await harness.startProcess({ leaseMs: 1 }), await harness.startProcess({ leaseMs: 1 })]
