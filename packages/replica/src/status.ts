@@ -76,6 +76,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'is
     region: settings.region,
     replica: store.actor,
     isolated: links.isIsolated,
+    isRefusingWrites: store.isRefusing || undefined,
     takenAt: links.peersRefusingOurName,
     ...store.counts,
     cutoffs: subjects.cutoffCount,

@@ -157,6 +157,11 @@ export class RecordStore {
     return this.#parts.writer.pending
   }
 
+  /** True if the storage has refused the latest write, as when it is full. */
+  get isRefusing(): boolean {
+    return this.#parts.writer.isRefusing
+  }
+
   /** Sizes and counters for the replica's status. */
   get figures() {
     const { checkpoint, storage } = this.#parts

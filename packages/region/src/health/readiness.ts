@@ -9,7 +9,7 @@ export type ShardProgress = Pick<ReplicaStatus, 'links' | 'isCaughtUp'>
 
 export interface ReadinessOptions {
   readonly clock: Clock
-  readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt'>
+  readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt' | 'isRefusingWrites'>
   /** Returns the status of each shard that must catch up, always in the same order. Default: `replica` alone. */
   readonly shards?: (() => readonly ShardProgress[]) | undefined
   /** A peer without a link after this time counts as offline. */
@@ -32,7 +32,8 @@ export const RESTORED_WITHOUT_PEERS =
 /**
  * A replica is ready once it has caught up with the peers that it could reach at startup. Peers that go offline later
  * do not make it unready, because after a long partition all regions would become unready together. Only its own faults
- * do: an untrusted clock, another process with its name, or being refused by all of several peers.
+ * do: an untrusted clock, another process with its name, being refused by all of several peers, or a storage that
+ * refuses its peers' writes.
  *
  * A replica gives up on an absent peer after `links.timeout`, while a server waits for `readyPeerWait`, and a restored
  * one waits without limit.
@@ -78,7 +79,11 @@ export class Readiness {
 
   /** Returns this replica's own faults, which make it unready even after it has caught up. */
   #ownFaults(): string[] {
-    const { clock } = this.#options.replica()
+    const { clock, links, isRefusingWrites } = this.#options.replica()
+    // Only a waiting peer is certain to try again, and so to end this state.
+    const isPeerWaiting = Object.values(links).some(({ state, toReceive, lastError }) =>
+      state === 'down' ? lastError?.code === 'STORE_FAILED' : toReceive !== 0,
+    )
     const peersLinkedToDuplicate = this.#peersLinkedToDuplicate()
     const refusals = this.#refusals()
     const clockOffset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
@@ -87,6 +92,9 @@ export class Readiness {
         ? []
         : [`another process runs as this region, and is linked with ${peersLinkedToDuplicate.join(', ')}`]),
       ...(clock.isTrusted ? [] : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
+      ...(isRefusingWrites && isPeerWaiting
+        ? ['its storage refuses writes, so it misses the logouts of other regions']
+        : []),
       // With a single peer, nobody can tell which side is misconfigured.
       ...(refusals.length < 2 ? [] : [`all links fail: ${refusals.join(', ')}`]),
     ]

@@ -28,9 +28,10 @@ const open = (regions: readonly string[], awaitsAll = false) => {
   const removed = { is: false }
   const clock = { isTrusted: true, offBy: 0 }
   const takenAt: string[] = []
+  const storage = { isRefusingWrites: false }
   const readiness = new Readiness({
     clock: stepped,
-    replica: () => ({ links, clock, takenAt }),
+    replica: () => ({ links, clock, takenAt, ...storage }),
     peerWaitMs: 60_000,
     awaitsAll,
     isRemoved: () => removed.is,
@@ -40,7 +41,7 @@ const open = (regions: readonly string[], awaitsAll = false) => {
     links.us = us
     return readiness.reasons()
   }
-  return { readiness, links, clock, takenAt, hear, removed, advance: stepped.advance }
+  return { readiness, links, clock, storage, takenAt, hear, removed, advance: stepped.advance }
 }
 
 it('[ADM-1] a server is ready once it has caught up with each linked peer, and stays ready if it lags later', () => {
@@ -173,4 +174,14 @@ it('[BACKUP-3] a restored server waits for each shard separately, so a busy shar
   expect(readiness.reasons()).toEqual(['catching up with "us", 5 commits to come'])
   shards[1]!.links.us = link('live', 0, 5)
   expect(readiness.mayOpen).toBe(true)
+})
+
+it("[HEALTH-1] a process is unready while its storage refuses a peer's writes, but not for the peer's storage", () => {
+  const { hear, storage } = open(['us'])
+  const lastError = { code: 'STORE_FAILED', reason: 'STORE_FAILED', why: 'full', at: 0 } as const
+  const states = [link('live', 0), link('lagging', 3), { ...link('down'), lastError }, link('down')]
+  expect(states.flatMap(hear)).toEqual([])
+  storage.isRefusingWrites = true
+  const refusal = [expect.stringContaining('refuses writes')]
+  expect(states.map(hear)).toEqual([[], refusal, refusal, []])
 })

@@ -87,6 +87,8 @@ export class JournalWriter<C extends JournalCommit> {
   #timer: Timer | undefined
   #fenceError: SojournError | undefined
   #isRemote = false
+  /** True if the journal has refused the latest append. */
+  isRefusing = false
 
   constructor(options: JournalWriterOptions<C>) {
     this.#options = options
@@ -239,6 +241,7 @@ export class JournalWriter<C extends JournalCommit> {
   /** Applies an appended batch to memory, even if its sync failed, because it would be there after a restart. */
   #completeBatch(batch: Batch<C>, syncError?: SojournError): void {
     this.#head++
+    this.isRefusing = false
     this.#isUnsynced = this.#options.fsync === 'everysec'
     this.#pendingCount -= batch.commits.length
     for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
@@ -258,6 +261,7 @@ export class JournalWriter<C extends JournalCommit> {
   #fail(batch: Batch<C>, error: unknown): void {
     const followingBatch = this.#nextBatch
     this.#nextBatch = undefined
+    this.isRefusing = true
     // Retry the progress entry only at the next interval, because a broken journal would refuse it in a loop.
     this.#hasNewProgress ||= this.#isProgressDue || batch.progress !== undefined
     this.#isProgressDue = false

@@ -110,6 +110,8 @@ const replica = struct({
   isolated: flag,
   /** False until it has received the sessions of every reachable peer. Undefined for earlier versions. */
   isCaughtUp: maybe(flag),
+  /** True if the storage has refused the latest write. Undefined otherwise, and for earlier versions. */
+  isRefusingWrites: maybe(flag),
   /** Peers that refuse this replica, because another process is linked to them under the same region name. */
   takenAt: list(text()),
   /** Live sessions. */
