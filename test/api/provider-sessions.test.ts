@@ -93,6 +93,14 @@ describe("logout by the identity provider's sid", () => {
     expect(await eu.endSubject(undefined, auth)).toMatchObject({ ended: 1 })
   })
 
+  it('[WEB-30] a rebind that keeps the subject and the sid is no login', async () => {
+    const eu = await open({ subjectKey })
+    const [{ id }, logins] = [await eu.create({}, { subject: 'ada', auth }), listen(eu, 'elevated')]
+    for (const subject of ['ada', 'bob']) await eu.elevate(id, { subject, auth, rebind: true })
+    await until(() => logins.length > 0, 'the event')
+    expect(logins).toHaveLength(1)
+  })
+
   it('[WEB-30] a session that is imported without its user ends when it is bound, after an earlier logout', async () => {
     const eu = await open({ subjectKey })
     await eu.endSubject('ada')

@@ -136,6 +136,10 @@ export const isReauthenticated = (
   return hasNewValue('sid') || hasNewValue('acr') || hasNewValue('amr')
 }
 
+/** When a process of an earlier version last refused to bind a `sid`. Each attempt counts as an error in its metrics. */
+const refusedAt = new WeakMap<object, number>()
+const REBIND_PAUSE_MS = 60_000
+
 /**
  * Returns a session that a request has read, once its stored login has the user and the `sid` of its data. They differ
  * after the app has added or changed `subject` or `auth`. Returns undefined if that user has been logged out since.
@@ -151,10 +155,17 @@ export const boundToUser = (
     const sid = user && sidOf(options.auth?.(fieldsOf(stored)))
     if (user === undefined || (user === stored.subject && (sid === undefined || sid === storedSidOf(stored))))
       return stored
+    const now = (options.clock ?? systemClock).now()
+    if (
+      user === stored.subject &&
+      Math.abs(now - (refusedAt.get(sessions) ?? Number.NEGATIVE_INFINITY)) < REBIND_PAUSE_MS
+    )
+      return stored
     const { auth } = loginIn(fieldsOf(stored), options)!
     return sessions.elevate<Data>(stored.id, { subject: user, auth, rebind: true, write: 'local' }).catch((error) => {
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return undefined
-      // The next request tries again. A server of an earlier version stores the `sid`, but does not show it.
+      // A later request tries again. A server of an earlier version stores the `sid`, but does not show it.
+      if (isSojournError(error, 'LINK_VERSION') && user === stored.subject) refusedAt.set(sessions, now)
       if (user !== stored.subject) warnOnce('SOJOURN_NOT_BOUND', `${NOT_BOUND_TEXT}: ${error.message}`)
       return stored
     })

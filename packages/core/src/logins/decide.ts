@@ -15,7 +15,7 @@ import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from
 import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
-import { withProviderLink } from './provider-session.js'
+import { providerSessionOf, withProviderLink } from './provider-session.js'
 
 /** Logs a user in: a new secret, a subject and a new lifetime in one commit. All previous secrets become invalid. */
 export const elevateSession = (
@@ -46,7 +46,11 @@ export const elevateSession = (
 export const rebindSession = (current: LiveRecord, { authentication, providerLink }: NewIdentity): Decision => {
   const identity = { authentication, credentials: current.identity?.credentials }
   const next = withProviderLink(withParts(current, { ...partsOf(current), identity }), providerLink)
-  return { next, item: undefined, event: { name: 'elevated' } }
+  // Version 0.2.0 stored only the hash of a `sid`. Adding its text is no login.
+  const isSameLogin =
+    authentication?.subject === current.identity?.authentication?.subject &&
+    providerSessionOf(next) === providerSessionOf(current)
+  return { next, item: undefined, event: isSameLogin ? undefined : { name: 'elevated' } }
 }
 
 /** Gives a session a new secret and renews it. The presented secret stays valid for a grace period. */
