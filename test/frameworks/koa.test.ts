@@ -85,7 +85,11 @@ it('assigning an object to ctx.session replaces its data and keeps its methods, 
   await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
   const app = new Koa().use(session({ sessions })).use(async (ctx) => {
     if (ctx.path === '/fill') Object.assign(ctx.session, { cart: ['tea'], theme: 'dark' })
-    if (ctx.path === '/assign') await Object.assign(ctx, { session: { cart: ctx.session.cart } }).session.save()
+    if (ctx.path === '/assign') {
+      const previous = ctx.session
+      Object.assign(ctx, { session: {} })
+      await Object.assign(ctx.session, { cart: previous.cart }).save()
+    }
     if (ctx.path === '/unset') Object.assign(ctx, { session: null })
     ctx.body = { ...ctx.session }
   })

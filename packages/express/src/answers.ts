@@ -30,6 +30,16 @@ export interface CallbackOptions {
   readonly failed?: ((error: unknown) => void) | undefined
 }
 
+/** Frameworks continue the request inside the callback, so it may throw. It then gets that error, as in connect-redis. */
+const invokeCallback = <T>(callback: StoreCallback<T>, error: unknown, value?: T): void => {
+  try {
+    if (error === null) callback(null, value)
+    else callback(error)
+  } catch (thrown) {
+    callback(thrown)
+  }
+}
+
 export class ResultDelivery {
   readonly #clock: Clock
   readonly #timeoutMs: () => number
@@ -56,7 +66,7 @@ export class ResultDelivery {
     const result = rejectOnThrow(() => work(onProgress))
     if (!types.isPromise(result)) {
       if (callback && isNextTick) this.#soon(() => this.#invokeCallback(callback, null, result))
-      else if (callback) this.#invokeCallback(callback, null, result)
+      else if (callback) invokeCallback(callback, null, result)
       return Promise.resolve(result)
     }
     if (callback) waits?.()
@@ -81,22 +91,14 @@ export class ResultDelivery {
     this.#clock.soon(() => context.runInAsyncScope(work))
   }
 
-  /**
-   * Invokes the callback. Frameworks continue the request inside it, so it may throw. It is then called again with that
-   * error, as in connect-redis. If it throws a second time, the error becomes an uncaught exception.
-   */
+  /** With no caller left on the stack, an error that the callback throws twice becomes an uncaught exception. */
   #invokeCallback<T>(callback: StoreCallback<T>, error: unknown, value?: T): void {
     try {
-      if (error === null) callback(null, value)
-      else callback(error)
+      invokeCallback(callback, error, value)
     } catch (thrown) {
-      try {
-        callback(thrown)
-      } catch (secondError) {
-        this.#clock.soon(() => {
-          throw secondError
-        })
-      }
+      this.#clock.soon(() => {
+        throw thrown
+      })
     }
   }
 

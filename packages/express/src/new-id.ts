@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import { andThen, type MaybePromise } from '@sojourn/core/internal'
-import { answerFailure, hasSentHeaders, holdResponse } from '@sojourn/middleware'
+import { answerFailure, hasSentHeaders, holdResponse, type IncomingRequest, isUpgrade } from '@sojourn/middleware'
 import type { Cookie, Session } from 'express-session'
 
 const HEADER_HOOK = Symbol('sojourn.watch')
@@ -53,6 +53,8 @@ export const rotateSessionId = (session: object): RotatedSession | undefined => 
   const { req } = session as { readonly req?: SessionRequest }
   if (req?.session !== session || !req.res || hasSentHeaders(req.res) !== false || !req.sessionStore.generate)
     return undefined
+  // No cookie follows the handshake of a socket, although its response looks unsent.
+  if ('headers' in req && isUpgrade(req as IncomingRequest)) return undefined
   const { sessionID: previousId, res } = req
   req.sessionStore.generate(req)
   // If another store wraps this one, it has made the object, and the data moves to a new one.

@@ -76,6 +76,25 @@ const simulateHeadersSent = (response: HeldResponse, flush: Send): (() => void) 
   return () => Object.assign(response, { setHeader, removeHeader }, originalFlush && { flush: originalFlush })
 }
 
+/**
+ * Express destroys the socket if a handler throws after it has responded. A held response must leave first, because it
+ * may have the only cookie of a new id.
+ * @returns a function that ends the delay
+ */
+const delayDestroy = ({ socket, req }: ServerResponse): (() => void) | undefined => {
+  if (!socket?.destroySoon || req?.httpVersionMajor !== 1) return undefined
+  const { destroy } = socket
+  let isDue = false
+  socket.destroy = (error) => {
+    isDue ||= !error
+    return error ? destroy.call(socket, error) : socket
+  }
+  return () => {
+    socket.destroy = destroy
+    if (isDue) systemClock.soon(() => socket.destroySoon())
+  }
+}
+
 /** See the parameters of {@link holdResponse}. */
 interface HoldOptions {
   readonly save: (isLate: boolean) => MaybePromise<readonly string[]>
@@ -222,6 +241,7 @@ class ResponseHold {
   ): Promise<void> {
     const response = this.#response
     const restore = simulateHeadersSent(response, (...args) => void this.intercept('flush', args))
+    const endDelay = delayDestroy(response)
     let cookies: readonly string[]
     try {
       cookies = await saving
@@ -233,6 +253,7 @@ class ResponseHold {
       cookies = this.#options.cookies()
     } finally {
       restore()
+      endDelay?.()
     }
     response.statusCode = heldState.status
     this.#release(this.#failure ? RELEASED : nextState, cookies, ...heldState.calls[0]!)

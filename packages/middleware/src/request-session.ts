@@ -128,6 +128,11 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#replacedSessions = [...(this.#replacedSessions ?? []), replaced].slice(-MAX_REPLACED)
   }
 
+  /** Gives the same session a new object with these fields. The previous object stays as it is. */
+  assign(fields: object): void {
+    this.#session = createAppSession(this.#options.Session, this, { ...fields })
+  }
+
   #forwardReplacedChanges(): void {
     if (this.#replacedSessions) for (const replaced of this.#replacedSessions) replaced.forwardChanges()
   }

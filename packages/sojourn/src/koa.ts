@@ -2,11 +2,11 @@
 import type { AnyData } from '@sojourn/core'
 import {
   type AppSession,
-  BaseSession,
   checkPeer,
   holdResponse,
   isUpgrade,
   type MiddlewareOptions,
+  type RequestSession,
   SessionMiddleware,
   warnOfMaxAge,
 } from '@sojourn/middleware'
@@ -21,27 +21,22 @@ checkPeer('koa')
 const HELD = Symbol('sojourn.session')
 
 interface HeldSession {
-  session: Record<string, unknown>
+  readonly requestSession: RequestSession
   /** True after `ctx.session = null`, which logs out. */
   isUnset: boolean
 }
 
 /** As in koa-session, assigning an object replaces the data, and keeps the methods. All requests share this accessor. */
-const SESSION: PropertyDescriptor & ThisType<{ [HELD]: HeldSession }> = {
+const SESSION: PropertyDescriptor & ThisType<{ readonly [HELD]: HeldSession }> = {
   configurable: true,
   enumerable: true,
   get() {
-    return this[HELD].isUnset ? null : this[HELD].session
+    return this[HELD].isUnset ? null : this[HELD].requestSession.session
   },
-  set(value: HeldSession['session'] | null | undefined) {
+  set(value: object | null | undefined) {
     const held = this[HELD]
     held.isUnset = !value
-    if (BaseSession.ownerOf(value)) held.session = value!
-    else if (value) {
-      const fields = { ...value }
-      for (const key of Object.keys(held.session)) delete held.session[key]
-      Object.assign(held.session, fields)
-    }
+    if (value && value !== held.requestSession.session) held.requestSession.assign(value)
   },
 }
 
@@ -58,9 +53,12 @@ export const session = <T extends object = { [key: string]: AnyData }>(
   return withRegion<Middleware<DefaultState, { session: AppSession<T> }>>(middleware, async (ctx, next) => {
     // Skip a request that already has a session, as when the middleware is mounted twice.
     if (!middleware.tagOnce(ctx.req)) return next()
-    const requestSession = await middleware.open(ctx.req, (session) => {
-      Object.defineProperty(Object.assign(ctx, { [HELD]: { session, isUnset: false } }), 'session', SESSION)
+    let held: HeldSession | undefined
+    const requestSession = await middleware.open(ctx.req, () => {
+      if (held) held.isUnset = false
     })
+    held = { requestSession, isUnset: false }
+    Object.defineProperty(Object.assign(ctx, { [HELD]: held }), 'session', SESSION)
     if (isUpgrade(ctx.req)) requestSession.withoutResponse()
     // koa-websocket makes a context without a response.
     if (!ctx.res) return next()

@@ -289,6 +289,32 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
   })
 
+  it('the cookie of a login reaches the browser, although the handler throws after its response', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const answerAndAbort: RequestHandler = (req, res) => {
+      res.json({})
+      req.socket.destroy()
+    }
+    const routes = { '/guest': set({ views: 1 }), '/login': set({ user: 'ada' }, answerAndAbort), '/': set({}) }
+    const { url } = await serve(eu, routes, { subject })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/guest`)
+    await browser.request('GET', `${url}/login`)
+    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
+  })
+
+  it('a socket cannot change its id, because no cookie can follow its handshake', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const saveAsSocket: RequestHandler = (req, res) =>
+      void Object.assign(req, { upgrade: true }).session.save((error) => res.json(error?.code))
+    const routes = { '/guest': set({ views: 1 }), '/socket': set({ user: 'ada' }, saveAsSocket), '/': set({}) }
+    const { url } = await serve(eu, routes, { subject })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/guest`)
+    expect(await browser.json('GET', `${url}/socket`)).toBe('INVALID_DATA')
+    expect(await browser.json('GET', url)).toEqual({ views: 1, cookie: expect.anything() })
+  })
+
   it('a logout follows a step-up whose new session is still being stored', async () => {
     const { eu } = await regionsOf(['eu'])
     const destroyed = deferred()
