@@ -1,7 +1,7 @@
 /** Sojourn's own session middleware for Express, Connect and plain Node.js servers. It needs no express-session. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { type AnyData, refuseOption, rejectOnThrow } from '@sojourn/core/internal'
+import { type AnyData, refuseOption, rejectOnThrow, SojournError } from '@sojourn/core/internal'
 import {
   holdResponse,
   isUpgrade,
@@ -39,7 +39,10 @@ class StoreOfMiddleware extends SojournStore {
   /** Only `load` may call this. The middleware would save the result as a second login. */
   override createSession(...[request, data]: Parameters<SojournStore['createSession']>) {
     if ('headers' in request)
-      refuseOption('sessionStore', "cannot change a request's session. Send its cookie, or call sessionStore.load")
+      throw new SojournError(
+        'INVALID_OPTION',
+        "createSession cannot change a request's session. Send its cookie, or call sessionStore.load",
+      )
     return super.createSession(request, data)
   }
 }

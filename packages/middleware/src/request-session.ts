@@ -198,7 +198,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   remember(duration: Duration | 'default'): void {
-    this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'remember')
+    this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'idleTimeout')
   }
 
   /** Renews the session in the background, if that is due. */

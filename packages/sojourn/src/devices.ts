@@ -1,6 +1,6 @@
 /** The entry point `sojourn/devices`: a page on which users see their devices, and log them out. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { refuseOption } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core'
 import { BaseSession, type DevicesOptions, devices } from '@sojourn/middleware'
 
 export type { DevicesOptions, DeviceTexts } from '@sojourn/middleware'
@@ -26,7 +26,7 @@ export const devicesRouter = (options: DevicesOptions) => {
   const handleRequest = devices(options)
   return (request: SessionRequest, response: ServerResponse, next: (error?: unknown) => void): void => {
     if (typeof response.writeHead !== 'function')
-      refuseOption('devicesRouter', 'is for Express. In this framework, respond with the result of devicesHandler')
+      throw new SojournError('INVALID_OPTION', 'devicesRouter is for Express. Here, respond with devicesHandler')
     const { method, headers, url = '/' } = request
     handleRequest({ method, headers, url }, ...sessionIdAndOrigin(request.session))
       .then(({ status, headers, body }) => response.writeHead(status, headers).end(body))

@@ -1,6 +1,6 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
 import { types } from 'node:util'
-import { refuseOption, systemClock } from '@sojourn/core/internal'
+import { SojournError, systemClock } from '@sojourn/core'
 import {
   type AppSession,
   answerFailure,
@@ -110,7 +110,8 @@ const createSaveHook = (
 type Done = (error?: Error) => void
 
 const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) => {
-  if (typeof done !== 'function') refuseOption('session', 'is a plugin. Call app.register(session, options)')
+  if (typeof done !== 'function')
+    throw new SojournError('INVALID_OPTION', 'session is a plugin. Call app.register(session, options)')
   let middleware: SessionMiddleware
   try {
     middleware = new SessionMiddleware(options, FastifySession)
