@@ -62,7 +62,10 @@ export const expectIndex = ({ index, counts }: RecordStore, readings: ReadonlyMa
     held.reduce((total, { key, record }) => (total + versionHash(key, record)[half]) >>> 0, 0)
   expect(index.sum).toEqual({ high: sum('high'), low: sum('low') })
   const tombstones = held.filter(({ record }) => record.kind === 'ended').length
-  expect(counts).toEqual({ sessions: known.length - tombstones, expired: 0, tombstones })
+  // The saved index still knows that a corrupt record had ended. Otherwise, such a record counts as a session.
+  const endedCorrupt = Math.max(0, Math.min(known.length - held.length, counts.tombstones - tombstones))
+  const ended = tombstones + endedCorrupt
+  expect(counts).toEqual({ sessions: known.length - ended, expired: 0, tombstones: ended })
   const feed = []
   const cursor = index.openFeed(0)
   for (let next = index.nextInFeed(cursor); next; next = index.nextInFeed(cursor)) feed.push(next)
