@@ -12,7 +12,7 @@ if (without !== undefined) process.stderr.write(`SKIPPED: the app of the manual 
 const NODE_IMAGE = process.env.NODE_IMAGE ?? 'node:26-bookworm-slim'
 const NETWORK = `sojourn-app-${process.pid}`
 
-const app = snippetsOfPage('docs/getting-started.md')
+const app = snippetsOfPage('README.md')
   .find(({ mark }) => mark === 'run: app')!
   .code.replace("'./data/eu'", "'postgres://shop:tea@database/shop', secret: 'the secret of all three containers'")
 

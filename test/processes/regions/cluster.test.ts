@@ -4,7 +4,7 @@ import { startLoad, startWorkers, Visitor } from '../../support/adapters/workers
 import { snippetsOfPage } from '../../support/pages/snippets.js'
 import { until } from '../../support/until.js'
 
-const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code
+const app = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: app')!.code
 
 describe('[PROC-1] the app of the manual under node:cluster', () => {
   it("the manual's app counts every view under node:cluster, whichever worker answers", async () => {

@@ -67,7 +67,7 @@ describe('PM2 in cluster mode', () => {
   it("[PROC-1] PM2 runs the manual's app in cluster mode, and the app counts every view", async ({ skip }) => {
     skip(!isInstalled, NEEDS_REGISTRY)
     const directory = await emptyDirectory()
-    const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code
+    const app = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: app')!.code
     await writeFile(join(directory, 'app.mjs'), app)
     const { url, visitor } = await start(directory, 'app.mjs')
     const before = visitor.views
