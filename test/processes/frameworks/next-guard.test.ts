@@ -9,7 +9,7 @@ const FILES = {
   'package.json': JSON.stringify({ type: 'module', scripts: { start: 'next dev --turbopack --hostname localhost' } }),
   // Version 15 has no `cacheComponents`.
   'next.config.js': "export default { serverExternalPackages: ['sojourn', 'prom-client'] }",
-  'app/[path]/route.js': `import { getSession } from '../../../sessions.js'
+  'app/[path]/route.js': `import { getSession } from '../../sessions.js'
 export const GET = () => new Response('account')
 export const POST = async () => {
   const session = await getSession()
