@@ -7,10 +7,12 @@ const FOR_NODE = ['vitest', 'node:util', 'node:fs/promises', '/entry-point.js']
 
 /** Bundles a test file as the demo is bundled: with its configuration, and so with its ports. */
 export const bundled = async (file: string): Promise<string> => {
-  const handler = (id: string, importer = '') =>
-    /\/test\//.test(importer.replace(ROOT, '')) && FOR_NODE.some((name) => id.endsWith(name))
-      ? join(ROOT, 'test/support/pages/vitest-in-page.mjs')
-      : null
+  const handler = (id: string, importer = '') => {
+    // The demo leaves these calls out for its size, but the tests make them.
+    if (id.endsWith('/subject-calls.js')) return join(ROOT, 'packages/replica/src/subjects/subject-calls.ts')
+    const isForNode = /\/test\//.test(importer.replace(ROOT, '')) && FOR_NODE.some((name) => id.endsWith(name))
+    return isForNode ? join(ROOT, 'test/support/pages/vitest-in-page.mjs') : null
+  }
   const built = await build({
     configFile: join(ROOT, 'packages/console/vite.config.mjs'),
     configLoader: 'native',
