@@ -113,23 +113,25 @@ export class StoreLocks {
   /** Releases the lock in `response.end`. express-session wraps that method later, so its save runs first. */
   #releaseAtEnd(request: IncomingMessage, response: ServerResponse): void {
     const { end } = response
-    response.end = (...args: unknown[]) => {
+    const releaseAndEnd = (...args: unknown[]) => {
       const lock = this.#requestLocks.get(request)
       // `destroy` removes the session from the request, and `regenerate` replaces it.
       if (!('session' in request && request.session)) lock?.destroyed()
       void lock?.leave()
       return Reflect.apply(end, response, args)
     }
+    response.end = releaseAndEnd
   }
 
   /** Lets a streamed response's save bypass the lock. This wrapper of `end` runs before express-session saves. */
   #allowMergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
     const [lock, { end }] = [this.#requestLocks.get(request), response]
     if (lock === undefined) return
-    response.end = (...args: unknown[]) => {
+    const allowMergeAndEnd = (...args: unknown[]) => {
       if (response.headersSent) lock.allowLateMerge()
       return Reflect.apply(end, response, args)
     }
+    response.end = allowMergeAndEnd
   }
 
   /** Reads a session under its request's lock. Returns undefined if the read does not come from `wrapMiddleware`. */

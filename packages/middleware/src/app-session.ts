@@ -16,7 +16,7 @@ import { withOutageStatus } from './error-status.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import type { Lockable } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
-import { ordinaryField, unreadField } from './unread-fields.js'
+import { ordinaryField, setOrigin, unreadField } from './unread-fields.js'
 
 /** An error-first callback. Without one, a method returns a promise. */
 export type Callback = (error?: unknown) => void
@@ -154,8 +154,6 @@ export type SessionClass = typeof BaseSession
 
 const ownerOf = (session: object) => BaseSession.ownerOf(session)!
 
-const sessionOf = (receiver: object): object => BaseSession.ownerOf(receiver)?.session ?? receiver
-
 const hasFlashField = (session: object): boolean =>
   (Object.getPrototypeOf(session).constructor as SessionClass).hasFlashField(ownerOf(session).request)
 
@@ -243,13 +241,14 @@ export const createAppSession = (
 ): AppSession => {
   const session = (reused ?? new Session(owner)) as Fields
   if (reused) for (const key of Object.keys(reused)) delete session[key]
+  if (onCopy) setOrigin({ session, stored: data as Data, onCopy })
   const slots = slotsOf(data)
   for (const key of Object.keys(slots)) {
     const slot = slots[key]
     // A key that is already `in` the empty session is the name of a member, and needs special handling.
     if (key in session) setMemberField(Session, owner, session, key, onCopy ? mutableCopy(data[key], onCopy) : slot)
     else if (onCopy && typeof slot === 'object' && slot !== null)
-      Object.defineProperty(session, key, unreadField(key, data as Data, onCopy, sessionOf))
+      Object.defineProperty(session, key, unreadField(key))
     else session[key] = slot
   }
   return session as unknown as AppSession

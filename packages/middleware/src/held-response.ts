@@ -85,10 +85,11 @@ const delayDestroy = ({ socket, req }: ServerResponse): (() => void) | undefined
   if (!socket?.destroySoon || req?.httpVersionMajor !== 1) return undefined
   const { destroy } = socket
   let isDue = false
-  socket.destroy = (error) => {
+  const destroyLater = (error?: Error) => {
     isDue ||= !error
     return error ? destroy.call(socket, error) : socket
   }
+  socket.destroy = destroyLater
   return () => {
     socket.destroy = destroy
     if (isDue) systemClock.soon(() => socket.destroySoon())

@@ -58,7 +58,7 @@ export const abortResponse = (response: ServerResponse, error: unknown): void =>
 export const saveBeforeEnd = (response: ServerResponse, save: Save): void => {
   const { end } = response
   let hasEnded = false
-  response.end = (...args: unknown[]) => {
+  const saveAndEnd = (...args: unknown[]) => {
     hasEnded = true
     const saved = rejectOnThrow(save)
     if (!types.isPromise(saved)) return Reflect.apply(end, response, args)
@@ -69,6 +69,7 @@ export const saveBeforeEnd = (response: ServerResponse, save: Save): void => {
     saved.then(() => Reflect.apply(end, response, args)).catch(onError)
     return response
   }
+  response.end = saveAndEnd
   if (response.destroyed) void saveAfterAbort(save)
   else response.on('close', () => hasEnded || void saveAfterAbort(save))
 }

@@ -1,13 +1,27 @@
 /**
  * Copies a stored object or array into the app's session object only when the app first reads it (ADR 79). Until then,
  * the field is *unread*: it cannot have changed, so a save need not decode, copy or compare it.
+ *
+ * All sessions share one getter for each key. V8 keeps getters in its old generation, so one that held anything of its
+ * request would keep that in memory until a full collection.
  */
-import { type Data, mutableCopy, type OnCopy, slotsOf } from '@sojourn/core/internal'
+import { type Data, mutableCopy, type OnCopy, SojournError, slotsOf } from '@sojourn/core/internal'
 
-/** The getter of a field. It has the field's slot until its first call. */
-type Getter = (() => unknown) & { unreadSlot?: unknown }
+/** Where the getters of one session object find their values. */
+interface Origin {
+  readonly session: object
+  readonly stored: Data
+  readonly onCopy: OnCopy
+  /** The values that were read from a frozen session, which keeps its getters. */
+  copies?: Map<string, unknown>
+}
 
-const getterOf = (object: object, key: string): Getter | undefined => Object.getOwnPropertyDescriptor(object, key)?.get
+/** Not a private field, which a proxy or a clone would lack. It holds a function, which no deep copy enters. */
+const ORIGIN = Symbol('sojourn.origin')
+
+const originOf = (object: object): Origin | undefined => (object as { [ORIGIN]?: () => Origin })[ORIGIN]?.()
+
+const getterOf = (object: object, key: string) => Object.getOwnPropertyDescriptor(object, key)?.get
 
 export const ordinaryField = (value: unknown): PropertyDescriptor => ({
   value,
@@ -16,43 +30,54 @@ export const ordinaryField = (value: unknown): PropertyDescriptor => ({
   writable: true,
 })
 
-/**
- * Returns a field of `stored` for a session object, which becomes an ordinary property at its first use. V8 keeps
- * getters in its old generation, so this one must not hold the session, and with it the whole request.
- * @param sessionOf finds the session by the getter's `this`, which may be a proxy, or a clone with the same getter
- */
-export const unreadField = (
-  key: string,
-  stored: Data,
-  onCopy: OnCopy,
-  sessionOf: (receiver: object) => object,
-): PropertyDescriptor => {
-  let copy: unknown
-  const get: Getter = function (this: object) {
-    const session = sessionOf(this)
-    copy ??= mutableCopy(stored[key], onCopy)
-    get.unreadSlot = undefined
-    if (getterOf(session, key) === get) Reflect.defineProperty(session, key, ordinaryField(copy))
+/** Lets a session object have unread fields of this data. */
+export const setOrigin = (origin: Origin): void =>
+  void Object.defineProperty(origin.session, ORIGIN, { value: () => origin, configurable: true })
+
+const fields = new Map<string, PropertyDescriptor>()
+const MAX_FIELDS = 1_024
+const getters = new WeakSet<object>()
+
+/** Returns a field that becomes an ordinary property at its first use. Its object needs {@link setOrigin}. */
+export const unreadField = (key: string): PropertyDescriptor => {
+  const shared = fields.get(key)
+  if (shared) return shared
+  if (fields.size === MAX_FIELDS) fields.clear()
+  function get(this: object) {
+    return read(this, key, get)
+  }
+  function set(this: object, value: unknown) {
+    Object.defineProperty(this, key, ordinaryField(value))
+  }
+  getters.add(get)
+  return fields.set(key, { configurable: true, enumerable: true, get, set }).get(key)!
+}
+
+/** @param receiver the session, a proxy of it, an object that inherits from it, or a clone with the same getter */
+const read = (receiver: object, key: string, getter: unknown): unknown => {
+  const origin = originOf(receiver)
+  if (origin === undefined)
+    throw new SojournError('INVALID_DATA', `a copy of the session has no ${key}. Copy it as { ...session }`)
+  const { session, stored, onCopy } = origin
+  if (getterOf(session, key) === getter) {
+    const copy = origin.copies?.get(key) ?? mutableCopy(stored[key], onCopy)
+    if (!Reflect.defineProperty(session, key, ordinaryField(copy))) {
+      origin.copies = (origin.copies ?? new Map()).set(key, copy)
+      return copy
+    }
     // A proxy shows the ordinary property by now. A clone still has the getter, and must not share the session's value.
-    if (this === session || getterOf(session, key) === get || getterOf(this, key) !== get) return copy
-    const own = mutableCopy(stored[key], onCopy)
-    return Reflect.defineProperty(this, key, ordinaryField(own)) ? own : copy
+    if (receiver === session || getterOf(receiver, key) !== getter) return copy
   }
-  get.unreadSlot = slotsOf(stored)[key]
-  return {
-    configurable: true,
-    enumerable: true,
-    get,
-    set(this: object, value: unknown) {
-      Object.defineProperty(this, key, ordinaryField(value))
-    },
-  }
+  const own = mutableCopy(stored[key], onCopy)
+  Reflect.defineProperty(receiver, key, ordinaryField(own))
+  return own
 }
 
 /** True if a field of a session object is unread, or one of a snapshot deferred, and `base` still has that value. */
 export const isUnread = (object: object, key: string, base: Data): boolean => {
   const slot = slotsOf(base)[key]
   if (typeof slot !== 'object' || slot === null) return false
-  const slots = slotsOf(object)
-  return slot === (slots === object ? getterOf(object, key)?.unreadSlot : slots[key])
+  const origin = originOf(object)
+  if (origin === undefined) return slotsOf(object) !== object && slot === slotsOf(object)[key]
+  return slot === slotsOf(origin.stored)[key] && !origin.copies?.has(key) && getters.has(getterOf(object, key)!)
 }

@@ -78,11 +78,12 @@ const saveInBackground = (
     if (body instanceof ReadableStream) body = savingAtEnd(body, closeLate)
   }
   Object.defineProperty(response, '_data', { configurable: true, get: () => body, set: setBody })
-  response.end = (...args: unknown[]) => {
+  const endAndSave = (...args: unknown[]) => {
     Reflect.apply(end, response, args)
     startSave()
     return response
   }
+  response.end = endAndSave
 }
 
 /**

@@ -81,7 +81,8 @@ export class Author {
   readonly #options: AuthorOptions
   readonly #actor: ActorId
   readonly #draft: FoldDraft
-  readonly #readRegisters: ReadRegisters
+  readonly #readRegisters: ReadRegisters = (map) =>
+    map ? this.#draft.registersIn(map) : this.#draft.registersOf(undefined)!
   /** Edited atomic objects (stored as one value). `finish` writes them, because a change may write a key only once. */
   readonly #editedAtomics = new Map<string, Field & { readonly data: Data }>()
 
@@ -89,7 +90,6 @@ export class Author {
     this.#options = options
     this.#actor = options.actor
     this.#draft = new FoldDraft(registers, options)
-    this.#readRegisters = (map) => (map ? this.#draft.registersIn(map) : this.#draft.registersOf(undefined)!)
   }
 
   /** Returns the fields of the document's root after all edits. */

@@ -29,8 +29,9 @@ export const isContainer = (value: unknown): value is object => Array.isArray(va
 /** Builds an {@link IsAssigned} that compares the originals of objects by reference. */
 export const assignedBy = (sourceOfNext: SourceOf, sourceOfBase: SourceOf): IsAssigned => {
   const isAssigned = (next: object, base: object) => sourceOfNext(next) !== sourceOfBase(base)
-  isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[]) =>
+  const originsOf = (next: readonly unknown[], base: readonly unknown[]) =>
     originsBy(next, sourceOfNext, base, sourceOfBase)
+  isAssigned.originsOf = originsOf
   return isAssigned
 }
 
@@ -67,12 +68,13 @@ export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | 
 
 const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
   const isAssigned = (_next: object, _base: object, path: Pointer) => paths.has(path)
-  isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
+  const originsOf = (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
     clientOrigins
       ? clientOrigins.get(path)
       : paths.has(path)
         ? undefined
         : originsBy(next, selfAsSource, base, selfAsSource)
+  isAssigned.originsOf = originsOf
   return isAssigned
 }
 

@@ -43,7 +43,7 @@ export class PoolerClient {
         error ? reject(error) : resolve(result as QueryResult),
       )
       const submit = query.submit.bind(query)
-      query.submit = (connection: Connection) => {
+      const submitWithSettings = (connection: Connection) => {
         connection.stream.cork()
         try {
           connection.parse({ name: '', text: this.#settingsSql, types: [] }, true)
@@ -54,6 +54,7 @@ export class PoolerClient {
           connection.stream.uncork()
         }
       }
+      query.submit = submitWithSettings
       this.#client.query(query)
     })
   }

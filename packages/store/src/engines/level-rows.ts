@@ -234,14 +234,10 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   async #write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     if (sync) await syncLogs(this.#directory)
-    // A chained batch is four times as fast as an array, whose operations are all copied and inspected.
-    const batch = this.#level.batch()
-    for (const write of writes) {
-      if (write.type === 'put') batch.put(write.key, write.value)
-      else batch.del(write.key)
+    for (const write of writes)
       this.#bytesUntilResizeCheck -= write.key.length + (write.type === 'put' ? write.value.length : 0)
-    }
-    await batch.write({ sync } as object)
+    // Not a chained batch: that keeps its copy of the rows, unseen by V8, until the next full collection.
+    await this.#level.batch([...writes], { sync } as object)
   }
 
   /** The free space that LevelDB needs to open, because it first writes its logs to tables. */
