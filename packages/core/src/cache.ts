@@ -1,10 +1,10 @@
 /**
  * The cache of records, copies, ids and cookies: a map that is bounded by count and by size (ADR 78).
  *
- * A new entry joins a short queue, which keeps it for the rest of its request. From there it moves to the main queue,
- * if that has room or an entry that has gone unused for `MIN_STAY_SECONDS`. Otherwise it is dropped. So with more users
- * than fit, the cache keeps some of them, instead of replacing all its entries every few seconds. That would save few
- * reads, and fill V8's old generation with garbage.
+ * A new entry joins a short queue, which keeps it for the rest of its request. From there it moves to the main queue if
+ * that has room. Otherwise it is dropped, unless it has come before and an entry has gone unused for `MIN_STAY_SECONDS`.
+ * So with more users than fit, the cache keeps some of them, instead of replacing all its entries every few seconds.
+ * That would save few reads, and fill V8's old generation with garbage.
  */
 import type { Clock } from './ports/ports.js'
 
@@ -12,18 +12,25 @@ const MIN_STAY_SECONDS = 10
 /** The queue of new entries has this share of the limits, but never more entries than the requests of a moment. */
 const NEW_SHARE = 0.25
 const MAX_NEW_ENTRIES = 256
+const FNV_PRIME = 0x100_0193
 
-/** The box for a key's value. It is never reused, and is emptied when the value is removed. */
-interface Slot<V> {
+/** The box for a key's value. It is never reused, and is emptied when the value is removed. A class: see ADR 80. */
+class Slot<V> {
   readonly key: string
   value: V | undefined
   size: number
   /** True if it was used since `since`, the monotonic second in which it last joined the main queue. */
-  isUsed: boolean
-  since: number
+  isUsed = false
+  since = 0
   queue: Queue<V> | undefined
   older: Slot<V> | undefined
   newer: Slot<V> | undefined
+
+  constructor(key: string, value: V, size: number) {
+    this.key = key
+    this.value = value
+    this.size = size
+  }
 }
 
 /**
@@ -77,6 +84,8 @@ export class Cache<V> {
   readonly #slots = new Map<string, Slot<V>>()
   readonly #new = new Queue<V>()
   readonly #main = new Queue<V>()
+  /** The hashes of the latest keys that found the cache full. */
+  #turnedAway = new Int32Array()
 
   /** @param onRemoved called when a key is deleted or evicted */
   constructor(limits: CacheLimits, clock: Pick<Clock, 'monotonic'>, onRemoved?: (value: V) => void) {
@@ -120,7 +129,7 @@ export class Cache<V> {
       slot.size = size
       slot.isUsed = true
     } else {
-      slot = { key, value, size, isUsed: false, since: 0, queue: undefined, older: undefined, newer: undefined }
+      slot = new Slot(key, value, size)
       this.#slots.set(key, slot)
       this.#new.push(slot)
     }
@@ -131,13 +140,24 @@ export class Cache<V> {
   #makeRoom(latest: Slot<V>): void {
     for (let oldest = this.#new.oldest; oldest && oldest !== latest && this.#hasManyNew; oldest = this.#new.oldest) {
       const now = Math.floor(this.#clock.monotonic() / 1_000)
-      this.#evictUnused(now)
+      if (this.#isOverLimit && this.#isBack(oldest.key)) this.#evictUnused(now)
       if (this.#isOverLimit) this.#remove(oldest)
       else this.#keep(oldest, now)
     }
     // A value has grown, or the limits have shrunk.
     const oldestOther = ({ oldest }: Queue<V>) => (oldest === latest ? oldest.newer : oldest)
     while (this.#isOverLimit) this.#remove(oldestOther(this.#main) ?? oldestOther(this.#new) ?? latest)
+  }
+
+  /** Notes a key that finds the cache full. Returns true if it has done so a short while ago. */
+  #isBack(key: string): boolean {
+    if (this.#turnedAway.length < this.count) this.#turnedAway = new Int32Array(2 * this.count)
+    let hash = 0
+    for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), FNV_PRIME)
+    const place = (hash >>> 1) % this.#turnedAway.length
+    const isBack = this.#turnedAway[place] === hash
+    this.#turnedAway[place] = hash
+    return isBack
   }
 
   #evictUnused(now: number): void {

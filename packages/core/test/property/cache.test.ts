@@ -78,7 +78,7 @@ describe('the cache', () => {
     const cache = cacheOf<{ size: number }>(100, 1_000_000, 1_000)
     for (let n = 0; n < 10; n++) cache.set(`hot${n}`, { size: 1 })
     for (let n = 0; n < 1_000; n++) {
-      cache.set(`cold${n}`, { size: 1 })
+      for (const key of [n - 50, n]) cache.set(`cold${key}`, { size: 1 })
       for (let hot = 0; hot < 10; hot++) expect(cache.get(`hot${hot}`)).toBeDefined()
     }
     expect(cache.has('cold0')).toBe(false)
@@ -86,19 +86,23 @@ describe('the cache', () => {
     expect(cache.count).toBe(100)
   })
 
-  test('[MEMORY-4] a full cache keeps its entries for ten seconds, and still keeps the latest new ones', () => {
+  test('[MEMORY-4] a full cache replaces an entry only after ten seconds, and only for a key that comes back', () => {
     let now = 0
     const cache = new Cache<number>({ maxEntries: 100, maxBytes: Infinity }, { monotonic: () => now })
     const keptOf = (from: number, count: number) =>
       Array.from({ length: count }, (_, n) => `k${from + n}`).filter((name) => cache.has(name)).length
-    const insert = (from: number) => {
-      for (let n = from; n < from + 1_000; n++) cache.set(`k${n}`, n)
+    const insert = (from: number, count: number, times: number) => {
+      for (let n = 0; n < count * times; n++) cache.set(`k${from + (n % count)}`, n)
     }
-    insert(0)
-    expect([keptOf(0, 75), keptOf(975, 25)]).toEqual([75, 25])
+    insert(0, 100, 1)
+    insert(100, 60, 5)
+    insert(200, 25, 1)
+    expect([keptOf(0, 75), keptOf(200, 25)]).toEqual([75, 25])
     now = 10_000
+    insert(1_000, 1_000, 1)
+    expect([keptOf(0, 75), keptOf(1_975, 25)]).toEqual([75, 25])
     cache.get('k3')
-    insert(1_000)
-    expect([keptOf(0, 75), cache.has('k3'), cache.count]).toEqual([1, true, 100])
+    insert(2_000, 60, 10)
+    expect([keptOf(2_000, 60), cache.has('k3'), cache.count]).toEqual([60, true, 100])
   })
 })

@@ -19,7 +19,7 @@ import {
   writeItem,
 } from '@sojourn/core/internal'
 import type { Origin } from '../index/session-index.js'
-import { type Entry, newEntry } from '../records/entry.js'
+import { Entry } from '../records/entry.js'
 import type { PendingRecord, RecordBookmark, RecordRead } from '../records/reader.js'
 import type { RecordRow } from '../records/row.js'
 import type { JournalCommit } from './entry.js'
@@ -107,7 +107,7 @@ export const nextState = (
     recordItem?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
   // Derive the view before the record is compacted, while its decoded form is available.
   const view = nextView(reading, decision, next)
-  const entry = newEntry(compactRecordOf(next, encoded), sequence, encoded.length)
+  const entry = new Entry(compactRecordOf(next, encoded), sequence, encoded.length)
   entry.view = view
   // Keep the result of the last id check, so that the next request need not hash the id again.
   if (reading.state === 'held' && hasSameIdentity(next, reading.record)) entry.verifiedId = reading.verifiedId

@@ -1,9 +1,13 @@
 /** The in-memory form of a record, as the cache keeps it and reads return it. */
 import { expiresAt, type SessionRecord, type View } from '@sojourn/core/internal'
 
-export interface Entry {
+/**
+ * A class, because V8 would allocate a literal in its old generation once a cache has filled with them. Each entry that
+ * the cache does not keep would then hold its record and its view until a full collection (ADR 80).
+ */
+export class Entry {
   /** `held` means that the record exists. The other results of a read are `absent` and `corrupt`. */
-  readonly state: 'held'
+  readonly state = 'held'
   readonly record: SessionRecord
   /** The sequence number of its latest commit. */
   readonly sequence: number
@@ -21,20 +25,15 @@ export interface Entry {
   view: View | undefined
   /** The last session id whose secret matched the record, so that the next request need not hash it again. */
   verifiedId: object | undefined
-}
 
-export const newEntry = (record: SessionRecord, sequence: number, size: number): Entry => {
-  const live = record.kind === 'live' ? record : undefined
-  return {
-    state: 'held',
-    record,
-    sequence,
-    size,
-    createdAt: live ? live.limit.createdAt : 0,
-    expiresAt: live ? expiresAt(live) : 0,
-    lastUsedAt: live ? live.idle.stamp.time : 0,
-    hasSubject: live?.identity?.authentication !== undefined,
-    view: undefined,
-    verifiedId: undefined,
+  constructor(record: SessionRecord, sequence: number, size: number) {
+    const live = record.kind === 'live' ? record : undefined
+    this.record = record
+    this.sequence = sequence
+    this.size = size
+    this.createdAt = live ? live.limit.createdAt : 0
+    this.expiresAt = live ? expiresAt(live) : 0
+    this.lastUsedAt = live ? live.idle.stamp.time : 0
+    this.hasSubject = live?.identity?.authentication !== undefined
   }
 }

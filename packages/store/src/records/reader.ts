@@ -20,7 +20,7 @@ import type { SessionIndex } from '../index/session-index.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
 import type { JournalCommit } from '../journal/entry.js'
 import type { JournalWriter } from '../journal/writer.js'
-import { type Entry, newEntry } from './entry.js'
+import { Entry } from './entry.js'
 import { ReadAhead, ROWS_AHEAD } from './read-ahead.js'
 import { decodeRecordRow, type RecordRow, recordRowKey } from './row.js'
 
@@ -322,7 +322,7 @@ type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
 
 /** The row's checksum is right, and its document was validated before it was written. */
 const entryOf = ({ encoded, sequence }: Pick<RecordRow, 'encoded' | 'sequence'>): Entry => {
-  return newEntry(decodeTrustedRecord(encoded), sequence, encoded.length)
+  return new Entry(decodeTrustedRecord(encoded), sequence, encoded.length)
 }
 
 /** Decodes the record at once, so that damaged bytes are never sent to a peer. */
