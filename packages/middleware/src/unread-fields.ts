@@ -3,7 +3,7 @@
  * the field is *unread*: it cannot have changed, so a save need not decode, copy or compare it.
  *
  * All sessions share one getter for each key. V8 keeps getters in its old generation, so one that held anything of its
- * request would keep that in memory until a full collection.
+ * request would keep that in memory until a full collection (ADR 80).
  */
 import { type Data, mutableCopy, type OnCopy, SojournError, slotsOf } from '@sojourn/core/internal'
 

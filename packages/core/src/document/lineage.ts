@@ -29,6 +29,7 @@ export const isContainer = (value: unknown): value is object => Array.isArray(va
 /** Builds an {@link IsAssigned} that compares the originals of objects by reference. */
 export const assignedBy = (sourceOfNext: SourceOf, sourceOfBase: SourceOf): IsAssigned => {
   const isAssigned = (next: object, base: object) => sourceOfNext(next) !== sourceOfBase(base)
+  // Named first, because V8 keeps a function that is written into an assignment in its old generation (ADR 80).
   const originsOf = (next: readonly unknown[], base: readonly unknown[]) =>
     originsBy(next, sourceOfNext, base, sourceOfBase)
   isAssigned.originsOf = originsOf
