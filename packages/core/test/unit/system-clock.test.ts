@@ -8,3 +8,9 @@ it('a timer whose time has passed gets no negative delay, about which Node.js wo
   systemClock.after(-0.5, () => {}).cancel()
   expect(setTimer).toHaveBeenLastCalledWith(expect.any(Function), 0)
 })
+
+it("work that is due soon does not wait for a test's fake timers", async () => {
+  vi.useFakeTimers({ toFake: ['setImmediate'] })
+  onTestFinished(() => void vi.useRealTimers())
+  await expect(new Promise((resolve) => systemClock.soon(() => resolve('ran')))).resolves.toBe('ran')
+})
