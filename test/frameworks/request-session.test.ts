@@ -125,6 +125,9 @@ describe('[WEB-13] session objects that the app keeps', () => {
       await change(held, req)
     }
   const copy: Change = (held, req) => Object.assign(req.session, held)
+  const cloneValues: Change = (held) => Object.assign(Object.create(Object.getPrototypeOf(held)), held)
+  const changeClone: Change = (held) =>
+    set({ user: 'bob' })(Object.create(null, Object.getOwnPropertyDescriptors(held))).cart.push('jam')
 
   it.each<[string, Handler, object, string[]]>([
     ['stays readable, and passes nothing on by itself', upon('regenerate', (held) => JSON.stringify(held)), {}, []],
@@ -142,6 +145,14 @@ describe('[WEB-13] session objects that the app keeps', () => {
       [],
     ],
     ['passes on a deletion', upon('regenerate', (held) => delete held.cart, ['user', 'cart']), { user: 'ada' }, []],
+    [
+      'passes on a write through a proxy',
+      upon('regenerate', (held) => set({ a: 1 })(new Proxy(held, {}))),
+      { a: 1 },
+      [],
+    ],
+    ['passes on nothing when it is cloned', upon('regenerate', cloneValues), {}, []],
+    ["passes on no clone's changes", upon('regenerate', changeClone), {}, []],
     ['undoes no logout', upon('destroy', set({ user: 'ada' })), {}, ['ended']],
     ['saves after reload', upon('reload', (held) => set({ cart: [] })(held).save()), { user: 'ada', cart: [] }, []],
   ])(

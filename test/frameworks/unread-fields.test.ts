@@ -1,7 +1,7 @@
 /** A stored object is copied when the app first reads it. The session must still behave like a plain object. */
 import { inspect } from 'node:util'
 import type { AnyData } from '@sojourn/core'
-import { SessionMiddleware } from '@sojourn/middleware'
+import { type RequestSession, SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
 import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
 import { Opened } from '../support/regions/serve.js'
@@ -19,7 +19,9 @@ const deepProxy = (object: object): AnyData =>
     },
   })
 
-const withDescriptorsOf = (object: object): AnyData => Object.create(null, Object.getOwnPropertyDescriptors(object))
+/** Leaves symbols out, as merge-descriptors does. */
+const withDescriptorsOf = (object: object): AnyData =>
+  Object.create(null, Object.fromEntries(Object.entries(Object.getOwnPropertyDescriptors(object))))
 
 describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
   /** Returns a function that makes a request with a stored session. */
@@ -28,9 +30,9 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     const sessions = place === 'a client' ? await opened.connect({ url }) : replica
     const middleware = new SessionMiddleware({ sessions, cookie: CONTRACT_OPTIONS.cookie })
     let cookie = ''
-    const request = async (use: (session: AnyData) => unknown) => {
+    const request = async (use: (session: AnyData, visit: RequestSession) => unknown) => {
       const visit = await middleware.open({ method: 'GET', headers: { cookie } })
-      const result = await use(visit.session)
+      const result = await use(visit.session, visit)
       cookie = (await visit.close())[0]?.split(';')[0] ?? cookie
       return result
     }
@@ -73,6 +75,23 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
       session.profile.name = 'Bo'
       expect([clone.cart, clone.profile, session.cart]).toEqual([[], stored().profile, stored().cart])
     })
+  })
+
+  it('[MEMORY-5] reading a clone from before a reload changes nothing in the session', async () => {
+    const request = await browser()
+    await request(async (session, visit) => {
+      const clone = withDescriptorsOf(session)
+      await request(({ cart }) => cart.pop())
+      await visit.reload()
+      expect(clone.cart).toEqual(stored().cart)
+    })
+    expect(await request(({ cart }) => cart)).toEqual([])
+  })
+
+  it('[WEB-13] a session that takes no new fields keeps its data in a reload', async () => {
+    const request = await browser()
+    await request((session, visit) => Object.preventExtensions(session) && visit.reload())
+    expect(await request((session) => ({ ...session }))).toEqual(stored())
   })
 
   it('[MEMORY-5] a getter that was copied without its session names the remedy', async () => {

@@ -5,8 +5,10 @@
  *     await session.regenerate()
  *     session.user = 'ann' // `session` is the old object, but the user is stored in the new session
  */
-import { type Data, sameValue } from '@sojourn/core/internal'
+import { types } from 'node:util'
+import { type Data, mutableCopy, sameValue } from '@sojourn/core/internal'
 import { snapshotOf } from './snapshot.js'
+import { ordinaryField } from './unread-fields.js'
 
 type Fields = Record<string, unknown>
 
@@ -33,15 +35,36 @@ export class ReplacedSession {
     // Existing fields get setters, because comparing values would miss a login under the same user name.
     for (const key of this.#fields.keys()) this.#interceptField(key)
     // New fields are caught by a proxy in the prototype chain.
-    const set = (_: object, key: string | symbol, value: unknown) =>
-      typeof key === 'string' ? this.#set(key, value) : Reflect.set({}, key, value, object)
+    const set = (_: object, key: string | symbol, value: unknown, receiver: object) =>
+      typeof key === 'string' ? this.#setOn(receiver, key, value) : Reflect.set({}, key, value, receiver)
     Object.setPrototypeOf(object, new Proxy(Object.create(Object.getPrototypeOf(object)), { set }))
   }
 
   #interceptField(key: string): true {
-    const [get, set] = [() => this.#get(key), (value: unknown) => this.#set(key, value)]
-    Object.defineProperty(this.#oldSession, key, { get, set, configurable: true, enumerable: true })
+    const replaced = this
+    Object.defineProperty(this.#oldSession, key, {
+      configurable: true,
+      enumerable: true,
+      get() {
+        if (!replaced.#isClone(this)) return replaced.#get(key)
+        const copy = mutableCopy(replaced.#fields.get(key))
+        replaced.#setOn(this, key, copy)
+        return copy
+      },
+      set(value) {
+        replaced.#setOn(this, key, value)
+      },
+    })
     return true
+  }
+
+  /** Libraries give a clone the old object's prototype or accessors. Filling it must not log the old user in again. */
+  #isClone(receiver: object): boolean {
+    return receiver !== this.#oldSession && !types.isProxy(receiver)
+  }
+
+  #setOn(receiver: object, key: string, value: unknown): boolean {
+    return this.#isClone(receiver) ? Reflect.defineProperty(receiver, key, ordinaryField(value)) : this.#set(key, value)
   }
 
   #get(key: string): unknown {

@@ -238,7 +238,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
     saver.stored(found)
     // Refill the same object, because the app may hold it, as the handler of a socket does.
-    this.#sessionObjectOf(found, this.#session)
+    this.#session = this.#sessionObjectOf(found, Object.isExtensible(this.#session) ? this.#session : undefined)
     this.#options.expose?.(this.#session)
   }
 

@@ -16,8 +16,8 @@ interface Origin {
   copies?: Map<string, unknown>
 }
 
-/** Not a private field, which a proxy or a clone would lack. It holds a function, which no deep copy enters. */
-const ORIGIN = Symbol('sojourn.origin')
+/** Neither private nor a symbol, so that proxies and clones have it. It holds a function, which no deep copy enters. */
+const ORIGIN = '\0sojourn'
 
 const originOf = (object: object): Origin | undefined => (object as { [ORIGIN]?: () => Origin })[ORIGIN]?.()
 
@@ -59,7 +59,8 @@ const read = (receiver: object, key: string, getter: unknown): unknown => {
   if (origin === undefined)
     throw new SojournError('INVALID_DATA', `a copy of the session has no ${key}. Copy it as { ...session }`)
   const { session, stored, onCopy } = origin
-  if (getterOf(session, key) === getter) {
+  // A clone from before a reload has an earlier origin.
+  if (originOf(session) === origin && getterOf(session, key) === getter) {
     const copy = origin.copies?.get(key) ?? mutableCopy(stored[key], onCopy)
     if (!Reflect.defineProperty(session, key, ordinaryField(copy))) {
       origin.copies = (origin.copies ?? new Map()).set(key, copy)
