@@ -12,6 +12,16 @@ import { compareUntil, flipIn, journalAt, make, rowsAt } from '../support/stores
 import { until } from '../support/until.js'
 
 describe('bit flips on disk', () => {
+  test("[ROT-3] a closed store has no rows in LevelDB's log, where one flipped bit would drop them all", async () => {
+    const location = await mkdtemp(join(tmpdir(), 'sojourn-rot-'))
+    onTestFinished(() => rm(location, { recursive: true }))
+    const replica = await openReplica({ region: 'a', location })
+    await make(replica, 3)
+    await replica.close()
+    const logs = (await readdir(rowsAt(location))).filter((name) => name.endsWith('.log'))
+    expect(await Promise.all(logs.map(async (name) => (await stat(join(rowsAt(location), name))).size))).toEqual([0])
+  })
+
   const TRIALS = 12
   const parts = {
     rows: { directory: rowsAt, files: /\.(ldb|log)$/ },

@@ -12,7 +12,6 @@ const MIN_STAY_SECONDS = 10
 /** The queue of new entries has this share of the limits, but never more entries than the requests of a moment. */
 const NEW_SHARE = 0.25
 const MAX_NEW_ENTRIES = 256
-const FNV_PRIME = 0x100_0193
 
 /** The box for a key's value. It is never reused, and is emptied when the value is removed. A class: see ADR 80. */
 class Slot<V> {
@@ -71,6 +70,30 @@ class Queue<V> {
   }
 }
 
+/** 2^32 divided by the golden ratio. It spreads every character over the high bits of a hash. */
+const HASH_FACTOR = 0x9e37_79b1
+
+/** A bit for the hash of each key that has found the cache full. A collision lets one key in a hundred in early. */
+class RecentKeys {
+  #bits = new Uint8Array()
+  #notesLeft = 0
+
+  /** Returns true if the key was noted before. All are forgotten after twice as many notes as the cache has entries. */
+  note(key: string, entries: number): boolean {
+    if (this.#notesLeft-- === 0) {
+      this.#bits = new Uint8Array(16 * entries)
+      this.#notesLeft = 2 * entries
+    }
+    let hash = 0
+    for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), HASH_FACTOR)
+    const index = Math.floor(((hash >>> 0) / 2 ** 32) * 8 * this.#bits.length)
+    const [place, bit] = [index >> 3, 1 << (index & 7)]
+    const wasNoted = (this.#bits[place]! & bit) !== 0
+    this.#bits[place]! |= bit
+    return wasNoted
+  }
+}
+
 /** Read at each insertion, so they may change. */
 export interface CacheLimits {
   readonly maxEntries: number
@@ -84,8 +107,7 @@ export class Cache<V> {
   readonly #slots = new Map<string, Slot<V>>()
   readonly #new = new Queue<V>()
   readonly #main = new Queue<V>()
-  /** The hashes of the latest keys that found the cache full. */
-  #turnedAway = new Int32Array()
+  readonly #turnedAway = new RecentKeys()
 
   /** @param onRemoved called when a key is deleted or evicted */
   constructor(limits: CacheLimits, clock: Pick<Clock, 'monotonic'>, onRemoved?: (value: V) => void) {
@@ -140,24 +162,13 @@ export class Cache<V> {
   #makeRoom(latest: Slot<V>): void {
     for (let oldest = this.#new.oldest; oldest && oldest !== latest && this.#hasManyNew; oldest = this.#new.oldest) {
       const now = Math.floor(this.#clock.monotonic() / 1_000)
-      if (this.#isOverLimit && this.#isBack(oldest.key)) this.#evictUnused(now)
+      if (this.#isOverLimit && this.#turnedAway.note(oldest.key, this.count)) this.#evictUnused(now)
       if (this.#isOverLimit) this.#remove(oldest)
       else this.#keep(oldest, now)
     }
     // A value has grown, or the limits have shrunk.
     const oldestOther = ({ oldest }: Queue<V>) => (oldest === latest ? oldest.newer : oldest)
     while (this.#isOverLimit) this.#remove(oldestOther(this.#main) ?? oldestOther(this.#new) ?? latest)
-  }
-
-  /** Notes a key that finds the cache full. Returns true if it has done so a short while ago. */
-  #isBack(key: string): boolean {
-    if (this.#turnedAway.length < this.count) this.#turnedAway = new Int32Array(2 * this.count)
-    let hash = 0
-    for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), FNV_PRIME)
-    const place = (hash >>> 1) % this.#turnedAway.length
-    const isBack = this.#turnedAway[place] === hash
-    this.#turnedAway[place] = hash
-    return isBack
   }
 
   #evictUnused(now: number): void {

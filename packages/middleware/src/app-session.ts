@@ -247,8 +247,7 @@ export const createAppSession = (
     const slot = slots[key]
     // A key that is already `in` the empty session is the name of a member, and needs special handling.
     if (key in session) setMemberField(Session, owner, session, key, onCopy ? mutableCopy(data[key], onCopy) : slot)
-    else if (onCopy && typeof slot === 'object' && slot !== null)
-      Object.defineProperty(session, key, unreadField(key))
+    else if (onCopy && typeof slot === 'object' && slot !== null) Object.defineProperty(session, key, unreadField(key))
     else session[key] = slot
   }
   return session as unknown as AppSession

@@ -99,10 +99,26 @@ describe('the cache', () => {
     insert(200, 25, 1)
     expect([keptOf(0, 75), keptOf(200, 25)]).toEqual([75, 25])
     now = 10_000
-    insert(1_000, 1_000, 1)
-    expect([keptOf(0, 75), keptOf(1_975, 25)]).toEqual([75, 25])
     cache.get('k3')
+    insert(1_000, 1_000, 1)
+    // A few keys get in by a collision.
+    expect(keptOf(0, 75)).toBeGreaterThan(55)
+    expect(keptOf(1_975, 25)).toBe(25)
     insert(2_000, 60, 10)
     expect([keptOf(2_000, 60), cache.has('k3'), cache.count]).toEqual([60, true, 100])
+  })
+
+  test.each([2, 400, 2_000])('[MEMORY-4] a new crowd that comes in a fixed order replaces the old one: %i', (size) => {
+    let now = 0
+    const cache = new Cache<number>({ maxEntries: size, maxBytes: Infinity }, { monotonic: () => now })
+    const missesOf = (crowd: string) => {
+      const keys = Array.from({ length: Math.ceil(0.95 * size) }, (_, n) => `${crowd}-${n}`)
+      now += 5_000
+      return keys.filter((key) => cache.get(key) === undefined && (cache.set(key, 0) ?? true)).length
+    }
+    for (const crowd of ['first', 'second', 'third']) {
+      for (let round = 0; round < 12; round++) missesOf(crowd)
+      expect(missesOf(crowd), crowd).toBe(0)
+    }
   })
 })

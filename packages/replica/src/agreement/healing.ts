@@ -113,6 +113,6 @@ export const describeLosses = (
     ],
     hasNoPeers && corrupt.length > 0 && [`${corrupt.length} records cannot be read`],
   ].flatMap((loss) => (loss ? [loss] : []))
-  const advice = `Sessions may be lost with it, and no other region has them. This one holds ${counts.sessions}. If there were more, stop it and restore a backup (sojourn restore)`
+  const advice = `Sessions and logouts may be lost with it, and no other region has them. This one holds ${counts.sessions}. If there were more, stop it and restore a backup (sojourn restore)`
   return losses.map(([loss, remedy]) => `${loss}. ${hasNoPeers ? advice : remedy}`)
 }

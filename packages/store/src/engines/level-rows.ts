@@ -345,8 +345,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     this.#isClosing = true
     await this.#lastCompaction
     await this.#lastWrite
-    // Flush a large buffer, so that the next opening need not replay its log.
-    if (this.#bufferBytes > LARGE_LOG_BYTES && !this.#isTakenOver()) await this.#flushBuffer()
+    // Leave no log. A flipped bit in it would drop a whole batch, and bring back the previous states of its rows.
+    if (!this.#isTakenOver()) await this.#flushBuffer()
     await this.#level.close()
   }
 }
