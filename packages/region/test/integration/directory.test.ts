@@ -152,7 +152,8 @@ describe('[PROC-1] processes whose socket files are deleted', () => {
       const location = join(await place(), more)
       const [owner, other] = [await enter(location), await enter(location)]
       const before = await readdir(join(location, 'processes'))
-      await rm(join(location, 'processes'), { recursive: true })
+      // The processes may recreate a file while the others are being deleted.
+      await rm(join(location, 'processes'), { recursive: true, maxRetries: 10 })
       await Promise.all([owner.refresh(), other.refresh()])
       expect(await readdir(join(location, 'processes'))).toEqual(before)
       const late = await enter(location)

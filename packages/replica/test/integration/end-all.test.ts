@@ -105,7 +105,8 @@ describe('endAll', () => {
   it('[ALL-1] endAll fails when it stops making progress, or when ending a single session fails', async () => {
     const keys = Array.from({ length: 2_000 }, (_, n) => n.toString(16).padStart(32, '0'))
     const slices = [async () => keys]
-    const with_ = (end: (key: string) => Promise<boolean>) => endAll({ clock: systemClock, slices, end, stallMs: 50 })
+    const with_ = (end: (key: string) => Promise<boolean>, stallMs = 60_000) =>
+      endAll({ clock: systemClock, slices, end, stallMs })
     let underWay = 0
     let most = 0
     const all = await with_(async () => {
@@ -116,7 +117,7 @@ describe('endAll', () => {
     })
     expect(all).toBe(2_000)
     expect(most).toBe(512)
-    const hung = await codeOf(with_((key) => (key === keys[900] ? new Promise(() => {}) : Promise.resolve(true))))
+    const hung = await codeOf(with_((key) => (key === keys[900] ? new Promise(() => {}) : Promise.resolve(true)), 500))
     expect(hung).toMatchObject({ code: 'TIMEOUT', mayHaveApplied: true })
     expect((hung as Error).message).toContain('1999 that were ended')
     const refused = with_((key) => (key === keys[900] ? Promise.reject(new Error('no')) : Promise.resolve(true)))
