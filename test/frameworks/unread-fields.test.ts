@@ -120,7 +120,7 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
 
   it('[MEMORY-5] console.log and structuredClone show the values', async () => {
     const request = await browser()
-    expect(await request(inspect)).toBe(inspect(stored()))
-    expect(await request(structuredClone)).toEqual(stored())
+    expect(await request((session) => inspect(session))).toBe(inspect(stored()))
+    expect(await request((session) => structuredClone(session))).toEqual(stored())
   })
 })

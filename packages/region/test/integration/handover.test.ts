@@ -24,7 +24,7 @@ it.each([1, 4])(
   async (shards) => {
     const options = { region: 'eu', location: join(await temporary(), 'eu'), secret: SECRET, shards }
     await using owner = await openRegion(options)
-    const leaving = await openRegion(options)
+    const leaving = await openRegion({ ...options, processes: { timeout: '50s' } })
     const created = await Promise.all(Array.from({ length: 8 }, () => owner.create({ n: 0 }, { subject: 'ada' })))
     const { id } = created[0]!
     // Each of these takes several round trips.
