@@ -71,7 +71,6 @@ describe('[ROT-1] unreadable LevelDB blocks', () => {
     for (let n = 0; n < 400; n++) ids.push((await regions.eu.create({ n, text: 'x'.repeat(200) })).id)
     await regions.settled()
     await regions.shut('eu')
-    await (await regions.reopen('eu')).close()
     await damage(regions.location('eu'))
     await regions.shut('ap')
     const eu = await regions.reopen('eu')
