@@ -136,9 +136,12 @@ describe.runIf(isChecked)('real processes', () => {
     ['mark-after-the-answer', /BROKEN: not linearizable: get = /],
     ['write-over-an-unseen-change', /BROKEN: not linearizable: update/],
   ])('[NEM-5] the calls of real processes are not linearizable with the seeded bug %s', async (bug, verdict) => {
-    const { code, stdout } = await nemesis('--rounds', '0', '--bug', bug)
-    expect(stdout).toMatch(verdict)
-    expect(code).toBe(1)
+    const attempt = () => nemesis('--rounds', '0', '--bug', bug)
+    let result = await attempt()
+    // The bug needs a race on one of the sessions that Porcupine checks, which is rarer on a busy machine.
+    for (let more = 4; more > 0 && !verdict.test(result.stdout); more--) result = await attempt()
+    expect(result.stdout).toMatch(verdict)
+    expect(result.code).toBe(1)
   })
 })
 

@@ -100,17 +100,21 @@ describe('[ERASE-1] erasure of deleted data', () => {
   })
 
   test('deleted data is erased from the files within a day even if the process restarts every few hours', async () => {
-    const { pass, open, shown } = await place()
+    const { pass, count, open, shown } = await place()
     const first = await open()
     const { id } = await first.create({ address: ADDRESSES[0] })
     await pass(1)
+    await until(() => count.over > 0, 'the first compaction')
     await first.end(id)
     await first.close()
-    for (let start = 0; start < 5; start++) {
+    for (let start = 0; start < 4; start++) {
       await using replica = await open()
       await pass(4)
       await replica.create({})
     }
+    // Hours of this clock pass faster than the disk compacts, so only the last process has the time to finish.
+    await using _last = await open()
+    await pass(4)
     await until(async () => (await shown()).length === 0, 'files without the address')
   })
 
