@@ -1,9 +1,16 @@
 /** A request must die in V8's young generation, with its copy of the session (ADR 80). */
 import { once } from 'node:events'
-import { Agent, createServer, get, type IncomingMessage } from 'node:http'
+import { Agent, createServer, get, type IncomingMessage, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { getRequestListener } from '@hono/node-server'
 import type { AnyData } from '@sojourn/core'
-import { session } from '@sojourn/express'
+import fastify from 'fastify'
+import { Hono } from 'hono'
+import Koa from 'koa'
+import { session as expressSession, type MiddlewareOptions } from 'sojourn/express'
+import { session as fastifySession } from 'sojourn/fastify'
+import { session as honoSession, type SessionVariables } from 'sojourn/hono'
+import { session as koaSession } from 'sojourn/koa'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { promotedBytes } from '../support/heap.js'
 import { Opened } from '../support/regions/serve.js'
@@ -20,21 +27,50 @@ const MAX_PROMOTED_BYTES = { 'the owner': 15_000, 'a client': 60_000 }
 
 const line = (number: number) => ({ sku: `sku-${number}`, quantity: 1, size: { eu: 'M' } })
 
-const HANDLERS: Record<string, (data: AnyData) => unknown> = {
+type Handler = (data: AnyData) => number
+
+const HANDLERS: Record<string, Handler> = {
   'reads the cart': ({ cart }) => cart.length,
   'writes a field beside the cart': (data) => data.cart.length + data.views++,
   'edits a line': ({ cart }) => cart[0].quantity++,
 }
 
-describe.each(Object.entries(MAX_PROMOTED_BYTES))('a request in %s', (place, maxBytes) => {
+const APPS = {
+  Express(options, handle) {
+    const middleware = expressSession(options)
+    return (request: IncomingMessage & { session?: AnyData }, response) =>
+      middleware(request, response, () => response.end(String(handle(request.session))))
+  },
+  async Fastify(options, handle) {
+    const app = fastify().register(fastifySession, options)
+    await app.get('/', async (request) => handle(request.session)).ready()
+    return app.routing
+  },
+  Hono(options, handle) {
+    const app = new Hono<{ Variables: SessionVariables }>().use(honoSession(options))
+    return getRequestListener(app.get('/', (c) => c.json(handle(c.var.session))).fetch, {
+      overrideGlobalObjects: false,
+    })
+  },
+  Koa: (options, handle) =>
+    new Koa()
+      .use(koaSession(options))
+      .use((ctx) => Object.assign(ctx, { body: handle(ctx.session) }))
+      .callback(),
+} satisfies Record<string, (options: MiddlewareOptions, handle: Handler) => RequestListener | Promise<RequestListener>>
+
+describe.each([
+  ['Express', 'the owner'],
+  ['Express', 'a client'],
+  ['Fastify', 'the owner'],
+  ['Hono', 'the owner'],
+  ['Koa', 'the owner'],
+] as const)('a request of %s in %s', (app, place) => {
   it.each(Object.entries(HANDLERS))('[MEMORY-6] that %s stays out of the old generation', async (_, handle) => {
     const { replica, url } = await opened.serve()
     const sessions = place === 'a client' ? await opened.connect({ url }) : replica
-    const middleware = session({ sessions, merge: ['/cart'] })
     const { id } = await sessions.create({ views: 0, cart: Array.from({ length: LINES }, (_, n) => line(n)) })
-    const server = createServer((request: IncomingMessage & { session?: AnyData }, response) =>
-      middleware(request, response, () => response.end(String(handle(request.session)))),
-    ).listen(0, '127.0.0.1')
+    const server = createServer(await APPS[app]({ sessions, merge: ['/cart'] }, handle)).listen(0, '127.0.0.1')
     const agent = new Agent({ keepAlive: true })
     onTestFinished(() => void server.close().closeAllConnections())
     await once(server, 'listening')
@@ -50,6 +86,6 @@ describe.each(Object.entries(MAX_PROMOTED_BYTES))('a request in %s', (place, max
     const rounds: number[] = []
     for (let round = 0; round < ROUNDS; round++) rounds.push(await promotedBytes(browse))
     // The median leaves out the compiler's work, and a full collection.
-    expect(rounds.sort((a, b) => a - b)[ROUNDS >> 1]! / REQUESTS).toBeLessThan(maxBytes)
+    expect(rounds.sort((a, b) => a - b)[ROUNDS >> 1]! / REQUESTS).toBeLessThan(MAX_PROMOTED_BYTES[place])
   })
 })

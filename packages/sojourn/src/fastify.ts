@@ -119,7 +119,8 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
     // Fastify would let a thrown error escape `register`.
     return done(error as Error)
   }
-  const saveHooks = new WeakMap<FastifyRequest, ReturnType<typeof createSaveHook>>()
+  // Not a WeakMap, whose values would keep each request until a full garbage collection (ADR 80).
+  const saveHook = Symbol('sojourn.save')
   // If @fastify/session is registered too, this fails with Fastify's own error.
   if (!app.hasRequestDecorator('session') || app.hasRequestDecorator('sessionStore')) app.decorateRequest('session')
   if (!app.hasDecorator('sojourn')) app.decorate('sojourn', withRegion(middleware, {}))
@@ -128,11 +129,11 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
     if (!middleware.tagOnce(request.raw)) return
     const requestSession = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
     if (isUpgrade(request.raw)) requestSession.withoutResponse()
-    saveHooks.set(request, createSaveHook(requestSession, request, reply))
+    Reflect.set(request, saveHook, createSaveHook(requestSession, request, reply))
   })
   // Not async, so that a reply without a save is sent before `send` returns.
   app.addHook('onSend', (request, _reply, _payload, done) => {
-    const save = saveHooks.get(request)
+    const save: ReturnType<typeof createSaveHook> | undefined = Reflect.get(request, saveHook)
     if (save) save(done)
     else done()
   })
