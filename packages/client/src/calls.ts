@@ -32,6 +32,7 @@ import {
 import { CallQueues, type QueuedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
 import type { Route } from './route.js'
+import { TIMEOUT_TEXT } from './shared-options.js'
 
 /**
  * The two steps of a write: the read of an update with a function, or an edit without its base, and then the request
@@ -76,6 +77,7 @@ export interface CallsOptions {
   readonly clock: Clock
   /** The time limit of a call, milliseconds. */
   readonly timeoutMs: number
+  readonly timeoutText?: string | undefined
   /** Builds the error for a call that has no server. `detail` says how long the call has waited. */
   readonly unavailableError: (detail: string) => Failure
   /** Returns the connection to use, or undefined while there is none. */
@@ -366,11 +368,7 @@ export class Calls {
     if (call.lastChannel === undefined || (call.channel === undefined && isRead(call.request)))
       return this.#options.unavailableError(` in time for ${callName}`)
     if (call.channel === undefined) return connectionLostError(call, 'and the client reached no server in time')
-    return new SojournError(
-      'TIMEOUT',
-      `${callName}: the server did not answer in time. Check its load, or raise the client's \`timeout\``,
-      uncertaintyOf(call),
-    )
+    return new SojournError('TIMEOUT', `${callName}: ${this.#options.timeoutText ?? TIMEOUT_TEXT}`, uncertaintyOf(call))
   }
 }
 

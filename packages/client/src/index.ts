@@ -65,6 +65,7 @@ export const openProcessClient = (
     ...settings,
     openMarks,
     cacheShare,
+    timeoutText: "the shard's process did not answer in time. Check its load, or raise `processes.timeout`",
     // A process has an address of its own, and the router decides whether to wait for it.
     outageAfterMs: 0,
     protocolOffer: withRegionCapabilities(settings.protocolOffer, openMarks !== undefined),

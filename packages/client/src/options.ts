@@ -174,6 +174,8 @@ export type ClientSettings = Readonly<ReturnType<typeof resolveOptions>> & {
   readonly openMarks?: (() => MarkFile | undefined) | undefined
   /** Between the processes of a region: this client's part of the limits that their near caches share. */
   readonly cacheShare?: CacheLimits | undefined
+  /** Between the processes of a region: the message of `TIMEOUT`, whose remedy is another option there. */
+  readonly timeoutText?: string | undefined
 }
 
 const readSettings = settingsReader(CLIENT_OPTIONS.ClientOptions, 'connect')

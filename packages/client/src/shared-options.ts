@@ -46,3 +46,5 @@ export const CLOCK = optional(
 )
 
 export const RANDOM = optional(typedOption<Random>('Random', portRule('bytes')), 'Entropy', "the system's")
+
+export const TIMEOUT_TEXT = "the server did not answer in time. Check its load, or raise the client's `timeout`"

@@ -76,10 +76,11 @@ export class Uplink {
 
   constructor(settings: ClientSettings) {
     this.#settings = settings
-    const { clock, timeoutMs } = settings
+    const { clock, timeoutMs, timeoutText } = settings
     this.#calls = new Calls({
       clock,
       timeoutMs,
+      timeoutText,
       unavailableError: (detail) => this.#route.unavailableError(detail),
       channelFor: (call) => this.#owners.channelFor(call) ?? this.#route.current,
       routeOf: (channel) => this.#routeOf(channel),

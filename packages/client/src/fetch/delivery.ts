@@ -9,7 +9,7 @@ import { messageOf } from '@sojourn/core/edge'
 import type { CallDeclaration, Timer } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net/edge'
 import type { JsonAnswer, JsonServer } from '@sojourn/wire/edge'
-import { outageAfterMs } from '../shared-options.js'
+import { outageAfterMs, TIMEOUT_TEXT } from '../shared-options.js'
 import type { FetchSettings } from './options.js'
 import { errorOf } from './results.js'
 import type { ServerAddress } from './server-address.js'
@@ -201,14 +201,7 @@ export class BatchSender {
     const mayHaveApplied = changes && (this.#isRequestInFlight || this.#firstUncertain !== undefined)
     const details = mayHaveApplied ? { mayHaveApplied } : {}
     if (this.#isRequestInFlight && this.#roundErrors.length === 0)
-      this.#fail(
-        index,
-        new SojournError(
-          'TIMEOUT',
-          `${name}: the server did not answer in time. Check its load, or raise the client's \`timeout\``,
-          details,
-        ),
-      )
+      this.#fail(index, new SojournError('TIMEOUT', `${name}: ${TIMEOUT_TEXT}`, details))
     else if (!mayHaveApplied) this.#fail(index, this.#unavailableError(` in time for ${name}`))
     else {
       const why = `${name}: the connection ended before the answer came, and the client reached no server in time`

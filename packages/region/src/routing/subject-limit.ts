@@ -1,12 +1,19 @@
 /** Enforces `session.maxPerSubject`, the number of sessions per user, across shards: a replica counts only its own. */
-import { Call, isSojournError, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
+import { Call, isSojournError, messageOf, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
 import { ExcessSessions, type Replica, type SessionEvent } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
+import { isOwnerGone } from './router.js'
 
 /** The pause after a failed check. */
 const RETRY_MS = 1_000
 /** Limited, because each check asks every shard. */
 const MAX_CONCURRENT_CHECKS = 16
+
+/** The app has not made the call that failed, so the fault names the option. */
+const faultOf = (error: unknown): unknown =>
+  isOwnerGone(error) || isSojournError(error, 'TIMEOUT')
+    ? new SojournError('UNAVAILABLE', `checking session.maxPerSubject: ${messageOf(error)}`, { cause: error })
+    : error
 
 export class SubjectLimit {
   /** True to refuse further logins, and false to end the oldest ones. */
@@ -58,7 +65,7 @@ export class SubjectLimit {
   }
 
   readonly #onError = (error: unknown): void => {
-    if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#reportError(error)
+    if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#reportError(faultOf(error))
   }
 
   #enqueue(subject: string | undefined, isLocalLogin = false): void {
