@@ -12,7 +12,9 @@ const MAX_CONCURRENT_CHECKS = 16
 /** The app has not made the call that failed, so the fault names the option. */
 const faultOf = (error: unknown): unknown =>
   isOwnerGone(error) || isSojournError(error, 'TIMEOUT')
-    ? new SojournError('UNAVAILABLE', `checking session.maxPerSubject: ${messageOf(error)}`, { cause: error })
+    ? new SojournError('UNAVAILABLE', `session.maxPerSubject will be checked again: ${messageOf(error)}`, {
+        cause: error,
+      })
     : error
 
 export class SubjectLimit {
