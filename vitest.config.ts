@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { defineConfig } from 'vitest/config'
+import { configDefaults, defineConfig } from 'vitest/config'
 
 const source = (name: string, entry = 'index') =>
   fileURLToPath(new URL(`./packages/${name}/src/${entry}.ts`, import.meta.url))
@@ -14,6 +14,9 @@ const ENTRY_POINTS = readdirSync(new URL('./packages/sojourn/src', import.meta.u
 const OF_A_REGION = ['end-signal', 'identity-api', 'provider-sessions', 'session-lifetime'].map(
   (name) => `test/api/${name}.test.ts`,
 )
+
+/** V8 allocates an object as old if its like have survived before, so this file needs a process without a past. */
+const ALONE = 'test/long/young-requests.test.ts'
 
 const { TEST_REPORTS } = process.env
 
@@ -81,9 +84,11 @@ export default defineConfig({
         test: {
           name: 'all',
           include: ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'],
+          exclude: [...configDefaults.exclude, ALONE],
           globalSetup: 'test/support/scratch.ts',
         },
       },
+      { extends: true, test: { name: 'alone', include: [ALONE], isolate: true } },
       // The session API answers the same through a client.
       { extends: true, test: { name: 'client', include: ['test/api/*.test.ts'], env: { SOJOURN_DOOR: 'client' } } },
       // Also if it has no connection.
