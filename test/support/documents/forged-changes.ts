@@ -5,6 +5,7 @@ import { expect } from 'vitest'
 import { decodeChange, encodeChange } from '../../../packages/core/src/document/automerge/change.js'
 import { ByteWriter } from '../../../packages/core/src/encoding/bytes.js'
 import { isSojournError } from '../../../packages/core/src/errors/errors.js'
+import { isQuick } from '../cpu-time.js'
 import { ACTORS, LIMITS, ME, shownByAutomerge } from './changes.js'
 
 /** Adds the correct length and checksum to any content. */
@@ -26,7 +27,6 @@ export const contentOf = (bytes: Uint8Array): Uint8Array => {
 }
 
 export const accepts = (bytes: Uint8Array, limits = LIMITS): boolean => {
-  const started = process.cpuUsage()
   try {
     const { change, hash } = decodeChange(bytes, limits)
     const again = encodeChange(change)
@@ -38,9 +38,9 @@ export const accepts = (bytes: Uint8Array, limits = LIMITS): boolean => {
     return true
   } catch (error) {
     if (!isSojournError(error, 'CHANGE_INVALID')) throw error
-    // Limits the CPU time, because the machine may be busy. Allocating an announced length would take much longer.
-    const { user, system } = process.cpuUsage(started)
-    expect((user + system) / 1_000).toBeLessThan(100)
+    // Allocating an announced length, or hashing an oversized change, would take much longer.
+    const refuse = () => expect(() => decodeChange(bytes, limits)).toThrow()
+    expect(isQuick(refuse, 50), 'the refusal is quick').toBe(true)
     return false
   }
 }
