@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { configDefaults, defineConfig } from 'vitest/config'
+import { defineConfig } from 'vitest/config'
 
 const source = (name: string, entry = 'index') =>
   fileURLToPath(new URL(`./packages/${name}/src/${entry}.ts`, import.meta.url))
@@ -83,8 +83,8 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'all',
-          include: ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'],
-          exclude: [...configDefaults.exclude, ALONE],
+          // An `exclude` here would replace the one of the command line.
+          include: ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts', `!${ALONE}`],
           globalSetup: 'test/support/scratch.ts',
         },
       },
