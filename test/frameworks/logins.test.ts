@@ -167,6 +167,30 @@ describe('store failures during a request', () => {
     expect(visit.failureCookies()).toEqual([])
   })
 
+  it.each(['before the next request', 'after it', 'never'])(
+    '[WEB-3] a visitor whose login times out keeps the cart, and logs in as one device, if it applies %s',
+    async (when) => {
+      const { sessions } = await regionOfTest()
+      let lateLogin: (() => Promise<unknown>) | undefined
+      const timingOut = replacing(sessions, 'elevate', (call) => {
+        if (lateLogin) return call()
+        lateLogin = call
+        return Promise.reject(new SojournError('TIMEOUT', 'the owner is paused', { mayHaveApplied: true }))
+      })
+      const drops: string[] = []
+      const { url } = await sessionApp({ '/cart': cart }, { sessions: timingOut, onDropped: (why) => drops.push(why) })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/cart`)
+      expect((await browser.request('GET', `${url}/login`)).status).toBe(504)
+      if (when === 'after it') expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 } })
+      if (when !== 'never') await lateLogin!()
+      expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 } })
+      await browser.json('GET', `${url}/login`)
+      expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 }, user: 'ada' })
+      expect([await sessions.count(), drops]).toEqual([1, []])
+    },
+  )
+
   it('[WEB-5] an increment counts once if the request saves again after a lost reply', async () => {
     let calls = 0
     const lost = async (call: () => Promise<never>) => {

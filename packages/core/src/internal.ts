@@ -51,7 +51,7 @@ export {
   REASSERTED,
 } from './api/session-lock.js'
 export { hasTracer, traceCall, withTraces } from './api/tracing.js'
-export { CALLER_BYTES, WRITE_ID, type WriteId, writeIdOf } from './api/write-id.js'
+export { CALLER_BYTES, NEXT_ID, nextIdOf, WRITE_ID, type WriteId, writeIdOf } from './api/write-id.js'
 export {
   formatWritePosition,
   includesWrite,

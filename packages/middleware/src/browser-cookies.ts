@@ -6,7 +6,7 @@
  * would log the user out. So its anonymous session goes into the spare cookie, which is read only if the main one names
  * no live session (ADR 36).
  */
-import type { Session, SessionApi } from '@sojourn/core/internal'
+import { type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
 import type { MiddlewareSettings } from './options.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
@@ -54,7 +54,8 @@ export class BrowserCookies {
   /** Set for a request without session cookies, until it is clear whether the browser withheld any. */
   #cookielessRequest: IncomingRequest | undefined
   #hasMainCookie: boolean
-  #hasSpareCookie: boolean
+  /** The id in the browser's spare cookie. */
+  #spareId: string | undefined
   /** True if the browser may have another session, so an anonymous one must go into the spare cookie. */
   #needsSpare: boolean
   /** The session as the browser's cookie describes it: as the request read it, or as the cookie was last set. */
@@ -72,7 +73,7 @@ export class BrowserCookies {
     this.#cookielessRequest = found || values.length > 0 ? undefined : request
     // `values` lists the main cookies first, and the spare ones last.
     this.#hasMainCookie = values.length > 0 && !values[0]!.isSpare
-    this.#hasSpareCookie = values.length > 0 && values[values.length - 1]!.isSpare === true
+    this.#spareId = values.at(-1)?.isSpare ? values.at(-1)!.id : undefined
     this.#needsSpare = found ? matchingCookie?.isSpare === true : values.length > 0
     this.#lastSent = matchingCookie && found
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
@@ -81,13 +82,24 @@ export class BrowserCookies {
 
   /** True if the browser has a spare cookie that the main cookie overrides. */
   get #hasStaleSpare(): boolean {
-    return this.#hasSpareCookie && !this.#needsSpare
+    return this.#spareId !== undefined && !this.#needsSpare
   }
 
   /** Returns the cookie for a session that is not saved yet. The next response corrects its estimated lifetime. */
   issueBeforeSave(id: string, lifetimeMs: number | undefined, use: SessionUse): readonly string[] {
     this.forceResend()
     return this.issue(this.#withLifetime({ id }, lifetimeMs), use)
+  }
+
+  /** After a login with an unknown outcome, one of two ids opens the session. The old one becomes the spare cookie. */
+  issueBoth(newId: string, stored: CookieFields): readonly string[] {
+    const { cookie, clock } = this.#settings
+    const lifetimeMs = this.#lastingIn?.store?.lifetimes().maxLifetimeMs ?? stored.expiresAt - clock.now()
+    const serialize = (id: string, spare: boolean) =>
+      cookie.serializeAll(this.#withLifetime({ id }, lifetimeMs), { spare })
+    this.#hasMainCookie = true
+    this.#spareId = stored.id
+    return [...serialize(newId, false), ...serialize(stored.id, true)]
   }
 
   /** Describes a cookie whose expiry is not that of the stored session. */
@@ -140,8 +152,9 @@ export class BrowserCookies {
     // If neither the id nor the write position has changed, the cookie is at most a renewal.
     const hasChanged = session.id !== this.#lastSent?.id || (hasWritten && writePosition !== this.#lastWritePosition)
     if (!hasChanged && !this.needsUpdate(session)) return NO_COOKIES
-    // Report the data of the spare session as lost, because its cookie is about to be cleared.
-    if (!hasChanged && this.#hasStaleSpare) reportDrop('displaced', this.#settings.onDropped)
+    // Report the data of another session in the spare cookie as lost, because that is about to be cleared.
+    if (!hasChanged && this.#hasStaleSpare && sessionKey(this.#spareId!) !== sessionKey(session.id))
+      reportDrop('displaced', this.#settings.onDropped)
     if (isLogin) this.#needsSpare = false
     else if (this.#cookielessRequest) this.#needsSpare = isCookieWithheld(this.#cookielessRequest, this.#settings)
     if (!this.#needsSpare) this.#cookielessRequest = undefined
@@ -153,7 +166,7 @@ export class BrowserCookies {
     })
     const cookies = spare ? sessionCookies : [...this.#clearSpare(), ...sessionCookies]
     if (!hasChanged) renewalCookies.set(cookies, this.#isRenewalOverdue)
-    if (spare) this.#hasSpareCookie = true
+    if (spare) this.#spareId = session.id
     else this.#hasMainCookie = true
     this.#lastSent = session
     this.#renewedAt = session.lastUsedAt
@@ -162,8 +175,8 @@ export class BrowserCookies {
   }
 
   #clearSpare(): readonly string[] {
-    if (!this.#hasSpareCookie) return NO_COOKIES
-    this.#hasSpareCookie = false
+    if (this.#spareId === undefined) return NO_COOKIES
+    this.#spareId = undefined
     return [this.#settings.cookie.serialize({ id: 'none', expiresAt: 0 }, { spare: true })]
   }
 }

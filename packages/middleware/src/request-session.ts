@@ -423,7 +423,9 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   #responseCookies(): readonly string[] {
-    const { state, base, hasWritten } = this.#saver
+    const { state, base, hasWritten, inDoubt } = this.#saver
+    if (state.name === 'live' && state.stored.id === inDoubt?.id)
+      return this.#browserCookies.issueBoth(inDoubt.nextId, state.stored)
     // A shortcut for most responses, which set no cookie.
     if (state.name === 'live' && !hasWritten && !this.#browserCookies.needsUpdate(state.stored)) return NO_COOKIES
     return this.#browserCookies.headersFor(state, this.#sessionUseFor(base.data))

@@ -8,8 +8,11 @@ import {
   isSojournError,
   LazySession,
   type MaybePromise,
+  NEXT_ID,
   newSessionId,
+  resolveId,
   type Session,
+  withNewSecret,
 } from '@sojourn/core/internal'
 import type { MiddlewareSettings } from './options.js'
 import { chooseWrite, ENDED, type RequestSessionState } from './request-session-state.js'
@@ -72,6 +75,8 @@ export class Saver implements Tracked {
   /** The idle timeout that the app has requested, in milliseconds, or 'default' to restore the store's. */
   idleTimeout: number | 'default' | undefined
   hasWritten = false
+  /** The change of id by a login whose answer never came. */
+  inDoubt: { readonly id: string; readonly nextId: string } | undefined
   #reservedId: ReservedId | undefined
   #renewedAt = Number.NEGATIVE_INFINITY
 
@@ -231,10 +236,13 @@ export class Saver implements Tracked {
   /** Logs in. The data is written only after the id has changed, so that the previous id can never read it. */
   async #elevate({ id, handle }: Session, next: Snapshot): Promise<void> {
     const sessions = await this.#context.sessions()
-    const options = { ...this.#loginOptionsFor(next)!, ...this.#idleTimeoutOption(sessions) }
+    // An adopted id has no secret to replace, so the store moves its data to a new session.
+    const nextId = resolveId(id).secret && withNewSecret(id, this.#context.settings.random, this.inDoubt?.nextId)
+    const options = { ...this.#loginOptionsFor(next)!, ...this.#idleTimeoutOption(sessions), [NEXT_ID]: nextId }
     try {
       await writeTracked(this, this.base, () => retryIfResponseLost(() => sessions.elevate(id, options)))
     } catch (error) {
+      if (nextId && isSojournError(error) && error.mayHaveApplied) this.inDoubt = { id, nextId }
       if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
       // The end of an anonymous session must not undo a login, but a step-up must not undo a logout either.
       return this.userIn(this.base.data) === undefined ? this.#create(next, undefined) : this.#onEnded(id, next)

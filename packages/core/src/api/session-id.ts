@@ -131,7 +131,11 @@ export const newSessionId = (random: Random): string => {
 /**
  * Returns an id for the same session with a new secret.
  * @param id must have been created by the store
- * @param otherId another such id, whose secret is copied. Default: a random secret
+ * @param otherId another such id, whose secret is copied. Otherwise, the secret is random
  */
-export const withNewSecret = (id: string, random: Random, otherId?: string): string =>
-  `${id.slice(0, PART_CHARS)}.${otherId?.slice(PART_CHARS + 1) ?? encodeIdPart(randomBuffer(random, PART_BYTES), 0)}`
+export const withNewSecret = (id: string, random: Random, otherId = ''): string => {
+  const secret = isGenerated(otherId)
+    ? otherId.slice(PART_CHARS + 1)
+    : encodeIdPart(randomBuffer(random, PART_BYTES), 0)
+  return `${id.slice(0, PART_CHARS)}.${secret}`
+}

@@ -2,32 +2,35 @@
 import {
   type Call,
   newSessionId,
+  nextIdOf,
   type Random,
   SojournError,
   sessionKey,
   WRITE_ID,
   type WriteId,
+  withNewSecret,
   writeIdOf,
 } from '@sojourn/core/internal'
 import { shardOf } from '@sojourn/wire'
 
-/** Draws random ids until one hashes to the given shard. */
-export const idOfShard = (shard: number, shardCount: number, random: Random): string => {
+/** Draws random ids until one hashes to the given shard. @param otherId an id whose secret it gets */
+export const idOfShard = (shard: number, shardCount: number, random: Random, otherId?: string): string => {
   for (;;) {
     const id = newSessionId(random)
-    if (shardCount === 1 || shardOf(sessionKey(id), shardCount) === shard) return id
+    if (shardCount === 1 || shardOf(sessionKey(id), shardCount) === shard)
+      return otherId ? withNewSecret(id, random, otherId) : id
   }
 }
 
 export class OpenWrites {
   readonly #caller: string
-  readonly #newId: () => string
+  readonly #newId: (otherId?: string) => string
   /** The numbers of unanswered writes, the lowest first. */
   readonly #unanswered = new Set<number>()
   #lastNumber = 0
 
   /** @param newId generates a session id that belongs to the shard */
-  constructor(caller: string, newId: () => string) {
+  constructor(caller: string, newId: (otherId?: string) => string) {
     this.#caller = caller
     this.#newId = newId
   }
@@ -40,8 +43,8 @@ export class OpenWrites {
     // `settled` is the wire name for the lowest number that is still unanswered.
     const [settled = number] = this.#unanswered
     // The caller chooses any new session id: if the answer is lost, no store could tell it, because none keeps ids.
-    const newId =
-      name !== 'create' && declaration.returns === 'new session' && !options?.rebind ? this.#newId() : undefined
+    const changesId = name !== 'create' && declaration.returns === 'new session' && !options?.rebind
+    const newId = changesId ? this.#newId(nextIdOf(options)) : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
     const needsId = name === 'create' && options?.id === undefined
     const tagged = call.with(needsId ? { [WRITE_ID]: writeId, id: this.#newId() } : { [WRITE_ID]: writeId })
@@ -71,6 +74,7 @@ export const adaptToSplit = (call: Call, shardCount: number, random: Random): Ca
   if (writeId?.newId === undefined || call.key === undefined) return call
   const shard = shardOf(call.key, shardCount)
   if (shardOf(sessionKey(writeId.newId), shardCount) === shard) return call
-  if (!writeId.isRepeated) return call.with({ [WRITE_ID]: { ...writeId, newId: idOfShard(shard, shardCount, random) } })
+  const newId = idOfShard(shard, shardCount, random, writeId.newId)
+  if (!writeId.isRepeated) return call.with({ [WRITE_ID]: { ...writeId, newId } })
   throw new SojournError('CONNECTION_LOST', 'the answer was lost while the region was split', { mayHaveApplied: true })
 }

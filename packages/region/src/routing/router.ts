@@ -98,7 +98,8 @@ export class Router {
       (_, shard) => new ShardOrder(`${shards.member.id} ${shard}`),
     )
     this.#writesByShard = this.#orderByShard.map(
-      (_, shard) => new OpenWrites(shards.member.id, () => idOfShard(shard, shards.count, settings.random)),
+      (_, shard) =>
+        new OpenWrites(shards.member.id, (otherId) => idOfShard(shard, shards.count, settings.random, otherId)),
     )
   }
 

@@ -27,6 +27,7 @@ import {
   elevateSession,
   isFarAhead,
   isVisible,
+  nextIdOf,
   notFound,
   optionalDuration,
   parseDuration,
@@ -198,7 +199,7 @@ export class LoginCalls {
         })),
       )
     return this.#withinSubjectLimit(subject, key, options, () => {
-      const newId = withNewSecret(id, random, writeIdOf(options)?.newId)
+      const newId = withNewSecret(id, random, writeIdOf(options)?.newId ?? nextIdOf(options))
       const identity = newIdentity(resolveId(newId).secret)
       const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), stamps: store.actor }
       return this.#commits.write(

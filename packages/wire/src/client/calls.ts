@@ -20,6 +20,7 @@ import {
   lineageOptions,
   MAX_AMR,
   MAX_EXCEPT,
+  NEXT_ID,
   parseDuration,
   READ_AT,
   type ReplaceOptions,
@@ -142,6 +143,7 @@ const INTERNAL_OPTIONS: readonly (readonly [wireName: string, option: symbol])[]
   ['writeId', WRITE_ID],
   ['shard', SHARD],
   ['batch', BATCH],
+  ['nextId', NEXT_ID],
 ]
 
 /**

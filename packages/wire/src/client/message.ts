@@ -58,7 +58,7 @@ import {
 /** The versions of the client protocol, and the version that introduced each capability. */
 export const CLIENT_DIALECT = {
   oldest: 1,
-  newest: 12,
+  newest: 13,
   lastNamed: 9,
   capabilities: {
     /** Writes can name objects that are stored as one value (`atomic`), or were replaced whole (`assigned`). */
@@ -91,6 +91,8 @@ export const CLIENT_DIALECT = {
     storedLogins: 11,
     /** The data in an answer may be the stored document, in format 1 or 2, so that the server need not decode it. */
     documents: 12,
+    /** `elevate` can name the secret of the new id (`nextId`). */
+    nextIds: 13,
   },
 } as const satisfies Dialect<string>
 

@@ -35,6 +35,7 @@ const CAPABILITY_BY_OPTION: { readonly [option in keyof WireOptions]: ClientCapa
   sid: 'providerSessions',
   loggedInAt: 'formerLogins',
   rebind: 'storedLogins',
+  nextId: 'nextIds',
   unlessAfter: 'grants',
   ifKnown: 'grants',
   writeId: 'routing',
@@ -96,6 +97,7 @@ const asReplace = (request: PendingEdits): FromClient => {
  * - `lists`, it writes arrays whole
  * - `providerSessions`, all sessions of the user end
  * - `formerLogins`, the login counts as new
+ * - `nextIds`, the new id of a login is lost with its answer
  * - `routing`, a write is not retried
  * - `batches`, a call can overtake one that a pausing shard has refused
  */
@@ -104,6 +106,7 @@ const DROPPABLE: readonly ClientCapability[] = [
   'lists',
   'providerSessions',
   'formerLogins',
+  'nextIds',
   'routing',
   'batches',
 ]

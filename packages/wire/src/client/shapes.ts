@@ -159,6 +159,7 @@ export const elevateOptions = sparse({
   writeId,
   batch,
   rebind: flag,
+  nextId: id,
 })
 export const rotateOptions = sparse({ ...write, graceMs: uint, writeId, batch })
 /**
