@@ -15,6 +15,7 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { readGeneration } from './fastify-generations.js'
+import { ignoring } from './sessions.js'
 import { type LoginOptions, loginIn } from './subject.js'
 import { endTracked } from './tracking.js'
 
@@ -106,7 +107,7 @@ export class Adoption {
     if (!legacy) return undefined
     try {
       // Another region may have adopted or ended it a moment ago.
-      const existing = await findInAllRegions(sid, adopter.sessions)
+      const existing = await adopter.sessions.get(sid, { read: 'all' }).catch(ignoring('QUORUM_UNMET'))
       if (existing) return existing
       const session = await storeAdopted(sid, legacy, adopter)
       if (session) this.adopted++
@@ -174,13 +175,6 @@ const reasonOf = (error: unknown): unknown => {
   const { code, name } = Object(error) as { readonly code?: unknown; readonly name?: unknown }
   return code ?? name
 }
-
-/** Asks all regions for a session. Returns undefined if none has it live, or if some cannot be reached. */
-const findInAllRegions = (id: string, sessions: SessionApi): Promise<Session | undefined> =>
-  sessions.get(id, { read: 'all' }).catch((error: unknown) => {
-    if (isSojournError(error, 'QUORUM_UNMET')) return undefined
-    throw error
-  })
 
 /** Stores an adopted session, unless it has expired. @throws SESSION_EXISTS, SESSION_TOO_LARGE, INVALID_DATA */
 const storeAdopted = async (

@@ -4,6 +4,7 @@
  */
 import { format } from 'node:util'
 import { isPlainObject, type Random } from '@sojourn/core/internal'
+import { ordinaryField } from './unread-fields.js'
 
 const FLASH_FIELD = '_flash'
 /** A message's key is its time in base 36 plus a random suffix, so keys sort by time. */
@@ -34,12 +35,7 @@ export const addFlash = (data: Fields, kind: string, args: readonly unknown[], n
   const suffix = Buffer.from(random.bytes(RANDOM_BYTES)).toString('hex')
   for (const message of args.length > 1 ? [format(...args)] : args.flat())
     messages[(time++).toString(36).padStart(TIME_CHARS, '0') + suffix] = message
-  data[FLASH_FIELD] = Object.defineProperty(kinds, kind, {
-    value: messages,
-    configurable: true,
-    enumerable: true,
-    writable: true,
-  })
+  data[FLASH_FIELD] = Object.defineProperty(kinds, kind, ordinaryField(messages))
   return Object.keys(messages).length
 }
 
@@ -80,7 +76,7 @@ export const methodWithFields = (
       if (key === 'toJSON') return () => fields
       return FUNCTION_METHODS.has(key) ? Reflect.get(method, key) : undefined
     },
-    set: (_, key, value) => setField(key, { value, configurable: true, enumerable: true, writable: true }),
+    set: (_, key, value) => setField(key, ordinaryField(value)),
     defineProperty: (_, key, descriptor) => setField(key, descriptor),
     deleteProperty: (_, key) => Reflect.deleteProperty(fields, key),
     has: (_, key) => key in fields,

@@ -5,7 +5,6 @@
 import {
   andThen,
   isPlainObject,
-  isSojournError,
   type MaybePromise,
   type RequestHeaders,
   type Session,
@@ -15,7 +14,7 @@ import { signedIdIn } from '@sojourn/identity'
 import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
 import type { FormerSessionsOptions } from './options.generated.js'
 import { FORMER_OPTIONS } from './options.js'
-import { getSession } from './sessions.js'
+import { getSession, ignoring } from './sessions.js'
 
 const readFormerOptions = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
@@ -50,10 +49,8 @@ const completeMigration = async (found: Session, { sessions, clock }: Adopter): 
   if (!isPlainObject(cookie) || !('originalMaxAge' in cookie)) return found
   const idleTimeout = idleTimeoutOf(found.data, clock.now()) ?? sessions.lifetimes().idleTimeoutMs
   if (idleTimeout <= 0) return undefined
-  return sessions.replace(found.id, data, { base: found.data, idleTimeout, write: 'local' }).catch((error: unknown) => {
-    if (isSojournError(error, 'SESSION_NOT_FOUND')) return undefined
-    throw error
-  })
+  const options = { base: found.data, idleTimeout, write: 'local' } as const
+  return sessions.replace(found.id, data, options).catch(ignoring('SESSION_NOT_FOUND'))
 }
 
 /**

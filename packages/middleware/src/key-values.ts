@@ -2,18 +2,11 @@
  * A key-value store on top of sessions, behind the adapters for unstorage and Better Auth. Those libraries choose their
  * own keys, and may set a key again after deleting it, which a session id does not allow (see `value-sessions.ts`).
  */
-import { type Data, isPlainObject, isSojournError, SojournError } from '@sojourn/core/internal'
+import { type Data, isPlainObject, SojournError } from '@sojourn/core/internal'
 import { SessionsSource } from './opening.js'
 import { type KeyValueOptions, readKeyValueOptions } from './options.js'
-import type { ResilientSessions } from './sessions.js'
-import {
-  currentTime,
-  ignoreNotFound,
-  lifetimeFor,
-  type ValueSession,
-  type ValueSessionData,
-  ValueSessions,
-} from './value-sessions.js'
+import { ignoring } from './sessions.js'
+import { currentTime, lifetimeFor, type ValueSession, type ValueSessionData, ValueSessions } from './value-sessions.js'
 
 const MAX_LISTED_KEYS = 10_000
 const MAX_COUNTER_RESTARTS = 32
@@ -32,12 +25,6 @@ const encodeValue = (text: string): ValueSessionData => {
 
 const decodeValue = ({ data }: ValueSession): string | null =>
   data.fields ? JSON.stringify(data.fields) : (data.text ?? null)
-
-/** Creates the session of a counter, unless its id has been used. @param ttl in seconds */
-const createCounter = (sessions: ResilientSessions, id: string, ttl: number): Promise<unknown> =>
-  sessions.create({}, { id, idleTimeout: lifetimeFor(sessions, ttl) }).catch((error: unknown) => {
-    if (!isSojournError(error, 'SESSION_EXISTS')) throw error
-  })
 
 /**
  * Stores each key's value in a session. Concurrent writers that find no value each create such a session. The newest
@@ -154,12 +141,13 @@ export class KeyValues {
     const sessions = await this.source.get()
     const window = `${this.#subjectOf(key)}:${Math.floor(currentTime(sessions) / (ttl * 1_000))}`
     const incrementCount = (id: string) =>
-      sessions.increment<{ count: number }>(id, '/count', 1, { touch: false }).catch(ignoreNotFound)
+      sessions.increment<{ count: number }>(id, '/count', 1, { touch: false }).catch(ignoring('SESSION_NOT_FOUND'))
+    const create = (id: string) =>
+      sessions.create({}, { id, idleTimeout: lifetimeFor(sessions, ttl) }).catch(ignoring('SESSION_EXISTS'))
     // An ended id cannot be used again, so after `endAll` the window starts over under the next one.
     for (let restarts = 0; restarts <= MAX_COUNTER_RESTARTS; restarts++) {
       const id = restarts === 0 ? window : `${window}#${restarts}`
-      const counter =
-        (await incrementCount(id)) ?? (await createCounter(sessions, id, ttl).then(() => incrementCount(id)))
+      const counter = (await incrementCount(id)) ?? (await create(id).then(() => incrementCount(id)))
       if (counter) return counter.data.count
     }
     throw new SojournError('OVERLOADED', `a counter was ended over ${MAX_COUNTER_RESTARTS} times within its ttl`)

@@ -8,6 +8,7 @@ import {
   childOf,
   type Data,
   diff,
+  type ErrorCode,
   editBetween,
   type IsAssigned,
   isPlainObject,
@@ -37,6 +38,13 @@ export const touchSession = (
   options: TouchOptions,
 ): MaybePromise<Session | undefined> =>
   sessions.touchNow ? sessions.touchNow<Data>(id, options) : sessions.touch<Data>(id, options)
+
+/** Returns a handler for `catch` that turns an error with this code into undefined. */
+export const ignoring =
+  (code: ErrorCode) =>
+  (error: unknown): undefined => {
+    if (!isSojournError(error, code)) throw error
+  }
 
 /** Retries once after CONNECTION_LOST. If the first attempt generated a session id, that id stays unused. */
 export const retryIfResponseLost = <T>(call: () => Promise<T>): Promise<T> =>

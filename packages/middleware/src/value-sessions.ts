@@ -2,8 +2,8 @@
  * The sessions that store the value of one key for `KeyValues`. The key is their subject, not their id, because a key
  * can be set again after it was deleted, while the id of an ended session cannot be reused.
  */
-import { type Data, isSojournError, type Session, systemClock, systemRandom, warnOnce } from '@sojourn/core/internal'
-import type { ResilientSessions } from './sessions.js'
+import { type Data, type Session, systemClock, systemRandom, warnOnce } from '@sojourn/core/internal'
+import { ignoring, type ResilientSessions } from './sessions.js'
 
 const ID_BYTES = 16
 /** The most attempts at a read, which starts over if one of the key's sessions ends meanwhile. */
@@ -45,10 +45,6 @@ export const lifetimeFor = (sessions: ResilientSessions, ttl: number): number =>
     `a stored value ${asked}, but expires after the region's session.maxLifetime of ${maxLifetimeMs / 1_000} seconds. Raise that, or keep such values in your database`,
   )
   return maxLifetimeMs
-}
-
-export const ignoreNotFound = (error: unknown): undefined => {
-  if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
 }
 
 export class ValueSessions {
@@ -104,13 +100,15 @@ export class ValueSessions {
     const { sessions } = this
     const idleTimeout = this.#idleTimeoutMs(ttl)
     if (currentTime(sessions) + idleTimeout > createdAt + sessions.lifetimes().maxLifetimeMs) return false
-    const written = await sessions.replace(id, value, { idleTimeout }).catch(ignoreNotFound)
+    const written = await sessions.replace(id, value, { idleTimeout }).catch(ignoring('SESSION_NOT_FOUND'))
     return written !== undefined || currentTime(sessions) < expiresAt
   }
 
   /** Removes all but these fields, without renewing the session. */
   async keepFields({ id, data }: ValueSession, fields: Data): Promise<void> {
-    await this.sessions.replace(id, { ...data, fields }, { base: data, touch: false }).catch(ignoreNotFound)
+    await this.sessions
+      .replace(id, { ...data, fields }, { base: data, touch: false })
+      .catch(ignoring('SESSION_NOT_FOUND'))
   }
 
   /** Ends sessions oldest first, so that no reader sees an earlier value meanwhile. */
