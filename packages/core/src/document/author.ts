@@ -22,7 +22,7 @@ import {
   withoutDuplicateAdds,
 } from './arrays/list-order.js'
 import { fillPositions } from './arrays/position.js'
-import { type ActorId, type Change, isInteger, type Op, type OpId, type Scalar } from './automerge/op.js'
+import { type ActorId, type Change, isInteger, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import type { ConflictSet } from './conflict.js'
 import { clampCount } from './count.js'
 import { asOneValue, type Edit, type Increment, type ListEdit, type SetEdit } from './edit.js'
@@ -72,8 +72,6 @@ type Field = Omit<FieldSlot, 'rest'>
 
 /** A value's pointer, and the test that tells which arrays inside it merge with concurrently created ones. */
 type ValueTarget = Pick<SetEdit, 'path' | 'joins'>
-
-const NO_PREDS: readonly OpId[] = []
 
 /** Collects the operations of one change. Each edit sees the results of the earlier ones. */
 export class Author {

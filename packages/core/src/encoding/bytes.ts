@@ -5,8 +5,7 @@
  * each length against the remaining input and the caller's limit before it copies anything, and accepts only the
  * shortest encoding of an integer.
  */
-import type { ErrorCode } from '../errors/errors.js'
-import { SojournError } from '../errors/errors.js'
+import { type ErrorCode, SojournError } from '../errors/errors.js'
 import { nibble } from './hex.js'
 
 /** Up to this length, strings are first tried as ASCII, which is faster than the native UTF-8 codec. */
@@ -386,7 +385,11 @@ export class ByteReader {
 
   /** Reads length-prefixed, valid UTF-8 of at most `max` bytes. */
   text(max: number): string {
-    const size = this.uint(max)
+    return this.rawText(this.uint(max))
+  }
+
+  /** Reads `size` bytes of valid UTF-8. */
+  rawText(size: number): string {
     if (size <= SHORT_TEXT_CHARS && size <= this.left && isAsciiAt(this.#buffer, this.#at, size)) {
       this.#at += size
       return textAt(this.#buffer, this.#at - size, size)

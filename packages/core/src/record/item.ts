@@ -4,8 +4,8 @@
  * `lease`.
  */
 
-import type { SessionKey } from '../api/session-id.js'
-import { KEY_BYTES } from '../api/session-id.js'
+import { KEY_BYTES, type SessionKey } from '../api/session-id.js'
+import { ACTOR_BYTES } from '../document/automerge/op.js'
 import type { ChangeDelta } from '../document/mutate.js'
 import { ByteReader, ByteWriter } from '../encoding/bytes.js'
 import { readEnd, readIdleDeadline, writeEnd, writeIdleDeadline, writeRecord } from './codec.js'
@@ -25,7 +25,6 @@ export type Item =
   | { readonly type: 'end'; readonly key: SessionKey; readonly end: End }
 
 const TYPES = ['record', 'changes', 'lease', 'end'] as const
-const ACTOR_BYTES = 16
 const MAX_CHANGES = 64
 const MAX_CONTEXT_ENTRIES = 1_024
 

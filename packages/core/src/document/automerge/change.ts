@@ -8,9 +8,8 @@
 import { hash as digest } from 'node:crypto'
 import { BLOCK_BYTES, ByteReader, ByteWriter } from '../../encoding/bytes.js'
 import { wordOf } from '../../encoding/hex.js'
-import { type ActorId, type Change, type ChangeHash, type ChangeLimits, NO_TIME } from './op.js'
-import { otherActors, writeOps } from './operations.js'
-import { readOps } from './read-operations.js'
+import { ACTOR_BYTES, type ActorId, type Change, type ChangeHash, type ChangeLimits, NO_TIME } from './op.js'
+import { otherActors, readOps, writeOps } from './operations.js'
 
 export interface EncodedChange {
   readonly bytes: Uint8Array
@@ -22,7 +21,6 @@ const CHUNK_CHANGE = 1
 const CHUNK_DEFLATED = 2
 /** The length of the magic bytes and the checksum, which the hash does not cover. */
 const UNHASHED_BYTES = 8
-const ACTOR_BYTES = 16
 /** The start of a change chunk. The checksum replaces the zeros. */
 const CHUNK_HEADER = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
 

@@ -6,6 +6,7 @@
 
 /** An actor is a writer of changes. Its id is 16 bytes as 32 hex digits, and belongs to one run of one store. */
 export type ActorId = string
+export const ACTOR_BYTES = 16
 
 /** SHA-256 of a change chunk from its type byte on, as 64 hex digits. */
 export type ChangeHash = string
@@ -15,6 +16,9 @@ export interface OpId {
   readonly counter: number
   readonly actor: ActorId
 }
+
+/** The limit for operation counters, far above those of real sessions. (Automerge stores them in 32 bits.) */
+export const MAX_COUNTER = 2 ** 31
 
 /**
  * A value that is not a map. The Automerge type of each is: `null`, `boolean`; `string` (str); a safe integer other
@@ -30,6 +34,8 @@ interface OpTarget {
   readonly key: string
   readonly pred: readonly OpId[]
 }
+
+export const NO_PREDS: readonly OpId[] = []
 
 export type Op =
   | ({ readonly action: 'make' } & OpTarget)

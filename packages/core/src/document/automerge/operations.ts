@@ -1,37 +1,69 @@
 /**
- * Encodes the operations of a change as the columns of an Automerge chunk. change.ts writes the header around them, and
- * read-operations.ts decodes them.
+ * Encodes and decodes the operations of a change as the columns of an Automerge chunk
+ * (https://automerge.org/automerge-binary-format-spec/#operation-columns). change.ts handles the header around them.
+ *
+ * The bytes to decode come from a peer, so every count and reference is checked, and only the canonical encoding that
+ * `writeOps` gives is accepted.
  */
-import { ByteWriter } from '../../encoding/bytes.js'
+import { type ByteReader, ByteWriter } from '../../encoding/bytes.js'
 import { SojournError } from '../../errors/errors.js'
-import { newColumn, writeInts, writeTexts, writeUints } from './columns.js'
-import { type ActorId, type Change, compareOpIds, isInteger, type Op, type OpId, type Scalar } from './op.js'
 import {
-  ACTION,
-  BYTES,
-  COLUMNS,
-  COUNTER,
-  DEL,
-  F64,
-  FALSE,
-  INC,
-  INSERT,
-  INT,
-  KEY,
-  MAKE_MAP,
-  NULL,
+  newColumn,
+  readDeltas,
+  readNullableUints,
+  readTexts,
+  readUints,
+  writeInts,
+  writeTexts,
+  writeUints,
+} from './columns.js'
+import type { ActorId, Change, ChangeLimits, Op, OpId, Scalar } from './op.js'
+import { compareOpIds, isInteger, MAX_COUNTER, NO_PREDS } from './op.js'
+
+// In the order of their specifications (column id * 16 + type), which is also their order in the chunk. Columns for
+// list positions are not needed.
+const OBJECT_ACTOR = 0x01
+const OBJECT_COUNTER = 0x02
+const KEY = 0x15
+const INSERT = 0x34
+const ACTION = 0x42
+const VALUE_META = 0x56
+const VALUE_RAW = 0x57
+const PRED_COUNT = 0x70
+const PRED_ACTOR = 0x71
+const PRED_COUNTER = 0x73
+const COLUMNS = [
   OBJECT_ACTOR,
   OBJECT_COUNTER,
-  PRED_ACTOR,
-  PRED_COUNT,
-  PRED_COUNTER,
-  SET,
-  STR,
-  TIMESTAMP,
-  TRUE,
+  KEY,
+  INSERT,
+  ACTION,
   VALUE_META,
   VALUE_RAW,
-} from './operation-columns.js'
+  PRED_COUNT,
+  PRED_ACTOR,
+  PRED_COUNTER,
+]
+const COLUMN_DEFLATED = 0x08
+
+const MAKE_MAP = 0
+const SET = 1
+const DEL = 3
+const INC = 5
+
+// The type of a value is in the low four bits of its metadata. The higher bits hold its length in bytes.
+const NULL = 0
+const FALSE = 1
+const TRUE = 2
+const INT = 4
+const F64 = 5
+const STR = 6
+const BYTES = 7
+const COUNTER = 8
+const TIMESTAMP = 9
+
+/** The largest absolute time of a Date, in milliseconds. */
+const MAX_TIMESTAMP = 8.64e15
 
 // Shared by all calls, because encoding is synchronous.
 const valueWriter = new ByteWriter()
@@ -191,4 +223,186 @@ export const writeOps = (
     writeInts(columns, predDeltas)
     endColumn(PRED_COUNTER)
   }
+}
+
+const readInteger = (reader: ByteReader, size: number, max: number): number => {
+  const end = reader.offset + size
+  const value = reader.int()
+  if (reader.offset !== end) reader.fail('an integer has another length than announced')
+  if (Math.abs(value) > max) reader.fail(`an integer is beyond ${max}`)
+  return value
+}
+
+const readScalar = (reader: ByteReader, type: number, size: number): Scalar => {
+  switch (type) {
+    case STR:
+      return reader.rawText(size)
+    case COUNTER:
+      return readInteger(reader, size, Number.MAX_SAFE_INTEGER)
+    case F64: {
+      if (size !== 8) reader.fail('a float is not 8 bytes long')
+      const value = reader.f64()
+      if (!Number.isFinite(value) || isInteger(value)) reader.fail('a float is an integer or not finite')
+      return value
+    }
+    case TIMESTAMP:
+      return new Date(readInteger(reader, size, MAX_TIMESTAMP))
+    case BYTES:
+      // Copied, so that the value does not keep the whole frame in memory.
+      return new Uint8Array(reader.raw(size))
+    case NULL:
+    case FALSE:
+    case TRUE:
+      if (size !== 0) reader.fail('a null or a boolean has a length')
+      return type === NULL ? null : type === TRUE
+    default:
+      return reader.fail(`values of type ${type} are not part of the subset`)
+  }
+}
+
+/** @param counter the number of the operation that has these predecessors */
+const checkPreds = (reader: ByteReader, preds: readonly OpId[], counter: number): void => {
+  for (let index = 0; index < preds.length; index++) {
+    if (index > 0 && compareOpIds(preds[index - 1]!, preds[index]!) >= 0) reader.fail('predecessors are not in order')
+    // In Automerge, an operation's number is higher than all that its author has seen.
+    if (preds[index]!.counter >= counter) reader.fail('a predecessor is later than its operation')
+  }
+}
+
+/** Returns the id of the map that an operation writes to; undefined for the root. */
+const takeObject = (
+  reader: ByteReader,
+  actors: readonly ActorId[],
+  actor: number | null,
+  counter: number | null,
+): OpId | undefined => {
+  if (actor === null && counter === null) return undefined
+  if (actor === null || counter === null || counter === 0) return reader.fail('an operation names half a map')
+  return { counter, actor: actors[actor]! }
+}
+
+/** Reads the length of each column in bytes, in the order of {@link COLUMNS}. A missing column has length 0. */
+const readColumnSizes = (reader: ByteReader): number[] => {
+  const sizes = COLUMNS.map(() => 0)
+  let previous = -1
+  for (let count = reader.uint(COLUMNS.length); count > 0; count--) {
+    const column = reader.u8()
+    if ((column & COLUMN_DEFLATED) !== 0) reader.fail('a column is compressed')
+    const index = COLUMNS.indexOf(column)
+    if (index <= previous) reader.fail('a column is out of order or not part of the subset')
+    const size = reader.uint()
+    if (size === 0) reader.fail('a column is empty')
+    sizes[index] = size
+    previous = index
+  }
+  return sizes
+}
+
+/** Reads the value of each set and increment from VALUE_META (`sizes[5]`) and VALUE_RAW. Other operations get null. */
+const readOperands = (
+  reader: ByteReader,
+  sizes: readonly number[],
+  actions: readonly number[],
+  count: number,
+): Scalar[] => {
+  const metas = readUints(reader, sizes[5]!, count)
+  if (actions.length !== count || metas.length !== count) reader.fail('the columns differ in their number of values')
+  const end = reader.offset + sizes[6]!
+  const operands: Scalar[] = []
+  for (let index = 0; index < count; index++) {
+    const meta = metas[index]!
+    const type = meta % 16
+    const size = (meta - type) / 16
+    const action = actions[index]
+    if (action === SET) operands.push(readScalar(reader, type, size))
+    else if (action === INC) {
+      if (type !== INT) reader.fail('an increment is not an integer')
+      operands.push(readInteger(reader, size, Number.MAX_SAFE_INTEGER))
+    } else if (action === DEL || action === MAKE_MAP) {
+      if (meta !== NULL) reader.fail('a deletion or a making has a value')
+      operands.push(null)
+    } else reader.fail(`action ${action} is not part of the subset`)
+  }
+  if (reader.offset !== end) reader.fail('the values have another length than announced')
+  return operands
+}
+
+/** Reads the predecessors of all operations as one list (`ids`), and their number for each operation. */
+const readPreds = (
+  reader: ByteReader,
+  sizes: readonly number[],
+  count: number,
+  actors: readonly ActorId[],
+  { maxPreds }: ChangeLimits,
+) => {
+  const counts = readUints(reader, sizes[7]!, count, maxPreds)
+  if (counts.length !== count) reader.fail('the columns differ in their number of values')
+  let total = 0
+  for (const predCount of counts) total += predCount
+  if (total > maxPreds) reader.fail(`there are more than ${maxPreds} predecessors`)
+  const actorIndexes = readUints(reader, sizes[8]!, total, actors.length - 1)
+  const counters = readDeltas(reader, sizes[9]!, total)
+  if (actorIndexes.length !== total || counters.length !== total)
+    reader.fail('the columns differ in their number of values')
+  const ids = counters.map((counter, index): OpId => ({ counter, actor: actors[actorIndexes[index]!]! }))
+  return { counts, actorIndexes, ids }
+}
+
+/**
+ * Reads the output of {@link writeOps}, up to the end of `reader`.
+ *
+ * @param startOp the counter of the first operation
+ * @param actors the author, followed by the other actors
+ */
+export const readOps = (
+  reader: ByteReader,
+  startOp: number,
+  actors: readonly ActorId[],
+  limits: ChangeLimits,
+): readonly Op[] => {
+  const sizes = readColumnSizes(reader)
+  const objectActors = readNullableUints(reader, sizes[0]!, limits.maxOps, actors.length - 1)
+  const objectCounters = readNullableUints(reader, sizes[1]!, limits.maxOps, MAX_COUNTER)
+  const keys = readTexts(reader, sizes[2]!, limits.maxOps, limits.maxKeyBytes)
+  const count = keys.length
+  const hasObjects = objectActors.length > 0
+  if (objectActors.length !== (hasObjects ? count : 0) || objectCounters.length !== objectActors.length)
+    reader.fail('the columns differ in their number of values')
+  if (hasObjects && objectActors.every((actor) => actor === null)) reader.fail('a column has nothing but nulls')
+  if (startOp + count - 1 > MAX_COUNTER) reader.fail(`operations are numbered beyond ${MAX_COUNTER}`)
+
+  // The INSERT column must be a single run of `false`, because only sequences insert.
+  const insertEnd = reader.offset + sizes[3]!
+  if ((count > 0 && reader.uint() !== count) || reader.offset !== insertEnd)
+    reader.fail('an operation inserts, or has no key')
+  const actions = readUints(reader, sizes[4]!, count, INC)
+  const operands = readOperands(reader, sizes, actions, count)
+  const preds = readPreds(reader, sizes, count, actors, limits)
+  reader.end()
+  if (actors.length > 1) {
+    const usedActors = new Set([0, ...preds.actorIndexes, ...objectActors.filter((actor) => actor !== null)])
+    if (usedActors.size !== actors.length) reader.fail('an actor is listed that no operation names')
+  }
+
+  const ops: Op[] = []
+  let predEnd = 0
+  for (let index = 0; index < count; index++) {
+    const predStart = predEnd
+    predEnd += preds.counts[index]!
+    const overwritten = predStart === predEnd ? NO_PREDS : preds.ids.slice(predStart, predEnd)
+    checkPreds(reader, overwritten, startOp + index)
+    const key = keys[index]!
+    const obj = hasObjects ? takeObject(reader, actors, objectActors[index]!, objectCounters[index]!) : undefined
+    // In Automerge, an operation's number is higher than all that its author has seen.
+    if (obj && obj.counter >= startOp + index) reader.fail('a map is later than an operation in it')
+    if (obj?.actor === actors[0] && obj!.counter >= startOp && ops[obj!.counter - startOp]!.action !== 'make')
+      reader.fail('an operation is in something that is not a map')
+    const action = actions[index]
+    if (action === SET) ops.push({ action: 'set', obj, key, value: operands[index]!, pred: overwritten })
+    else if (action === MAKE_MAP) ops.push({ action: 'make', obj, key, pred: overwritten })
+    else if (overwritten.length === 0) reader.fail('a deletion or an increment has no predecessor')
+    else if (action === DEL) ops.push({ action: 'del', obj, key, pred: overwritten })
+    else ops.push({ action: 'inc', obj, key, value: operands[index] as number, pred: overwritten })
+  }
+  return ops
 }

@@ -5,16 +5,14 @@
  */
 import { afterUint, ByteReader, type ByteWriter, uintAt } from '../../encoding/bytes.js'
 import { POSITION, VALUE } from '../arrays/list.js'
-import type { ActorId, Scalar } from '../automerge/op.js'
-import { compareOpIds, isInteger } from '../automerge/op.js'
-import { MAX_COUNTER } from '../automerge/operation-columns.js'
+import { ACTOR_BYTES, type ActorId, compareOpIds, isInteger, MAX_COUNTER, type Scalar } from '../automerge/op.js'
 import { type ActorProgress, type FoldedDocument, type Head, MAX_MAP_DEPTH } from '../fold.js'
 import type { LiveMap, LiveOp, Register, Registers, SummaryMap, ValueSummary } from '../live.js'
 import { formatOpId, isInitialOp, isMap, liveOp, MapNode, NOTHING_OVERWRITTEN } from '../live.js'
 import { internSegment, segmentFault } from '../pointer.js'
 import { scalarFault } from '../value.js'
 import { DocumentCursor } from './cursor.js'
-import { ACTOR_BYTES, HASH_BYTES, SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
+import { HASH_BYTES, SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
 
 /** The limit for sequence and operation numbers. Writers stay within it, so every document can be read back. */
 const MAX_SEQ_OR_OP = MAX_COUNTER

@@ -5,7 +5,7 @@
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
 import { Allowance } from '../allowance.js'
 import { encodeChange } from '../automerge/change.js'
-import { type ActorId, isInteger, type Op, type OpId } from '../automerge/op.js'
+import { type ActorId, isInteger, NO_PREDS, type Op, type OpId } from '../automerge/op.js'
 import { type DiffOptions, editsFor } from '../diff.js'
 import { EMPTY_FOLD } from '../fold.js'
 import { mutate } from '../mutate.js'
@@ -49,8 +49,6 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
 /** Removes the root from `atomic`, because a new session is always written field by field. */
 const withoutRoot = (atomic: PointerSet | undefined): PointerSet | undefined =>
   atomic?.has('') ? { has: (path) => path !== '' && atomic.has(path) } : atomic
-
-const NO_PREDS: readonly OpId[] = []
 
 /** Appends the operations that create the content, each map before its fields. */
 const appendOps = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: Op[]): Op[] => {

@@ -7,9 +7,8 @@
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
 import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
 import { encodeChange } from '../automerge/change.js'
-import type { ActorId, Change, ChangeHash, OpId, Scalar } from '../automerge/op.js'
-import { isInteger } from '../automerge/op.js'
-import { MAX_COUNTER } from '../automerge/operation-columns.js'
+import type { ActorId, Change, ChangeHash, Scalar } from '../automerge/op.js'
+import { ACTOR_BYTES, isInteger, MAX_COUNTER, NO_PREDS } from '../automerge/op.js'
 import type { Edit } from '../edit.js'
 import type { ChangeContext, Head } from '../fold.js'
 import type { ChangeDelta, MutateOptions } from '../mutate.js'
@@ -18,7 +17,7 @@ import { isArrayScalar, isContentMap, isFormat2Scalar } from '../value.js'
 import type { FieldAssignment, ScalarAssignment } from '../view.js'
 import { writeScalar } from './codec.js'
 import { DocumentCursor } from './cursor.js'
-import { ACTOR_BYTES, HASH_BYTES, TIME_PREFIX } from './layout.js'
+import { HASH_BYTES, TIME_PREFIX } from './layout.js'
 import {
   countAfter,
   counterAt,
@@ -114,8 +113,6 @@ const withArrayIds = (sets: ScalarAssignment[], { actor, startOp }: Operations):
     if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
   return sets
 }
-
-const NO_PREDS: readonly OpId[] = []
 
 /**
  * Applies edits to an encoded document, and returns the change.
