@@ -36,6 +36,9 @@ export interface FoldedDocument {
   readonly registers: Registers
 }
 
+/** The version of a document: how many changes of each writer it includes (`seen`), and the latest ones (`heads`). */
+export type Frontier = Pick<FoldedDocument, 'seen' | 'heads'>
+
 export const EMPTY_FOLD: FoldedDocument = { seen: new Map(), heads: [], registers: new Map() }
 
 /** Valid data is never nested so deeply. */

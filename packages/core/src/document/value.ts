@@ -6,7 +6,7 @@ import { SojournError } from '../errors/errors.js'
 import { formatValue } from '../errors/wording.js'
 import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
 import { type Allowance, FIELD_BYTES } from './allowance.js'
-import type { Scalar } from './automerge/op.js'
+import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 
 export type Value = null | boolean | string | number | Date | Uint8Array | readonly Value[] | Data
@@ -126,6 +126,17 @@ export const contentToValue = (content: Content): Value =>
   isContentMap(content)
     ? Object.fromEntries([...content].map(([key, value]) => [key, contentToValue(value)]))
     : fromScalar(content)
+
+/** Appends the operations that write fields into empty keys of `obj`, each map before its fields. `ops[0]` is `startOp`. */
+export const appendOps = (ops: Op[], map: ContentMap, obj: OpId | undefined, actor: ActorId, startOp: number): Op[] => {
+  for (const [key, value] of map) {
+    if (isContentMap(value)) {
+      ops.push({ action: 'make', obj, key, pred: NO_PREDS })
+      appendOps(ops, value, { counter: startOp + ops.length - 1, actor }, actor, startOp)
+    } else ops.push({ action: 'set', obj, key, value, pred: NO_PREDS })
+  }
+  return ops
+}
 
 /** Validates and returns the keys of an object. @throws INVALID_DATA */
 export const dataKeys = (

@@ -113,7 +113,7 @@ export const decodeRecord = (
   bytes: Uint8Array,
   limits: RecordLimits,
   code: ErrorCode = 'RECORD_INVALID',
-): SessionRecord => decodeParts(bytes, limits, code, (reader) => readDocument(reader, limits), liveRecord)
+): SessionRecord => decodeParts(bytes, limits, code, (reader) => readDocument(reader, limits.maxKeyBytes), liveRecord)
 
 /** Like {@link decodeRecord}, with a choice of how the document is read and kept. */
 export const decodeParts = <Document>(

@@ -4,19 +4,12 @@
  */
 
 import { decodeDocument, decodeFrontier, forEachHeadWord } from '../document/encoded/codec.js'
-import type { FoldedDocument } from '../document/fold.js'
+import type { FoldedDocument, Frontier } from '../document/fold.js'
 import type { ByteReader } from '../encoding/bytes.js'
 import type { Identity } from '../logins/identity.js'
 import { decodeParts, NO_RECORD_LIMITS, sliceEncodedParts } from './codec.js'
 import type { IdleDeadline, LifetimeLimit } from './lifetime.js'
-import {
-  type Frontier,
-  type LiveRecord,
-  liveRecord,
-  type RecordParts,
-  type SessionRecord,
-  type UnknownParts,
-} from './record.js'
+import { type LiveRecord, liveRecord, type RecordParts, type SessionRecord, type UnknownParts } from './record.js'
 
 /** Caches the last decoded document, because a transaction reads it several times. */
 let lastDecoded: { readonly bytes: Uint8Array; readonly document: FoldedDocument } | undefined

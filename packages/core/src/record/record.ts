@@ -3,7 +3,7 @@
  * has ended. This file has the types, and says when a record is live and when two records are equal.
  */
 import { hash } from 'node:crypto'
-import type { FoldedDocument } from '../document/fold.js'
+import type { FoldedDocument, Frontier } from '../document/fold.js'
 import { isMap, type Registers } from '../document/live.js'
 import { isFormat2Scalar } from '../document/value.js'
 import { type Cutoff, cutoffText, sameCutoff } from '../logins/cutoff.js'
@@ -13,9 +13,6 @@ import { compareStamps, stampText } from './stamp.js'
 
 /** Parts that a newer version wrote, ordered by tag. They are kept unread; in a merge, the larger bytes win. */
 export type UnknownParts = ReadonlyMap<number, Uint8Array>
-
-/** The version of a document: how many changes of each writer it includes (`seen`), and the latest ones (`heads`). */
-export type Frontier = Pick<FoldedDocument, 'seen' | 'heads'>
 
 /** A session that was not ended. It may be expired. */
 export interface LiveRecord {

@@ -9,11 +9,11 @@
  * tombstones, and a concurrent move or edit of that element is dropped.
  */
 
-import type { Change, Op, OpId } from '../automerge/op.js'
+import type { Change, OpId } from '../automerge/op.js'
 import { elementIdsOf } from '../identity.js'
 import { isMap, type LiveMap, type LiveOp, type Registers, TAG_KEY } from '../live.js'
 import { keysOf, type Pointer } from '../pointer.js'
-import { type Content, contentOf, isContentMap, isPlainObject, lengthFault, listTag } from '../value.js'
+import { appendOps, type Content, contentOf, isPlainObject, lengthFault, listTag } from '../value.js'
 import { visibleAt } from '../visible.js'
 import { conversionActorOf } from './conversion.js'
 import { initialPosition } from './position.js'
@@ -116,18 +116,10 @@ export const contentOfElement = (value: unknown): Content => contentOf(value, ''
 /** Builds the change that converts an array to a list (conversion.ts). Every region builds the identical change. */
 export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, values: readonly unknown[]): Change => {
   const [actor, startOp] = [conversionActorOf(array), array.counter + 1]
-  const ops: Op[] = []
-  const appendOps = (obj: OpId | undefined, key: string, content: Content): void => {
-    const id = { counter: startOp + ops.length, actor }
-    if (!isContentMap(content)) return void ops.push({ action: 'set', obj, key, value: content, pred: [] })
-    ops.push({ action: 'make', obj, key, pred: [] })
-    for (const [name, value] of content) appendOps(id, name, value)
-  }
   const list = new Map<string, Content>([[TAG_KEY, listTag('')]])
   for (const [index, value] of values.entries())
     list.set(initialElementId(index), elementContent(initialPosition(index), contentOfElement(value)))
-  appendOps(obj, key, list)
-  return { actor, seq: 1, startOp, deps: [], ops }
+  return { actor, seq: 1, startOp, deps: [], ops: appendOps([], new Map([[key, list]]), obj, actor, startOp) }
 }
 
 export const elementContent = (position: string, value: Content): Content =>

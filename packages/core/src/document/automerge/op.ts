@@ -17,7 +17,10 @@ export interface OpId {
   readonly actor: ActorId
 }
 
-/** The limit for operation counters, far above those of real sessions. (Automerge stores them in 32 bits.) */
+/**
+ * The limit for operation and sequence numbers, far above those of real sessions. (Automerge stores them in 32 bits.)
+ * Writers stay within it, so every document can be read back.
+ */
 export const MAX_COUNTER = 2 ** 31
 
 /**

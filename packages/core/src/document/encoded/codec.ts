@@ -6,7 +6,7 @@
 import { afterUint, ByteReader, type ByteWriter, uintAt } from '../../encoding/bytes.js'
 import { POSITION, VALUE } from '../arrays/list.js'
 import { ACTOR_BYTES, type ActorId, compareOpIds, isInteger, MAX_COUNTER, type Scalar } from '../automerge/op.js'
-import { type ActorProgress, type FoldedDocument, type Head, MAX_MAP_DEPTH } from '../fold.js'
+import { type ActorProgress, type FoldedDocument, type Frontier, type Head, MAX_MAP_DEPTH } from '../fold.js'
 import type { LiveMap, LiveOp, Register, Registers, SummaryMap, ValueSummary } from '../live.js'
 import { formatOpId, isInitialOp, isMap, liveOp, MapNode, NOTHING_OVERWRITTEN } from '../live.js'
 import { internSegment, segmentFault } from '../pointer.js'
@@ -14,20 +14,9 @@ import { scalarFault } from '../value.js'
 import { DocumentCursor } from './cursor.js'
 import { HASH_BYTES, SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
 
-/** The limit for sequence and operation numbers. Writers stay within it, so every document can be read back. */
-const MAX_SEQ_OR_OP = MAX_COUNTER
-
-export interface DocumentLimits {
-  readonly maxKeyBytes: number
-}
-
 /** Decodes a document that was validated before. Its nested maps are decoded on first access. */
 export const decodeDocument = (bytes: Uint8Array): FoldedDocument =>
-  readDocument(
-    new ByteReader(bytes, 'RECORD_INVALID'),
-    { maxKeyBytes: Number.MAX_SAFE_INTEGER },
-    new DocumentCursor(bytes),
-  )
+  readDocument(new ByteReader(bytes, 'RECORD_INVALID'), Number.MAX_SAFE_INTEGER, new DocumentCursor(bytes))
 
 /**
  * Visits the first eight bytes of each head's hash as two 32-bit words, in order. It decodes nothing else, because it
@@ -85,11 +74,7 @@ const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: Act
 type ActorIndexes = ReadonlyMap<ActorId, number>
 
 /** Reads a document, and validates it unless `trusted` is given: a cursor on the same, already validated bytes. */
-export const readDocument = (
-  reader: ByteReader,
-  { maxKeyBytes }: DocumentLimits,
-  trusted?: DocumentCursor,
-): FoldedDocument => {
+export const readDocument = (reader: ByteReader, maxKeyBytes: number, trusted?: DocumentCursor): FoldedDocument => {
   const { actors, seen, heads } = readFrontier(reader)
   const context: DecodeContext = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
   return { seen, heads, registers: readRegisters(reader, context, ROOT_MAP) }
@@ -194,18 +179,15 @@ export const decodeMapAt = (bytes: Uint8Array, at: number): MapNode => {
 }
 
 /** Reads only the actors and heads, which say which changes a document includes. The bytes must be trusted. */
-export const decodeFrontier = (bytes: Uint8Array): Pick<FoldedDocument, 'seen' | 'heads'> =>
-  readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
+export const decodeFrontier = (bytes: Uint8Array): Frontier => readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
 
-const readFrontier = (
-  reader: ByteReader,
-): Pick<FoldedDocument, 'seen' | 'heads'> & { readonly actors: readonly ActorId[] } => {
+const readFrontier = (reader: ByteReader): Frontier & { readonly actors: readonly ActorId[] } => {
   const actors: ActorId[] = []
   const seen = new Map<ActorId, ActorProgress>()
   for (let count = reader.uint(reader.left); count > 0; count--) {
     const actor = reader.hex(ACTOR_BYTES)
     actors.push(actor)
-    const { seq, maxOp } = { seq: reader.uint(MAX_SEQ_OR_OP), maxOp: reader.uint(MAX_SEQ_OR_OP) }
+    const { seq, maxOp } = { seq: reader.uint(MAX_COUNTER), maxOp: reader.uint(MAX_COUNTER) }
     if (seq === 0 || maxOp < seq) reader.fail('an actor has changes without operations')
     seen.set(actor, { seq, maxOp })
   }
@@ -282,14 +264,9 @@ export const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes,
   // The time is omitted if a reader can infer it: the map's time for an operation that came with the map, otherwise 0.
   if (op.time !== (map && isInitialOp(map, op) ? map.time : 0)) out.u8(TIME_PREFIX).uint(op.time)
   if (isMap(op)) {
-    const node = op.value
-    const { isFresh, end, overwritten } = node
-    out
-      .u8(SCALAR.map)
-      .u8(isFresh ? 1 : 0)
-      .uint(end - op.counter)
-    writeInitialValues(out, overwritten)
-    writeRegisters(out, node.registers, actorIndexes, op)
+    const { isFresh, end, overwritten, registers } = op.value
+    writeMapHeader(out, isFresh, end - op.counter, overwritten)
+    writeRegisters(out, registers, actorIndexes, op)
     return
   }
   writeScalar(out, op.value as Scalar)
@@ -297,6 +274,10 @@ export const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes,
   out.uint(op.increments?.size ?? 0)
   for (const [actor, by] of op.increments ?? []) out.uint(actorIndexes.get(actor)!).int(by)
 }
+
+/** Writes all that precedes a map's fields. @param laterOps how many more operations the change has that created it */
+export const writeMapHeader = (out: ByteWriter, isFresh: boolean, laterOps: number, overwritten: SummaryMap): void =>
+  writeInitialValues(out.u8(SCALAR.map).u8(Number(isFresh)).uint(laterOps), overwritten)
 
 const readOp = (reader: ByteReader, context: DecodeContext, enclosing: EnclosingMap, keyAt?: number): LiveOp => {
   const { actors, seen } = context
@@ -336,7 +317,7 @@ const readOp = (reader: ByteReader, context: DecodeContext, enclosing: Enclosing
 const readMap = (reader: ByteReader, context: DecodeContext, map: EnclosingMap, keyAt: number | undefined): MapNode => {
   if (map.depth > MAX_MAP_DEPTH) reader.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
   const isFresh = reader.flag()
-  const end = map.counter + reader.uint(MAX_SEQ_OR_OP)
+  const end = map.counter + reader.uint(MAX_COUNTER)
   if (end > map.end) reader.fail('the making of a map ends ahead of its actor')
   map.end = end
   const overwritten = readInitialValues(reader, context, map.depth)

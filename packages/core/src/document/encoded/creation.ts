@@ -2,17 +2,19 @@
  * The fast path for new sessions: encodes a document (see codec.ts) directly from the caller's data, without computing
  * edits or building it in memory. The Automerge change that creates it is encoded only to get its hash.
  */
+
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
 import { Allowance } from '../allowance.js'
 import { encodeChange } from '../automerge/change.js'
-import { type ActorId, isInteger, NO_PREDS, type Op, type OpId } from '../automerge/op.js'
+import { type ActorId, isInteger } from '../automerge/op.js'
 import { type DiffOptions, editsFor } from '../diff.js'
 import { EMPTY_FOLD } from '../fold.js'
+import { NOTHING_OVERWRITTEN } from '../live.js'
 import { mutate } from '../mutate.js'
 import type { PointerSet } from '../pointer.js'
-import { type ContentMap, checkTopLevel, contentOf, isContentMap } from '../value.js'
-import { writeDocument, writeScalar } from './codec.js'
-import { SCALAR, TIME_PREFIX } from './layout.js'
+import { appendOps, type ContentMap, checkTopLevel, contentOf, isContentMap } from '../value.js'
+import { writeDocument, writeMapHeader, writeScalar } from './codec.js'
+import { TIME_PREFIX } from './layout.js'
 
 export type CreationOptions = Pick<DiffOptions, 'maxDepth' | 'maxBytes' | 'maxKeyBytes' | 'atomic' | 'merge'>
 
@@ -37,7 +39,7 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
   writer.clear()
   // An empty document: no actors, no heads, no fields.
   if (content.size === 0) return writer.u8(0).u8(0).u8(0).take()
-  const ops = appendOps(content, undefined, actor, [])
+  const ops = appendOps([], content, undefined, actor, 1)
   const { hash } = encodeChange({ actor, seq: 1, startOp: 1, deps: [], time, ops })
   // One actor (id, seq 1, last operation), then one head (actor 0, seq 1, hash).
   writer.u8(1).hex(actor).u8(1).uint(ops.length)
@@ -49,15 +51,6 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
 /** Removes the root from `atomic`, because a new session is always written field by field. */
 const withoutRoot = (atomic: PointerSet | undefined): PointerSet | undefined =>
   atomic?.has('') ? { has: (path) => path !== '' && atomic.has(path) } : atomic
-
-/** Appends the operations that create the content, each map before its fields. */
-const appendOps = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: Op[]): Op[] => {
-  for (const [key, value] of map) {
-    if (!isContentMap(value)) ops.push({ action: 'set', obj, key, value, pred: NO_PREDS })
-    else appendOps(value, { counter: ops.push({ action: 'make', obj, key, pred: NO_PREDS }), actor }, actor, ops)
-  }
-  return ops
-}
 
 /** Takes the general path, which writes the arrays in `merge` as lists that merge with a concurrent creation's. */
 const createWithLists = (data: unknown, actor: ActorId, options: CreationOptions, time: number): Uint8Array => {
@@ -80,12 +73,7 @@ const writeFields = (map: ContentMap, previousCounter: number, end: number, time
     writer.text(key).u8(1).u8(0).uint(++counter)
     if (time) writer.u8(TIME_PREFIX).uint(time)
     if (isContentMap(value)) {
-      // The map replaced nothing (1), its change ends at `end`, and none of its values has been overwritten (0).
-      writer
-        .u8(SCALAR.map)
-        .u8(1)
-        .uint(end - counter)
-        .u8(0)
+      writeMapHeader(writer, true, end - counter, NOTHING_OVERWRITTEN)
       counter = writeFields(value, counter, end)
     } else {
       writeScalar(writer, value)

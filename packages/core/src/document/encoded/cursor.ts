@@ -4,7 +4,6 @@
  */
 
 import { hexAt } from '../../encoding/hex.js'
-import { TAG_LIST, TAG_WHOLE } from '../value.js'
 import { SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
 
 /** Thrown and caught by a fast path, if the edit or the document needs the general one. */
@@ -15,62 +14,12 @@ export const orGiveUp = <T>(value: T | undefined | false): T => {
   return value
 }
 
-/** A map on the path to a field. `counter` and `actor` name the operation that created it. */
-export interface MapPosition {
-  readonly counter: number
-  /** The index of its actor in the table. */
-  readonly actor: number
-  /** The last operation of the change that created it. */
-  readonly end: number
-  readonly parent: MapPosition | undefined
-  /** The offset and length of the key that holds it. */
-  readonly keyAt: number
-  readonly keyLength: number
-  /** True if this map and all enclosing maps are the only values under their keys. */
-  readonly hasNoRivals: boolean
-  readonly depth: number
-  /** True if the map is a list. This is known only once its fields have been visited. */
-  isList: boolean
-}
-
-/** The offsets of a map's fields. */
-export interface FieldsPosition {
-  readonly map: MapPosition | undefined
-  /** The offset of the number of fields. */
-  readonly countAt: number
-  readonly count: number
-  readonly firstAt: number
-  endAt: number
-}
-
-/** The offsets of a field's operations, with the actor, counter and type of the last one. */
-export interface FieldPosition {
-  readonly keyAt: number
-  readonly keyLength: number
-  readonly count: number
-  readonly opsAt: number
-  readonly endAt: number
-  readonly actor: number
-  readonly counter: number
-  readonly type: number
-}
-
-export interface FieldVisitor {
-  /** Returns true if the visitor needs this field. */
-  needsField: (keyAt: number, keyLength: number, map: MapPosition | undefined) => boolean
-  onField: (position: FieldPosition, map: MapPosition | undefined) => void
-  /** Called after the last field of a map. */
-  onMapEnd: (position: FieldsPosition) => void
-}
-
 /** A read position in an encoded document. */
 export class DocumentCursor {
   readonly bytes: Uint8Array
   at = 0
   /** The latest time of the visited operations. */
   latestTime = 0
-  /** True if a visited field holds all data of the session. */
-  hasWholeData = false
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes
@@ -130,44 +79,6 @@ export class DocumentCursor {
     return hexAt(this.bytes, this.at - count, count)
   }
 
-  /** Visits the fields of a map and of the maps in it, starting at their count. It skips the elements of lists. */
-  walk(visitor: FieldVisitor, map?: MapPosition): void {
-    const countAt = this.at
-    const count = this.uint()
-    const fields: FieldsPosition = { map, countAt, count, firstAt: this.at, endAt: 0 }
-    for (let remaining = count; remaining > 0; remaining--) this.#visitField(visitor, map)
-    fields.endAt = this.at
-    visitor.onMapEnd(fields)
-  }
-
-  #visitField(visitor: FieldVisitor, map: MapPosition | undefined): void {
-    const keyLength = this.uint()
-    const keyAt = this.at
-    this.at += keyLength
-    const count = this.uint()
-    const opsAt = this.at
-    let actor = 0
-    let counter = 0
-    let type = 0
-    for (let remaining = count; remaining > 0; remaining--) {
-      actor = this.uint()
-      counter = this.uint()
-      type = this.type()
-      if (type === SCALAR.bytes) this.#skipTagged(map)
-      else if (type !== SCALAR.map) this.#skipScalar(type)
-      else {
-        const end = counter + this.enterMap()
-        const hasNoRivals = count === 1 && map?.hasNoRivals !== false
-        const depth = (map?.depth ?? 0) + 1
-        if (map?.isList) this.skipFields()
-        else
-          this.walk(visitor, { counter, actor, end, parent: map, keyAt, keyLength, hasNoRivals, depth, isList: false })
-      }
-    }
-    if (visitor.needsField(keyAt, keyLength, map))
-      visitor.onField({ keyAt, keyLength, count, opsAt, endAt: this.at, actor, counter, type }, map)
-  }
-
   /** True if the next field has this one-letter key and exactly one operation. */
   isAtSingleOpField(key: string): boolean {
     const { bytes, at } = this
@@ -213,22 +124,8 @@ export class DocumentCursor {
 
   /** Skips a scalar, or the fields of a map. */
   skipContent(type: number): void {
-    if (type === SCALAR.bytes) this.#skipBytes()
+    if (type === SCALAR.text || type === SCALAR.bytes) this.#skipBytes()
     else if (type === SCALAR.map) this.skipFields()
-    else this.#skipScalar(type)
-  }
-
-  /** Skips a bytes value, and notes if its tag marks a list or a session that is stored as one value. */
-  #skipTagged(map: MapPosition | undefined): void {
-    const length = this.uint()
-    const tag = this.bytes[this.at]
-    if (tag === TAG_LIST && map) map.isList = true
-    this.hasWholeData ||= tag === TAG_WHOLE
-    this.at += length
-  }
-
-  #skipScalar(type: number): void {
-    if (type === SCALAR.text) this.#skipBytes()
     else if (type === SCALAR.date) this.#skipInt()
     else if (type === SCALAR.float) this.at += FLOAT_BYTES
     else if (type === SCALAR.integer) {

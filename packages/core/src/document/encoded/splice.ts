@@ -83,6 +83,8 @@ export const readPreamble = (document: Uint8Array): Preamble => {
   return { cursor, actors, actorsAt, actorsEnd, heads, fieldsAt: cursor.at }
 }
 
+const seqOf = (actors: readonly ActorRow[], actor: ActorId): number => actors.find(({ id }) => id === actor)?.seq ?? 0
+
 export const maxOpOf = (actors: readonly ActorRow[]): number => {
   let maxOp = 0
   for (const actor of actors) maxOp = Math.max(maxOp, actor.maxOp)
@@ -167,7 +169,7 @@ export const spliceOps = (
   sets: readonly FieldAssignment[],
 ): SplicedEdits => {
   const { actors, heads } = preamble
-  const seq = (actors.find(({ id }) => id === actor)?.seq ?? 0) + 1
+  const seq = seqOf(actors, actor) + 1
   const change = { actor, seq, startOp, deps: heads.map(({ hash }) => hash), time, ops }
   const { bytes, hash } = encodeChange(change)
   const context = heads.map(({ actor: headActor, seq: headSeq }) => ({ actor: headActor, seq: headSeq }))
@@ -175,17 +177,13 @@ export const spliceOps = (
 }
 
 /** Builds the operation for an edit. Returns undefined if the edit's object has been replaced since it was read. */
-const opOf = (
-  { action, key, found, fields }: FieldTarget,
-  edit: Edit,
-  actors: readonly ActorRow[],
-): InPlaceOp | undefined => {
+const opOf = ({ key, found, fields }: FieldTarget, edit: Edit, actors: readonly ActorRow[]): InPlaceOp | undefined => {
   const map = fields!.map
   const obj = map && { counter: map.counter, actor: actors[map.actor]!.id }
   if (edit.within && !(obj && edit.within(obj))) return undefined
   const pred = found ? [{ counter: found.counter, actor: actors[found.actor]!.id }] : NO_PREDS
   if (edit.kind === 'increment') return { action: 'inc', obj, key, value: edit.by, pred }
-  return edit.kind === 'set' && action === 'set' ? { action, obj, key, value: edit.value as Scalar, pred } : undefined
+  return edit.kind === 'set' ? { action: 'set', obj, key, value: edit.value as Scalar, pred } : undefined
 }
 
 /**
@@ -225,11 +223,11 @@ export const spliceChange = (
 
 /** True if the change directly follows everything that the document has seen. */
 const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: ChangeContext): boolean =>
-  change.seq === (actors.find(({ id }) => id === change.actor)?.seq ?? 0) + 1 &&
+  change.seq === seqOf(actors, change.actor) + 1 &&
   change.startOp === maxOpOf(actors) + 1 &&
   change.deps.length === heads.length &&
   change.deps.every((dep, index) => dep === heads[index]!.hash) &&
-  context.every((dep) => (actors.find(({ id }) => id === dep.actor)?.seq ?? 0) >= dep.seq)
+  context.every((dep) => seqOf(actors, dep.actor) >= dep.seq)
 
 /** Its blocks are large, so that a session with tokens needs no memory of its own. */
 const documentWriter = new ByteWriter(8 * BLOCK_BYTES)
@@ -255,11 +253,8 @@ const splice = (preamble: Preamble, patchesFor: PatchesFor, change: Change, hash
   const actorIndex = existingIndex < 0 ? actors.length : existingIndex
   // Copy the table of actors, with the author's row replaced or appended. The change becomes the only head.
   documentWriter.uint(existingIndex < 0 ? actors.length + 1 : actors.length)
-  documentWriter
-    .copy(bytes, actorsAt, actors[actorIndex]?.at ?? actorsEnd)
-    .hex(change.actor)
-    .uint(change.seq)
-    .uint(maxOp)
+  documentWriter.copy(bytes, actorsAt, actors[actorIndex]?.at ?? actorsEnd)
+  documentWriter.hex(change.actor).uint(change.seq).uint(maxOp)
   if (existingIndex >= 0) documentWriter.copy(bytes, actors[actorIndex + 1]?.at ?? actorsEnd, actorsEnd)
   documentWriter.uint(1).uint(actorIndex).uint(change.seq).hex(hash)
   const patches = patchesFor(actorIndex)

@@ -3,8 +3,47 @@
  * in place. It serves splice.ts and list-splice.ts.
  */
 import type { Op } from '../automerge/op.js'
-import type { DocumentCursor, FieldPosition, FieldsPosition, FieldVisitor, MapPosition } from './cursor.js'
+import { TAG_LIST, TAG_WHOLE } from '../value.js'
+import type { DocumentCursor } from './cursor.js'
 import { SCALAR } from './layout.js'
+
+/** A map on the path to a field. `counter` and `actor` name the operation that created it. */
+interface MapPosition {
+  readonly counter: number
+  /** The index of its actor in the table. */
+  readonly actor: number
+  /** The last operation of the change that created it. */
+  readonly end: number
+  readonly parent: MapPosition | undefined
+  /** The offset and length of the key that holds it. */
+  readonly keyAt: number
+  readonly keyLength: number
+  /** True if this map and all enclosing maps are the only values under their keys. */
+  readonly hasNoRivals: boolean
+  readonly depth: number
+  /** True if the map is a list. This is known only once its fields have been visited. */
+  isList: boolean
+}
+
+/** The offsets of a map's fields. */
+interface FieldsPosition {
+  readonly map: MapPosition | undefined
+  /** The offset of the number of fields. */
+  readonly countAt: number
+  readonly count: number
+  readonly firstAt: number
+  readonly endAt: number
+}
+
+/** The offsets of a field's operations, with the actor, counter and type of the last one. */
+interface FieldPosition {
+  readonly count: number
+  readonly opsAt: number
+  readonly endAt: number
+  readonly actor: number
+  readonly counter: number
+  readonly type: number
+}
 
 /** The operations that can be applied to an encoded document. */
 export type InPlaceOp = Op & { action: 'set' | 'inc' }
@@ -28,29 +67,65 @@ export const targetOf = (action: FieldTarget['action'], key: string, isIn: Field
 })
 
 /** Finds the fields of all targets in one pass. */
-class TargetFinder implements FieldVisitor {
-  readonly #bytes: Uint8Array
+class TargetFinder {
+  readonly #cursor: DocumentCursor
   readonly #targets: readonly FieldTarget[]
+  /** True if a visited field holds all data of the session. */
+  hasWholeData = false
 
-  constructor(bytes: Uint8Array, targets: readonly FieldTarget[]) {
-    this.#bytes = bytes
+  constructor(cursor: DocumentCursor, targets: readonly FieldTarget[]) {
+    this.#cursor = cursor
     this.#targets = targets
   }
 
-  needsField(keyAt: number, keyLength: number, map: MapPosition | undefined): boolean {
-    for (const { key, isIn } of this.#targets)
-      if (keyEquals(this.#bytes, keyAt, keyLength, key) && isIn(map)) return true
-    return false
-  }
-
-  onField(position: FieldPosition, map: MapPosition | undefined): void {
+  /** Visits the fields of a map and of the maps in it, starting at their count. It skips the elements of lists. */
+  walk(map?: MapPosition): void {
+    const cursor = this.#cursor
+    const countAt = cursor.at
+    const count = cursor.uint()
+    const firstAt = cursor.at
+    for (let remaining = count; remaining > 0; remaining--) this.#visitField(map)
     for (const target of this.#targets)
-      if (keyEquals(this.#bytes, position.keyAt, position.keyLength, target.key) && target.isIn(map))
-        target.found = position
+      if (target.isIn(map)) target.fields = { map, countAt, count, firstAt, endAt: cursor.at }
   }
 
-  onMapEnd(position: FieldsPosition): void {
-    for (const target of this.#targets) if (target.isIn(position.map)) target.fields = position
+  #visitField(map: MapPosition | undefined): void {
+    const cursor = this.#cursor
+    const keyLength = cursor.uint()
+    const keyAt = cursor.at
+    cursor.at += keyLength
+    const count = cursor.uint()
+    const opsAt = cursor.at
+    let actor = 0
+    let counter = 0
+    let type = 0
+    for (let remaining = count; remaining > 0; remaining--) {
+      actor = cursor.uint()
+      counter = cursor.uint()
+      type = cursor.type()
+      if (type === SCALAR.bytes) this.#skipTagged(map)
+      else if (type !== SCALAR.map) cursor.skipContent(type)
+      else {
+        const end = counter + cursor.enterMap()
+        const hasNoRivals = count === 1 && map?.hasNoRivals !== false
+        const depth = (map?.depth ?? 0) + 1
+        if (map?.isList) cursor.skipFields()
+        else this.walk({ counter, actor, end, parent: map, keyAt, keyLength, hasNoRivals, depth, isList: false })
+      }
+    }
+    for (const target of this.#targets)
+      if (keyEquals(cursor.bytes, keyAt, keyLength, target.key) && target.isIn(map))
+        target.found = { count, opsAt, endAt: cursor.at, actor, counter, type }
+  }
+
+  /** Skips a bytes value, and notes if its tag marks a list or a session that is stored as one value. */
+  #skipTagged(map: MapPosition | undefined): void {
+    const cursor = this.#cursor
+    const length = cursor.uint()
+    const tag = cursor.bytes[cursor.at]
+    if (tag === TAG_LIST && map) map.isList = true
+    this.hasWholeData ||= tag === TAG_WHOLE
+    cursor.at += length
   }
 }
 
@@ -82,11 +157,6 @@ const canChangeInPlace = (target: FieldTarget): boolean => {
   const isInitialOp = map && map.actor === found.actor && found.counter > map.counter && found.counter <= map.end
   return !isInitialOp
 }
-
-/** True if all fields can be changed in place. At most one may be new, so that a field count is patched only once. */
-const canAllChangeInPlace = (targets: readonly FieldTarget[]): boolean =>
-  targets.every(canChangeInPlace) &&
-  (targets.length === 1 || (targets.filter(({ found }) => !found).length <= 1 && areDistinct(targets)))
 
 /** True if all targets are different fields, as in every valid change. */
 const areDistinct = (targets: readonly FieldTarget[]): boolean =>
@@ -144,10 +214,16 @@ export const pathOf = (bytes: Uint8Array, map: MapPosition | undefined): string[
 
 /** Finds the fields of the targets. Returns false if the session is stored as one value, which hides them. */
 export const walkTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[]): boolean => {
-  cursor.walk(new TargetFinder(cursor.bytes, targets))
-  return !cursor.hasWholeData
+  const finder = new TargetFinder(cursor, targets)
+  finder.walk()
+  return !finder.hasWholeData
 }
 
-/** Finds the fields of the targets. Returns true if all of them can be changed in place. */
+/**
+ * Finds the fields of the targets. Returns true if all of them can be changed in place. At most one may be new, so that
+ * a field count is patched only once.
+ */
 export const findTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[]): boolean =>
-  walkTargets(cursor, targets) && canAllChangeInPlace(targets)
+  walkTargets(cursor, targets) &&
+  targets.every(canChangeInPlace) &&
+  (targets.length === 1 || (targets.filter(({ found }) => !found).length <= 1 && areDistinct(targets)))

@@ -59,7 +59,7 @@ class ViewReader extends DocumentCursor {
 
   /** The general path, which also names the fault of malformed bytes. */
   #decoded(): FoldedDocument {
-    this.#document ??= readDocument(new ByteReader(this.bytes, this.#code), { maxKeyBytes: this.bytes.length })
+    this.#document ??= readDocument(new ByteReader(this.bytes, this.#code), this.bytes.length)
     return this.#document
   }
 
