@@ -285,8 +285,6 @@ export {
   sharesDocument,
 } from './record/compact-record.js'
 export {
-  applyItem,
-  applyRecord,
   changeSession,
   createSession,
   type Decision,
@@ -326,7 +324,7 @@ export {
   restoreIdleTimeout,
   TOUCH_GRANULARITY,
 } from './record/lifetime.js'
-export { isChangeAccepted, type MergeContext, type MergeResult, mergeItem, mergeRecord } from './record/merge.js'
+export { applyItem, applyRecord, isChangeAccepted, type MergeContext } from './record/merge.js'
 export {
   type DocumentFormat,
   documentFormatOf,

@@ -1,7 +1,7 @@
 /**
- * Decides how a call, or a commit from a peer (an item, see item.ts), changes a session's record. The functions are
- * pure: they take the current record and the time, and return a `Decision`, which the store commits and the replica
- * sends to its peers. In requests, `stamps` is this region's writer id for new timestamps.
+ * Decides how a call changes a session's record; merge.ts does the same for commits from peers. The functions are pure:
+ * they take the current record and the time, and return a `Decision`, which the store commits and the replica sends to
+ * its peers. In requests, `stamps` is this region's writer id for new timestamps.
  */
 
 import type { SessionKey } from '../api/session-id.js'
@@ -15,10 +15,10 @@ import { type ChangeDelta, type MutateOptions, mutate } from '../document/mutate
 import type { Data } from '../document/value.js'
 import type { FieldAssignment } from '../document/view.js'
 import { SojournError, sessionNotFound } from '../errors/errors.js'
-import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from '../logins/identity.js'
-import { providerSubjectOf, withProviderLink } from '../logins/provider-session.js'
+import { type NewIdentity, newIdentity } from '../logins/identity.js'
+import { withProviderLink } from '../logins/provider-session.js'
 import { encodeRecord } from './codec.js'
-import { CompactRecord, documentOf, sharesDocument, withIdleDeadline } from './compact-record.js'
+import { CompactRecord, documentOf, withIdleDeadline } from './compact-record.js'
 import type { Item } from './item.js'
 import {
   changeTime,
@@ -28,16 +28,12 @@ import {
   type Renewal,
   renewIdleDeadline,
 } from './lifetime.js'
-import { type MergeContext, type MergeResult, mergeItem, mergeRecord } from './merge.js'
-import { type DocumentFormat, frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads } from './record.js'
+import { type DocumentFormat, isVisible, type LiveRecord, type SessionRecord } from './record.js'
 import { nextStamp } from './stamp.js'
 
 /** The change in the life of a session, as reported to event listeners. */
 export type Transition =
-  | { readonly name: 'created' }
-  | { readonly name: 'elevated' }
-  | { readonly name: 'updated' }
-  | { readonly name: 'rotated' }
+  | { readonly name: 'created' | 'elevated' | 'updated' | 'rotated' }
   | { readonly name: 'ended'; readonly reason: EndReason }
 
 export interface Decision {
@@ -54,7 +50,7 @@ export interface Decision {
   readonly wasVisible?: boolean
   /** For a delta from a peer: it builds on missing changes, so the whole record must be requested. */
   readonly isMissing?: boolean
-  /** For an item from a peer: it is invalid and ignored. */
+  /** For an item from a peer: it is ignored, because it comes from a wrong clock or exceeds this region's limits. */
   readonly isRefused?: boolean
   /** A session that had expired here is live again, so the whole record must be sent to every region (ADR 7). */
   readonly isRevived?: boolean
@@ -144,15 +140,11 @@ export const changeSession = (
   const edits = timeAfter ? edit(data) : edit(data).map(toFormat1)
   const conflictSet = new ConflictSet()
   conflictSet.detectInEdits(edits, data, ROOT_SCOPE)
-  let edited = editRecord(current, data, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet })
+  const options = { timeAfter, maxKeyBytes, conflicts: conflictSet }
+  let edited = editRecord(current, data, writer, edits, options)
   // Lists take more space than plain arrays. If the record has grown too large, write again without converting arrays.
   if (edited && exceedsHalfOfLimit(current, edited, maxRecordBytes))
-    edited = editRecord(current, data, writer, edits, {
-      timeAfter,
-      maxKeyBytes,
-      conflicts: conflictSet,
-      isCrowded: true,
-    })
+    edited = editRecord(current, data, writer, edits, { ...options, isCrowded: true })
   const conflicts = conflictSet.list
   const idle = touch ? renewIdleDeadline(current.idle, now, writer.stamps, renewal) : current.idle
   const renewedIdle = idle === current.idle ? undefined : idle
@@ -246,56 +238,4 @@ export const endSession = (
     event: { name: 'ended', reason },
     wasVisible: current !== undefined && isVisible(current, now),
   }
-}
-
-/** Applies an item from a peer or the journal. @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID */
-export const applyItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Decision => {
-  const merge = mergeItem(current, item, context)
-  if (merge.kind === 'missing') return { ...UNCHANGED, isMissing: true }
-  if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
-  if (merge.kind === 'known') return UNCHANGED
-  return decisionAfterMerge(current, merge, context.now, item)
-}
-
-/** Applies a whole record that arrived outside normal replication, such as in a repair. @throws FRAME_INVALID */
-export const applyRecord = (
-  current: SessionRecord | undefined,
-  theirs: SessionRecord,
-  context: MergeContext,
-): Decision => {
-  const merge = mergeRecord(current, theirs, context)
-  if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
-  return merge.kind === 'merged' ? decisionAfterMerge(current, merge, context.now, undefined) : UNCHANGED
-}
-
-const decisionAfterMerge = (
-  current: SessionRecord | undefined,
-  { record: next, encoded, sets, conflicts }: MergeResult & { readonly kind: 'merged' },
-  now: number,
-  item: Item | undefined,
-): Decision => {
-  const isRevived = current?.kind === 'live' && !isVisible(current, now) && isVisible(next, now)
-  return {
-    next,
-    item: isRevived ? undefined : item,
-    event: isRevived || sets ? { name: 'updated' } : transitionBetween(current, next),
-    encoded,
-    sets,
-    isRevived,
-    conflicts,
-  }
-}
-
-/** Infers the event from two states. A tombstone for cutoffs or a provider's `sid` is not a session, and has none. */
-const transitionBetween = (before: SessionRecord | undefined, after: SessionRecord): Transition | undefined => {
-  if (after.kind === 'ended')
-    return before?.kind === 'ended' || after.cutoff || providerSubjectOf(after)
-      ? undefined
-      : { name: 'ended', reason: after.end.reason }
-  if (before?.kind !== 'live') return { name: 'created' }
-  const [identityBefore, identityAfter] = [before.identity, after.identity]
-  if (compareAuthentications(identityBefore?.authentication, identityAfter?.authentication) !== 0)
-    return { name: 'elevated' }
-  if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return { name: 'updated' }
-  return sameIdentity(identityBefore, identityAfter) ? undefined : { name: 'rotated' }
 }

@@ -2,41 +2,26 @@
  * Validates commits (items, see item.ts) and whole records from peers or from the journal, and merges them into the
  * local record. join.ts has the merge rules; this file adds the checks for limits, wrong clocks and missing changes.
  */
+
 import { decodeChange } from '../document/automerge/change.js'
-import type { Change, ChangeLimits, Op } from '../document/automerge/op.js'
-import { type Conflict, ConflictSet } from '../document/conflict.js'
+import type { Change, ChangeLimits } from '../document/automerge/op.js'
+import { ConflictSet } from '../document/conflict.js'
 import { spliceChange } from '../document/encoded/splice.js'
 import { applyChange, changeFault, covers, readinessOf } from '../document/fold.js'
 import type { ChangeDelta } from '../document/mutate.js'
 import { segmentFault } from '../document/pointer.js'
 import { scalarFault } from '../document/value.js'
-import type { FieldAssignment } from '../document/view.js'
 import { isSojournError, SojournError } from '../errors/errors.js'
+import { compareAuthentications, sameIdentity } from '../logins/identity.js'
+import { providerSubjectOf } from '../logins/provider-session.js'
 import { decodeRecord, type RecordLimits } from './codec.js'
-import { CompactRecord, withIdleDeadline } from './compact-record.js'
+import { CompactRecord, sharesDocument, withIdleDeadline } from './compact-record.js'
+import { type Decision, type Transition, UNCHANGED } from './decide.js'
 import type { Item } from './item.js'
 import { joinRecords } from './join.js'
 import { isFarAhead, joinIdleDeadlines } from './lifetime.js'
-import { frontierOf, type LiveRecord, type SessionRecord, sameRecord } from './record.js'
+import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads, sameRecord } from './record.js'
 import type { Stamp } from './stamp.js'
-
-/**
- * The result of a merge. `known`: nothing changes. `merged`: there is a new record. `missing`: the item depends on
- * changes that have not arrived. `refused`: the item comes from a wrong clock, or exceeds this region's limits.
- */
-export type MergeResult =
-  | { readonly kind: 'known' }
-  | {
-      readonly kind: 'merged'
-      readonly record: SessionRecord
-      /** The bytes of the record, if they were received. */
-      readonly encoded?: Uint8Array
-      /** The fields that the only change has set, if it was applied to the encoded document. */
-      readonly sets?: readonly FieldAssignment[] | undefined
-      readonly conflicts?: readonly Conflict[] | undefined
-    }
-  | { readonly kind: 'missing' }
-  | { readonly kind: 'refused' }
 
 export interface MergeContext {
   readonly limits: RecordLimits
@@ -44,54 +29,76 @@ export interface MergeContext {
   readonly now: number
 }
 
-const KNOWN: MergeResult = { kind: 'known' }
-const MISSING: MergeResult = { kind: 'missing' }
-const REFUSED: MergeResult = { kind: 'refused' }
+const MISSING: Decision = { ...UNCHANGED, isMissing: true }
+const REFUSED: Decision = { ...UNCHANGED, isRefused: true }
 
 /** Limits for one change. Changes that fit into a record are below them. */
 const MAX_OPS = 16_384
 const MAX_DEPS = 1_024
 
-/** Merges a commit into a record. @throws CHANGE_INVALID, RECORD_INVALID for an invalid item */
-export const mergeItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): MergeResult => {
+/** Applies an item from a peer or the journal. @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID */
+export const applyItem = (current: SessionRecord | undefined, item: Item, { limits, now }: MergeContext): Decision => {
   if (item.type === 'record') {
-    if (item.record.length > context.limits.maxRecordBytes) return REFUSED
-    const theirs = decodeRecord(item.record, context.limits)
-    const merge = mergeRecord(current, theirs, context)
-    return merge.kind === 'merged' && merge.record === theirs ? { ...merge, encoded: item.record } : merge
+    if (item.record.length > limits.maxRecordBytes) return REFUSED
+    return mergeRecord(current, decodeRecord(item.record, limits), now, item)
   }
-  if (item.type === 'end') return mergeRecord(current, { kind: 'ended', end: item.end }, context)
-  if (item.idle && isFarAhead(item.idle, context.now)) return REFUSED
+  if (item.type === 'end') return mergeRecord(current, { kind: 'ended', end: item.end }, now, item)
+  if (item.idle && isFarAhead(item.idle, now)) return REFUSED
   if (current === undefined) return MISSING
-  if (current.kind === 'ended') return KNOWN
-  const merged = item.type === 'changes' ? mergeChanges(current, item.changes, context.limits) : { record: current }
+  if (current.kind === 'ended') return UNCHANGED
+  const merged = item.type === 'changes' ? mergeChanges(current, item.changes, limits) : { record: current }
   if (merged === undefined) return MISSING
-  const { record } = merged
+  const { record, sets, conflicts } = merged
   const idle = item.idle ? joinIdleDeadlines(record.idle, item.idle) : record.idle
-  if (record === current && idle === record.idle) return KNOWN
-  return { kind: 'merged', record: withIdleDeadline(record, idle), sets: merged.sets, conflicts: merged.conflicts }
+  if (record === current && idle === record.idle) return UNCHANGED
+  return decisionAfterMerge(current, withIdleDeadline(record, idle), now, { item, sets, conflicts })
 }
 
-export const mergeRecord = (
+/** Applies a whole record that arrived outside normal replication, such as in a repair. @throws FRAME_INVALID */
+export const applyRecord = (
   current: SessionRecord | undefined,
   theirs: SessionRecord,
   { now }: MergeContext,
-): MergeResult => {
+): Decision => mergeRecord(current, theirs, now)
+
+/** @param item the item that has brought the record, if any */
+const mergeRecord = (current: SessionRecord | undefined, theirs: SessionRecord, now: number, item?: Item): Decision => {
   if (stampedPartsOf(theirs).some((stamped) => isFarAhead(stamped, now))) return REFUSED
   // Expired records are accepted too, and purged soon. If this region acknowledged a peer's writes without storing
   // them, the peer would never send them again.
-  if (current === undefined) return { kind: 'merged', record: theirs }
-  const record = joinRecords(current, theirs)
-  return sameRecord(record, current)
-    ? KNOWN
-    : { kind: 'merged', record, conflicts: conflictsOfJoin(current, theirs, record) }
+  const next = current ? joinRecords(current, theirs) : theirs
+  if (current && sameRecord(next, current)) return UNCHANGED
+  const encoded = item?.type === 'record' && next === theirs ? item.record : undefined
+  const conflicts = current && conflictsOfJoin(current, theirs, next)
+  return decisionAfterMerge(current, next, now, { item, encoded, conflicts })
 }
 
-const conflictsOfJoin = (
-  ours: SessionRecord,
-  theirs: SessionRecord,
-  joined: SessionRecord,
-): readonly Conflict[] | undefined => {
+const decisionAfterMerge = (
+  current: SessionRecord | undefined,
+  next: SessionRecord,
+  now: number,
+  { item, encoded, sets, conflicts }: Pick<Decision, 'item' | 'encoded' | 'sets' | 'conflicts'>,
+): Decision => {
+  const isRevived = current?.kind === 'live' && !isVisible(current, now) && isVisible(next, now)
+  const event: Transition | undefined = isRevived || sets ? { name: 'updated' } : transitionBetween(current, next)
+  return { next, item: isRevived ? undefined : item, event, encoded, sets, isRevived, conflicts }
+}
+
+/** Infers the event from two states. A tombstone for cutoffs or a provider's `sid` is not a session, and has none. */
+const transitionBetween = (before: SessionRecord | undefined, after: SessionRecord): Transition | undefined => {
+  if (after.kind === 'ended')
+    return before?.kind === 'ended' || after.cutoff || providerSubjectOf(after)
+      ? undefined
+      : { name: 'ended', reason: after.end.reason }
+  if (before?.kind !== 'live') return { name: 'created' }
+  const [identityBefore, identityAfter] = [before.identity, after.identity]
+  if (compareAuthentications(identityBefore?.authentication, identityAfter?.authentication) !== 0)
+    return { name: 'elevated' }
+  if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return { name: 'updated' }
+  return sameIdentity(identityBefore, identityAfter) ? undefined : { name: 'rotated' }
+}
+
+const conflictsOfJoin = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecord): Decision['conflicts'] => {
   if (ours.kind === 'ended' || theirs.kind === 'ended' || joined.kind === 'ended') return undefined
   const [a, b] = [frontierOf(ours), frontierOf(theirs)]
   if (covers(a, b) || covers(b, a)) return undefined
@@ -110,11 +117,7 @@ const stampedPartsOf = (record: SessionRecord): readonly { readonly stamp: Stamp
   return authentication ? [record.idle, authentication] : [record.idle]
 }
 
-interface ChangedRecord {
-  readonly record: LiveRecord
-  readonly sets?: readonly FieldAssignment[]
-  readonly conflicts?: readonly Conflict[] | undefined
-}
+type ChangedRecord = { readonly record: LiveRecord } & Pick<Decision, 'sets' | 'conflicts'>
 
 /** Applies changes. Returns the same record if all are known, and undefined if one depends on missing changes. */
 const mergeChanges = (
@@ -166,11 +169,8 @@ const changeLimits = ({ maxRecordBytes, maxKeyBytes }: RecordLimits): ChangeLimi
 /** Returns the reason why a key or value of a change is invalid, or undefined. */
 const contentFault = ({ ops }: Change): string | undefined => {
   for (const op of ops) {
-    const fault = opFault(op)
+    const fault = segmentFault(op.key) ?? (op.action === 'set' ? scalarFault(op.value) : undefined)
     if (fault) return fault
   }
   return undefined
 }
-
-const opFault = (op: Op): string | undefined =>
-  segmentFault(op.key) ?? (op.action === 'set' ? scalarFault(op.value) : undefined)
