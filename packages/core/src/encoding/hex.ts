@@ -13,6 +13,10 @@ export const wordOf = (hex: string, at: number): number => {
   return word
 }
 
+/** Reads four bytes as a signed word, big endian. */
+export const wordAt = (bytes: Uint8Array, at: number): number =>
+  (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
+
 /** Reusable arrays for the character codes of hex strings, by their length in bytes. */
 const hexCodes: number[][] = []
 const HEX_DIGITS = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0))

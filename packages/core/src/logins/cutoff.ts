@@ -7,7 +7,7 @@ import { hash } from 'node:crypto'
 import { KEY_BYTES, type SessionKey } from '../api/session-id.js'
 import type { ByteReader, ByteWriter } from '../encoding/bytes.js'
 import { END_REASONS, type EndReason } from '../record/lifetime.js'
-import { compareStamps, type Stamp, stampText } from '../record/stamp.js'
+import { compareStamps, readStamp, type Stamp, stampText, writeStamp } from '../record/stamp.js'
 import type { Identity, SubjectHash } from './identity.js'
 
 /** A session that a cutoff does not end. */
@@ -122,12 +122,7 @@ export const entryThatEnds = (
     ({ stamp, except }) => compareStamps(authentication.stamp, stamp) <= 0 && !except.some((each) => each.key === key),
   )
 
-/** @param writeStamp writes a stamp as the record's codec does */
-export const writeCutoff = (
-  out: ByteWriter,
-  { subject, entries }: Cutoff,
-  writeStamp: (out: ByteWriter, stamp: Stamp) => ByteWriter,
-): void => {
+export const writeCutoff = (out: ByteWriter, { subject, entries }: Cutoff): void => {
   out.hex(subject).uint(entries.length)
   for (const { stamp, reason, except, horizon } of entries) {
     writeStamp(out, stamp).u8(END_REASONS.indexOf(reason)).uint(horizon).uint(except.length)
@@ -138,7 +133,7 @@ export const writeCutoff = (
   }
 }
 
-export const readCutoff = (reader: ByteReader, readStamp: (reader: ByteReader) => Stamp): Cutoff => {
+export const readCutoff = (reader: ByteReader): Cutoff => {
   const subject = reader.hex(KEY_BYTES)
   const entries: CutoffEntry[] = []
   for (let count = reader.uint(MAX_CUTOFF_ENTRIES); count > 0; count--) {
@@ -146,7 +141,8 @@ export const readCutoff = (reader: ByteReader, readStamp: (reader: ByteReader) =
     const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
     const horizon = reader.uint()
     const except: SparedSession[] = []
-    for (let left = reader.uint(MAX_EXCEPT); left > 0; left--) except.push(readException(reader, readStamp))
+    for (let left = reader.uint(MAX_EXCEPT); left > 0; left--)
+      except.push({ key: reader.hex(KEY_BYTES), since: reader.flag() ? readStamp(reader) : undefined })
     if (except.some(({ key }, index) => index > 0 && except[index - 1]!.key >= key))
       reader.fail('exceptions are not in order')
     entries.push({ stamp, reason, except, horizon })
@@ -158,11 +154,6 @@ export const readCutoff = (reader: ByteReader, readStamp: (reader: ByteReader) =
   )
     reader.fail('cutoffs cover each other, or are not in order')
   return { subject, entries }
-}
-
-const readException = (reader: ByteReader, readStamp: (reader: ByteReader) => Stamp): SparedSession => {
-  const key = reader.hex(KEY_BYTES)
-  return { key, since: reader.flag() ? readStamp(reader) : undefined }
 }
 
 export const withCutoff = (before: Cutoff | undefined, subject: SubjectHash, entry: CutoffEntry): Cutoff => ({

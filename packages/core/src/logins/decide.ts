@@ -10,8 +10,7 @@ import { SojournError } from '../errors/errors.js'
 import { CompactRecord, withParts } from '../record/compact-record.js'
 import { type Decision, type DecisionOrRefusal, notFound } from '../record/decide.js'
 import { type End, joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse } from '../record/lifetime.js'
-import type { RecordParts } from '../record/record.js'
-import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from '../record/record.js'
+import { type EndedRecord, isVisible, type LiveRecord, type RecordParts, type SessionRecord } from '../record/record.js'
 import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
@@ -88,15 +87,10 @@ export const rotateSecret = (
 
 const partsOf = ({ idle, limit, identity, others }: LiveRecord): RecordParts => ({ idle, limit, identity, others })
 
-/** The tombstone (the record of an ended session) that a cutoff leaves. It is the same in every region. */
-const tombstoneFor = (record: LiveRecord, { reason, stamp }: CutoffEntry): EndedRecord => ({
-  kind: 'ended',
-  end: { reason, stamp, horizon: record.limit.horizon },
-})
-
-export const endByCutoff = (key: SessionKey, record: LiveRecord, entry: CutoffEntry): Decision => {
-  const next = tombstoneFor(record, entry)
-  return { next, item: { type: 'end', key, end: next.end }, event: { name: 'ended', reason: entry.reason } }
+/** Ends a session by a cutoff. Its tombstone (the record of an ended session) is the same in every region. */
+export const endByCutoff = (key: SessionKey, record: LiveRecord, { reason, stamp }: CutoffEntry): Decision => {
+  const end = { reason, stamp, horizon: record.limit.horizon }
+  return { next: { kind: 'ended', end }, item: { type: 'end', key, end }, event: { name: 'ended', reason } }
 }
 
 /** Adds a cutoff to those of a subject. */

@@ -7,8 +7,7 @@ import { KEY_BYTES, type SecretHash } from '../api/session-id.js'
 import type { ActorId } from '../document/automerge/op.js'
 import { afterUint, ByteReader, ByteWriter, uintAt } from '../encoding/bytes.js'
 import { isFarAhead } from '../record/lifetime.js'
-import type { Stamp } from '../record/stamp.js'
-import { compareStamps, nextStamp, stampText } from '../record/stamp.js'
+import { compareStamps, nextStamp, readStamp, type Stamp, stampText, writeStamp } from '../record/stamp.js'
 import { type Credentials, joinCredentials, newCredentials } from './credentials.js'
 import { MAX_ACR_BYTES, MAX_AMR, MAX_AMR_BYTES, MAX_DEVICE_BYTES } from './login-limits.js'
 
@@ -123,14 +122,14 @@ export const encryptedSubjectIn = (details: Uint8Array): Uint8Array => {
   return details.subarray(start, start + uintAt(details, 0))
 }
 
-/** Writes a login without its stamp, which the record's codec writes first. */
-export const writeAuthentication = (out: ByteWriter, { subject, details }: Authentication): ByteWriter => {
-  out.u8(subject === undefined ? 0 : 1)
+export const writeAuthentication = (out: ByteWriter, { stamp, subject, details }: Authentication): ByteWriter => {
+  writeStamp(out, stamp).u8(subject === undefined ? 0 : 1)
   if (subject !== undefined) out.hex(subject)
   return out.bytes(details)
 }
 
-export const readAuthentication = (reader: ByteReader, stamp: Stamp): Authentication => {
+export const readAuthentication = (reader: ByteReader): Authentication => {
+  const stamp = readStamp(reader)
   const subject = reader.flag() ? reader.hex(KEY_BYTES) : undefined
   // Copied, so that it does not keep the whole frame in memory.
   const details = new Uint8Array(reader.bytes(MAX_DETAILS_BYTES))

@@ -8,7 +8,7 @@
 
 import { KEY_BYTES, sessionKey } from '../api/session-id.js'
 import { withParts } from '../record/compact-record.js'
-import type { EndedRecord, LiveRecord, SessionRecord, UnknownParts } from '../record/record.js'
+import { type EndedRecord, type LiveRecord, type SessionRecord, withPart } from '../record/record.js'
 import type { Stamp } from '../record/stamp.js'
 import type { ProviderLink, SubjectHash } from './identity.js'
 
@@ -50,9 +50,6 @@ const loginPart = ({ time, count, actor }: Stamp, value: Uint8Array): Uint8Array
   return new Uint8Array(bytes.buffer)
 }
 
-const withPart = (others: UnknownParts | undefined, tag: number, bytes: Uint8Array): UnknownParts =>
-  new Map([...(others ?? []), [tag, bytes] as const].sort(([a], [b]) => a - b))
-
 export const withProviderLink = (record: LiveRecord, link: ProviderLink | undefined): LiveRecord => {
   const { idle, limit, identity } = record
   const stamp = identity?.authentication?.stamp
@@ -72,11 +69,12 @@ const valueOfLogin = ({ identity, others }: LoginParts, tag: number): Uint8Array
   return Buffer.compare(loginPart(stamp, value), part) === 0 ? value : undefined
 }
 
+const hashIn = (value: Uint8Array | undefined): SubjectHash | undefined =>
+  value?.length === KEY_BYTES ? Buffer.from(value).toString('hex') : undefined
+
 /** Returns the provider's session of the last login. */
-export const providerSessionOf = (record: LoginParts): ProviderSession | undefined => {
-  const session = valueOfLogin(record, HASHED_SID_TAG)
-  return session?.length === KEY_BYTES ? Buffer.from(session).toString('hex') : undefined
-}
+export const providerSessionOf = (record: LoginParts): ProviderSession | undefined =>
+  hashIn(valueOfLogin(record, HASHED_SID_TAG))
 
 export const providerLinkOf = (record: LoginParts): ProviderLink | undefined => {
   const session = providerSessionOf(record)
@@ -84,10 +82,8 @@ export const providerLinkOf = (record: LoginParts): ProviderLink | undefined => 
 }
 
 /** The subject of a provider's session, from the record under its key. */
-export const providerSubjectOf = (record: SessionRecord): SubjectHash | undefined => {
-  const part = record.kind === 'ended' ? record.others?.get(SUBJECT_TAG) : undefined
-  return part?.length === KEY_BYTES ? Buffer.from(part).toString('hex') : undefined
-}
+export const providerSubjectOf = (record: SessionRecord): SubjectHash | undefined =>
+  record.kind === 'ended' ? hashIn(record.others?.get(SUBJECT_TAG)) : undefined
 
 /** The tombstone that stores the subject of a provider's session. Every region with the login creates the same one. */
 export const providerSubjectRecord = (subject: SubjectHash, stamp: Stamp, horizon: number): EndedRecord => ({

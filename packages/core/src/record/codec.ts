@@ -3,7 +3,6 @@
  * same format (SPEC.md).
  */
 
-import type { ActorId } from '../document/automerge/op.js'
 import { readDocument, writeDocument } from '../document/encoded/codec.js'
 import { afterUint, ByteReader, ByteWriter, uintAt } from '../encoding/bytes.js'
 import type { ErrorCode } from '../errors/errors.js'
@@ -11,10 +10,16 @@ import { type Credentials, combineCredentials, credentialsFault, splitCredential
 import { type Cutoff, readCutoff, writeCutoff } from '../logins/cutoff.js'
 import { type Authentication, type Identity, readAuthentication, writeAuthentication } from '../logins/identity.js'
 import type { Limits } from '../options/limits.js'
-import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
-import { END_REASONS } from './lifetime.js'
-import { type LiveRecord, liveRecord, type RecordParts, type SessionRecord, type UnknownParts } from './record.js'
-import { MAX_STAMP_COUNT, type Stamp } from './stamp.js'
+import { END_REASONS, type End, type IdleDeadline, type LifetimeLimit } from './lifetime.js'
+import {
+  type LiveRecord,
+  liveRecord,
+  type RecordParts,
+  type SessionRecord,
+  type UnknownParts,
+  withPart,
+} from './record.js'
+import { MAX_TIME, readStamp, writeStamp } from './stamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
 /** A record is a kind byte, then its parts in the order of these tags, each with its length. Unknown parts are kept. */
@@ -54,7 +59,7 @@ const encodeIntoWriter = (record: SessionRecord, document: Uint8Array | undefine
     writeEnd(partWriter, record.end)
     writer.u8(KIND.ended).uint(PART.end).nested(partWriter)
     if (record.cutoff) {
-      writeCutoff(partWriter, record.cutoff, writeStamp)
+      writeCutoff(partWriter, record.cutoff)
       writer.uint(PART.cutoff).nested(partWriter)
     }
   } else {
@@ -70,7 +75,7 @@ const encodeIntoWriter = (record: SessionRecord, document: Uint8Array | undefine
     }
     if (record.identity) writeIdentity(writer, record.identity)
   }
-  writeOtherParts(writer, otherPartsToWrite(record))
+  for (const [tag, bytes] of otherPartsToWrite(record) ?? []) writer.uint(tag).bytes(bytes)
   return writer
 }
 
@@ -97,12 +102,7 @@ const partWriter = new ByteWriter(1024)
 const otherPartsToWrite = (record: SessionRecord): UnknownParts | undefined => {
   const credentials = record.kind === 'live' ? record.identity?.credentials : undefined
   const earlier = credentials && splitCredentials(credentials).earlier
-  if (earlier === undefined) return record.others
-  return new Map([...(record.others ?? []), [EARLIER_CREDENTIALS_TAG, earlier] as const].sort(([a], [b]) => a - b))
-}
-
-const writeOtherParts = (out: ByteWriter, others: UnknownParts | undefined): void => {
-  for (const [tag, bytes] of others ?? []) out.uint(tag).bytes(bytes)
+  return earlier ? withPart(record.others, EARLIER_CREDENTIALS_TAG, earlier) : record.others
 }
 
 /** True for the bytes of a tombstone. */
@@ -126,26 +126,15 @@ export const decodeParts = <Document>(
   const reader = new ByteReader(bytes, code)
   if (bytes.length > limits.maxRecordBytes) reader.fail(`a record exceeds ${limits.maxRecordBytes} bytes`)
   const kind = reader.u8()
-  let record: SessionRecord
   if (kind === KIND.ended)
-    record = {
-      kind: 'ended',
-      end: readPart(reader, PART.end, readEnd),
-      ...readOptionalParts(reader, ENDED_PART_READERS),
-    }
-  else if (kind === KIND.live) {
-    const idle = readPart(reader, PART.idle, readIdleDeadline)
-    const limit = readPart(reader, PART.limit, readLimit)
-    const document = readPart(reader, PART.document, documentIn)
-    const { authentication, credentials, others } = withEarlierCredentials(readOptionalParts(reader, LIVE_PART_READERS))
-    record = liveRecordOf(document, {
-      idle,
-      limit,
-      identity: (authentication || credentials) && { authentication, credentials },
-      others,
-    })
-  } else return reader.fail('a record has an unknown kind')
-  return record
+    return { kind: 'ended', end: readPart(reader, PART.end, readEnd), ...readOptionalParts(reader, ENDED_PART_READERS) }
+  if (kind !== KIND.live) reader.fail('a record has an unknown kind')
+  const idle = readPart(reader, PART.idle, readIdleDeadline)
+  const limit = readPart(reader, PART.limit, readLimit)
+  const document = readPart(reader, PART.document, documentIn)
+  const { authentication, credentials, others } = withEarlierCredentials(readOptionalParts(reader, LIVE_PART_READERS))
+  const identity = (authentication || credentials) && { authentication, credentials }
+  return liveRecordOf(document, { idle, limit, identity, others })
 }
 
 const readLimit = (reader: ByteReader): LifetimeLimit => ({
@@ -169,9 +158,9 @@ interface OptionalParts {
 
 type PartReaders = { readonly [tag: number]: (reader: ByteReader) => OptionalParts }
 
-const ENDED_PART_READERS: PartReaders = { [PART.cutoff]: (reader) => ({ cutoff: readCutoff(reader, readStamp) }) }
+const ENDED_PART_READERS: PartReaders = { [PART.cutoff]: (reader) => ({ cutoff: readCutoff(reader) }) }
 const LIVE_PART_READERS: PartReaders = {
-  [PART.authentication]: (reader) => ({ authentication: readAuthentication(reader, readStamp(reader)) }),
+  [PART.authentication]: (reader) => ({ authentication: readAuthentication(reader) }),
   [PART.credentials]: (reader) => {
     // Copied, so that the part does not keep the whole frame in memory.
     const credentials = new Uint8Array(reader.raw(reader.left))
@@ -211,32 +200,13 @@ const withEarlierCredentials = (parts: OptionalParts): OptionalParts => {
 
 const writeIdentity = (out: ByteWriter, { authentication, credentials }: Identity): void => {
   if (authentication) {
-    writeAuthentication(writeStamp(partWriter, authentication.stamp), authentication)
+    writeAuthentication(partWriter, authentication)
     out.uint(PART.authentication).nested(partWriter)
   }
   if (credentials) out.uint(PART.credentials).bytes(splitCredentials(credentials).latest)
 }
 
 const MAX_TAG = 255
-
-/** The limit for times. The sum of two of them is still exact. */
-const MAX_TIME = 8.64e15 / 2
-
-const writeStamp = (out: ByteWriter, stamp: Stamp): ByteWriter =>
-  out.uint(stamp.time).uint(stamp.count).hex(stamp.actor)
-const readStamp = (reader: ByteReader): Stamp => ({
-  time: reader.uint(MAX_TIME),
-  count: reader.uint(MAX_STAMP_COUNT),
-  actor: internActor(reader.hex(16)),
-})
-
-/** The last actor that was read. Most records have one of a few actors, so they can share the string. */
-let lastActor: ActorId = ''
-
-const internActor = (actor: ActorId): ActorId => {
-  if (actor !== lastActor) lastActor = actor
-  return lastActor
-}
 
 export const writeIdleDeadline = (out: ByteWriter, idle: IdleDeadline): ByteWriter =>
   writeStamp(out, idle.stamp)

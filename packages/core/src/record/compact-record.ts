@@ -6,6 +6,7 @@
 import { decodeDocument, decodeFrontier, forEachHeadWord } from '../document/encoded/codec.js'
 import type { FoldedDocument, Frontier } from '../document/fold.js'
 import type { ByteReader } from '../encoding/bytes.js'
+import { WORD_DIGITS, wordOf } from '../encoding/hex.js'
 import type { Identity } from '../logins/identity.js'
 import { decodeParts, NO_RECORD_LIMITS, sliceEncodedParts } from './codec.js'
 import type { IdleDeadline, LifetimeLimit } from './lifetime.js'
@@ -86,14 +87,19 @@ export const sharesDocument = (a: LiveRecord, b: LiveRecord): boolean =>
 const HEAD_DIGITS = 16
 const headBytes = Buffer.alloc(HEAD_DIGITS / 2)
 
-/** Returns the first two 32-bit words of each head's hash. */
+/** Visits the first two 32-bit words of each head's hash. It leaves an encoded document undecoded. */
+export const visitHeadWords = (record: LiveRecord, visit: (word: number) => void): void => {
+  if (record instanceof CompactRecord) forEachHeadWord(record.bytes, visit)
+  else
+    for (const { hash } of record.document.heads) {
+      visit(wordOf(hash, 0))
+      visit(wordOf(hash, WORD_DIGITS))
+    }
+}
+
 const headWords = (record: LiveRecord): number[] => {
-  if (!(record instanceof CompactRecord))
-    return record.document.heads.flatMap(({ hash }) =>
-      [0, 8].map((at) => Number.parseInt(hash.slice(at, at + 8), 16) | 0),
-    )
   const words: number[] = []
-  forEachHeadWord(record.bytes, (word) => words.push(word))
+  visitHeadWords(record, (word) => words.push(word))
   return words
 }
 

@@ -5,8 +5,7 @@
  * milliseconds since the epoch.
  */
 import type { ActorId } from '../document/automerge/op.js'
-import type { Stamp } from './stamp.js'
-import { compareStamps, MAX_STAMP_COUNT, nextStamp } from './stamp.js'
+import { compareStamps, MAX_STAMP_COUNT, nextStamp, type Stamp } from './stamp.js'
 
 /** The idle timeout and its deadline. Each use renews it; in a merge, the later stamp wins. */
 export interface IdleDeadline {
@@ -172,9 +171,7 @@ export const joinLimits = (a: LifetimeLimit, b: LifetimeLimit): LifetimeLimit =>
   horizon: Math.max(a.horizon, b.horizon),
 })
 
-export const joinEnds = (a: End, b: End): End => ({
-  ...(compareStamps(a.stamp, b.stamp) <= 0
-    ? { reason: a.reason, stamp: a.stamp }
-    : { reason: b.reason, stamp: b.stamp }),
-  horizon: Math.max(a.horizon, b.horizon),
-})
+export const joinEnds = (a: End, b: End): End => {
+  const { reason, stamp } = compareStamps(a.stamp, b.stamp) <= 0 ? a : b
+  return { reason, stamp, horizon: Math.max(a.horizon, b.horizon) }
+}

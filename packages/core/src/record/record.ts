@@ -58,6 +58,9 @@ export const liveRecord = (document: FoldedDocument, { idle, limit, identity, ot
   ...(others && { others }),
 })
 
+export const withPart = (others: UnknownParts | undefined, tag: number, bytes: Uint8Array): UnknownParts =>
+  new Map([...(others ?? []), [tag, bytes] as const].sort(([a], [b]) => a - b))
+
 export const sameOtherParts = (a: UnknownParts | undefined, b: UnknownParts | undefined): boolean =>
   a === b || (a?.size === b?.size && [...(a ?? [])].every(([tag, bytes]) => sameBytes(bytes, b?.get(tag))))
 

@@ -1,5 +1,6 @@
 /** Stamps are the timestamps that order renewals, logins and ends across regions whose clocks differ. */
-import type { ActorId } from '../document/automerge/op.js'
+import { ACTOR_BYTES, type ActorId } from '../document/automerge/op.js'
+import type { ByteReader, ByteWriter } from '../encoding/bytes.js'
 
 /**
  * A stamp of a hybrid logical clock (Kulkarni et al., "Logical Physical Clocks", 2014), kept for each record. It
@@ -28,4 +29,24 @@ export const nextStamp = (previous: Stamp | undefined, now: number, actor: Actor
   if (previous === undefined || now > previous.time) return { time: now, count: 0, actor }
   const { time, count } = previous
   return count < MAX_STAMP_COUNT ? { time, count: count + 1, actor } : { time: time + 1, count: 0, actor }
+}
+
+/** The limit for times. The sum of two of them is still exact. */
+export const MAX_TIME = 8.64e15 / 2
+
+export const writeStamp = (out: ByteWriter, stamp: Stamp): ByteWriter =>
+  out.uint(stamp.time).uint(stamp.count).hex(stamp.actor)
+
+export const readStamp = (reader: ByteReader): Stamp => ({
+  time: reader.uint(MAX_TIME),
+  count: reader.uint(MAX_STAMP_COUNT),
+  actor: internActor(reader.hex(ACTOR_BYTES)),
+})
+
+/** The last actor that was read. Most records have one of a few actors, so they can share the string. */
+let lastActor: ActorId = ''
+
+const internActor = (actor: ActorId): ActorId => {
+  if (actor !== lastActor) lastActor = actor
+  return lastActor
 }

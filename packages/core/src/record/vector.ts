@@ -29,10 +29,7 @@ export const raiseEntry = (vector: Map<FeedId, number>, feed: FeedId, through: n
  * The next run continues the numbers from there. So a peer that has the ancestor's commits up to some number, at most
  * `through`, also has the current feed up to that number.
  */
-export interface Ancestor {
-  readonly feed: FeedId
-  readonly through: number
-}
+export type Ancestor = VectorEntry
 
 /** Returns the sequence number after which a peer with `vector` must resume the feed that has these ancestors. */
 export const resumeFrom = (vector: Vector, feed: FeedId, lineage: readonly Ancestor[]): number =>

@@ -1,13 +1,14 @@
 /** A cheap hash of a record's version. Regions compare sums of these hashes to find records that differ. */
+
 import { hash } from 'node:crypto'
 import type { SessionKey } from '../api/session-id.js'
-import { forEachHeadWord } from '../document/encoded/codec.js'
-import { WORD_DIGITS, wordOf } from '../encoding/hex.js'
+import { WORD_DIGITS, wordAt, wordOf } from '../encoding/hex.js'
 import { cutoffText } from '../logins/cutoff.js'
 import type { Identity } from '../logins/identity.js'
-import { CompactRecord } from './compact-record.js'
+import { visitHeadWords } from './compact-record.js'
 import { END_REASONS } from './lifetime.js'
 import { otherPartsText, type SessionRecord } from './record.js'
+import type { Stamp } from './stamp.js'
 
 /**
  * Hashes a key and the version of its record into two 32-bit halves. It must be fast, because it runs at every commit.
@@ -22,21 +23,12 @@ export const versionHash = (
   low = 0x85ebca6b
   for (let at = 0; at < key.length; at += WORD_DIGITS) mix(wordOf(key, at))
   const stamped = record.kind === 'ended' ? record.end : record.idle
-  const { time, count, actor } = stamped.stamp
-  for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))
-  mix(count)
-  mixNumber(time)
+  mixStamp(stamped.stamp)
   mixNumber(stamped.horizon)
   if (record.kind === 'ended') mix(END_REASONS.indexOf(record.end.reason))
   else {
     const { idle, limit } = record
-    // Read the heads from the encoded document without decoding it, because most writes are only renewals.
-    if (record instanceof CompactRecord) forEachHeadWord(record.bytes, mix)
-    else
-      for (const { hash: head } of record.document.heads) {
-        mix(wordOf(head, 0))
-        mix(wordOf(head, WORD_DIGITS))
-      }
+    visitHeadWords(record, mix)
     mixNumber(idle.idleTimeoutMs)
     mixNumber(idle.deadline)
     mixNumber(limit.createdAt)
@@ -49,17 +41,16 @@ export const versionHash = (
   return { high: finalizeHash(high), low: finalizeHash(low) }
 }
 
+const mixStamp = ({ time, count, actor }: Stamp): void => {
+  for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))
+  mix(count)
+  mixNumber(time)
+}
+
 /** Mixes in the login and the credentials. The stamp alone identifies a login, so its details are skipped. */
 const mixIdentity = ({ authentication, credentials }: Identity): void => {
-  if (authentication) {
-    const { time, count, actor } = authentication.stamp
-    for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))
-    mix(count)
-    mixNumber(time)
-  }
-  if (credentials)
-    for (let at = 0; at < credentials.length; at += 4)
-      mix((credentials[at]! << 24) | (credentials[at + 1]! << 16) | (credentials[at + 2]! << 8) | credentials[at + 3]!)
+  if (authentication) mixStamp(authentication.stamp)
+  if (credentials) for (let at = 0; at < credentials.length; at += 4) mix(wordAt(credentials, at))
 }
 
 // Two 32-bit MurmurHash3 states (Appleby, 2011) with different seeds. They are module variables, so that hashing

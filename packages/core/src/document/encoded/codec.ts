@@ -3,7 +3,9 @@
  * actors, its heads, and the fields of its root map. Actors are the ids of writers, and heads are the latest changes.
  * Heads and operations refer to actors by their index in the table.
  */
+
 import { afterUint, ByteReader, type ByteWriter, uintAt } from '../../encoding/bytes.js'
+import { wordAt } from '../../encoding/hex.js'
 import { POSITION, VALUE } from '../arrays/list.js'
 import { ACTOR_BYTES, type ActorId, compareOpIds, isInteger, MAX_COUNTER, type Scalar } from '../automerge/op.js'
 import { type ActorProgress, type FoldedDocument, type Frontier, type Head, MAX_MAP_DEPTH } from '../fold.js'
@@ -35,9 +37,6 @@ export const forEachHeadWord = (document: Uint8Array, visit: (word: number) => v
     at += HASH_BYTES
   }
 }
-
-const wordAt = (bytes: Uint8Array, at: number): number =>
-  (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
 
 export const writeDocument = (out: ByteWriter, fold: FoldedDocument): void => {
   const actorIndexes = new Map<ActorId, number>()
