@@ -22,9 +22,8 @@ import {
   withoutDuplicateAdds,
 } from './arrays/list-order.js'
 import { fillPositions } from './arrays/position.js'
-import { type ActorId, type Change, isInteger, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
+import { type Change, isInteger, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import type { ConflictSet } from './conflict.js'
-import { clampCount } from './count.js'
 import { asOneValue, type Edit, type Increment, type ListEdit, type SetEdit } from './edit.js'
 import {
   containingMapOf,
@@ -42,7 +41,7 @@ import {
 import { FoldDraft } from './fold-draft.js'
 import { elementIdOf, tokenOf } from './identity.js'
 import { checkIncrementable, kindOfData } from './increment.js'
-import { formatOpId, idOf, isList, type LiveMap, type Register, type Registers, TAG_KEY } from './live.js'
+import { clampCount, formatOpId, idOf, isList, type LiveMap, type Register, type Registers, TAG_KEY } from './live.js'
 import { childOf, type Pointer } from './pointer.js'
 import {
   asScalar,
@@ -77,7 +76,6 @@ type ValueTarget = Pick<SetEdit, 'path' | 'joins'>
 export class Author {
   readonly ops: Op[] = []
   readonly #options: AuthorOptions
-  readonly #actor: ActorId
   readonly #draft: FoldDraft
   readonly #readRegisters: ReadRegisters = (map) =>
     map ? this.#draft.registersIn(map) : this.#draft.registersOf(undefined)!
@@ -86,7 +84,6 @@ export class Author {
 
   constructor(registers: Registers, options: AuthorOptions) {
     this.#options = options
-    this.#actor = options.actor
     this.#draft = new FoldDraft(registers, options)
   }
 
@@ -136,6 +133,10 @@ export class Author {
 
   #registerAt(map: LiveMap | undefined, key: string): Register {
     return this.#readRegisters(map).get(key) ?? []
+  }
+
+  #fieldAt(objects: MergedMaps, key: string): Field {
+    return { objects, key, visible: visibleAt(objects.map(this.#readRegisters), key) }
   }
 
   #assign(field: Field, edit: SetEdit): void {
@@ -195,12 +196,8 @@ export class Author {
     const setEdit = { ...asOneValue(edit), joins: () => edit.isDeclared }
     if (!isArray && Array.isArray(edit.was)) {
       // The array was deleted or overwritten, and must not be revived. Only the new elements are written.
-      const added = edit.elements.flatMap((elementEdit) =>
-        elementEdit.from === undefined ? [contentToValue(elementEdit.value)] : [],
-      )
-      const isEdited = edit.elements.some(
-        (elementEdit) => elementEdit.from !== undefined && elementEdit.edits.length > 0,
-      )
+      const added = edit.elements.filter((item) => item.from === undefined).map(({ value }) => contentToValue(value))
+      const isEdited = edit.elements.some((item) => item.from !== undefined && item.edits.length > 0)
       if (isEdited) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
       if (added.length === 0) return
       Object.assign(setEdit, { value: asScalar(added), was: undefined, isNew: true })
@@ -231,36 +228,16 @@ export class Author {
       if (!edit.isDeclared) return false
       this.#options.conflicts?.add(`${patternOf(edit, scope)}/*`, 'dropped')
     }
-    this.#editReadElements(
-      visible,
-      read,
-      changed.filter((from) => !edits[from]),
-      edit,
-      scope,
-    )
+    const removed = changed.filter((from) => !edits[from])
+    this.#editReadElements(visible, read, removed, edit, scope)
     // A removal or an increment leaves no live operation. Rewriting the list's tag leaves one, so that a concurrent
     // replacement of the list can report the edit as dropped.
     const [list] = lists as [LiveMap]
     const tagOps = this.#registerAt(list, TAG_KEY)
-    if (changed.length > missing.length)
-      this.#emit({
-        action: 'set',
-        obj: idOf(list),
-        key: TAG_KEY,
-        value: tagOps[0]!.value as Scalar,
-        pred: tagOps.map(idOf),
-      })
-    const ordered = arrangeElements(
-      edit.isDeclared ? edit.elements : withoutDuplicateAdds(edit.elements, others),
-      read,
-      others,
-    )
-    this.#insertAndPosition(
-      idOf(list),
-      ordered,
-      edit.path,
-      edit.isDeclared ? undefined : idsByValue(lists.map(this.#readRegisters)),
-    )
+    if (changed.length > missing.length) this.#put(idOf(list), TAG_KEY, tagOps[0]!.value as Scalar, tagOps.map(idOf))
+    const elements = edit.isDeclared ? edit.elements : withoutDuplicateAdds(edit.elements, others)
+    const idFor = edit.isDeclared ? undefined : idsByValue(lists.map(this.#readRegisters))
+    this.#insertAndPosition(idOf(list), arrangeElements(elements, read, others), edit.path, idFor)
     this.#writeSuccessors(lists, read, edit)
     return true
   }
@@ -270,10 +247,9 @@ export class Author {
     for (const elementEdit of edit.isDeclared ? edit.elements : []) {
       const value = successorIn(edit, elementEdit)
       if (value === undefined) continue
-      const { id: key, maps } = read[elementEdit.from!]!
-      const position = visibleAt(maps.map(this.#readRegisters), POSITION)!.winner.value as string
-      const visible = visibleAt(objects.map(this.#readRegisters), key)
-      this.#set({ objects, key, visible }, elementContent(position, value))
+      const { id, maps } = read[elementEdit.from!]!
+      const position = this.#fieldAt(maps, POSITION).visible!.winner.value as string
+      this.#set(this.#fieldAt(objects, id), elementContent(position, value))
     }
   }
 
@@ -320,7 +296,7 @@ export class Author {
     idFor?: (value: Content) => string,
   ): void {
     if (entries.every((entry) => entry.element && !entry.isMoved)) return
-    const nextToken = () => tokenOf({ counter: this.#draft.next, actor: this.#actor })
+    const nextToken = () => tokenOf(this.#draft.nextId)
     const ids = entries.map((entry) => (entry.element ? undefined : idFor?.(entry.value)))
     const positions = fillPositions(
       entries.map((entry) => (entry.element && !entry.isMoved ? entry.element.position : undefined)),
@@ -328,14 +304,10 @@ export class Author {
     )
     entries.forEach((entry, index) => {
       const position = positions[index]!
-      if (entry.element === undefined)
-        this.#put(list, ids[index] ?? elementIdOf(nextToken()), elementContent(position, entry.value), NO_PREDS, {
-          path,
-        })
-      else if (entry.element.position !== position) {
-        const objects = entry.element.maps
-        this.#set({ objects, key: POSITION, visible: visibleAt(objects.map(this.#readRegisters), POSITION) }, position)
-      }
+      if (entry.element === undefined) {
+        const id = ids[index] ?? elementIdOf(nextToken())
+        this.#put(list, id, elementContent(position, entry.value), NO_PREDS, { path })
+      } else if (entry.element.position !== position) this.#set(this.#fieldAt(entry.element.maps, POSITION), position)
     })
   }
 
@@ -357,7 +329,7 @@ export class Author {
     const container = containingMapOf(field, this.#readRegisters)
     // The increments of one actor to one operation are stored as one sum. If that would exceed 2^53, the counter is
     // overwritten with its new value instead.
-    if (Number.isSafeInteger((winner.increments?.get(this.#actor) ?? 0) + by))
+    if (Number.isSafeInteger((winner.increments?.get(this.#options.actor) ?? 0) + by))
       this.#emit({ action: 'inc', obj: container && idOf(container), key, value: by, pred: [idOf(winner)] })
     else this.#set(field, clampCount(sumAt(registers, key, winner) + BigInt(by)))
   }

@@ -6,7 +6,7 @@
 import { isConversion, isConvertedList } from './arrays/conversion.js'
 import { keysIn, POSITION, registersOf, VALUE } from './arrays/list.js'
 import { type Change, compareOpIds, NO_TIME, type OpId } from './automerge/op.js'
-import { type Edit, isMiddlewareField } from './edit.js'
+import { type Edit, isMiddlewareField, type SetEdit } from './edit.js'
 import { type EditScope, fieldSlotOf, patternOf, ROOT_SCOPE } from './field-slot.js'
 import { type FoldedDocument, hasSeen, maxOpOf } from './fold.js'
 import { FoldDraft } from './fold-draft.js'
@@ -158,12 +158,7 @@ const appFieldsOf = (data: unknown): object =>
   Object.fromEntries(Object.entries(data ?? {}).filter(([key]) => !isMiddlewareField(childOf('', key))))
 
 /** True if two values that were created concurrently are both kept. */
-const areBothKept = (
-  a: unknown,
-  b: unknown,
-  path: Pointer,
-  joins: ((path: Pointer) => boolean) | undefined,
-): boolean => {
+const areBothKept = (a: unknown, b: unknown, path: Pointer, joins: SetEdit['joins']): boolean => {
   if (Array.isArray(a) && Array.isArray(b) && joins?.(path)) return true
   if (!isPlainObject(a) || !isPlainObject(b)) return sameValue(a, b)
   return Object.keys(b).every((key) => !Object.hasOwn(a, key) || areBothKept(a[key], b[key], childOf(path, key), joins))

@@ -46,9 +46,9 @@ export class FoldDraft {
     this.#nextCounter = startOp
   }
 
-  /** The number of the next operation. */
-  get next(): number {
-    return this.#nextCounter
+  /** The id of the next operation. */
+  get nextId(): OpId {
+    return { counter: this.#nextCounter, actor: this.#actor }
   }
 
   /** The current registers of a map; undefined if it no longer exists. */
@@ -173,12 +173,8 @@ export class FoldDraft {
       if (!register?.includes(live)) continue
       const overwritten: SummaryMap = writable.overwritten ?? live.value.overwritten
       const node = new MapNode(registers, live.value.isFresh, this.isNew(live) ? end : live.value.end, overwritten)
-      siblings.set(
-        key,
-        register.map((other) =>
-          other === live ? liveOp(live.counter, live.actor, node, undefined, live.time) : other,
-        ),
-      )
+      const rebuilt = liveOp(live.counter, live.actor, node, undefined, live.time)
+      siblings.set(key, register.with(register.indexOf(live), rebuilt))
     }
     return this.#writableRoot ?? this.#originalRoot
   }

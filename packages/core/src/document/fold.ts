@@ -7,7 +7,7 @@
 import { isConversion, reconcileConversions } from './arrays/conversion.js'
 import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
 import { FoldDraft } from './fold-draft.js'
-import type { LiveOp, Register, Registers, SummaryMap, ValueSummary } from './live.js'
+import type { LiveOp, Register, Registers, SummaryMap } from './live.js'
 import { formatOpId, indexIn, isMap, liveOp, MapNode, TAG_KEY } from './live.js'
 import { isListTag } from './value.js'
 
@@ -50,11 +50,7 @@ export type ChangeContext = readonly { readonly actor: ActorId; readonly seq: nu
 export type ChangeReadiness = 'ready' | 'known' | 'missing'
 
 /** `ready`: the change can be applied. `known`: it is already included. `missing`: changes that it needs are absent. */
-export const readinessOf = (
-  fold: FoldedDocument,
-  change: Pick<Change, 'actor' | 'seq' | 'ops'>,
-  context: ChangeContext,
-): ChangeReadiness => {
+export const readinessOf = (fold: FoldedDocument, change: Change, context: ChangeContext): ChangeReadiness => {
   const seq = fold.seen.get(change.actor)?.seq ?? 0
   if (change.seq <= seq) return 'known'
   if (change.seq > seq + 1) return 'missing'
@@ -148,7 +144,8 @@ export const joinFolds = (a: FoldedDocument, b: FoldedDocument): FoldedDocument 
   const heads = new Map(
     [...a.heads.filter(staysHeadWith(b)), ...b.heads.filter(staysHeadWith(a))].map((h) => [h.hash, h]),
   )
-  return { seen, registers: joinMaps(a.registers, a, b.registers, b), heads: sortHeads([...heads.values()]) }
+  const registers = joinMaps(a.registers, b.registers, { ourFold: a, theirFold: b })
+  return { seen, registers, heads: sortHeads([...heads.values()]) }
 }
 
 /** True if a document includes every change of another. */
@@ -163,56 +160,46 @@ export const maxOpOf = ({ seen }: FoldedDocument): number =>
 /** True if the document includes the operation, even if it has since been overwritten. */
 export const hasSeen = (fold: FoldedDocument, op: OpId): boolean => (fold.seen.get(op.actor)?.maxOp ?? 0) >= op.counter
 
-const joinMaps = (
-  ours: Registers,
-  ourFold: FoldedDocument,
-  theirs: Registers,
-  theirFold: FoldedDocument,
-): Registers => {
+/** The two documents that are being joined. */
+interface JoinedSides {
+  readonly ourFold: FoldedDocument
+  readonly theirFold: FoldedDocument
+}
+
+const joinMaps = (ours: Registers, theirs: Registers, sides: JoinedSides): Registers => {
   const registers = new Map<string, Register>()
   for (const key of new Set([...ours.keys(), ...theirs.keys()])) {
-    const joined = joinRegisters(ours.get(key) ?? [], ourFold, theirs.get(key) ?? [], theirFold)
+    const joined = joinRegisters(ours.get(key) ?? [], theirs.get(key) ?? [], sides)
     if (joined.length > 0) registers.set(key, joined)
   }
   return registers
 }
 
-const joinRegisters = (
-  ours: Register,
-  ourFold: FoldedDocument,
-  theirs: Register,
-  theirFold: FoldedDocument,
-): Register => {
+const joinRegisters = (ours: Register, theirs: Register, sides: JoinedSides): Register => {
   const joined: LiveOp[] = []
   for (const op of ours) {
     const counterpart = theirs.find((other) => compareOpIds(op, other) === 0)
-    if (counterpart) joined.push(joinSameOp(op, ourFold, counterpart, theirFold))
-    else if (!hasSeen(theirFold, op)) joined.push(op)
+    if (counterpart) joined.push(joinSameOp(op, counterpart, sides))
+    else if (!hasSeen(sides.theirFold, op)) joined.push(op)
   }
-  for (const op of theirs) {
-    if (!hasSeen(ourFold, op)) joined.push(op)
-  }
+  for (const op of theirs) if (!hasSeen(sides.ourFold, op)) joined.push(op)
   return reconcileConversions(joined.sort(compareOpIds))
 }
 
-const joinSameOp = (ours: LiveOp, ourFold: FoldedDocument, theirs: LiveOp, theirFold: FoldedDocument): LiveOp => {
-  if (!isMap(ours) || !isMap(theirs)) return joinIncrements(ours, ourFold, theirs, theirFold)
+const joinSameOp = (ours: LiveOp, theirs: LiveOp, sides: JoinedSides): LiveOp => {
+  if (!isMap(ours) || !isMap(theirs)) return joinIncrements(ours, theirs, sides)
   const { isFresh, end, registers, overwritten } = ours.value
-  const joined = joinMaps(registers, ourFold, theirs.value.registers, theirFold)
+  const joined = joinMaps(registers, theirs.value.registers, sides)
   const node = new MapNode(joined, isFresh, end, joinInitialValues(overwritten, theirs.value.overwritten))
   return liveOp(ours.counter, ours.actor, node, undefined, ours.time)
 }
 
 /** Joins the overwritten initial values of one map. An entry that both sides have is equal on both. */
-const joinInitialValues = (ours: SummaryMap, theirs: SummaryMap): SummaryMap => {
-  if (theirs.size === 0) return ours
-  const joined = new Map<string, ValueSummary>(theirs)
-  for (const [key, overwritten] of ours) joined.set(key, overwritten)
-  return joined
-}
+const joinInitialValues = (ours: SummaryMap, theirs: SummaryMap): SummaryMap =>
+  theirs.size === 0 ? ours : new Map([...theirs, ...ours])
 
 /** Takes each actor's sum from the side that has seen more of that actor's changes. */
-const joinIncrements = (ours: LiveOp, ourFold: FoldedDocument, theirs: LiveOp, theirFold: FoldedDocument): LiveOp => {
+const joinIncrements = (ours: LiveOp, theirs: LiveOp, { ourFold, theirFold }: JoinedSides): LiveOp => {
   if (ours.increments === undefined && theirs.increments === undefined) return ours
   const increments = new Map<ActorId, number>()
   for (const actor of new Set([...(ours.increments?.keys() ?? []), ...(theirs.increments?.keys() ?? [])])) {

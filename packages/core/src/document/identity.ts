@@ -7,7 +7,7 @@
  */
 import { sha256Of } from '../ports/platform.js'
 import type { OpId } from './automerge/op.js'
-import { formatOpId } from './live.js'
+import { formatOpId, idOf } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import { type Data, isPlainObject } from './value.js'
 
@@ -22,10 +22,7 @@ const sourceOpsByObject = new WeakMap<object, readonly SourceOp[]>()
 
 /** Records the operations that an object or array was read from: those of its merged maps, the latest first. */
 export const setIdentity = (object: object, sourceOps: readonly OpId[]): void =>
-  void sourceOpsByObject.set(
-    object,
-    sourceOps.map(({ counter, actor }) => ({ counter, actor })),
-  )
+  void sourceOpsByObject.set(object, sourceOps.map(idOf))
 
 /** Gives `object` the identity of `source`. */
 export const copyIdentity = (object: object, source: object): void => {
@@ -72,11 +69,9 @@ export const tokenOf = (map: OpId): string => sha256Of(formatOpId(map)).slice(0,
  * Lists the tokens of all objects in the data, in the order of {@link objectsIn}, and then those of its arrays. They
  * accompany data that is sent to another process. A token identifies the latest of an object's merged maps.
  */
-export const tokensOf = (data: Data): string[] =>
-  arrayTokensOf(
-    data,
-    objectsIn(data).map((object) => tokenFor(object) ?? NO_TOKEN),
-  )
+export const tokensOf = (data: Data): string[] => arrayTokensOf(data, objectsIn(data).map(tokenOrNone))
+
+const tokenOrNone = (object: object): string => tokenFor(object) ?? NO_TOKEN
 
 /** All objects in the data, except those in arrays. Each comes before the objects in it. */
 const objectsIn = (data: object): object[] => {
@@ -131,10 +126,10 @@ const nestedKeysOf = (object: Record<string, unknown>): string[] => {
  */
 export const arrayTokensOf = (value: unknown, tokens: string[] = [], isInList = false): string[] => {
   if (isPlainObject(value)) {
-    if (isInList) tokens.push(tokenFor(value) ?? NO_TOKEN)
+    if (isInList) tokens.push(tokenOrNone(value))
     for (const key of nestedKeysOf(value)) arrayTokensOf(value[key], tokens, isInList)
   } else if (Array.isArray(value)) {
-    tokens.push(tokenFor(value) ?? NO_TOKEN)
+    tokens.push(tokenOrNone(value))
     const ids = elementIds.get(value)
     if (ids === undefined && value.length > 0) tokens.push(NO_TOKEN)
     for (const [index, id] of ids?.entries() ?? []) {

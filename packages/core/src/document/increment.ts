@@ -3,9 +3,8 @@ import { SojournError } from '../errors/errors.js'
 import { formatValue } from '../errors/wording.js'
 import { isBytes, isDate } from '../ports/platform.js'
 import { isInteger } from './automerge/op.js'
-import { MAX_COUNT } from './count.js'
 import type { Edit } from './edit.js'
-import type { Registers } from './live.js'
+import { MAX_COUNT, type Registers } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import {
   type ContentMap,
@@ -32,12 +31,15 @@ export const checkIncrement = (by: number): number => {
  * @throws INVALID_DATA if a value around the field is not an object, or if the field is nested too deeply or its key is
  * too long
  */
-export const incrementEdits = (data: Data, path: Pointer, by: number, limits: PathLimits = NO_LIMITS): Edit[] => {
-  checkPathLimits(path, limits)
+export const incrementEdits = (data: Data, path: Pointer, by: number, limits: PathLimits = {}): Edit[] => {
+  const { maxDepth = Number.POSITIVE_INFINITY, maxKeyBytes = Number.POSITIVE_INFINITY } = limits
+  const keys = keysOf(path)
+  const tooDeep = keys.length > maxDepth ? 'a field nested too deep (limits.maxDepth)' : undefined
+  const fault = tooDeep ?? keys.map((key) => lengthFault(key, maxKeyBytes)).find(Boolean)
+  if (fault) throw new SojournError('INVALID_DATA', `${formatValue(path)} names ${fault}`, { path })
   let container: Value | undefined = data
   let containerPath: Pointer = ''
   const edits: Edit[] = [{ kind: 'increment', path, by }]
-  const keys = keysOf(path)
   for (const [depth, segment] of keys.entries()) {
     if (container === undefined) {
       // The rest of the path does not exist, so first create empty objects down to the one that contains the field.
@@ -57,15 +59,7 @@ export const incrementEdits = (data: Data, path: Pointer, by: number, limits: Pa
   return edits
 }
 
-type PathLimits = Pick<ContentOptions, 'maxDepth' | 'maxKeyBytes'>
-const NO_LIMITS: PathLimits = { maxDepth: Number.POSITIVE_INFINITY }
-
-const checkPathLimits = (path: Pointer, { maxDepth, maxKeyBytes = Number.POSITIVE_INFINITY }: PathLimits): void => {
-  const keys = keysOf(path)
-  const tooDeep = keys.length > maxDepth ? 'a field nested too deep (limits.maxDepth)' : undefined
-  const fault = tooDeep ?? keys.map((key) => lengthFault(key, maxKeyBytes)).find(Boolean)
-  if (fault) throw new SojournError('INVALID_DATA', `${formatValue(path)} names ${fault}`, { path })
-}
+type PathLimits = Partial<Pick<ContentOptions, 'maxDepth' | 'maxKeyBytes'>>
 
 /** @throws INVALID_DATA if the current value is not an integer, or the result would not be a safe integer */
 export const checkIncrementable = (

@@ -7,7 +7,6 @@
  */
 import { sha256Of } from '../ports/platform.js'
 import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './automerge/op.js'
-import { clampCount } from './count.js'
 import { isConverted, isListTag, isWholeData } from './value.js'
 
 /** An operation that has not been overwritten. The latest one of a key is visible. */
@@ -26,13 +25,7 @@ export const liveOp = (
   value: Scalar | MapNode,
   increments?: ReadonlyMap<ActorId, number>,
   time = NO_TIME,
-): LiveOp => ({
-  counter,
-  actor,
-  value,
-  increments,
-  time,
-})
+): LiveOp => ({ counter, actor, value, increments, time })
 
 /** The live operations of a key in the order of their ids, never empty. */
 export type Register = readonly LiveOp[]
@@ -94,9 +87,7 @@ export const isMap = (live: LiveOp): live is LiveMap => live.value instanceof Ma
 /** The key that holds a list's tag or, in the root, the data of a session that is stored as one value. */
 export const TAG_KEY = ''
 
-const hasListTag = (registers: Registers): boolean => isListTag(registers.get(TAG_KEY)?.[0]?.value)
-
-export const isList = (live: LiveOp): boolean => isMap(live) && hasListTag(live.value.registers)
+export const isList = (live: LiveOp): boolean => isMap(live) && isListTag(live.value.registers.get(TAG_KEY)?.[0]?.value)
 
 /** Returns the data of a session that is stored as one value, which hides all other fields. */
 export const singleValueIn = (root: Registers): Uint8Array | undefined => {
@@ -116,6 +107,16 @@ export const latestTimeIn = (registers: Registers): number => {
 export const idOf = ({ counter, actor }: OpId): OpId => ({ counter, actor })
 
 export const formatOpId = ({ counter, actor }: OpId): string => `${counter}@${actor}`
+
+/**
+ * The largest visible value of a counter; the smallest is its negative. Concurrent increments can exceed it. Reads then
+ * return the limit, but the exact sum is kept, so that the order of increments does not matter.
+ */
+export const MAX_COUNT = Number.MAX_SAFE_INTEGER
+const MAX_SUM = BigInt(MAX_COUNT)
+
+export const clampCount = (sum: bigint): number =>
+  sum > MAX_SUM ? MAX_COUNT : sum < -MAX_SUM ? -MAX_COUNT : Number(sum)
 
 /** The visible value of a scalar, including a counter's increments. */
 export const liveValue = (live: LiveOp): Scalar => {

@@ -64,13 +64,9 @@ export const mutate = (
   edits: readonly Edit[],
   options: MutateOptions = {},
 ): Mutation | undefined => {
-  const first = writeChange(
-    fold,
-    actor,
-    edits.filter(({ isLate }) => !isLate),
-    options,
-  )
+  const earlyEdits = edits.filter(({ isLate }) => !isLate)
   const lateEdits = edits.filter(({ isLate }) => isLate)
+  const first = writeChange(fold, actor, earlyEdits, options)
   const second = first && lateEdits.length > 0 && writeChange(first.fold, actor, lateEdits, options)
   return second ? { fold: second.fold, changes: [...first.changes, ...second.changes] } : first
 }

@@ -215,8 +215,8 @@ const checkLeaf = (value: unknown, path: Pointer): null | boolean | string | num
  * `{ $number: '-0' }`. To keep these unambiguous, a key in the data that starts with `$` gets a second `$`.
  */
 const toJson = (value: unknown, path: Pointer, maxDepth: number, allowance?: Allowance): unknown => {
-  if (maxDepth === 0 && (Array.isArray(value) || isPlainObject(value))) throwTooDeep(path)
   if (Array.isArray(value)) {
+    if (maxDepth === 0) throwTooDeep(path)
     // Array indexes come first, in order, so the last key reveals additional ones.
     const keys = Object.keys(value)
     if (keys.length !== value.length || (keys.length > 0 && keys.at(-1) !== String(keys.length - 1)))
@@ -288,13 +288,9 @@ const MAX_STORED_DEPTH = 256
 
 const decodeTaggedJson = (scalar: Uint8Array): Value => {
   const json: unknown = JSON.parse(Buffer.from(scalar.buffer, scalar.byteOffset + 1, scalar.length - 1).toString())
-  if (scalar[0] === TAG_ARRAY) return Array.isArray(json) ? fromJson(json, 0) : throwMalformed('it is not an array')
-  if (!isPlainObject(json)) return throwMalformed('it is not an object')
-  return fieldsFromJson(json, 0)
-}
-
-const throwMalformed = (problem: string): never => {
-  throw new MalformedError(problem)
+  if (scalar[0] === TAG_ARRAY && Array.isArray(json)) return fromJson(json, 0)
+  if (scalar[0] !== TAG_ARRAY && isPlainObject(json)) return fieldsFromJson(json, 0)
+  throw new MalformedError(`it is not an ${scalar[0] === TAG_ARRAY ? 'array' : 'object'}`)
 }
 
 /** Converts session data to JSON, with `$date` and the like as in stored arrays. @throws INVALID_DATA */

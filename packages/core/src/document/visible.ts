@@ -6,9 +6,9 @@
 
 import { isConvertedList, listOf } from './arrays/conversion.js'
 import { compareOpIds, type Scalar } from './automerge/op.js'
-import { clampCount } from './count.js'
 import type { LiveMap, LiveOp, Register, Registers } from './live.js'
 import {
+  clampCount,
   compareLive,
   counterSum,
   initialContentOf,
