@@ -272,18 +272,11 @@ export const joinCredentials = (a: Credentials | undefined, b: Credentials | und
     if (entry.secret === FLOOR || entry.added > theirFloor || theirSecrets.has(entry.secret))
       joined.set(entry.secret, entry)
   for (const theirs of theirEntries) {
-    const ours = joined.get(theirs.secret)
-    if (ours === undefined && theirs.secret !== FLOOR && theirs.added <= ourFloor) continue
-    joined.set(
-      theirs.secret,
-      ours
-        ? {
-            secret: ours.secret,
-            added: Math.min(ours.added, theirs.added),
-            until: earlierExpiry(ours.until, theirs.until),
-          }
-        : theirs,
-    )
+    const { secret, added, until } = theirs
+    const ours = joined.get(secret)
+    if (ours)
+      joined.set(secret, { secret, added: Math.min(ours.added, added), until: earlierExpiry(ours.until, until) })
+    else if (secret === FLOOR || added > ourFloor) joined.set(secret, theirs)
   }
   const encoded = encode([...joined.values()])
   return Buffer.compare(encoded, a) === 0 ? a : encoded

@@ -110,12 +110,8 @@ export const readUints = (reader: ByteReader, size: number, max: number, bound =
   readRuns(reader, size, max, readUint, bound)
 
 /** Reads a column of at most `max` values, each null or an integer from 0 to `bound`. */
-export const readNullableUints = (
-  reader: ByteReader,
-  size: number,
-  max: number,
-  bound = Number.MAX_SAFE_INTEGER,
-): (number | null)[] => readRuns(reader, size, max, readUint, bound, true)
+export const readNullableUints = (reader: ByteReader, size: number, max: number, bound: number): (number | null)[] =>
+  readRuns(reader, size, max, readUint, bound, true)
 
 /** Reads a column of at most `max` differences, and returns their running sums, which must be from 1 to 2^53 - 1. */
 export const readDeltas = (reader: ByteReader, size: number, max: number): number[] => {

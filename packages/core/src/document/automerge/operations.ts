@@ -183,47 +183,32 @@ export const writeOps = (
   }
   // A failed call may have left partial output.
   valueWriter.clear()
-  const { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predDeltas } = columnsOf(
-    ops,
-    others,
-  )
+  const split = columnsOf(ops, others)
   const hasValues = valueWriter.length > 0
   // The number of columns. Objects and predecessors have two optional columns each, and the values have one.
-  header.uint(COLUMNS.length - (objectActors ? 0 : 2) - (hasValues ? 0 : 1) - (predActors ? 0 : 2))
+  header.uint(COLUMNS.length - (split.objectActors ? 0 : 2) - (hasValues ? 0 : 1) - (split.predActors ? 0 : 2))
 
-  let start = 0
-  const endColumn = (column: number): void => {
+  const writeColumn = <T>(column: number, content: T | undefined, write: (out: ByteWriter, content: T) => void) => {
+    if (content === undefined) return
+    const start = columns.length
+    write(columns, content)
     header.u8(column).uint(columns.length - start)
-    start = columns.length
   }
-  if (objectActors && objectCounters) {
-    writeUints(columns, objectActors)
-    endColumn(OBJECT_ACTOR)
-    writeUints(columns, objectCounters)
-    endColumn(OBJECT_COUNTER)
-  }
-  writeTexts(columns, keys)
-  endColumn(KEY)
-  // A boolean column alternates counts of false and true; here, all values are false.
-  columns.uint(keys.length)
-  endColumn(INSERT)
-  writeUints(columns, actions)
-  endColumn(ACTION)
-  writeUints(columns, metas)
-  endColumn(VALUE_META)
-  if (hasValues) {
-    columns.append(valueWriter)
-    endColumn(VALUE_RAW)
-  }
-  writeUints(columns, predCounts)
-  endColumn(PRED_COUNT)
-  if (predActors && predDeltas) {
-    writeUints(columns, predActors)
-    endColumn(PRED_ACTOR)
-    writeInts(columns, predDeltas)
-    endColumn(PRED_COUNTER)
-  }
+  writeColumn(OBJECT_ACTOR, split.objectActors, writeUints)
+  writeColumn(OBJECT_COUNTER, split.objectCounters, writeUints)
+  writeColumn(KEY, split.keys, writeTexts)
+  writeColumn(INSERT, ops.length, writeAllFalse)
+  writeColumn(ACTION, split.actions, writeUints)
+  writeColumn(VALUE_META, split.metas, writeUints)
+  writeColumn(VALUE_RAW, hasValues ? valueWriter : undefined, writeRaw)
+  writeColumn(PRED_COUNT, split.predCounts, writeUints)
+  writeColumn(PRED_ACTOR, split.predActors, writeUints)
+  writeColumn(PRED_COUNTER, split.predDeltas, writeInts)
 }
+
+/** A boolean column alternates counts of false and true. */
+const writeAllFalse = (out: ByteWriter, count: number): void => void out.uint(count)
+const writeRaw = (out: ByteWriter, values: ByteWriter): void => void out.append(values)
 
 const readInteger = (reader: ByteReader, size: number, max: number): number => {
   const end = reader.offset + size
