@@ -13,14 +13,7 @@ export { arrayTokensOf, identifyAll, identifyArrays, identifyAt, tokensIn } from
 export { checkIncrement } from './document/increment.js'
 export { assignedFor, lineageOptions } from './document/lineage.js'
 export { checkPointer, childOf, pointerSet } from './document/pointer.js'
-export {
-  checkTopLevel,
-  dataFromJson,
-  dataKeys,
-  dataToJson,
-  isPlainObject,
-  sameValue,
-} from './document/value.js'
+export { checkTopLevel, dataFromJson, dataToJson, isPlainObject, sameValue } from './document/value.js'
 export { messageOf, sessionNotFound } from './errors/errors.js'
 export { deviceName } from './logins/device-name.js'
 export { optionalDuration } from './options/duration.js'

@@ -5,7 +5,6 @@ export { Call, type CallOptions } from './api/call.js'
 export { CALL_OPTIONS, DEFAULT_END_REASON, LOCK_STEPS } from './api/call-options.js'
 export {
   BATCH,
-  batchOf,
   CALL_NAMES,
   CALLER,
   type CallDeclaration,
@@ -14,14 +13,11 @@ export {
   type Parameter,
   SHARD,
   shardOptionOf,
-  type TaggedWithCaller,
 } from './api/calls.js'
-export type { LoginInfo, SessionSource } from './api/lazy-session.js'
-export { fieldsOf } from './api/lazy-session.js'
+export { fieldsOf, type LoginInfo, type SessionSource } from './api/lazy-session.js'
 export { callOpener, closeShared, isShared, openShared } from './api/open-regions.js'
 export {
   type QuorumTally,
-  type QuorumVerdict,
   quorumUnmet,
   regionsNeeded,
   startTally,
@@ -50,8 +46,8 @@ export {
   type LockCalls,
   REASSERTED,
 } from './api/session-lock.js'
-export { hasTracer, traceCall, withTraces } from './api/tracing.js'
-export { CALLER_BYTES, NEXT_ID, nextIdOf, WRITE_ID, type WriteId, writeIdOf } from './api/write-id.js'
+export { hasTracer, traceCall } from './api/tracing.js'
+export { CALLER_BYTES, NEXT_ID, nextIdOf, WRITE_ID, type WriteId } from './api/write-id.js'
 export {
   formatWritePosition,
   includesWrite,
@@ -59,44 +55,20 @@ export {
   parseWritePosition,
   READ_AT,
   readAtOf,
-  type WritePosition,
 } from './api/write-position.js'
 export { VERSION } from './build.js'
 export { type Bookmark, Cache, type CacheLimits } from './cache.js'
 export { createIndexFinder, idsOf } from './document/arrays/list.js'
-export { decodeChange, type EncodedChange, encodeChange } from './document/automerge/change.js'
-export {
-  type ActorId,
-  type Change,
-  type ChangeHash,
-  type ChangeLimits,
-  compareOpIds,
-  isInteger,
-  type Op,
-  type OpId,
-  type Scalar,
-} from './document/automerge/op.js'
+export { decodeChange, encodeChange } from './document/automerge/change.js'
+export { type ActorId, type Change, compareOpIds, type Op, type OpId, type Scalar } from './document/automerge/op.js'
 export type { Conflict } from './document/conflict.js'
 export { addItem, type DataEdit, editsAnArray, FIRST_PART } from './document/data-edit.js'
 export { dataOfSlots, slotsOf, unsharedParts, withFields } from './document/deferred.js'
 export { type DiffOptions, diff, editsFor } from './document/diff.js'
 export type { Edit } from './document/edit.js'
 export { createDocument } from './document/encoded/creation.js'
-export { spliceChange, spliceEdits } from './document/encoded/splice.js'
 export { readView } from './document/encoded/view-reader.js'
-export {
-  type ActorProgress,
-  applyChange,
-  type ChangeContext,
-  type ChangeReadiness,
-  changeFault,
-  EMPTY_FOLD,
-  type FoldedDocument,
-  type Head,
-  joinFolds,
-  MAX_MAP_DEPTH,
-  readinessOf,
-} from './document/fold.js'
+export { type ActorProgress, EMPTY_FOLD, type FoldedDocument, MAX_MAP_DEPTH } from './document/fold.js'
 export {
   copyIdentity,
   elementIdOf,
@@ -110,21 +82,11 @@ export {
 } from './document/identity.js'
 export { incrementEdits } from './document/increment.js'
 export { assignedBy, type IsAssigned, matchElements, NEW } from './document/lineage.js'
-export {
-  isList,
-  isMap,
-  type LiveMap,
-  type LiveOp,
-  liveValue,
-  MapNode,
-  type Register,
-  type Registers,
-  winnerOf,
-} from './document/live.js'
-export { type ChangeDelta, type Mutation, mutate } from './document/mutate.js'
+export { isMap, type LiveOp, MapNode, type Register, type Registers } from './document/live.js'
+export { type ChangeDelta, mutate } from './document/mutate.js'
 export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
-export { asScalar, contentOf, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
-export { deriveView, type FieldAssignment, materialize, setInView, View } from './document/view.js'
+export { asScalar, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
+export { deriveView, materialize, setInView, View } from './document/view.js'
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'
 export { nibble } from './encoding/hex.js'
@@ -149,26 +111,8 @@ export {
   withoutPassword,
 } from './errors/wording.js'
 export * from './index.js'
-export {
-  joinCredentials,
-  matchSecret,
-  newCredentials,
-  newSecrets,
-  opensUntil,
-  type SecretMatch,
-  supersede,
-} from './logins/credentials.js'
-export {
-  type Cutoff,
-  type CutoffEntry,
-  cutoffKey,
-  cutoffThatEnds,
-  entryThatEnds,
-  joinCutoffs,
-  MAX_EXCEPT,
-  type SparedSession,
-  withCutoff,
-} from './logins/cutoff.js'
+export { matchSecret, newSecrets, opensUntil } from './logins/credentials.js'
+export { type Cutoff, type CutoffEntry, cutoffKey, cutoffThatEnds, entryThatEnds, MAX_EXCEPT } from './logins/cutoff.js'
 export {
   addCutoff,
   createSuccessorSession,
@@ -177,16 +121,12 @@ export {
   rebindSession,
   rotateSecret,
 } from './logins/decide.js'
-export { deviceName } from './logins/device-name.js'
 export {
   type Authentication,
   compareAuthentications,
   decodeDetails,
   encodeDetails,
   encryptedSubjectIn,
-  type Identity,
-  type LoginDetails,
-  type LoginLabels,
   type NewIdentity,
   type ProviderLink,
   type SubjectHash,
@@ -213,7 +153,6 @@ export {
   providerSubjectOf,
   providerSubjectRecord,
   requiresKnownSid,
-  withProviderLink,
 } from './logins/provider-session.js'
 export { headerOf } from './logins/request-headers.js'
 export {
@@ -273,8 +212,6 @@ export {
   type RecordLimits,
   readEnd,
   readIdleDeadline,
-  writeEnd,
-  writeIdleDeadline,
 } from './record/codec.js'
 export {
   CompactRecord,
@@ -313,22 +250,18 @@ export {
   type End,
   type IdleDeadline,
   isFarAhead,
-  joinEnds,
   joinIdleDeadlines,
-  joinLimits,
   type LifetimeLimit,
   longestLifeMs,
   newIdleDeadline,
   type Renewal,
   renewIdleDeadline,
   restoreIdleTimeout,
-  TOUCH_GRANULARITY,
 } from './record/lifetime.js'
-export { applyItem, applyRecord, isChangeAccepted, type MergeContext } from './record/merge.js'
+export { applyItem, applyRecord, isChangeAccepted } from './record/merge.js'
 export {
   type DocumentFormat,
   documentFormatOf,
-  type EndedRecord,
   expiresAt,
   frontierOf,
   invisibleEverywhereAt,
@@ -336,9 +269,7 @@ export {
   type LiveRecord,
   recordVersion,
   type SessionRecord,
-  sameHeads,
   sameRecord,
-  type UnknownParts,
 } from './record/record.js'
 export { compareStamps, nextStamp, type Stamp, stampText } from './record/stamp.js'
 export {

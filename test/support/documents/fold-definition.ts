@@ -1,18 +1,10 @@
 /** The reference implementation: keeps the whole history of a document, and computes its state by definition. */
 import { createHash } from 'node:crypto'
-import type {
-  ActorId,
-  Change,
-  ChangeDelta,
-  ChangeHash,
-  FoldedDocument,
-  Head,
-  LiveOp,
-  Op,
-  OpId,
-  Scalar,
-} from '@sojourn/core/internal'
-import { compareOpIds, decodeChange, isInteger, MapNode } from '@sojourn/core/internal'
+import type { ActorId, Change, ChangeDelta, FoldedDocument, LiveOp, Op, OpId, Scalar } from '@sojourn/core/internal'
+import { compareOpIds, decodeChange, MapNode } from '@sojourn/core/internal'
+import type { ChangeHash } from '../../../packages/core/src/document/automerge/op.js'
+import { isInteger } from '../../../packages/core/src/document/automerge/op.js'
+import type { Head } from '../../../packages/core/src/document/fold.js'
 import { CHANGE_LIMITS } from './worlds.js'
 
 export type History = ReadonlyMap<ChangeHash, ChangeDelta>

@@ -4,17 +4,18 @@ import type {
   Cutoff,
   End,
   FoldedDocument,
-  Identity,
   IdleDeadline,
   LifetimeLimit,
   LiveRecord,
   Registers,
   SessionRecord,
-  SparedSession,
   Stamp,
 } from '@sojourn/core/internal'
-import { END_REASONS, encodeDetails, isMap, newIdleDeadline, withCutoff } from '@sojourn/core/internal'
+import { END_REASONS, encodeDetails, isMap, newIdleDeadline } from '@sojourn/core/internal'
 import fc from 'fast-check'
+import type { SparedSession } from '../../../packages/core/src/logins/cutoff.js'
+import { withCutoff } from '../../../packages/core/src/logins/cutoff.js'
+import type { Identity } from '../../../packages/core/src/logins/identity.js'
 import { mapWorlds } from './map-worlds.js'
 import { type World, worlds } from './worlds.js'
 

@@ -2,32 +2,22 @@
  * Generates random sessions and histories, in which several authors edit a session and exchange their changes in every
  * supported way.
  */
-import type {
-  ActorId,
-  ChangeDelta,
-  ChangeHash,
-  ChangeLimits,
-  Data,
-  FoldedDocument,
-  Mutation,
-  Value,
-} from '@sojourn/core/internal'
+import type { ActorId, ChangeDelta, Data, FoldedDocument, Value } from '@sojourn/core/internal'
 import {
-  applyChange,
-  changeFault,
   decodeChange,
   diff,
   EMPTY_FOLD,
   incrementEdits,
   isPlainObject,
   isSojournError,
-  joinFolds,
   materialize,
   mutableCopy,
   mutate,
-  readinessOf,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
+import type { ChangeHash, ChangeLimits } from '../../../packages/core/src/document/automerge/op.js'
+import { applyChange, changeFault, joinFolds, readinessOf } from '../../../packages/core/src/document/fold.js'
+import type { Mutation } from '../../../packages/core/src/document/mutate.js'
 
 export const CHANGE_LIMITS: ChangeLimits = {
   maxChangeBytes: 1 << 20,

@@ -122,13 +122,9 @@ export const checkCall = (name: CallName, options: object | undefined): void => 
 /** An internal option, in which a server notes the client that a call came from. Clients do not send it. */
 export const CALLER: unique symbol = Symbol('sojourn.caller')
 
-/** The value may be any object, and is only compared by identity. */
-export interface TaggedWithCaller {
-  readonly [CALLER]?: object
-}
-
+/** The caller may be any object, and is only compared by identity. */
 export const callerOf = (options: object | undefined): object | undefined =>
-  (options as TaggedWithCaller | undefined)?.[CALLER]
+  (options as { readonly [CALLER]?: object } | undefined)?.[CALLER]
 
 /** An internal option that limits a call about many sessions to one shard, when it is forwarded to another process. */
 export const SHARD: unique symbol = Symbol('sojourn.shard')

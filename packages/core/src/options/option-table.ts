@@ -118,11 +118,7 @@ export const group = <T extends Options>(
   about = '',
   named?: string,
 ): Option<InputOf<T>, SettingsOf<T>, false> => ({
-  ...groupRule(options),
-  about,
-  fallback: {},
-  otherwise: undefined,
-  isRequired: false,
+  ...option(groupRule(options), {} as InputOf<T>, about),
   ...(named !== undefined && { named }),
 })
 

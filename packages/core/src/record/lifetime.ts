@@ -47,7 +47,7 @@ export interface End {
 }
 
 /** The default touch granularity, as a fraction of the idle timeout. */
-export const TOUCH_GRANULARITY = 1 / 20
+const TOUCH_GRANULARITY = 1 / 20
 
 /** One day. Stamps further ahead of a region's clock are refused, because they would override every renewal. */
 const MAX_STAMP_AHEAD_MS = 86_400_000

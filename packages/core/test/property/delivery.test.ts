@@ -10,8 +10,6 @@ import type {
   SessionRecord,
 } from '@sojourn/core/internal'
 import {
-  applyChange,
-  changeFault,
   decodeChange,
   decodeRecord,
   diff,
@@ -22,7 +20,6 @@ import {
   joinRecords,
   mutate,
   nextStamp,
-  readinessOf,
   recordVersion,
   renewIdleDeadline,
 } from '@sojourn/core/internal'
@@ -44,6 +41,7 @@ import {
   withoutField,
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import { applyChange, changeFault, readinessOf } from '../../src/document/fold.js'
 
 // The replicas send each write once over unreliable links, and then compare their records.
 

@@ -1,11 +1,13 @@
 /** Automerge builds the same document as Sojourn from the same changes. */
 import * as A from '@automerge/automerge'
-import type { ChangeDelta, ChangeHash, FoldedDocument, LiveOp, Registers, Scalar } from '@sojourn/core/internal'
-import { decodeChange, EMPTY_FOLD, isMap, liveValue } from '@sojourn/core/internal'
+import type { ChangeDelta, FoldedDocument, LiveOp, Registers, Scalar } from '@sojourn/core/internal'
+import { decodeChange, EMPTY_FOLD, isMap } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { CHANGE_LIMITS, dataOf, play, receive, worlds } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import type { ChangeHash } from '../../src/document/automerge/op.js'
+import { liveValue } from '../../src/document/live.js'
 
 type Doc = A.Doc<Record<string, unknown>>
 

@@ -8,7 +8,6 @@ import {
   encodeRecord,
   incrementEdits,
   isSojournError,
-  joinFolds,
   mutate,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
@@ -27,6 +26,7 @@ import {
   withField,
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import { joinFolds } from '../../src/document/fold.js'
 
 const ACTOR = '0a'.repeat(16)
 const OPTIONS = { maxDepth: MAX_DEPTH }

@@ -1,6 +1,6 @@
 /** Saving an object as the edits between two versions of it, and how concurrent edits merge. */
 import type { Data, Edit, FoldedDocument } from '@sojourn/core/internal'
-import { diff, isPlainObject, joinFolds, mutate, sameValue } from '@sojourn/core/internal'
+import { diff, isPlainObject, mutate, sameValue } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
@@ -17,6 +17,7 @@ import {
   worlds,
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import { joinFolds } from '../../src/document/fold.js'
 
 const OPTIONS = { maxDepth: MAX_DEPTH }
 const tree = dataTrees(awkwardKey)

@@ -1,12 +1,13 @@
 /** A fold (the merged state of a document) depends only on the set of its changes, not on how they arrived. */
 import type { ChangeDelta, FoldedDocument } from '@sojourn/core/internal'
-import { decodeChange, EMPTY_FOLD, joinFolds, MapNode, readinessOf } from '@sojourn/core/internal'
+import { decodeChange, EMPTY_FOLD, MapNode } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { foldByDefinition } from '../../../../test/support/documents/fold-definition.js'
 import { mapWorlds } from '../../../../test/support/documents/map-worlds.js'
 import { worlds as anyWorlds, CHANGE_LIMITS, receive, type World } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import { joinFolds, readinessOf } from '../../src/document/fold.js'
 
 /** Some with any data in many fields, others with writers that use the same few maps. */
 const worlds = (maxSteps: number): fc.Arbitrary<World> => fc.oneof(anyWorlds(maxSteps), mapWorlds(maxSteps / 5))

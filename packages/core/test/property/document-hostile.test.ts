@@ -1,13 +1,10 @@
 /** The CPU time for reading and editing documents that a peer has crafted to be expensive. */
 import type { Change, FoldedDocument, LiveOp, LiveRecord, Op } from '@sojourn/core/internal'
 import {
-  applyChange,
-  changeFault,
   decodeRecord,
   deriveView,
   diff,
   encodeRecord,
-  joinFolds,
   MapNode,
   materialize,
   mutate,
@@ -16,6 +13,7 @@ import {
 import { describe, expect, test } from 'vitest'
 import { cpuMs } from '../../../../test/support/cpu-time.js'
 import { MAX_DEPTH, RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
+import { applyChange, changeFault, joinFolds } from '../../src/document/fold.js'
 
 const [A, B] = ['0a'.repeat(16), '0b'.repeat(16)] as const
 const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }

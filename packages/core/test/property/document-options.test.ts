@@ -1,21 +1,11 @@
 /** Authors with different options for counters and atomic objects accept each other's writes and converge. */
-import type {
-  ActorId,
-  ChangeDelta,
-  ChangeHash,
-  Data,
-  Edit,
-  FoldedDocument,
-  Mutation,
-  Value,
-} from '@sojourn/core/internal'
+import type { ActorId, ChangeDelta, Data, Edit, FoldedDocument, Value } from '@sojourn/core/internal'
 import {
   decodeChange,
   diff,
   EMPTY_FOLD,
   incrementEdits,
   isSojournError,
-  joinFolds,
   materialize,
   mutate,
 } from '@sojourn/core/internal'
@@ -35,6 +25,9 @@ import {
   withoutField,
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import type { ChangeHash } from '../../src/document/automerge/op.js'
+import { joinFolds } from '../../src/document/fold.js'
+import type { Mutation } from '../../src/document/mutate.js'
 
 const KEYS = ['a', 'b'] as const
 const key = fc.constantFrom(...KEYS)

@@ -9,8 +9,6 @@ import {
   mutate,
   runDraft,
   setInView,
-  spliceChange,
-  spliceEdits,
   type Value,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
@@ -35,6 +33,7 @@ import { runs } from '../../../../test/support/runs.js'
 import { seeded } from '../../../../test/support/seeded.js'
 import { decodeDocument } from '../../src/document/encoded/codec.js'
 import { spliceList } from '../../src/document/encoded/list-splice.js'
+import { spliceChange, spliceEdits } from '../../src/document/encoded/splice.js'
 import { joinFolds } from '../../src/document/fold.js'
 import { tokensOf } from '../../src/document/identity.js'
 import { pointerSet } from '../../src/document/pointer.js'

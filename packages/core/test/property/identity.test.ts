@@ -9,23 +9,20 @@ import {
   endByCutoff,
   isSojournError,
   isVisible,
-  joinCredentials,
-  joinCutoffs,
   joinRecords,
   matchSecret,
-  newCredentials,
   recordVersion,
   rotateSecret,
   sameRecord,
-  supersede,
   versionHash,
-  withCutoff,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { cutoffs, exceptions, identities, newRecordOf } from '../../../../test/support/documents/records.js'
 import { createdFold, RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import { joinCredentials, newCredentials, supersede } from '../../src/logins/credentials.js'
+import { joinCutoffs, withCutoff } from '../../src/logins/cutoff.js'
 
 const ACTORS = ['0a', '0b', '0c'].map((byte) => byte.repeat(16))
 const KEY = '5e'.repeat(16)

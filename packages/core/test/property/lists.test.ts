@@ -6,7 +6,6 @@ import {
   decodeRecord,
   documentFormatOf,
   encodeRecord,
-  isList,
   isMap,
   materialize,
 } from '@sojourn/core/internal'
@@ -27,6 +26,7 @@ import {
 import { comparable } from '../../../../test/support/documents/records.js'
 import { runs } from '../../../../test/support/runs.js'
 import { type Seeded, seeded } from '../../../../test/support/seeded.js'
+import { isList } from '../../src/document/live.js'
 
 const forSeeds = (count: number, check: (random: Seeded) => void) =>
   fc.assert(

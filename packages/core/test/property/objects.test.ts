@@ -1,15 +1,6 @@
 /** How concurrent edits of objects merge, checked against a model that keeps every operation. */
 import type { ChangeDelta, Data, FoldedDocument, Op, OpId, Value } from '@sojourn/core/internal'
-import {
-  decodeChange,
-  diff,
-  EMPTY_FOLD,
-  isPlainObject,
-  joinFolds,
-  materialize,
-  mutate,
-  sameValue,
-} from '@sojourn/core/internal'
+import { decodeChange, diff, EMPTY_FOLD, isPlainObject, materialize, mutate, sameValue } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
@@ -22,6 +13,7 @@ import {
   withoutField,
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import { joinFolds } from '../../src/document/fold.js'
 import { fromScalar } from '../../src/document/value.js'
 
 // The model.

@@ -1,5 +1,5 @@
 /** This version keeps the parts that a newer version adds to a record, and merges them the same way everywhere. */
-import type { SessionRecord, UnknownParts } from '@sojourn/core/internal'
+import type { SessionRecord } from '@sojourn/core/internal'
 import {
   createDocument,
   createSuccessorSession,
@@ -18,6 +18,7 @@ import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '../../../../test/support/documents/records.js'
 import { createdFold, RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
+import type { UnknownParts } from '../../src/record/record.js'
 
 const ACTOR = '0a'.repeat(16)
 const KEY = '0b'.repeat(16)

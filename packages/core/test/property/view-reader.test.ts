@@ -4,7 +4,6 @@ import {
   diff,
   encodeRecord,
   isSojournError,
-  joinFolds,
   materialize,
   mutate,
   readView,
@@ -21,6 +20,7 @@ import { newRecordOf } from '../../../../test/support/documents/records.js'
 import { createdFold, MAX_DEPTH, worlds } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
 import { seeded } from '../../../../test/support/seeded.js'
+import { joinFolds } from '../../src/document/fold.js'
 import { tokensOf } from '../../src/document/identity.js'
 import { sliceEncodedParts } from '../../src/record/codec.js'
 

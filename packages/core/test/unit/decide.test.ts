@@ -1,14 +1,5 @@
 /** The pure functions that decide what a call or a peer's item does to a record. */
-import type {
-  Data,
-  Decision,
-  DecisionOrRefusal,
-  Edit,
-  Item,
-  LiveRecord,
-  MergeContext,
-  SessionRecord,
-} from '@sojourn/core/internal'
+import type { Data, Decision, DecisionOrRefusal, Edit, Item, LiveRecord, SessionRecord } from '@sojourn/core/internal'
 import {
   applyItem,
   applyRecord,
@@ -24,6 +15,7 @@ import {
   touchSession,
 } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
+import type { MergeContext } from '../../src/record/merge.js'
 
 const KEY = '5e'.repeat(16)
 const OURS = 'aa'.repeat(16)
