@@ -2,7 +2,7 @@
  * Classifies the errors of Node.js and ws into a few kinds of connection faults, for status and metrics, and turns them
  * into readable messages.
  */
-import type { ConnectionFault } from '@sojourn/core/internal'
+import type { ConnectionFault, ErrorCode } from '@sojourn/core/internal'
 
 /** Prefixes of Node's codes for TLS and certificate errors. */
 const TLS_FAULT =
@@ -41,6 +41,12 @@ export const faultOf = (error: Error & { readonly code?: string }): ConnectionFa
   // Node's HTTP parser failed, so the other side does not speak HTTP.
   if (code.startsWith('HPE_')) return 'not-websocket'
   return FAULTS_BY_CODE[code] ?? FAULTS_BY_MESSAGE.find(([text]) => text.test(message))?.[1] ?? 'other'
+}
+
+/** Returns the error code for an invalid frame, or undefined for other errors. */
+export const frameFault = ({ code }: Error & { code?: string }): ErrorCode | undefined => {
+  if (code === 'WS_ERR_UNSUPPORTED_MESSAGE_LENGTH') return 'FRAME_TOO_LARGE'
+  return code?.startsWith('WS_ERR_') ? 'FRAME_INVALID' : undefined
 }
 
 /**

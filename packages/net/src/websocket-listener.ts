@@ -6,7 +6,6 @@ import { createServer as createPlainServer, type IncomingMessage, type Server, t
 import type { Socket } from 'node:net'
 import { type Clock, SojournError } from '@sojourn/core/internal'
 import type { WebSocketServer } from 'ws'
-import { Admission } from './admission.js'
 import { AdmittedConnections } from './admitted-connections.js'
 import { ConnectionBudget, type ConnectionBudgetOptions, type UnauthenticatedStatus } from './connection-budget.js'
 import { type ListeningAddress, listenOn } from './listening.js'
@@ -69,7 +68,6 @@ export const listenForWebSockets = async (
   options: WebSocketListenerOptions,
   accept: (connection: SocketConnection) => SocketHandler,
 ): Promise<WebSocketListener> => {
-  const { clock } = options
   const budget = new ConnectionBudget(options.unauthenticated)
   const http = createHttpServer(options, budget)
   // Close the connection after a plain request, so that no load balancer reuses it. A valid token keeps it open.
@@ -77,12 +75,11 @@ export const listenForWebSockets = async (
   budget.watch(http)
   const server = createWebSocketServer(http, options)
   server.on('connection', (socket, { socket: rawSocket, url }) => {
-    const admission = new Admission(socket, rawSocket, clock)
-    admission.onAuthenticated(() => budget.authenticated(rawSocket))
-    budget.refuseWith(rawSocket, () => admission.refuse(new SojournError('OVERLOADED', EVICTION_MESSAGE)))
-    const connection = new WebSocketConnection(socket, clock, undefined, url)
-    connection.guard(admission)
-    connection.attach(accept(connection), rawSocket)
+    const connection = new WebSocketConnection(socket, options.clock, undefined, url)
+    connection.setRawSocket(rawSocket)
+    connection.guard(() => budget.authenticated(rawSocket))
+    budget.refuseWith(rawSocket, () => connection.refuse(new SojournError('OVERLOADED', EVICTION_MESSAGE)))
+    connection.attach(accept(connection))
   })
   const address = await listenOn(http, options)
   if (options.isBackground) {

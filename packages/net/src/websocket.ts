@@ -1,20 +1,36 @@
 /**
  * Adapts the ws library to the `Connection` port, for both dialed and accepted WebSockets. It carries binary frames
- * only, and reports why a connection closed.
+ * only, limits what the other side may send until it has authenticated, and reports why a connection closed.
  */
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
-import type { Clock, Connection, ConnectionFault, ConnectionHandler, ErrorCode } from '@sojourn/core/internal'
+import {
+  type Clock,
+  type Connection,
+  type ConnectionFault,
+  type ConnectionHandler,
+  type ErrorCode,
+  SojournError,
+} from '@sojourn/core/internal'
 import type { WebSocket } from 'ws'
-import { Admission } from './admission.js'
 import { verifiedCertificate } from './certificate.js'
 import type { TlsOptions } from './tls.js'
-import { CLOSE_TIMEOUT_MS, closeWebSocket, frameFault } from './websocket-closing.js'
-import { errorText, faultOf } from './websocket-faults.js'
+import { errorText, faultOf, frameFault } from './websocket-faults.js'
 import { loadWs } from './websocket-library.js'
 
 /** The code of a connection that ended without a close frame (RFC 6455, 7.1.5). */
 const ABNORMAL_CLOSE = 1006
+/** Time for the other side to answer a close before the socket is destroyed. */
+const CLOSE_TIMEOUT_MS = 1_000
+/** A close code of RFC 6455's private range. The reason begins with an error code. */
+const CLOSE_CODE = 4_000
+/** Longest reason that RFC 6455 allows. */
+const MAX_REASON_BYTES = 123
+/**
+ * The most bytes that are accepted before authentication: two frames of at most 2,048 bytes. Without this limit, ws
+ * would buffer a frame of up to maxFrameBytes for anybody.
+ */
+const MAX_UNAUTHENTICATED_BYTES = 4_096
 
 /** A connection with flow control. */
 export interface SocketConnection extends Connection {
@@ -58,7 +74,8 @@ export class WebSocketConnection implements SocketConnection {
   readonly #socket: WebSocket
   readonly #clock: Clock
   readonly #closeTimeoutMs: number
-  #admission: Admission | undefined
+  /** Set by {@link guard}, until the other side has authenticated or was refused. */
+  #guard: { readonly countBytes: (chunk: Buffer) => void; readonly onAuthenticated: () => void } | undefined
   readonly url: string | undefined
   /** The TCP or TLS socket under the WebSocket, once it is known. */
   #rawSocket: Socket | undefined
@@ -69,6 +86,7 @@ export class WebSocketConnection implements SocketConnection {
   /** The latest ping. Its pong also answers earlier ones (RFC 6455, 5.5.3). */
   #unansweredPing: Buffer | undefined
   #isPonging = false
+  #isClosing = false
 
   /** @param url the path and query that the other side dialed, for an accepted connection */
   constructor(socket: WebSocket, clock: Clock, closeTimeoutMs = CLOSE_TIMEOUT_MS, url?: string) {
@@ -119,39 +137,68 @@ export class WebSocketConnection implements SocketConnection {
     this.#socket.resume()
   }
 
+  /** Destroys the socket if the other side does not answer in time. */
   close(why: string): void {
-    if (this.#socket.readyState === this.#socket.CONNECTING) this.#socket.terminate()
-    else closeWebSocket(this.#socket, this.#clock, why, this.#closeTimeoutMs)
+    const socket = this.#socket
+    if (socket.readyState === socket.CONNECTING) return void socket.terminate()
+    // One timer is enough, however many invalid frames arrive.
+    if (this.#isClosing) return
+    this.#isClosing = true
+    // Truncating may split a character, which would decode to U+FFFD and exceed the limit again.
+    const reason = Buffer.from(why).subarray(0, MAX_REASON_BYTES).toString()
+    socket.close(CLOSE_CODE, reason.replace(/\uFFFD+$/, ''))
+    if (this.#closeTimeoutMs === 0) return void socket.terminate()
+    const timer = this.#clock.after(this.#closeTimeoutMs, () => socket.terminate())
+    socket.once('close', () => timer.cancel())
   }
 
   destroy(): void {
     this.#socket.terminate()
   }
 
+  /** Limits what the other side may send until it is authenticated. Call it once the raw socket is known. */
+  guard(onAuthenticated = () => {}): void {
+    const limit = MAX_UNAUTHENTICATED_BYTES
+    let receivedBytes = 0
+    const countBytes = (chunk: Buffer) => {
+      receivedBytes += chunk.length
+      if (this.#guard && receivedBytes > limit)
+        this.refuse(new SojournError('FRAME_TOO_LARGE', `more than ${limit} bytes before authentication`, { limit }))
+    }
+    this.#guard = { countBytes, onAuthenticated }
+    // Added after ws's own listener, so that a chunk with the authenticating frame ends the guard before it is counted.
+    this.#rawSocket!.on('data', countBytes)
+  }
+
+  /** Returns the guard that has ended, or undefined if there was none. */
+  #endGuard() {
+    const guard = this.#guard
+    this.#guard = undefined
+    if (guard) this.#rawSocket!.off('data', guard.countBytes)
+    return guard
+  }
+
   authenticated(): void {
-    this.#admission?.authenticated()
+    this.#endGuard()?.onAuthenticated()
   }
 
-  /** Limits what the other side may send until it is authenticated. */
-  guard(admission: Admission): void {
-    this.#admission = admission
-    admission.onRefused(({ message, code }) => {
-      this.#failure ??= { why: message, code }
-    })
+  /** Closes a connection that has not authenticated, with a reason if that can be sent at once. */
+  refuse({ message, code }: SojournError): void {
+    if (!this.#endGuard()) return
+    this.#failure ??= { why: message, code }
+    this.close(message)
+    this.pause()
+    this.#clock.soon(() => this.destroy())
   }
 
-  /** Starts to pass events to the handler. `rawSocket` is the socket under the WebSocket, if it is already known. */
-  attach(handler: SocketHandler, rawSocket?: Socket): void {
+  /** Starts to pass events to the handler. */
+  attach(handler: SocketHandler): void {
     const socket = this.#socket
-    if (rawSocket) this.setRawSocket(rawSocket)
-    const partialFrame =
-      rawSocket &&
-      handler.receiving &&
-      new PartialFrameCounter(socket, rawSocket, (bytes) => handler.receiving?.(bytes))
+    const subtractFrame = this.#rawSocket && handler.receiving && countPartialFrames(socket, this.#rawSocket, handler)
     this.#handler = handler
     socket.on('open', () => handler.opened?.())
     socket.on('message', (data: Buffer, isBinary: boolean) => {
-      partialFrame?.subtractFrame(data.length)
+      subtractFrame?.(data)
       if (isBinary) handler.received(data)
       else {
         this.#failure ??= { why: 'a text frame', code: 'FRAME_INVALID' }
@@ -175,7 +222,7 @@ export interface WebSocketDialOptions {
   readonly connectTimeoutMs: number
   /** Time for the other side to answer a close, milliseconds; 0 destroys the socket at once. Default 1,000. */
   readonly closeTimeoutMs?: number
-  /** If true, limits what the other side may send until `authenticated` is called; see `Admission`. Default: false. */
+  /** If true, limits what the other side may send until `authenticated` is called. Default: false. */
   readonly isGuarded?: boolean
   /** For `wss://`. Default: the authorities that Node.js trusts, and no client certificate. */
   readonly tls?: TlsOptions | undefined
@@ -198,16 +245,7 @@ export const dialWebSocket = (
   handler: ConnectionHandler,
   options: WebSocketDialOptions,
 ): SocketConnection => {
-  const {
-    protocol,
-    maxFrameBytes,
-    connectTimeoutMs,
-    closeTimeoutMs,
-    isGuarded = false,
-    isBackground = false,
-    tls = {},
-    clock,
-  } = options
+  const { protocol, maxFrameBytes, connectTimeoutMs, closeTimeoutMs, isGuarded, isBackground, tls = {} } = options
   const { ca, ...otherTlsOptions } = tls
   const socket = new (loadWs().WebSocket)(url, protocol, {
     ...otherTlsOptions,
@@ -219,12 +257,12 @@ export const dialWebSocket = (
     handshakeTimeout: connectTimeoutMs,
     followRedirects: false,
   })
-  const connection = new WebSocketConnection(socket, clock, closeTimeoutMs)
+  const connection = new WebSocketConnection(socket, options.clock, closeTimeoutMs)
   socket.once('upgrade', ({ socket: rawSocket }) => {
     connection.setRawSocket(rawSocket)
     if (isBackground) rawSocket.unref()
     // Wait for `open`, so that ws registers its data listener first and handles a frame before it is counted.
-    if (isGuarded) socket.once('open', () => connection.guard(new Admission(socket, rawSocket, clock)))
+    if (isGuarded) socket.once('open', () => connection.guard())
   })
   connection.attach(handler)
   return connection
@@ -233,27 +271,19 @@ export const dialWebSocket = (
 /** Size of the header and mask of a client's frame (RFC 6455, 5.2). */
 const headerBytes = (length: number): number => (length < 126 ? 6 : length < 65_536 ? 8 : 14)
 
-/** Counts the received bytes that do not form a complete frame yet, which ws buffers internally. */
-class PartialFrameCounter {
-  readonly #onChange: (bytes: number) => void
-  #bytes = 0
-
-  /** @param rawSocket the TCP or TLS socket under the WebSocket */
-  constructor(socket: WebSocket, rawSocket: Socket, onChange: (bytes: number) => void) {
-    this.#onChange = onChange
-    // Counted before ws handles the bytes, so that the limit applies in time.
-    rawSocket.prependListener('data', (chunk: Buffer) => this.#count(chunk.length))
-    socket.on('ping', (data: Buffer) => this.subtractFrame(data.length))
-    socket.on('pong', (data: Buffer) => this.subtractFrame(data.length))
+/**
+ * Tells the handler how many received bytes do not form a complete frame yet, which ws buffers internally.
+ * @returns a function to call with the payload of each complete message
+ */
+const countPartialFrames = (socket: WebSocket, rawSocket: Socket, handler: SocketHandler) => {
+  let partialBytes = 0
+  const count = (bytes: number) => {
+    partialBytes += bytes
+    handler.receiving?.(partialBytes)
   }
-
-  /** Subtracts a complete frame. @param length the size of its payload in bytes */
-  subtractFrame(length: number): void {
-    this.#count(-Math.min(this.#bytes, length + headerBytes(length)))
-  }
-
-  #count(bytes: number): void {
-    this.#bytes += bytes
-    this.#onChange(this.#bytes)
-  }
+  const subtractFrame = ({ length }: Buffer) => count(-Math.min(partialBytes, length + headerBytes(length)))
+  // Counted before ws handles the bytes, so that the limit applies in time.
+  rawSocket.prependListener('data', (chunk: Buffer) => count(chunk.length))
+  socket.on('ping', subtractFrame).on('pong', subtractFrame)
+  return subtractFrame
 }
