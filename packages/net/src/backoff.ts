@@ -27,36 +27,30 @@ export interface BackoffOptions {
  */
 export class Backoff {
   readonly #options: BackoffOptions
-  #limitMs: number
-  #isFresh = true
+  #attempts = 0
 
   constructor(options: BackoffOptions) {
     this.#options = options
-    this.#limitMs = Math.min(options.minMs, options.maxMs)
   }
 
   /** True if no attempt has failed since the start or the last `reset`. */
   get isFresh(): boolean {
-    return this.#isFresh
+    return this.#attempts === 0
   }
 
   /** Returns the delay before the next attempt in milliseconds, and doubles the limit for the one after. */
   next(): number {
-    const { random, leastShare } = this.#options
-    const delayMs = jitteredDelay(this.#limitMs, random, leastShare)
-    this.skip()
-    return delayMs
+    const { random, minMs, maxMs, leastShare } = this.#options
+    return jitteredDelay(Math.min(maxMs, minMs * 2 ** this.#attempts++), random, leastShare)
   }
 
   /** Counts an attempt that is made without a delay. */
   skip(): void {
-    this.#isFresh = false
-    this.#limitMs = Math.min(this.#limitMs * 2, this.#options.maxMs)
+    this.#attempts++
   }
 
   /** Starts again with short delays after a successful attempt. */
   reset(): void {
-    this.#isFresh = true
-    this.#limitMs = Math.min(this.#options.minMs, this.#options.maxMs)
+    this.#attempts = 0
   }
 }

@@ -36,11 +36,9 @@ const addressOf = ({ remoteAddress = '' }: Socket): string => {
   if (mapped !== undefined) return mapped
   if (!isIPv6(remoteAddress)) return remoteAddress
   // Expand `::` to its groups of zeros, and keep the first four of the eight groups.
-  const [head = '', tail] = remoteAddress.split('::')
-  const headGroups = head === '' ? [] : head.split(':')
-  const tailGroups = tail === undefined || tail === '' ? [] : tail.split(':')
-  const zeros = tail === undefined ? 0 : 8 - headGroups.length - tailGroups.length
-  return [...headGroups, ...Array.from({ length: zeros }, () => '0'), ...tailGroups].slice(0, 4).join(':')
+  const [head = [], tail = []] = remoteAddress.split('::').map((groups) => (groups === '' ? [] : groups.split(':')))
+  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
+  return [...head, ...zeros, ...tail].slice(0, 4).join(':')
 }
 
 const endpointOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`
@@ -48,7 +46,7 @@ const endpointOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteA
 /**
  * A new connection is always accepted. If its address then exceeds `maxPerAddress`, that address loses its least
  * recently active connection. If the listener exceeds `max`, the address with the most connections does. Only complete
- * requests, and optionally upgrades, count as activity, so trickling bytes does not keep a connection open.
+ * requests count as activity, so trickling bytes does not keep a connection open.
  * @example
  * const budget = new ConnectionBudget({ max: 256, maxPerAddress: 64 })
  * budget.watch(server)
@@ -70,16 +68,11 @@ export class ConnectionBudget {
     return { connections: this.#connections.size, evicted: this.#evictedCount }
   }
 
-  /**
-   * Counts the connections of a server from now on.
-   * @param upgrades true if the server handles upgrades; otherwise Node.js answers them as requests
-   */
-  watch(server: Server, { upgrades = false } = {}): void {
+  /** Counts the connections of a server from now on. */
+  watch(server: Server): void {
     server.on('connection', (socket: Socket) => this.#track(socket))
     server.on('secureConnection', (socket: Socket) => this.#attachTlsSocket(socket))
-    const markActive = ({ socket }: IncomingMessage) => this.#markActive(socket)
-    server.on('request', markActive)
-    if (upgrades) server.on('upgrade', markActive)
+    server.on('request', ({ socket }: IncomingMessage) => this.#markActive(socket))
   }
 
   /** Stops counting a connection. */

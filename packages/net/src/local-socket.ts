@@ -157,16 +157,7 @@ const expectPassword = (socket: Socket, password: string, onVerified: () => void
   })
 }
 
-export interface LocalListener {
-  /** Listens again if the file at its path was deleted. @throws STORE_FAILED */
-  restore(): Promise<void>
-  /** Accepts no more connections, and keeps the open ones. */
-  stop(): void
-  /** Closes all connections, and resolves when they have ended. */
-  close(): Promise<void>
-}
-
-class Listener implements LocalListener {
+export class LocalListener {
   readonly #path: string
   #server: Server | undefined
   readonly #onConnection: (socket: Socket) => void
@@ -219,12 +210,14 @@ class Listener implements LocalListener {
     }
   }
 
+  /** Listens again if the file at its path was deleted. @throws STORE_FAILED */
   async restore(): Promise<void> {
     if (this.#isStopped || existsSync(this.#path)) return
     this.#server?.close()
     await this.listen()
   }
 
+  /** Accepts no more connections, and keeps the open ones. */
   stop(): void {
     if (this.#isStopped) return
     this.#isStopped = true
@@ -237,6 +230,7 @@ class Listener implements LocalListener {
     }
   }
 
+  /** Closes all connections, and resolves when they have ended. */
   async close(): Promise<void> {
     this.stop()
     await Promise.all([...this.#sockets].map((socket) => new Promise((done) => socket.once('close', done).destroy())))
@@ -253,12 +247,12 @@ export const listenLocally = async (
   maxFrameBytes: number,
   accept: (connection: SocketConnection) => SocketHandler,
 ): Promise<LocalListener> => {
-  const listener = new Listener(path, (socket) => {
+  const listener = new LocalListener(path, (socket) => {
     const connection = new LocalConnection(socket, maxFrameBytes)
     connection.attach(accept(connection))
   })
   await listener.listen()
-  return { restore: () => listener.restore(), stop: () => listener.stop(), close: () => listener.close() }
+  return listener
 }
 
 /** Connects to a path. It never throws: every failure is emitted as an error of the socket. */

@@ -2,7 +2,7 @@
  * Loads TLS certificates from PEM files, and creates servers that use them. The files can be reloaded at run time, so
  * that a renewed certificate needs no restart.
  */
-import { hash, X509Certificate } from 'node:crypto'
+import { X509Certificate } from 'node:crypto'
 import { createServer as createPlain, type RequestListener, type Server, type ServerOptions } from 'node:http'
 import { createServer as createSecure } from 'node:https'
 import { createServer as createTcp, type Server as TcpServer } from 'node:net'
@@ -55,7 +55,6 @@ export class TlsFiles {
   #onHandshakeFailed: (why: string) => void = () => {}
   readonly #servers = new Set<TlsServer>()
   #credentials: PemContents
-  #fingerprint: string
 
   /**
    * @param option the option with the files, such as `clients.tls`, for errors
@@ -69,7 +68,6 @@ export class TlsFiles {
     this.#settings = settings
     this.#ownHost = ownHost
     this.#credentials = this.#read()
-    this.#fingerprint = fingerprintOf(this.#credentials)
   }
 
   get credentials(): PemContents {
@@ -110,16 +108,9 @@ export class TlsFiles {
   /** Creates an HTTPS server, or a plain HTTP server if no certificate is set. */
   readonly createServer: CreateServer = (options, handler) => {
     if (this.#credentials.cert === undefined) return createPlain(options, handler)
-    const server = createSecure(
-      {
-        ...options,
-        ...this.#serverOptions,
-        // By default, Node.js allows two minutes for a handshake.
-        ...(options.headersTimeout !== undefined && { handshakeTimeout: options.headersTimeout }),
-      },
-      handler,
-    )
-    return this.#trackServer(server)
+    // By default, Node.js allows two minutes for a handshake.
+    const timeout = options.headersTimeout !== undefined && { handshakeTimeout: options.headersTimeout }
+    return this.#trackServer(createSecure({ ...options, ...this.#serverOptions, ...timeout }, handler))
   }
 
   /** Like `createServer`, for protocols other than HTTP. A client that has half-closed still receives its replies. */
@@ -154,14 +145,12 @@ export class TlsFiles {
    */
   reload(): boolean {
     const credentials = this.#read()
-    const fingerprint = fingerprintOf(credentials)
-    if (fingerprint === this.#fingerprint) return false
+    if (JSON.stringify(credentials) === JSON.stringify(this.#credentials)) return false
     // Refuse a renewal that loses clientAuth. If the current certificate lacks it too, nothing gets worse.
     const fault = this.#usageFault(credentials)
     if (fault !== undefined && this.warning === undefined)
       throw new SojournError('INVALID_OPTION', fault, { option: `${this.#option}.certFile` })
     this.#credentials = credentials
-    this.#fingerprint = fingerprint
     for (const server of this.#servers) server.setSecureContext(credentials)
     return true
   }
@@ -210,5 +199,3 @@ export class TlsFiles {
 /** Prefers Node.js's error code, because OpenSSL's message contains numbers that differ each time. */
 const handshakeFault = ({ code, message }: Error & { readonly code?: string }): string =>
   code === 'ECONNRESET' ? 'the other side ended the handshake' : (code ?? message)
-
-const fingerprintOf = (credentials: PemContents): string => hash('sha256', JSON.stringify(credentials), 'hex')

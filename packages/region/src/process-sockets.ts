@@ -43,7 +43,7 @@ export const localSockets = (directory: string) => {
       const listener = await listenLocally(pathOf(host), maxFrameBytes, accept)
       listeners.set(host, listener)
       const close = () => listener.close().finally(() => listeners.delete(host))
-      return { stop: listener.stop, close, address: { host, port: 0 }, unauthenticated: NO_CONNECTIONS }
+      return { stop: () => listener.stop(), close, address: { host, port: 0 }, unauthenticated: NO_CONNECTIONS }
     },
     dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(hostOf(url)), handler, maxFrameBytes),
   }
