@@ -91,18 +91,16 @@ export class Membership {
    * @param connectStorage may repeat the attempt to connect
    */
   async connect(connectStorage = (attempt: () => Promise<SharedStorage>) => attempt()): Promise<void> {
-    const [context, served] = [this.#context, this.served]
+    const { served } = this
     const { location, arrival, target } = this.located
-    const { settings, host, onError: failed } = context
+    const { settings, host, port, onOtherShardCount, onError: failed } = this.#context
     // The id is the host name of a local socket's URL, where digits alone would be parsed as an IP address.
     const id = randomId(settings.random).replace(/^\d(?=\d*$)/, 'a')
     // The old and the new location of a move may share a port, so the new one gets a URL path.
     const path = (location.sockets?.hasPaths && arrival?.id) || ''
     const memberSettings = { ...settings, ...location, sockets: location.sockets?.at(path), hasMoved: !!arrival }
-    this.links = new RegionLinks(memberSettings, () => this.shards, {
-      ...context,
-      mayCall: (id) => this.processes.mayCall(id),
-    })
+    const mayCall = (id: string) => this.processes.mayCall(id)
+    this.links = new RegionLinks({ ...memberSettings, port, onOtherShardCount, mayCall }, () => this.shards)
     this.processes = new Processes({
       ...memberSettings,
       acceptRelayed: (connection, frame) => this.links.acceptRelayed(connection, frame),

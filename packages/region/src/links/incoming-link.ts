@@ -2,17 +2,35 @@
  * Relays a *link*, a connection from another region, to the process that runs its shard. A region has one address, so a
  * link can arrive at any process. The relay finds the owner, and passes frames both ways with backpressure.
  */
-import {
-  type Clock,
-  type Connection,
-  type ConnectionFault,
-  type ConnectionHandler,
-  type ErrorCode,
-  SojournError,
-  type Timer,
-} from '@sojourn/core/internal'
+import type { Clock, Connection, ConnectionFault, ConnectionHandler, ErrorCode, Timer } from '@sojourn/core/internal'
+import { tryParseJson } from '@sojourn/net'
 import { decodeMessage } from '@sojourn/wire'
-import { encodeHeader } from './relayed-links.js'
+
+/** Tells a relay header from the first frame of a client. */
+const MAGIC = Buffer.from('sojourn-relay ')
+
+interface RelayHeader {
+  /** Proves that the sender is a process of the region. */
+  readonly token: string
+  readonly shard: number
+  /** Set if the relaying process has a reason to refuse the link, such as a certificate of another region. */
+  readonly refusal?: string | undefined
+}
+
+const encodeHeader = (header: RelayHeader): Uint8Array => Buffer.concat([MAGIC, Buffer.from(JSON.stringify(header))])
+
+/** Returns undefined if the frame is no relay header. */
+export const decodeHeader = (frame: Uint8Array): RelayHeader | undefined => {
+  const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength)
+  if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return undefined
+  const { token, shard, refusal } = (tryParseJson(bytes.toString('utf8', MAGIC.length)) ?? {}) as Partial<RelayHeader>
+  const isHeader =
+    typeof token === 'string' && Number.isInteger(shard) && ['string', 'undefined'].includes(typeof refusal)
+  return isHeader ? { token, shard: shard!, refusal } : undefined
+}
+
+/** The owner sends this empty frame when it has authenticated the other region. Links send no empty frames. */
+export const AUTHENTICATED = new Uint8Array()
 
 /** The relay's access to this process's replicas, and to the other processes. */
 export interface IncomingLinkHost {
@@ -49,11 +67,8 @@ export class IncomingLink implements ConnectionHandler {
     this.#peerConnection = connection
     this.#shard = shard
     const { clock, timeoutMs } = host
-    this.#timeout = clock.after(timeoutMs, () =>
-      this.#close(
-        new SojournError('LINK_TIMEOUT', `no process answered for shard ${shard} within ${timeoutMs} ms`).message,
-      ),
-    )
+    const reason = `LINK_TIMEOUT: no process answered for shard ${shard} within ${timeoutMs} ms`
+    this.#timeout = clock.after(timeoutMs, () => this.#close(reason))
   }
 
   opened(): void {}

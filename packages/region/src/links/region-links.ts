@@ -20,9 +20,8 @@ import { refuse } from '../routing/process-requests.js'
 import { type MemberSettings, type ProcessToken, processToken } from '../routing/processes.js'
 import { shardMovedError } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
-import { IncomingLink, type IncomingLinkHost } from './incoming-link.js'
+import { AUTHENTICATED, decodeHeader, IncomingLink, type IncomingLinkHost } from './incoming-link.js'
 import type { Accept, LinkPort } from './link-port.js'
-import { AUTHENTICATED, decodeHeader, withoutUrl } from './relayed-links.js'
 
 export interface LinkHooks {
   readonly port: LinkPort
@@ -30,41 +29,36 @@ export interface LinkHooks {
   readonly onOtherShardCount: (shards: number) => void
 }
 
-interface LinksSettings extends MemberSettings {
+interface LinksOptions extends MemberSettings, LinkHooks {
   /** True after a move or split, when the region's peers may still have fewer shards. */
   readonly hasMoved: boolean
+  readonly mayCall: (id: string) => boolean
 }
 
 export class RegionLinks {
-  readonly #settings: LinksSettings
+  readonly #options: LinksOptions
   readonly #shards: () => Shards
-  readonly #hooks: LinkHooks
   /** The accept function of each replica in this process, by its shard. */
   readonly #acceptors = new Map<number, Accept>()
   readonly #token: ProcessToken
   readonly #relayHost: IncomingLinkHost
 
-  constructor(
-    settings: LinksSettings,
-    shards: () => Shards,
-    hooks: LinkHooks & { readonly mayCall: (id: string) => boolean },
-  ) {
-    const { sockets } = settings
-    const { transportOptions } = settings.links
-    this.#hooks = hooks
-    this.#settings = settings
+  constructor(options: LinksOptions, shards: () => Shards) {
+    const { sockets, clock, limits, mayCall } = options
+    const { transportOptions } = options.links
+    this.#options = options
     this.#shards = shards
-    this.#token = processToken('links', settings)
+    this.#token = processToken('links', options)
     this.#relayHost = {
-      clock: settings.clock,
+      clock,
       timeoutMs: transportOptions.connectTimeoutMs,
       maxFrameBytes: transportOptions.maxFrameBytes,
-      maxBufferedBytes: settings.limits.maxBufferedBytes,
+      maxBufferedBytes: limits.maxBufferedBytes,
       token: this.#token.own,
       accept: (shard, connection) => this.#acceptors.get(shard)?.(connection),
       dial(shard, handler) {
         const owner = shards().roster.owners[shard]
-        if (owner === undefined || !hooks.mayCall(owner.id)) return undefined
+        if (owner === undefined || !mayCall(owner.id)) return undefined
         return sockets?.dial(owner.address, handler, { ...transportOptions, tls: {} })
       },
       nextRosterChange() {
@@ -74,20 +68,17 @@ export class RegionLinks {
     }
   }
 
-  #linkShardOf(shard: number): LinkShard {
-    return { shard, shards: this.#shards().count }
-  }
-
   /** Returns the options for the links of a shard's replica. */
   optionsOf(shard: number): Pick<ReplicaOptions, 'listen' | 'secret' | 'acceptedSecret' | 'subjectKey' | 'tls'> {
-    const { replica, links } = this.#settings
+    const { replica, links } = this.#options
     const { secret, listen } = links
     if (secret === undefined) return { tls: undefined }
+    const linkShard = { shard, shards: this.#shards().count }
     return {
       // The shared transport has the certificates.
       tls: undefined,
-      secret: shardSecret(secret, this.#linkShardOf(shard)),
-      acceptedSecret: replica.acceptedSecret && shardSecret(replica.acceptedSecret, this.#linkShardOf(shard)),
+      secret: shardSecret(secret, linkShard),
+      acceptedSecret: replica.acceptedSecret && shardSecret(replica.acceptedSecret, linkShard),
       subjectKey: replica.subjectKey ?? secret,
       // The replica always listens, because another process may relay links to it.
       listen: listen ?? { port: 0 },
@@ -96,9 +87,9 @@ export class RegionLinks {
 
   /** Returns the view of the shared transport for one shard's replica. */
   transportOf(shard: number): Transport {
-    const { transport } = this.#settings.links
+    const { links, port: linkPort } = this.#options
+    const { transport } = links
     const acceptors = this.#acceptors
-    const linkPort = this.#hooks.port
     return {
       dial: (url, handler, options) => transport.dial(this.#urlOf(url, shard), this.#watchForSplit(handler), options),
       listen: async (address, accept) => {
@@ -119,16 +110,16 @@ export class RegionLinks {
   }
 
   #urlOf(url: string, shard: number): string {
-    const { links, hasMoved } = this.#settings
-    const linkShard = this.#linkShardOf(shard)
-    return shardUrl(url, linkShard, hasMoved ? splitProofOf(links.secret!, linkShard.shards) : undefined)
+    const { links, hasMoved } = this.#options
+    const shards = this.#shards().count
+    return shardUrl(url, { shard, shards }, hasMoved ? splitProofOf(links.secret!, shards) : undefined)
   }
 
   /** Wraps the handler of a dialed connection, to learn from a refusal that the other region was split. */
   #watchForSplit(handler: ConnectionHandler): ConnectionHandler {
     return interceptClose(handler, (reason, code, fault) => {
       const shards = shardCountInRefusal(reason)
-      if (shards !== undefined) this.#hooks.onOtherShardCount(shards)
+      if (shards !== undefined) this.#options.onOtherShardCount(shards)
       handler.closed(reason, code, fault)
     })
   }
@@ -136,7 +127,7 @@ export class RegionLinks {
   /** True if the URL has an HMAC for a split into `shards`. The dialer is not otherwise authenticated yet. */
   #provesSplit(url: string | undefined, shards: number): boolean {
     const proof = splitProofIn(url)
-    const secrets = [this.#settings.links.secret, this.#settings.replica.acceptedSecret]
+    const secrets = [this.#options.links.secret, this.#options.replica.acceptedSecret]
     return proof !== undefined && secrets.some((secret) => secret && sameProof(proof, splitProofOf(secret, shards)))
   }
 
@@ -145,7 +136,7 @@ export class RegionLinks {
     const { count } = this.#shards()
     const dialed = parseLinkShard(connection.url)
     if (dialed.shards > count && this.#provesSplit(connection.url, dialed.shards))
-      this.#hooks.onOtherShardCount(dialed.shards)
+      this.#options.onOtherShardCount(dialed.shards)
     const refusal = shardRefusal(dialed, { shard: 0, shards: count })
     // Even a link that must be refused goes to a replica, so that the replica's status shows the reason.
     const shard = dialed.shard < count ? dialed.shard : 0
@@ -172,6 +163,16 @@ export class RegionLinks {
     return this.#relayHost.accept(shard, link) ?? refuse(connection, shardMovedError(shard).message)
   }
 }
+
+/** Wraps the connection of a link, without its URL, so that a replica does not check the shard again. */
+const withoutUrl = (connection: Connection, overrides: Partial<Connection>): Connection => ({
+  send: (frame) => connection.send(frame),
+  get bufferedBytes() {
+    return connection.bufferedBytes
+  },
+  close: (reason) => connection.close(reason),
+  ...overrides,
+})
 
 /** Derives a shard's secret, so that no link can join different shards. A single shard uses the region's secret. */
 const shardSecret = (secret: string, { shard, shards }: LinkShard): string =>

@@ -3,8 +3,7 @@ import type { Connection, ConnectionHandler } from '@sojourn/core'
 import { systemClock } from '@sojourn/core'
 import { encodeMessage, LINK_MAGIC, NONCE_BYTES } from '@sojourn/wire'
 import { describe, expect, it, vi } from 'vitest'
-import { IncomingLink, type IncomingLinkHost } from '../../src/links/incoming-link.js'
-import { decodeHeader } from '../../src/links/relayed-links.js'
+import { decodeHeader, IncomingLink, type IncomingLinkHost } from '../../src/links/incoming-link.js'
 
 const GREETING = encodeMessage({
   type: 'greet',
