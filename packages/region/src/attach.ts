@@ -12,6 +12,7 @@ import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
 import type { Region } from './region.js'
 import { fingerprintOf } from './shards/fingerprints.js'
+import { SECRET_MISSING } from './storage-location.js'
 
 type Location = RegionOptions['location']
 
@@ -103,11 +104,7 @@ export const visitRegion = async (
     options.region ??
     storedRegion ??
     refuseOption('location', `${description} holds no region. Give the \`location\` of an app or server that has run`)
-  if (isDatabase && secret === undefined)
-    refuseOption(
-      'secret',
-      'is not set. The processes of a region in a database recognise each other by it. Give all of them the same, such as the output of `openssl rand -base64 32`',
-    )
+  if (isDatabase && secret === undefined) refuseOption('secret', SECRET_MISSING)
   const notes = await latestAppNotes(location, storedRegion)
   const storedFingerprint = notes.app?.subjectKey
   const knowsSubjects =

@@ -242,14 +242,10 @@ class SharedDirectory implements SharedStorage {
 
   async #memberIfAlive(id: string): Promise<Member | undefined> {
     if (id === this.#member.id) return this.#member
-    return (await isListening(this.#fileOf(id, 'sock')))
-      ? (this.#knownMembers.get(id) ?? this.#readMember(id))
-      : undefined
-  }
-
-  /** A process has no address file while it starts, or if it runs an earlier version. */
-  #readMember(id: string): Member {
+    if (!(await isListening(this.#fileOf(id, 'sock')))) return undefined
+    if (this.#knownMembers.has(id)) return this.#knownMembers.get(id)
     const address = readIfExists(this.#fileOf(id, 'address'))
+    // A process has no address file while it starts, or if it runs an earlier version.
     if (address === undefined) return { id, address: `ws://${id}:0` }
     this.#knownMembers.set(id, { id, address })
     return { id, address }

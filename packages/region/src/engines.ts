@@ -47,11 +47,7 @@ export const databaseNameOf = (location: string | readonly string[]): string | u
 export const databaseEngine = async (location: string | readonly string[]): Promise<SharedEngine | undefined> => {
   const scheme = schemeOf(location)
   if (scheme === undefined) return undefined
-  const load = Object.hasOwn(ENGINES, scheme) ? ENGINES[scheme] : undefined
-  if (load === undefined)
-    return refuseOption(
-      'location',
-      `begins with ${scheme}://. Give a directory, or an address with postgres://, redis://, mongodb:// or ignite://`,
-    )
-  return (await load()).engine
+  if (Object.hasOwn(ENGINES, scheme)) return (await ENGINES[scheme]!()).engine
+  const advice = 'Give a directory, or an address with postgres://, redis://, mongodb:// or ignite://'
+  return refuseOption('location', `begins with ${scheme}://. ${advice}`)
 }

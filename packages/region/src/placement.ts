@@ -123,13 +123,8 @@ export class Placement {
       try {
         return await attempt()
       } catch (error) {
-        if (
-          !mayWait ||
-          !isSojournError(error) ||
-          error.reason !== 'unanswered' ||
-          settings.clock.monotonic() > deadline
-        )
-          throw error
+        const isUnanswered = isSojournError(error) && error.reason === 'unanswered'
+        if (!mayWait || !isUnanswered || settings.clock.monotonic() > deadline) throw error
         onError(new SojournError(error.code, `waiting for the database, about a minute in all: ${messageOf(error)}`))
       }
   }

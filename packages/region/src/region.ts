@@ -23,7 +23,6 @@ import {
 import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { DesiredSettings } from './desired.js'
 import { type Health, HealthCheck } from './health/health-check.js'
-import { memoryStatus } from './held-memory.js'
 import type { RegionHost } from './host.js'
 import type { Membership, RegionContext } from './membership.js'
 import type { RegionSettings } from './options.js'
@@ -33,7 +32,7 @@ import { type RegionEventMap, RegionEvents } from './region-events.js'
 import { isRestored } from './restored-region.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
-import type { RegionStatus } from './status.js'
+import { memoryStatus, type RegionStatus } from './status.js'
 
 export class Region extends SessionCalls implements SyncSessionCalls, AsyncDisposable {
   /** @internal */

@@ -55,10 +55,7 @@ class OpenStampFile implements MarkFile {
 
   /** Appends the file's inode number to the stamps, for {@link isCopy}. Returns false if that fails. */
   writeInode(): boolean {
-    const inode = Uint32Array.of(this.#inode ?? 0)
-    return (
-      tryOrUndefined(() => writeSync(this.#fd, inode, 0, STAMP_BYTES, STAMP_FILE_LENGTH * STAMP_BYTES)) === STAMP_BYTES
-    )
+    return this.write(Uint32Array.of(this.#inode ?? 0), 0, 1, STAMP_FILE_LENGTH)
   }
 
   /** True if a tool has replaced the file with a copy, whose stamps never change. Earlier versions write no inode. */
@@ -73,9 +70,9 @@ class OpenStampFile implements MarkFile {
       : undefined
   }
 
-  write(stamps: Uint32Array, index: number, count: number): boolean {
+  write(stamps: Uint32Array, index: number, count: number, indexInFile = index): boolean {
     const [offset, bytes] = [index * STAMP_BYTES, count * STAMP_BYTES]
-    return tryOrUndefined(() => writeSync(this.#fd, stamps, offset, bytes, offset)) === bytes
+    return tryOrUndefined(() => writeSync(this.#fd, stamps, offset, bytes, indexInFile * STAMP_BYTES)) === bytes
   }
 
   truncate(count: number): boolean {

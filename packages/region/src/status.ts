@@ -1,4 +1,5 @@
-/** Declares the result of `Region.status`, and collects the status of each shard from the process that runs it. */
+/** Declares the result of `Region.status`, adds up its memory, and collects the status of each shard from its owner. */
+import { cacheWeight } from '@sojourn/core/internal'
 import type { MemoryStatus, MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
 import type { AskOwner } from './routing/router.js'
@@ -26,11 +27,25 @@ export interface RegionStatus {
   readonly move?: MoveStatus
 }
 
+/** Adds up what a process holds. @param copies the bytes of the sessions that it caches for the shards of others */
+export const memoryStatus = (budgetBytes: number, replicas: readonly ReplicaStatus[], copies: number): MemoryStatus => {
+  const sum = (bytesOf: (replica: ReplicaStatus) => number) => replicas.reduce((all, one) => all + bytesOf(one), 0)
+  const parts = {
+    cache: sum(({ cache }) => cacheWeight(cache)),
+    copies,
+    index: sum(({ store }) => store.indexBytes),
+    uncheckpointed: sum(({ store }) => store.uncheckpointed.bytes),
+    recent: sum(({ recentBytes }) => recentBytes),
+    engine: sum(({ store }) => store.bufferBytes ?? 0),
+  }
+  return { budgetBytes, heldBytes: Object.values(parts).reduce((all, bytes) => all + bytes), parts }
+}
+
 /** Returns the status of every shard, by its number. @param request for other processes: one of `SHARD_CALLS` */
 export const collectShardStatuses = (
   { shards, router, processes }: Membership,
   timeoutMs: number,
-  request = STATUS,
+  request = { call: 'status', args: [] as unknown[] },
 ) => {
   const { count } = shards
   const ask: AskOwner<ReplicaStatus> = async (owner, numbers) =>
@@ -39,8 +54,6 @@ export const collectShardStatuses = (
       : Object(await processes.askOnce(owner, { ...request, shards: numbers, of: count }))
   return router.askOwners([...Array(count).keys()], ask, timeoutMs)
 }
-
-const STATUS = { call: 'status', args: [] as unknown[] }
 
 /** True if a shard's key ring has this active key, but the shard still needs older ones, and no rekey is running. */
 export const needsRekey = ({ encryption: keys }: ReplicaStatus, active: string | undefined): boolean =>

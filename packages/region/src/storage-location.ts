@@ -111,6 +111,9 @@ const directoryLocation = (root: string, location: string, engine: StorageEngine
   }
 }
 
+export const SECRET_MISSING =
+  'is not set. The processes of a region in a database recognise each other by it. Give all of them the same, such as the output of `openssl rand -base64 32`'
+
 /** Returns the hosts of an address, or the whole text if it is no URL. Credentials and parameters may change. */
 const hostsOf = (address: string): string[] =>
   (/:\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(address)?.[1]?.toLowerCase() ?? address).split(',')
@@ -122,11 +125,7 @@ const databaseLocation = async (
 ): Promise<StorageLocation> => {
   const { processes, ports, secret, sockets, shared, currentLocation } = options
   const { clock = systemClock, random = systemRandom } = ports
-  if (secret === undefined && !shared)
-    refuseOption(
-      'secret',
-      'is not set. The processes of a region in a database recognise each other by it. Give all of them the same, such as the output of `openssl rand -base64 32`',
-    )
+  if (secret === undefined && !shared) refuseOption('secret', SECRET_MISSING)
   if (secret === undefined && ports.processes === undefined)
     warnOnce('SOJOURN_NO_SECRET', 'secret is not set, so anybody who can reach processes.port has all sessions. Set it')
   const detectHost = async () => ownAddress(await engine.sourceAddress?.(String(root), clock))

@@ -21,7 +21,7 @@ const countersOf = ({ cache, store, unauthenticated, links, totals, events }: Re
 
 export class OwnShards {
   readonly region: Region
-  readonly #knownReplicas = new Set<Replica>()
+  #knownReplicas = new Set<Replica>()
   /** The counters of shards that have left this process. They are kept, because a counter must not decrease. */
   #retainedCounters: ReturnType<typeof countersOf> | undefined
   #snapshot: ReplicaStatus | undefined
@@ -36,8 +36,9 @@ export class OwnShards {
 
   status(): ReplicaStatus {
     const replicas = new Set(this.region.replicas.values())
-    for (const replica of this.#knownReplicas) if (!replicas.has(replica)) this.#retainCounters(replica)
-    for (const replica of replicas) this.#knownReplicas.add(replica)
+    for (const replica of this.#knownReplicas)
+      if (!replicas.has(replica)) this.#retainedCounters = addUp([this.#retainedCounters, countersOf(replica.status())])
+    this.#knownReplicas = replicas
     const statuses = [...replicas].map((replica) => replica.status())
     const current = joinStatuses(this.region.region, statuses)
     if (this.#retainedCounters === undefined) return current
@@ -55,10 +56,5 @@ export class OwnShards {
       this.#snapshot = undefined
     })
     return this.#snapshot
-  }
-
-  #retainCounters(replica: Replica): void {
-    this.#knownReplicas.delete(replica)
-    this.#retainedCounters = addUp([this.#retainedCounters, countersOf(replica.status())])
   }
 }

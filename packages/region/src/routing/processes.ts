@@ -45,19 +45,16 @@ export interface MemberSettings extends RegionSettings {
   readonly secret: string
 }
 
-export interface ProcessToken {
-  /** The token that this process presents. */
-  readonly own: string
-  accepts(presented: string): boolean
-}
+export type ProcessToken = ReturnType<typeof processToken>
 
 /** Derives the token with which processes authenticate each other. Calls and relayed links have different tokens. */
-export const processToken = (purpose: 'processes' | 'links', { secret, replica }: MemberSettings): ProcessToken => {
+export const processToken = (purpose: 'processes' | 'links', { secret, replica }: MemberSettings) => {
   const tokenOf = (oneSecret: string) => (secret === '' ? '' : hash('sha256', `${purpose} ${oneSecret}`, 'base64url'))
   const accepted = [secret, replica.acceptedSecret ?? secret].map((oneSecret) => Buffer.from(tokenOf(oneSecret)))
   return {
+    /** The token that this process presents. */
     own: tokenOf(secret),
-    accepts(presented) {
+    accepts(presented: string): boolean {
       const bytes = Buffer.from(presented)
       return accepted.some((token) => token.length === bytes.length && timingSafeEqual(token, bytes))
     },
@@ -196,12 +193,9 @@ export class Processes {
 
   #ask({ address }: Member, request: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options
+    const connectTimeoutMs = this.contacts ? this.#silenceMs : timeoutMs
     const dial = (handler: ConnectionHandler, maxFrameBytes: number) =>
-      sockets!.dial(address, handler, {
-        maxFrameBytes,
-        connectTimeoutMs: this.contacts ? this.#silenceMs : timeoutMs,
-        tls: {},
-      })
+      sockets!.dial(address, handler, { maxFrameBytes, connectTimeoutMs, tls: {} })
     return askProcess(dial, clock, { token: this.#token.own, request }, signal)
   }
 

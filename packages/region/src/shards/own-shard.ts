@@ -1,6 +1,6 @@
 /** Performs calls on a shard that this process runs, and finishes them before a handover. `Shards` keeps its state. */
-import { type Call, type SessionKey, SojournError, WorkCounter } from '@sojourn/core/internal'
-import type { HeldState, Replica } from '@sojourn/replica'
+import { type Call, SojournError, WorkCounter } from '@sojourn/core/internal'
+import type { Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
 
 /** The error for a call to a process that does not run the shard. The call had no effect. */
@@ -49,11 +49,6 @@ export class OwnShard {
   /** True if the shard takes calls now. */
   get isOpen(): boolean {
     return this.#states.stateOf(this) === 'open' && this.#states.isOwner(this.number)
-  }
-
-  /** Returns a session's latest state. Undefined unless the shard is open, so that no further copy is cached. */
-  latest(key: SessionKey): HeldState | undefined {
-    return this.isOpen ? this.replica.states.latest(key) : undefined
   }
 
   /** May return synchronously. @throws SHARD_MOVED before the call, or after a read if the lease expired meanwhile */

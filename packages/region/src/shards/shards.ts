@@ -161,9 +161,10 @@ export class Shards implements ShardStates {
     return owner?.id === this.member.id ? undefined : owner
   }
 
-  /** Returns a session's latest state, if its shard is open in this process. */
+  /** Returns a session's latest state. Undefined unless its shard is open here, so that no further copy is cached. */
   latest(key: SessionKey): HeldState | undefined {
-    return this.own(shardOf(key, this.count))?.latest(key)
+    const own = this.own(shardOf(key, this.count))
+    return own?.isOpen ? own.replica.states.latest(key) : undefined
   }
 
   /** Returns the error with which this process failed to open a shard that still has no owner. */
@@ -314,11 +315,8 @@ export class Shards implements ShardStates {
     this.#leasesValidUntil = expiryOf(requestedAt, leaseMs)
     for (let shard = 0; shard < this.count; shard++) {
       const listedOwner = roster.owners[shard]
-      const owner = isListedAsOwn(shard)
-        ? 'self'
-        : listedOwner || isNonOwner || this.#isSpared(shard, roster)
-          ? 'other'
-          : 'none'
+      const isBarred = listedOwner || isNonOwner || this.#isSpared(shard, roster)
+      const owner = isListedAsOwn(shard) ? 'self' : isBarred ? 'other' : 'none'
       if (listedOwner) this.#previousOwners.set(shard, listedOwner.id)
       this.#apply(shard, { name: 'listed', owner, requestedAt, hadLeasesExpired })
     }
