@@ -3,7 +3,7 @@
  * matches responses to concurrent requests by their ids.
  */
 import type { Socket } from 'node:net'
-import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
+import { type Clock, type Deferred, deferred, isSojournError, type SojournError } from '@sojourn/core/internal'
 import { dialStream } from '@sojourn/net'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { codeOf, NETWORK_ERROR, storeError } from '../shared/failure.js'
@@ -28,15 +28,10 @@ const TRANSIENT =
 /** Returns true if a transaction was rolled back because it conflicted with another one. */
 export const isConflict = (error: unknown): boolean => isSojournError(error) && CONFLICT.test(error.message)
 
-interface PendingRequest {
-  readonly resolve: (response: ResponseReader) => void
-  readonly reject: (error: SojournError) => void
-}
-
 export class IgniteConnection implements DatabaseSession {
   readonly name: string
   readonly #socket: Socket
-  readonly #pending = new Map<number, PendingRequest>()
+  readonly #pending = new Map<number, Deferred<ResponseReader>>()
   #lastId = HANDSHAKE_ID
   /** The size of the response being received. Undefined until its length prefix has arrived. */
   #expectedBytes: number | undefined
@@ -115,11 +110,11 @@ export class IgniteConnection implements DatabaseSession {
   }
 
   #send(id: number, parts: MessageParts): Promise<ResponseReader> {
-    return new Promise((resolve, reject) => {
-      if (this.#closeReason) return reject(this.#closeReason)
-      this.#pending.set(id, { resolve, reject })
-      this.#socket.write(Buffer.concat(withLength(parts)))
-    })
+    if (this.#closeReason) return Promise.reject(this.#closeReason)
+    this.#socket.write(Buffer.concat(withLength(parts)))
+    const response = deferred<ResponseReader>()
+    this.#pending.set(id, response)
+    return response.promise
   }
 
   /** Reads all complete responses. It alternates between a 4-byte length and a body of that length. */

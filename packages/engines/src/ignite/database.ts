@@ -5,7 +5,7 @@
  * ends, and the `run`: the fencing token of the shard's latest opening. Every write is a transaction that first checks
  * this record, so a previous owner cannot write.
  */
-import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
+import type { JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { toHex } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
@@ -19,7 +19,6 @@ import type {
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
-import { isTransientFailure } from '../shared/failure.js'
 import { fencingErrorOf, type LogEnd } from '../shared/fencing.js'
 import { connectToFirstReady } from '../shared/first-ready.js'
 import {
@@ -28,8 +27,7 @@ import {
   type HeartbeatStore,
   type ProcessHeartbeat,
 } from '../shared/heartbeats.js'
-import type { DatabaseLocation } from '../shared/login.js'
-import type { EngineSettings } from '../shared/options.js'
+import type { DatabaseContext } from '../shared/login.js'
 import { withMayHaveApplied } from '../shared/reconnecting-connection.js'
 import { IgniteCache } from './cache.js'
 import { IgniteConnection } from './connection.js'
@@ -68,19 +66,15 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly #pool: ConnectionPool<IgniteConnection>
   readonly #cache: IgniteCache
 
-  constructor(
-    { location, withCurrentLogin }: DatabaseLocation<IgniteLocation>,
-    limits: EngineSettings,
-    region: SharedStorageOptions,
-  ) {
+  constructor({ location, withCurrentLogin, limits, region }: DatabaseContext<IgniteLocation>) {
     const { clock, random } = region
     const connectAttemptFor = (host: DatabaseHost) => async () =>
       IgniteConnection.open(host, await withCurrentLogin(), clock, limits.connectTimeoutMs)
-    const open = () => connectToFirstReady(clock, location.hosts.map(connectAttemptFor), isTransientFailure)
+    const open = () => connectToFirstReady(clock, location.hosts.map(connectAttemptFor))
     const name = `Ignite at ${formatHosts(location.hosts)}`
     this.name = `the keys ${location.prefix}… of the cache ${location.cache}`
     this.#cache = new IgniteCache(location, limits.timeoutMs)
-    this.#pool = new ConnectionPool({ limits, clock, random, name, open, isTransient: isTransientFailure })
+    this.#pool = new ConnectionPool({ limits, clock, random, name, open })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
@@ -177,14 +171,8 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
         if (journal.run !== previousRun && journal.run !== run) return undefined
         for (const [index, end] of ends.entries()) changes.set(keys[index]!, toJsonBytes({ ...end, run }))
         const extent = { firstEntry: droppedEnd.number + 1, bytes: journal.bytes - droppedEnd.bytes }
-        return {
-          shard,
-          run,
-          head: journal.number,
-          written: rows.number,
-          ...extent,
-          storageId: `${connection.nodeId} ${this.name}`,
-        }
+        const storageId = `${connection.nodeId} ${this.name}`
+        return { shard, run, storageId, head: journal.number, written: rows.number, ...extent }
       }),
     )
   }

@@ -15,7 +15,7 @@ export type { EngineOptions }
  */
 export const igniteEngine = (options: EngineOptions = {}): SharedEngine => {
   const limits = resolveEngineOptions(options, 'igniteEngine')
-  return createSharedEngine(limits, parseLocation, async (target, region) => new IgniteDatabase(target, limits, region))
+  return createSharedEngine(limits, parseLocation, async (context) => new IgniteDatabase(context))
 }
 
 /** The engine that `openRegion` uses for a location such as `ignite://…`. */

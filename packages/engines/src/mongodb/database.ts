@@ -2,13 +2,7 @@
  * Stores a region in MongoDB, by implementing the `Database` interface. It uses no transactions: each shard has two
  * insert-only logs, one for its journal and one for its row writes (see `log.ts` and `rows.ts`). Leases use heartbeats.
  */
-import {
-  type JournalEntry,
-  type Row,
-  type RowWrite,
-  type SharedStorageOptions,
-  SojournError,
-} from '@sojourn/core/internal'
+import { type JournalEntry, type Row, type RowWrite, SojournError } from '@sojourn/core/internal'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
   Append,
@@ -21,7 +15,6 @@ import type {
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
-import { isTransientFailure } from '../shared/failure.js'
 import { groupBy } from '../shared/group-by.js'
 import {
   HeartbeatLeases,
@@ -29,8 +22,7 @@ import {
   type HeartbeatStore,
   type ProcessHeartbeat,
 } from '../shared/heartbeats.js'
-import type { DatabaseLocation } from '../shared/login.js'
-import type { EngineSettings } from '../shared/options.js'
+import type { DatabaseContext } from '../shared/login.js'
 import { paginate } from '../shared/pages.js'
 import { type DatabaseCall, withMayHaveApplied } from '../shared/reconnecting-connection.js'
 import { dropEntries, readEntriesAfter, readJournalExtent } from './journal.js'
@@ -67,23 +59,11 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
    */
   readonly #failedOpenings = new WeakSet<OpenedShard>()
 
-  constructor(
-    { location, withCurrentLogin }: DatabaseLocation<MongoLocation>,
-    driver: MongoDriver,
-    limits: EngineSettings,
-    region: SharedStorageOptions,
-  ) {
+  constructor({ location, withCurrentLogin, limits, region }: DatabaseContext<MongoLocation>, driver: MongoDriver) {
     const { clock, random } = region
-    const open = async () => new MongoSession(driver, await withCurrentLogin(), limits, clock).connect()
+    const open = async () => new MongoSession({ driver, location: await withCurrentLogin(), limits, clock }).connect()
     this.name = `the collections ${location.database}.${location.prefix}…`
-    this.#pool = new ConnectionPool({
-      limits,
-      clock,
-      random,
-      name: location.name,
-      open,
-      isTransient: isTransientFailure,
-    })
+    this.#pool = new ConnectionPool({ limits, clock, random, name: location.name, open })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 

@@ -16,11 +16,7 @@ export type { EngineOptions }
  */
 export const mongodbEngine = (options: EngineOptions = {}): SharedEngine => {
   const limits = resolveEngineOptions(options, 'mongodbEngine')
-  return createSharedEngine(
-    limits,
-    parseLocation,
-    async (target, region) => new MongoDatabase(target, await loadDriver(), limits, region),
-  )
+  return createSharedEngine(limits, parseLocation, async (context) => new MongoDatabase(context, await loadDriver()))
 }
 
 /** The engine that `openRegion` uses for a location such as `mongodb://…`. */

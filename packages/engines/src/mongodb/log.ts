@@ -102,28 +102,12 @@ export const appendToLogs = async (
     session,
     writes.map(({ log, write }) => recordIdOf(log, write.after)),
   )
-  const newRecords = writes.map(
-    ({
-      log,
-      write: {
-        opening: { run },
-        after,
-        id,
-      },
-      content,
-    }): LogRecord | undefined =>
-      previous.get(recordIdOf(log, after))?.run === run
-        ? {
-            _id: recordIdOf(log, after + 1),
-            run,
-            number: after + 1,
-            last: id,
-            epoch: log.epoch,
-            isSeal: false,
-            ...content,
-          }
-        : undefined,
-  )
+  const newRecords = writes.map(({ log, write, content }): LogRecord | undefined => {
+    const { run } = write.opening
+    if (previous.get(recordIdOf(log, write.after))?.run !== run) return undefined
+    const number = write.after + 1
+    return { _id: recordIdOf(log, number), run, number, last: write.id, epoch: log.epoch, isSeal: false, ...content }
+  })
   const insertable = newRecords.filter((record) => record !== undefined)
   if (insertable.length > 0) await insertStaged?.()
   const duplicateIds = await session.insert('logs', await splitLargeDocuments(session, insertable))

@@ -7,8 +7,7 @@ import type { Collection, Db, MongoBulkWriteError, MongoClient } from 'mongodb'
 import { locationError } from '../shared/address.js'
 import { TIMED_OUT, withTimeout } from '../shared/deadline.js'
 import { codeOf, isTransientFailure, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared/failure.js'
-import type { EngineSettings } from '../shared/options.js'
-import type { DatabaseSession } from '../shared/reconnecting-connection.js'
+import type { DatabaseSession, DriverOptions } from '../shared/reconnecting-connection.js'
 import type { MongoLocation } from './location.js'
 
 export type MongoDriver = typeof MongoClient
@@ -45,12 +44,8 @@ export class MongoSession implements DatabaseSession {
   #isOpen = true
 
   /** @throws INVALID_OPTION */
-  constructor(
-    Client: MongoDriver,
-    location: MongoLocation,
-    { connectTimeoutMs, timeoutMs }: EngineSettings,
-    clock: Clock,
-  ) {
+  constructor({ driver: Client, location, limits, clock }: DriverOptions<MongoDriver, MongoLocation>) {
+    const { connectTimeoutMs, timeoutMs } = limits
     this.#clock = clock
     this.#attemptMs = Math.min(connectTimeoutMs, Math.ceil(timeoutMs / 2))
     this.#location = location
@@ -105,12 +100,8 @@ export class MongoSession implements DatabaseSession {
     // A bulk write wraps the connection's error in its own.
     const isConnectionLost =
       !this.#isOpen || TRANSIENT_NAMES.test(`${name} ${errorResponse?.name}`) || NETWORK_ERROR.test(codeOf(error))
-    return storeError(
-      this.#location.name,
-      message,
-      isConnectionLost || TRANSIENT_CODES.includes(code),
-      ADVICE[`${code}`],
-    )
+    const isTransient = isConnectionLost || TRANSIENT_CODES.includes(code)
+    return storeError(this.#location.name, message, isTransient, ADVICE[`${code}`])
   }
 
   collection<D extends { readonly _id: string }>(name: CollectionName): Collection<D> {

@@ -2,7 +2,7 @@
  * Stores a region in PostgreSQL, by implementing the `Database` interface. Each write is a single statement from
  * `statements.ts`, which also checks that this process still owns the shard.
  */
-import type { Clock, JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
+import type { Clock, JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
 import { Batcher } from '../shared/batcher.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
@@ -16,13 +16,12 @@ import type {
   ShardEnd,
 } from '../shared/database.js'
 import { fencingErrorOf, type LogEnd } from '../shared/fencing.js'
-import type { DatabaseLocation } from '../shared/login.js'
+import type { DatabaseContext } from '../shared/login.js'
 import { paginate } from '../shared/pages.js'
 import type { PostgresDriver } from './client.js'
 import { isAtConnectionLimit, isTransient } from './failure.js'
 import { PostgresLeases } from './leases.js'
 import { describeServers, type PostgresLocation } from './location.js'
-import type { PostgresSettings } from './options.js'
 import { findRegion, prepareTables } from './schema.js'
 import { PostgresSession } from './session.js'
 import { JOURNAL_PART, ROWS_PART, type Statement, type Statements, statementsFor } from './statements.js'
@@ -44,40 +43,22 @@ export class PostgresDatabase implements Database {
   readonly #ctidHints = new WeakMap<OpenedShard, string | undefined>()
   readonly #closeController = new AbortController()
 
-  constructor(
-    { location, withCurrentLogin }: DatabaseLocation<PostgresLocation>,
-    driver: PostgresDriver,
-    limits: PostgresSettings,
-    region: SharedStorageOptions,
-  ) {
+  constructor(context: DatabaseContext<PostgresLocation>, driver: PostgresDriver, connections: number) {
+    const { location, withCurrentLogin, limits, region } = context
     const { clock, random } = region
-    const { maxWaiting } = limits
     this.#clock = clock
     this.#tables = tableNamesOf(location)
     this.name = `the tables ${this.#tables.region} …`
     this.#sql = statementsFor(this.#tables)
     this.#openSession = async () => PostgresSession.open({ driver, location: await withCurrentLogin(), limits, clock })
+    const name = describeServers(location)
     this.#pool = new ConnectionPool(
-      {
-        limits,
-        clock,
-        random,
-        name: describeServers(location),
-        open: this.#openSession,
-        isTransient,
-        isAtLimit: isAtConnectionLimit,
-      },
-      location.connections ?? limits.connections,
+      { limits, clock, random, name, open: this.#openSession, isTransient, isAtLimit: isAtConnectionLimit },
+      location.connections ?? connections,
     )
     this.leases = new PostgresLeases(this.#pool, this.#sql, region)
-    this.#compactions = new Batcher({
-      ...{ clock, maxWaiting, maxInFlight: 1, maxItems: maxWaiting, maxBytes: 0 },
-      sizeOf: () => 0,
-      send: async (requests) => {
-        await this.#vacuum()
-        return requests
-      },
-    })
+    const send = (requests: readonly undefined[]) => this.#vacuum().then(() => requests)
+    this.#compactions = new Batcher({ clock, maxWaiting: limits.maxWaiting, send })
   }
 
   #query<R extends object>(purpose: ConnectionPurpose, statement: Statement, values: readonly unknown[]): Promise<R[]> {
@@ -126,31 +107,17 @@ export class PostgresDatabase implements Database {
     const shards = writes.map(({ opening }) => opening.shard)
     const ids = writes.map(({ id }) => id)
     const ends = await session.query<LogEnd & { shard: number }>(this.#sql.ends, [shards, part, ids])
-    return writes.map((write) =>
-      fencingErrorOf(
-        write,
-        ends.find(({ shard }) => shard === write.opening.shard),
-        isRetry,
-      ),
-    )
+    const endByShard = new Map(ends.map((end) => [end.shard, end]))
+    return writes.map((write) => fencingErrorOf(write, endByShard.get(write.opening.shard), isRetry))
   }
 
   readEntries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
     return this.#query('bulk', this.#sql.entries, [shard, after])
   }
 
-  async dropEntries(
-    { shard, run, head, written }: ShardEnd,
-    _first: number,
-    last: number,
-  ): Promise<number | undefined> {
-    const [dropped] = await this.#query<{ owners: number; bytes: number }>('bulk', this.#sql.drop, [
-      shard,
-      run,
-      last,
-      head,
-      written,
-    ])
+  async dropEntries(confirmed: ShardEnd, _first: number, last: number): Promise<number | undefined> {
+    const values = [confirmed.shard, confirmed.run, last, confirmed.head, confirmed.written]
+    const [dropped] = await this.#query<{ owners: number; bytes: number }>('bulk', this.#sql.drop, values)
     return dropped!.owners === 0 ? undefined : dropped!.bytes
   }
 
@@ -159,18 +126,11 @@ export class PostgresDatabase implements Database {
     const { bytes, starts, sizes } = packByteStrings(
       rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : [])),
     )
-    // Keys and values alternate in the packed bytes.
-    const ofKeys = (numbers: readonly number[]) => numbers.filter((_, index) => index % 2 === 0)
-    const ofValues = (numbers: readonly number[]) => numbers.filter((_, index) => index % 2 === 1)
-    const parameters = [
-      ...writeParameters(write),
-      deletedKeys,
-      bytes,
-      ofKeys(starts),
-      ofKeys(sizes),
-      ofValues(starts),
-      ofValues(sizes),
-    ]
+    // Keys and values alternate in the packed bytes. The columns are the starts and sizes of keys, and then of values.
+    const columns = [0, 1].flatMap((parity) =>
+      [starts, sizes].map((numbers) => numbers.filter((_, index) => index % 2 === parity)),
+    )
+    const parameters = [...writeParameters(write), deletedKeys, bytes, ...columns]
     await this.#pool.run('bulk', async (session, isRetry) => {
       if ((await session.query(this.#sql.write, parameters)).length === 1) return
       const [fencingError] = await this.#fencingErrors(session, [write], ROWS_PART, isRetry)
@@ -237,18 +197,11 @@ const toColumnParameters = (rows: readonly unknown[][], appends: readonly Append
   return [...columns, starts, sizes, bytes]
 }
 
-interface PackedBytes {
-  readonly bytes: Uint8Array
-  /** The offset of each byte string, counted from 1 as in SQL. */
-  readonly starts: readonly number[]
-  readonly sizes: readonly number[]
-}
-
 /**
  * Packs many byte strings into one query parameter, which the SQL splits again with `substring`. A `bytea[]` parameter
- * would be sent as text, which takes the server twice as long.
+ * would be sent as text, which takes the server twice as long. `starts` counts from 1, as in SQL.
  */
-const packByteStrings = (byteStrings: readonly Uint8Array[]): PackedBytes => {
+const packByteStrings = (byteStrings: readonly Uint8Array[]) => {
   let end = 1
   const sizes = byteStrings.map(({ length }) => length)
   const starts = sizes.map((size) => {

@@ -20,7 +20,7 @@ export const postgresEngine = (options: PostgresOptions = {}): SharedEngine => {
   return createSharedEngine(
     limits,
     parseLocation,
-    async (target, region) => new PostgresDatabase(target, await loadDriver(), limits, region),
+    async (context) => new PostgresDatabase(context, await loadDriver(), limits.connections),
   )
 }
 

@@ -1,6 +1,6 @@
 /** The options of `postgresEngine`: those of all engines, plus the number of connections. */
 import { option, settingsReader, wholeNumberRule } from '@sojourn/core/internal'
-import { ENGINE_OPTIONS, type EngineSettings, toEngineSettings } from '../shared/options.js'
+import { ENGINE_OPTIONS, toEngineSettings } from '../shared/options.js'
 
 export type { PostgresOptions } from './options.generated.js'
 
@@ -15,14 +15,10 @@ export const POSTGRES_OPTIONS = {
   ...ENGINE_OPTIONS,
 }
 
-export interface PostgresSettings extends EngineSettings {
-  readonly connections: number
-}
-
 const readOptions = settingsReader(POSTGRES_OPTIONS, 'postgresEngine')
 
 /** @throws INVALID_OPTION, which names the option */
-export const resolvePostgresOptions = (userOptions: Parameters<typeof readOptions>[0]): PostgresSettings => {
+export const resolvePostgresOptions = (userOptions: Parameters<typeof readOptions>[0]) => {
   const options = readOptions(userOptions)
   return { ...toEngineSettings(options), connections: options.connections }
 }

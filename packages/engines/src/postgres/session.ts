@@ -4,24 +4,18 @@
  * A pooler may run each transaction on a different server connection, which the app then reuses. Behind a pooler,
  * settings therefore last for one transaction only, and statements are not prepared by name (ADR 40).
  */
-import { type Clock, SojournError } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 import type { QueryConfig, QueryResult } from 'pg'
 import { storeError } from '../shared/failure.js'
 import { connectToFirstReady } from '../shared/first-ready.js'
-import type { EngineSettings } from '../shared/options.js'
-import type { DatabaseSession } from '../shared/reconnecting-connection.js'
+import type { DatabaseSession, DriverOptions } from '../shared/reconnecting-connection.js'
 import { connectClient, type PostgresClient, type PostgresDriver } from './client.js'
 import { isTransient, toStoreError } from './failure.js'
 import { describeServers, type PostgresLocation } from './location.js'
 import { PoolerClient } from './pooled.js'
 import type { Statement } from './statements.js'
 
-interface SessionOptions {
-  readonly driver: PostgresDriver
-  readonly location: PostgresLocation
-  readonly limits: EngineSettings
-  readonly clock: Clock
-}
+type SessionOptions = DriverOptions<PostgresDriver, PostgresLocation>
 
 export class PostgresSession implements DatabaseSession {
   readonly #client: PostgresClient

@@ -2,12 +2,11 @@
  * A connection to one Redis server. It checks that the server is safe for sessions (a primary that does not evict
  * them), runs the engine's Lua scripts, and converts driver errors to STORE_FAILED.
  */
-import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
+import { isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { codeOf, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared/failure.js'
-import type { EngineSettings } from '../shared/options.js'
-import type { DatabaseSession } from '../shared/reconnecting-connection.js'
+import type { DatabaseSession, DriverOptions } from '../shared/reconnecting-connection.js'
 import type { RedisLocation } from './location.js'
 import type { Script } from './scripts.js'
 
@@ -17,12 +16,7 @@ export type RedisDriver = typeof Redis
 export const loadDriver = async (): Promise<RedisDriver> =>
   (await import('ioredis').catch(throwMissingDriver('redis', 'ioredis', '5 or 6'))).default.default
 
-export interface ConnectionOptions {
-  readonly driver: RedisDriver
-  readonly location: RedisLocation
-  readonly limits: EngineSettings
-  readonly clock: Clock
-}
+export type ConnectionOptions = DriverOptions<RedisDriver, RedisLocation>
 
 export interface ScriptCall {
   readonly script: Script

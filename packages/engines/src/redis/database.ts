@@ -2,7 +2,7 @@
  * Stores a region in Redis, by implementing the `Database` interface. Each write is one Lua script from `scripts.ts`,
  * and each shard has its own hash tag, so shards spread over a cluster. Leases use heartbeats.
  */
-import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
+import type { JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
 import { formatHosts } from '../shared/address.js'
 import { asBuffer } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
@@ -16,7 +16,6 @@ import type {
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
-import { isTransientFailure } from '../shared/failure.js'
 import { fencingErrorOf } from '../shared/fencing.js'
 import { groupBy } from '../shared/group-by.js'
 import {
@@ -25,8 +24,7 @@ import {
   type HeartbeatStore,
   type ProcessHeartbeat,
 } from '../shared/heartbeats.js'
-import type { DatabaseLocation } from '../shared/login.js'
-import type { EngineSettings } from '../shared/options.js'
+import type { DatabaseContext } from '../shared/login.js'
 import { paginate } from '../shared/pages.js'
 import { withMayHaveApplied } from '../shared/reconnecting-connection.js'
 import type { RedisDriver, ScriptCall } from './connection.js'
@@ -44,18 +42,13 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   /** The region's stored description. Each heartbeat carries it, to restore it on a server that has lost its data. */
   #descriptionJson = ''
 
-  constructor(
-    { location, withCurrentLogin }: DatabaseLocation<RedisLocation>,
-    driver: RedisDriver,
-    limits: EngineSettings,
-    region: SharedStorageOptions,
-  ) {
+  constructor({ location, withCurrentLogin, limits, region }: DatabaseContext<RedisLocation>, driver: RedisDriver) {
     const { clock, random } = region
     const routes: Routes = new Map()
     const open = async () => RedisSession.open({ driver, location: await withCurrentLogin(), limits, clock }, routes)
     const name = `Redis at ${formatHosts(location.hosts)}`
     this.name = `the keys ${location.prefix}… of database ${location.database}`
-    this.#pool = new ConnectionPool({ limits, clock, random, name, open, isTransient: isTransientFailure })
+    this.#pool = new ConnectionPool({ limits, clock, random, name, open })
     this.#leaseMs = region.leaseMs
     this.leases = new HeartbeatLeases(this, region, limits)
   }
@@ -128,15 +121,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
       (await this.#runScript<Buffer[] | null>('reads', SCRIPTS.take, shard, [previousRun, run])) ?? []
     if (serverId === undefined) return undefined
     const [head, written, firstEntry, bytes] = numbers.map(Number) as [number, number, number, number]
-    return {
-      shard,
-      run,
-      head,
-      written,
-      firstEntry,
-      bytes,
-      storageId: serverId.length > 0 ? `${serverId} ${this.name}` : undefined,
-    }
+    const storageId = serverId.length > 0 ? `${serverId} ${this.name}` : undefined
+    return { shard, run, storageId, head, written, firstEntry, bytes }
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {

@@ -19,7 +19,7 @@ export const redisEngine = (options: EngineOptions = {}): SharedEngine => {
   return createSharedEngine(
     limits,
     (address) => parseLocation(address, limits.password !== undefined),
-    async (target, region) => new RedisDatabase(target, await loadDriver(), limits, region),
+    async (context) => new RedisDatabase(context, await loadDriver()),
   )
 }
 

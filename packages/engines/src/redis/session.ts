@@ -35,7 +35,7 @@ export class RedisSession implements DatabaseSession {
   static async open(options: ConnectionOptions, routes: Routes): Promise<RedisSession> {
     const hosts = new Map([...options.location.hosts, ...routes.values()].map((host) => [formatHosts([host]), host]))
     const attempts = [...hosts.values()].map((host) => () => RedisConnection.open(host, options))
-    return new RedisSession(await connectToFirstReady(options.clock, attempts, isTransientFailure), options, routes)
+    return new RedisSession(await connectToFirstReady(options.clock, attempts), options, routes)
   }
 
   /** Returns the results in the order of the calls. @throws STORE_FAILED */

@@ -3,18 +3,19 @@
  * The engines use it for appends, row reads, heartbeats and compactions.
  */
 import { type Clock, SojournError } from '@sojourn/core/internal'
+import { PAGE_BYTES } from './pages.js'
 
 export interface BatcherOptions<Item, Result> {
   readonly clock: Clock
   /** Sends one batch. Returns a result or an error for each item, in the same order. */
   readonly send: (items: readonly Item[]) => Promise<readonly (Result | SojournError)[]>
-  readonly maxInFlight: number
-  readonly maxItems: number
-  /** A single item that is larger than this is sent alone. */
-  readonly maxBytes: number
+  /** Default: one batch at a time, with all queued items. */
+  readonly maxInFlight?: number
+  readonly maxItems?: number
   /** The maximum number of queued items. Further ones are rejected with OVERLOADED. */
   readonly maxWaiting: number
-  readonly sizeOf: (item: Item) => number
+  /** Limits a batch to `PAGE_BYTES`. A single item that is larger is sent alone. */
+  readonly sizeOf?: (item: Item) => number
 }
 
 interface QueuedItem<Item, Result> {
@@ -48,9 +49,10 @@ export class Batcher<Item, Result> {
 
   /** Sends at the end of this tick, so that the requests of all shards can join the batch. */
   #schedule(): void {
-    if (this.#isScheduled || this.#queue.length === 0 || this.#batchesInFlight >= this.#options.maxInFlight) return
+    const { clock, maxInFlight = 1 } = this.#options
+    if (this.#isScheduled || this.#queue.length === 0 || this.#batchesInFlight >= maxInFlight) return
     this.#isScheduled = true
-    this.#options.clock.soon(() => {
+    clock.soon(() => {
       this.#isScheduled = false
       this.#batchesInFlight++
       void this.#send(this.#takeBatch()).then(() => {
@@ -62,11 +64,11 @@ export class Batcher<Item, Result> {
   }
 
   #takeBatch(): QueuedItem<Item, Result>[] {
-    const { maxItems, maxBytes, sizeOf } = this.#options
+    const { maxItems = this.#queue.length, sizeOf } = this.#options
     let count = 0
     for (let bytes = 0; count < Math.min(maxItems, this.#queue.length); count++) {
-      bytes += sizeOf(this.#queue[count]!.item)
-      if (count > 0 && bytes > maxBytes) break
+      bytes += sizeOf?.(this.#queue[count]!.item) ?? 0
+      if (count > 0 && bytes > PAGE_BYTES) break
     }
     return this.#queue.splice(0, count)
   }

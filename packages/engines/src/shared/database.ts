@@ -13,7 +13,7 @@ export interface RegionDescription {
   readonly format: number
   readonly region: string
   readonly shards: number
-  /** This server's position if the region is spread over several, such as `1 of 2`. */
+  /** This server's position among those of the region, such as `1 of 2`. It detects a changed order or count. */
   readonly server: string
 }
 

@@ -1,4 +1,4 @@
-/** Timeouts and delays on the injected clock, so that the engines also run in virtual time. */
+/** Timeouts on the injected clock, so that the engines also run in virtual time. */
 import type { Clock } from '@sojourn/core/internal'
 
 /** The result of {@link withTimeout} after a timeout. */
@@ -11,6 +11,3 @@ export const withTimeout = <T>(clock: Clock, limitMs: number, promise: Promise<T
     timer.hold()
     promise.then(resolve, reject).finally(() => timer.cancel())
   })
-
-export const sleep = (clock: Clock, delayMs: number): Promise<void> =>
-  new Promise((resolve) => clock.after(delayMs, resolve).hold())

@@ -1,5 +1,6 @@
 /** Connects to the first usable server of a list. Attempts overlap, so an unresponsive server costs little time. */
 import { type Clock, messageOf, SojournError } from '@sojourn/core/internal'
+import { isTransientFailure } from './failure.js'
 import type { DatabaseSession } from './reconnecting-connection.js'
 
 /** How long an attempt runs alone before the next server is tried as well. */
@@ -12,7 +13,7 @@ const STAGGER_MS = 250
 export const connectToFirstReady = <Session extends DatabaseSession>(
   clock: Clock,
   attempts: readonly (() => Promise<Session>)[],
-  isTransient: (error: unknown) => boolean,
+  isTransient = isTransientFailure,
 ): Promise<Session> =>
   new Promise((resolve, reject) => {
     const errors: SojournError[] = []

@@ -50,12 +50,6 @@ export interface HeartbeatStore<Opening> {
   readLogEnds(openShards: readonly ConfirmedShard<Opening>[], timeoutMs: number): Promise<readonly ShardEnd[]>
 }
 
-/** Another process's latest heartbeat, and the monotonic time at which this process first saw it. */
-interface ObservedHeartbeat {
-  readonly beat: number
-  readonly firstSeenAt: number
-}
-
 export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Opening> {
   readonly #store: HeartbeatStore<Opening>
   readonly #region: SharedStorageOptions
@@ -67,7 +61,8 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
   #beat = 0
   /** The monotonic time before which no process can consider this term expired. Undefined before its first beat. */
   #validUntil: number | undefined
-  #observedByTerm = new Map<string, ObservedHeartbeat>()
+  /** The latest heartbeat of each other process, and the monotonic time at which this process first saw it. */
+  #observedByTerm = new Map<string, { readonly beat: number; readonly firstSeenAt: number }>()
   #expiredTerms: string[] = []
   #hasLeft = false
   /** The length that the last renewal has asked for. Without one, a late heartbeat loses all leases. */
@@ -81,8 +76,8 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
     this.#timeoutMs = timeoutMs
     this.#term = this.#confirmedTerm = toHex(region.random.bytes(12))
     this.#heartbeatBatcher = new Batcher({
-      ...{ clock: region.clock, maxWaiting, maxInFlight: 1, maxItems: maxWaiting, maxBytes: 0 },
-      sizeOf: () => 0,
+      clock: region.clock,
+      maxWaiting,
       send: async (timeoutsMs) => {
         const listing = await this.#postHeartbeat(Math.max(...timeoutsMs))
         return timeoutsMs.map(() => listing)

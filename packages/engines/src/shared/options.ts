@@ -11,7 +11,6 @@ import {
   typedOption,
 } from '@sojourn/core/internal'
 import type { EngineOptions } from './options.generated.js'
-import type { ReconnectLimits } from './reconnecting-connection.js'
 
 export type { EngineOptions }
 
@@ -35,15 +34,13 @@ export const ENGINE_OPTIONS = {
   maxWaiting: limit(10_000, 'Requests waiting for an answer. Beyond it: `OVERLOADED`'),
 }
 
-export interface EngineSettings extends ReconnectLimits {
-  readonly connectTimeoutMs: number
-  readonly password: PasswordProvider | undefined
-}
+export type EngineSettings = Readonly<ReturnType<typeof toEngineSettings>>
 
-export const toEngineSettings = (options: SettingsOf<typeof ENGINE_OPTIONS>): EngineSettings => ({
+export const toEngineSettings = (options: SettingsOf<typeof ENGINE_OPTIONS>) => ({
   password: options.password,
   timeoutMs: options.timeout,
   connectTimeoutMs: options.connectTimeout,
+  /** The longest delay before the second attempt to connect. It doubles with each further attempt. */
   minBackoffMs: Math.min(MIN_RECONNECT_DELAY_MS, options.maxReconnectDelay),
   maxBackoffMs: options.maxReconnectDelay,
   maxWaiting: options.maxWaiting,

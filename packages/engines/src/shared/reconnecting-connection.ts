@@ -1,7 +1,9 @@
 /** A database connection that opens on demand, reconnects with backoff, and retries calls until their timeout. */
-import { type Clock, isSojournError, messageOf, type Random, SojournError } from '@sojourn/core/internal'
+import { type Clock, isSojournError, messageOf, type Random, SojournError, sleep } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net'
-import { sleep, TIMED_OUT, withTimeout } from './deadline.js'
+import { TIMED_OUT, withTimeout } from './deadline.js'
+import { isTransientFailure } from './failure.js'
+import type { EngineSettings } from './options.js'
 
 /** How long each step of closing waits for a database. Without an answer, the leases simply expire. */
 export const CLOSE_TIMEOUT_MS = 3_000
@@ -15,25 +17,23 @@ export interface DatabaseSession {
   abort(): void
 }
 
-export interface ReconnectLimits {
-  /** The longest time for a call, including all reconnections. */
-  readonly timeoutMs: number
-  /** The longest delay before the second attempt to connect. It doubles with each further attempt. */
-  readonly minBackoffMs: number
-  readonly maxBackoffMs: number
-  /** The maximum number of pending calls. Further ones are rejected with OVERLOADED. */
-  readonly maxWaiting: number
+/** The settings of one {@link DatabaseSession}. Its location has the current credentials. */
+export interface DriverOptions<Driver, Location> {
+  readonly driver: Driver
+  readonly location: Location
+  readonly limits: EngineSettings
+  readonly clock: Clock
 }
 
 export interface ReconnectOptions<Session extends DatabaseSession> {
-  readonly limits: ReconnectLimits
+  readonly limits: EngineSettings
   readonly clock: Clock
   readonly random: Random
   /** Names the database in error messages, such as `PostgreSQL at db.example.net`. */
   readonly name: string
   readonly open: () => Promise<Session>
   /** Returns true for a transient error, after which the call is retried, on a new connection if necessary. */
-  readonly isTransient: (error: unknown) => boolean
+  readonly isTransient?: (error: unknown) => boolean
 }
 
 /** @param isRetry true if an earlier attempt was sent, and so may have been executed */
@@ -77,7 +77,7 @@ export class ReconnectingConnection<Session extends DatabaseSession> {
   }
 
   async #runWithRetries<T>(call: DatabaseCall<Session, T>, deadline: number, timeoutMs: number): Promise<T> {
-    const { clock, name, isTransient } = this.#options
+    const { clock, name, isTransient = isTransientFailure } = this.#options
     let lastError: unknown
     let wasSent = false
     let hasUnansweredAttempt = false
@@ -120,7 +120,7 @@ export class ReconnectingConnection<Session extends DatabaseSession> {
   async #connect(): Promise<Session> {
     const { clock, name, open } = this.#options
     const closedError = () => new SojournError('STORE_FAILED', `the connection to ${name} is closed`)
-    if (!this.#backoff.isFresh) await sleep(clock, this.#backoff.next())
+    if (!this.#backoff.isFresh) await sleep(clock, this.#backoff.next(), true)
     if (this.#isClosed) throw closedError()
     // Count this attempt, so that the next one waits unless a call succeeds in between.
     this.#backoff.skip()

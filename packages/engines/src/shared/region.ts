@@ -9,7 +9,7 @@ import type { DatabaseHost } from './address.js'
 import { toHex } from './bytes.js'
 import type { Database, RegionDescription } from './database.js'
 import { TIMED_OUT, withTimeout } from './deadline.js'
-import { type DatabaseLocation, type DatabaseLogin, databaseLocationOf } from './login.js'
+import { type DatabaseContext, type DatabaseLogin, databaseContextOf } from './login.js'
 import type { EngineSettings } from './options.js'
 import { CLOSE_TIMEOUT_MS } from './reconnecting-connection.js'
 import { connectToServers } from './spread.js'
@@ -55,7 +55,7 @@ export const createSharedEngine = <
 >(
   settings: EngineSettings,
   parse: (address: string) => L,
-  openDatabase: (target: DatabaseLocation<L>, region: SharedStorageOptions) => Promise<Database>,
+  openDatabase: (context: DatabaseContext<L>) => Promise<Database>,
 ): SharedEngine => ({
   async sourceAddress(location, clock) {
     // A host that is a path is a Unix socket, which has no network address.
@@ -68,10 +68,7 @@ export const createSharedEngine = <
   async regionAt(location, ports) {
     const { addresses, infix } = splitIntoUrls(location)
     const target = withInfix(parse(addresses[0]!), infix)
-    const database = await openDatabase(
-      databaseLocationOf(target, () => target, settings, ports.clock),
-      { ...NO_REGION, ...ports },
-    )
+    const database = await openDatabase(databaseContextOf(target, () => target, settings, { ...NO_REGION, ...ports }))
     return (await database.findRegion().finally(() => database.close()))?.region
   },
 
@@ -82,11 +79,12 @@ export const createSharedEngine = <
     if (!Number.isInteger(Math.log2(shards)) || shards > MAX_SHARDS)
       throw shardsOptionError(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
     const { addresses, infix } = splitIntoUrls(location)
+    const count = addresses.length
     let storedShards: number | undefined
-    return connectToServers(addresses.length, shards, options.clock, async ({ index, count }) => {
+    return connectToServers(count, shards, options.clock, async (index) => {
       const readLogin = () => parse(splitIntoUrls(options.currentLocation?.() ?? location).addresses[index] ?? '')
-      const target = databaseLocationOf(withInfix(parse(addresses[index]!), infix), readLogin, settings, options.clock)
-      const database = await openDatabase(target, options)
+      const target = withInfix(parse(addresses[index]!), infix)
+      const database = await openDatabase(databaseContextOf(target, readLogin, settings, options))
       try {
         const wanted = { format: FORMAT, region, shards: storedShards ?? shards, server: `${index + 1} of ${count}` }
         const stored = await database.prepareRegion(wanted)
@@ -105,11 +103,8 @@ const shardsOptionError = (reason: string) =>
   new SojournError('INVALID_OPTION', `shards ${reason}`, { option: 'shards' })
 
 /** Checks that the stored region is the expected one. @throws STORE_FORMAT, STORE_FOREIGN, INVALID_OPTION */
-const checkDescription = (
-  name: string,
-  { format, region, shards, server }: RegionDescription,
-  wanted: RegionDescription,
-): void => {
+const checkDescription = (name: string, stored: RegionDescription, wanted: RegionDescription): void => {
+  const { format, region, shards, server } = stored
   if (format !== FORMAT)
     throw new SojournError('STORE_FORMAT', `${name} have format ${format}, and this version of Sojourn reads ${FORMAT}`)
   if (region !== wanted.region)
@@ -156,21 +151,16 @@ class DatabaseRegion implements SharedStorage {
     const openShards = [...this.#openedShards.values()].filter(({ isOpen }) => isOpen)
     // Taken before the request, because writes confirmed during it may rightly be missing from its result.
     const confirmedBeforeRenewal = openShards.map(({ confirmed }) => confirmed)
-    const {
-      members,
-      owners: leased,
-      ends,
-      leaseMs,
-    } = await this.#database.leases.renew(confirmedBeforeRenewal, timeoutMs, wantedMs)
-    const owners = Array.from({ length: this.shards }, (_, shard) => leased.get(shard))
+    const renewal = await this.#database.leases.renew(confirmedBeforeRenewal, timeoutMs, wantedMs)
+    const owners = Array.from({ length: this.shards }, (_, shard) => renewal.owners.get(shard))
     for (const [index, confirmed] of confirmedBeforeRenewal.entries()) {
       const { shard, run } = confirmed
-      const end = ends.find((candidate) => candidate.shard === shard)
+      const end = renewal.ends.find((candidate) => candidate.shard === shard)
       const isIntact = end !== undefined && !openShards[index]!.detectLostWrites(end, confirmed) && end.run === run
       // The shard has lost writes or was taken over. Report it as free, so that this process reopens it.
       if (!isIntact && owners[shard]?.id === this.#options.member.id) owners[shard] = undefined
     }
-    return { members: members.toSorted((a, b) => (a.id < b.id ? -1 : 1)), owners, leaseMs }
+    return { members: renewal.members.toSorted((a, b) => (a.id < b.id ? -1 : 1)), owners, leaseMs: renewal.leaseMs }
   }
 
   async open(shard: number): Promise<OpenedStorage | undefined> {

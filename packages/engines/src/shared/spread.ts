@@ -5,14 +5,6 @@ import { isSojournError, pause, refuseOption, SojournError } from '@sojourn/core
 /** After the first answer to a renewal, the other servers get this share of the lease, so that one cannot stop all. */
 const STRAGGLER_SHARE = 1 / 3
 
-/** A server's position in the list. Each server stores it, so that a changed order or count is detected. */
-export interface ServerPosition {
-  readonly index: number
-  readonly count: number
-}
-
-type Connect = (position: ServerPosition) => Promise<SharedStorage>
-
 /**
  * Connects to all servers. An unreachable one is retried later, while the others are already in use.
  * @param shards the number of shards, if the region is new
@@ -22,23 +14,19 @@ export const connectToServers = async (
   count: number,
   shards: number,
   clock: Clock,
-  connect: Connect,
+  connect: (index: number) => Promise<SharedStorage>,
 ): Promise<SharedStorage> => {
   if (shards < count) refuseOption('shards', `is ${shards}, fewer than the ${count} servers`)
-  if (count === 1) return connect({ index: 0, count })
-  const servers = Array.from({ length: count }, (_, index) => new Server(() => connect({ index, count })))
+  if (count === 1) return connect(0)
+  const servers = Array.from({ length: count }, (_, index) => new Server(() => connect(index)))
   const results = await Promise.allSettled(servers.map((server) => server.connect()))
   const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
   // Fail on any error other than an outage. `errors[count - 1]` exists only if every server has failed.
   const error = errors.find((reason) => !isSojournError(reason, 'STORE_FAILED')) ?? errors[count - 1]
   const connected = servers.flatMap(({ storage }) => storage ?? [])
-  try {
-    if (error !== undefined) throw error
-    return new SpreadStorage(servers, connected[0]!, clock)
-  } catch (cause) {
-    await Promise.all(connected.map((storage) => storage.close()))
-    throw cause
-  }
+  if (error === undefined) return new SpreadStorage(servers, connected[0]!, clock)
+  await Promise.all(connected.map((storage) => storage.close()))
+  throw error
 }
 
 class Server {

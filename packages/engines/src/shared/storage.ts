@@ -16,42 +16,32 @@ import { Batcher } from './batcher.js'
 import { toHex } from './bytes.js'
 import type { Append, ConfirmedShard, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
 import { lostWritesMessage, TAKEN_OVER_MESSAGE } from './fencing.js'
-import { PAGE_BYTES, PAGE_ROWS } from './pages.js'
+import { PAGE_ROWS } from './pages.js'
 
 const MAX_APPENDS_PER_BATCH = 256
 const MAX_READS_PER_BATCH = 1_024
 /** Read batches in flight at once. Append batches go one at a time, because each waits for the disk. */
 const MAX_READS_IN_FLIGHT = 4
 
-/** The database and the batchers, which all shards of a process share. */
-export interface SharedRequests {
-  readonly database: Database
-  readonly appends: Batcher<Append, undefined>
-  readonly reads: Batcher<RowKey, Uint8Array | undefined>
-  /** Returns a unique id for a write. */
-  readonly newId: () => string
-  readonly onWritesLost: SharedStorageOptions['lost']
-}
+export type SharedRequests = Readonly<ReturnType<typeof createSharedRequests>>
 
-export const createSharedRequests = (
-  database: Database,
-  { clock, random, lost }: SharedStorageOptions,
-  maxWaiting: number,
-): SharedRequests => {
-  const batchLimits = { clock, maxWaiting, maxBytes: PAGE_BYTES }
+/** Returns the database and the batchers, which all shards of a process share. */
+export const createSharedRequests = (database: Database, region: SharedStorageOptions, maxWaiting: number) => {
+  const { clock, random, lost } = region
   const idPrefix = toHex(random.bytes(8))
   let writeCount = 0
   return {
     database,
     onWritesLost: lost,
+    /** Returns a unique id for a write. */
     newId: () => `${idPrefix}${++writeCount}`,
-    appends: new Batcher({
-      ...{ ...batchLimits, maxInFlight: 1, maxItems: MAX_APPENDS_PER_BATCH },
+    appends: new Batcher<Append, undefined>({
+      ...{ clock, maxWaiting, maxItems: MAX_APPENDS_PER_BATCH },
       sizeOf: ({ bytes }) => bytes.length,
       send: (appends) => database.append(appends),
     }),
-    reads: new Batcher({
-      ...{ ...batchLimits, maxInFlight: MAX_READS_IN_FLIGHT, maxItems: MAX_READS_PER_BATCH },
+    reads: new Batcher<RowKey, Uint8Array | undefined>({
+      ...{ clock, maxWaiting, maxInFlight: MAX_READS_IN_FLIGHT, maxItems: MAX_READS_PER_BATCH },
       sizeOf: ({ key }) => key.length,
       send: (keys) => database.readRows(keys),
     }),
@@ -81,14 +71,8 @@ export class ShardStorage implements OpenedStorage {
   }
 
   get confirmed(): ConfirmedShard {
-    const opening = this.#opening
-    return {
-      opening,
-      shard: opening.shard,
-      run: opening.run,
-      head: this.journal.head,
-      written: this.rows.lastWriteNumber,
-    }
+    const { shard, run } = this.#opening
+    return { opening: this.#opening, shard, run, head: this.journal.head, written: this.rows.lastWriteNumber }
   }
 
   /** Returns true if the database has lost writes: its logs end at `end`, before writes that it had confirmed. */
@@ -112,40 +96,32 @@ export class ShardStorage implements OpenedStorage {
 
 class ShardJournal implements Journal {
   readonly readsAnytime = true
+  head: number
+  bytes: number
   readonly #opening: OpenedShard
   readonly #requests: SharedRequests
   readonly #confirmed: () => ConfirmedShard
-  #head: number
   #firstEntry: number
-  #bytes: number
   #isAppending = false
 
   constructor(opening: OpenedShard, requests: SharedRequests, confirmed: () => ConfirmedShard) {
     this.#opening = opening
     this.#requests = requests
     this.#confirmed = confirmed
-    this.#head = opening.head
+    this.head = opening.head
     this.#firstEntry = opening.firstEntry
-    this.#bytes = opening.bytes
-  }
-
-  get head(): number {
-    return this.#head
-  }
-
-  get bytes(): number {
-    return this.#bytes
+    this.bytes = opening.bytes
   }
 
   async append(after: number, bytes: Uint8Array): Promise<void> {
-    if (after !== this.#head || this.#isAppending)
-      throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.#head}, not at ${after}`)
+    if (after !== this.head || this.#isAppending)
+      throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.head}, not at ${after}`)
     const { appends, newId } = this.#requests
     this.#isAppending = true
     try {
       await appends.add({ opening: this.#opening, after, id: newId(), bytes })
-      this.#head++
-      this.#bytes += bytes.length
+      this.head++
+      this.bytes += bytes.length
     } finally {
       this.#isAppending = false
     }
@@ -169,7 +145,7 @@ class ShardJournal implements Journal {
       const bytes = await this.#requests.database.dropEntries(this.#confirmed(), this.#firstEntry, last)
       if (bytes === undefined)
         throw new SojournError('STORE_FENCED', `${TAKEN_OVER_MESSAGE}, or the database has lost writes`)
-      this.#bytes -= bytes
+      this.bytes -= bytes
       this.#firstEntry = last + 1
     }
   }
