@@ -3,7 +3,6 @@
  * `openArchive`; `sink.ts` fills it.
  */
 import { hash } from 'node:crypto'
-import { resolve } from 'node:path'
 import { ARCHIVE_OPTIONS, type Clock, checkOption, settingsReader, systemClock } from '@sojourn/core/internal'
 import { Destination } from '../sinks/destination.js'
 import type { ArchiveOptions, FindOptions } from '../sinks/options.generated.js'
@@ -29,7 +28,7 @@ export interface Archive {
 export const connectStore = async (target: ArchiveOptions['to'], destination: Destination): Promise<ArchiveStore> => {
   const to = typeof target === 'string' ? target : String(await target())
   checkOption(to, 'the result of to()', ARCHIVE_OPTIONS.to)
-  if (to.startsWith('file:')) return new DirectoryStore(resolve(pathOfUrl(to)))
+  if (to.startsWith('file:')) return new DirectoryStore(pathOfUrl(to))
   return to.startsWith('mongodb') ? mongodbStore(to, destination) : postgresStore(to, destination)
 }
 

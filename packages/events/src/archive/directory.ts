@@ -2,7 +2,7 @@
  * Stores the archive in a directory, with one NDJSON file for each day. Several processes on one machine can share it
  * without locks.
  */
-import { access, type FileHandle, readdir, readFile, rm } from 'node:fs/promises'
+import { access, type FileHandle, open, readdir, readFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { tryParseJson } from '@sojourn/net'
 import { appendLines, ignoreMissing, makeDirectory, NEWLINE, withFile } from '../sinks/json-lines.js'
@@ -79,7 +79,7 @@ export class DirectoryStore implements ArchiveStore {
     for (const name of await this.#dayFilesLatestFirst()) {
       if (found.length === limit || (since && name < dayFileOf(since))) break
       if (until && name > dayFileOf(until)) continue
-      await withFile(join(this.#directory, name), 'r', async (file) => {
+      await withFile(open(join(this.#directory, name), 'r'), async (file) => {
         for await (const [line] of linesWith(file, subject === undefined ? handle : subjectField(subject))) {
           const entry = parseEntry(line)
           // Trim whenever twice the limit has accumulated, to bound the memory.
@@ -95,7 +95,7 @@ export class DirectoryStore implements ArchiveStore {
   async erase(subject: string): Promise<number> {
     const ids = new Set<string>()
     for (const name of await this.#dayFilesLatestFirst())
-      await withFile(join(this.#directory, name), 'r+', async (file) => {
+      await withFile(open(join(this.#directory, name), 'r+'), async (file) => {
         for await (const [line, offset] of linesWith(file, subjectField(subject))) {
           const entry = parseEntry(line)
           if (entry && entry.subject !== subject) continue

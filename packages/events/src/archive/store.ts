@@ -8,6 +8,7 @@ import {
   PARTIAL_SUFFIX,
   type SessionKey,
 } from '@sojourn/core/internal'
+import type { FindOptions } from '../sinks/options.generated.js'
 
 /** The end of a session. Entries are immutable, so they may arrive twice or out of order. Times are in RFC 3339. */
 export interface ArchiveEntry {
@@ -27,15 +28,7 @@ export interface ArchiveEntry {
   readonly data?: Data
 }
 
-export interface ArchiveQuery {
-  readonly subject?: string | undefined
-  readonly handle?: SessionKey | undefined
-  /** Entries at or after this time. */
-  readonly since?: Date | undefined
-  /** Entries before this time. */
-  readonly until?: Date | undefined
-  readonly limit: number
-}
+export type ArchiveQuery = FindOptions & { readonly limit: number }
 
 /** Records that a subject (a user) was erased. It holds only a hash of the subject. */
 export interface ErasureRecord {

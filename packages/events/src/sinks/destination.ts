@@ -4,6 +4,7 @@
  */
 import {
   type Clock,
+  deferred,
   type EventSink,
   isSojournError,
   messageOf,
@@ -86,11 +87,8 @@ export class Destination {
   }
 
   async #withTimeout<T>(limitMs: number, work: Promise<T>): Promise<T> {
-    let fail!: (error: Error) => void
-    const outcome = new Promise<T>((resolve, reject) => {
-      fail = reject
-      work.then(resolve, reject)
-    })
+    const { promise: outcome, resolve, reject: fail } = deferred<T>()
+    work.then(resolve, fail)
     const timer = this.clock.after(limitMs, () => fail(new Error(`no answer within ${limitMs} ms`)))
     timer.hold()
     this.#pendingRejects.add(fail)

@@ -20,13 +20,9 @@ export const ignoreMissing = (error: NodeJS.ErrnoException): undefined => {
   if (error.code !== 'ENOENT') throw error
 }
 
-export const withFile = async <T>(
-  path: string,
-  flags: string,
-  use: (file: FileHandle) => Promise<T>,
-  mode?: number,
-): Promise<T> => {
-  const file = await open(path, flags, mode)
+/** Uses a file once it is open, and closes it afterwards. */
+export const withFile = async <T>(opening: Promise<FileHandle>, use: (file: FileHandle) => Promise<T>): Promise<T> => {
+  const file = await opening
   try {
     return await use(file)
   } finally {
@@ -38,19 +34,13 @@ export const makeDirectory = (path: string) => mkdir(path, { recursive: true, mo
 
 /** Appends the values in a single write, so that other processes cannot interleave, and syncs the file. */
 export const appendLines = (path: string, values: readonly object[], mode = 0o600): Promise<void> =>
-  withFile(
-    path,
-    'a+',
-    async (file) => {
-      const { size } = await file.stat()
-      // A crash or a full disk may have left a partial line. Terminate it, so that it does not corrupt the next one.
-      const isTorn = size > 0 && (await file.read(Buffer.alloc(1), 0, 1, size - 1)).buffer[0] !== NEWLINE
-      const bytes = Buffer.from(`${isTorn ? '\n' : ''}${jsonLines(values)}`)
-      if ((await file.write(bytes)).bytesWritten < bytes.length)
-        throw new SojournError('SINK_FAILED', 'the disk is full')
-      await file.datasync()
-      // A new file is durable only once its directory is synced too.
-      if (size === 0 && process.platform !== 'win32') await withFile(dirname(path), 'r', (folder) => folder.sync())
-    },
-    mode,
-  )
+  withFile(open(path, 'a+', mode), async (file) => {
+    const { size } = await file.stat()
+    // A crash or a full disk may have left a partial line. Terminate it, so that it does not corrupt the next one.
+    const isTorn = size > 0 && (await file.read(Buffer.alloc(1), 0, 1, size - 1)).buffer[0] !== NEWLINE
+    const bytes = Buffer.from(`${isTorn ? '\n' : ''}${jsonLines(values)}`)
+    if ((await file.write(bytes)).bytesWritten < bytes.length) throw new SojournError('SINK_FAILED', 'the disk is full')
+    await file.datasync()
+    // A new file is durable only once its directory is synced too.
+    if (size === 0 && process.platform !== 'win32') await withFile(open(dirname(path), 'r'), (folder) => folder.sync())
+  })
