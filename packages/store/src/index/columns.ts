@@ -24,6 +24,12 @@ export const FLAGS_AT = 42
 export const DUE_AT = 43
 export const SUBJECT_AT = 51
 
+/** Copies an array to the start of a larger one, and returns that. */
+export const copyInto = <A extends Pick<Uint8Array, 'set'>>(array: ArrayLike<number>, target: A): A => {
+  target.set(array)
+  return target
+}
+
 export class Columns {
   /** The keys, as four 32-bit words per slot. */
   words = new Uint32Array(0)
@@ -38,10 +44,6 @@ export class Columns {
   readonly #feedNumbers = new Map<FeedId, number>()
 
   grow(capacity: number): void {
-    const copyInto = <A extends Uint32Array | Float64Array | Uint16Array | Uint8Array>(array: A, target: A): A => {
-      target.set(array)
-      return target
-    }
     this.words = copyInto(this.words, new Uint32Array(capacity * KEY_WORDS))
     this.sequences = copyInto(this.sequences, new Float64Array(capacity))
     this.versions = copyInto(this.versions, new Uint32Array(capacity * 2))

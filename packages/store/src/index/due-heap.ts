@@ -2,6 +2,7 @@
  * A binary min-heap of the index's *slots* (one per session), ordered by the time at which each must next be checked
  * for expiry or purge. It tracks each slot's position, so a slot can be moved or removed in logarithmic time.
  */
+import { copyInto } from './columns.js'
 
 /** The position of a slot that is not in the heap. */
 const NOT_IN_HEAP = -1
@@ -15,15 +16,9 @@ export class DueHeap {
   #count = 0
 
   grow(capacity: number): void {
-    const heap = new Int32Array(capacity)
-    heap.set(this.#heap)
-    const position = new Int32Array(capacity).fill(NOT_IN_HEAP)
-    position.set(this.#position)
-    const dueAt = new Float64Array(capacity)
-    dueAt.set(this.#dueAt)
-    this.#heap = heap
-    this.#position = position
-    this.#dueAt = dueAt
+    this.#heap = copyInto(this.#heap, new Int32Array(capacity))
+    this.#position = copyInto(this.#position, new Int32Array(capacity).fill(NOT_IN_HEAP))
+    this.#dueAt = copyInto(this.#dueAt, new Float64Array(capacity))
   }
 
   get bytes(): number {
@@ -47,18 +42,12 @@ export class DueHeap {
 
   /** Adds or moves a slot. */
   set(slot: number, dueAt: number): void {
-    let position = this.#position[slot]!
-    if (position === NOT_IN_HEAP) {
-      position = this.#count++
-      this.#dueAt[slot] = dueAt
-      this.#setAt(slot, position)
-      this.#siftUp(position)
-      return
-    }
-    const previousDueAt = this.#dueAt[slot]!
+    const isNew = this.#position[slot] === NOT_IN_HEAP
+    const mayRise = isNew || dueAt < this.#dueAt[slot]!
+    if (isNew) this.#setAt(slot, this.#count++)
     this.#dueAt[slot] = dueAt
-    if (dueAt < previousDueAt) this.#siftUp(position)
-    else this.#siftDown(position)
+    if (mayRise) this.#siftUp(slot)
+    else this.#siftDown(slot)
   }
 
   remove(slot: number): void {
@@ -69,8 +58,8 @@ export class DueHeap {
     const lastSlot = this.#heap[--this.#count]!
     if (lastSlot === slot) return
     this.#setAt(lastSlot, position)
-    this.#siftUp(position)
-    this.#siftDown(this.#position[lastSlot]!)
+    this.#siftUp(lastSlot)
+    this.#siftDown(lastSlot)
   }
 
   #setAt(slot: number, position: number): void {
@@ -78,10 +67,9 @@ export class DueHeap {
     this.#position[slot] = position
   }
 
-  #siftUp(startPosition: number): void {
-    const slot = this.#heap[startPosition]!
+  #siftUp(slot: number): void {
     const dueAt = this.#dueAt[slot]!
-    let position = startPosition
+    let position = this.#position[slot]!
     while (position > 0) {
       const parent = (position - 1) >> 1
       const parentSlot = this.#heap[parent]!
@@ -92,10 +80,9 @@ export class DueHeap {
     this.#setAt(slot, position)
   }
 
-  #siftDown(startPosition: number): void {
-    const slot = this.#heap[startPosition]!
+  #siftDown(slot: number): void {
     const dueAt = this.#dueAt[slot]!
-    let position = startPosition
+    let position = this.#position[slot]!
     for (;;) {
       let child = 2 * position + 1
       if (child >= this.#count) break

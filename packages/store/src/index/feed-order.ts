@@ -2,6 +2,7 @@
  * Keeps the order of the store's *feed*: each record occurs once, at the sequence number of its latest commit. Backups,
  * and links to peers that lag behind, walk it with cursors while writes continue.
  */
+import { copyInto } from './columns.js'
 
 /** The end of the list. */
 const NONE = -1
@@ -21,11 +22,8 @@ export class FeedOrder {
   readonly #cursors = new Set<FeedCursor>()
 
   grow(capacity: number): void {
-    const [previous, next] = [new Int32Array(capacity), new Int32Array(capacity)]
-    previous.set(this.#previous)
-    next.set(this.#next)
-    this.#previous = previous
-    this.#next = next
+    this.#previous = copyInto(this.#previous, new Int32Array(capacity))
+    this.#next = copyInto(this.#next, new Int32Array(capacity))
   }
 
   get bytes(): number {

@@ -16,6 +16,7 @@ export type IndexView = Pick<
   | 'latestLive'
   | 'openFeed'
   | 'nextInFeed'
+  | 'nextKeys'
   | 'closeFeed'
   | 'nextDue'
   | 'firstDue'

@@ -2,7 +2,7 @@
  * Maps a session's key to its *slot*, its position in the index's arrays. It is an open-addressing hash table for
  * 16-byte keys in a typed array, which needs far less memory than a `Map` of strings.
  */
-import type { SessionKey } from '@sojourn/core/internal'
+import { nibble, type SessionKey } from '@sojourn/core/internal'
 
 /** The number of 32-bit words in a key. */
 export const KEY_WORDS = 4
@@ -12,18 +12,14 @@ const MAX_LOAD = 0.8
 const MIN_BUCKETS = 1_024
 const GROWTH = 1.25
 
-const HEX_DIGIT_VALUES = Uint8Array.from({ length: 128 }, (_, code) => {
-  const digit = Number.parseInt(String.fromCharCode(code), 16)
-  return Number.isNaN(digit) ? 0 : digit
-})
 const HEX_OF_BYTE = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
-/** Writes the words of a key (32 lower-case hex digits) to `words`, starting at `offset`. */
-export const writeKeyWords = (key: SessionKey, words: Uint32Array, offset: number): void => {
+/** Writes the words of a key (32 lower-case hex digits) to `words`. */
+export const writeKeyWords = (key: SessionKey, words: Uint32Array): void => {
   for (let word = 0, digit = 0; word < KEY_WORDS; word++) {
     let value = 0
-    for (let end = digit + 8; digit < end; digit++) value = (value << 4) | HEX_DIGIT_VALUES[key.charCodeAt(digit)]!
-    words[offset + word] = value
+    for (let end = digit + 8; digit < end; digit++) value = (value << 4) | nibble(key.charCodeAt(digit))
+    words[word] = value
   }
 }
 
@@ -58,7 +54,7 @@ export class KeyTable {
 
   /** Returns the slot of a key, or -1. */
   find(key: SessionKey, words: Uint32Array): number {
-    writeKeyWords(key, this.#searchWords, 0)
+    writeKeyWords(key, this.#searchWords)
     return this.#buckets[this.#probe(words)]! - 1
   }
 
@@ -92,26 +88,23 @@ export class KeyTable {
     this.#buckets[hole] = 0
   }
 
-  #hash(first: number, second: number): number {
+  /** Hashes the first two words of a key. The hash is scaled to a bucket, so the size need not be a power of two. */
+  #bucketFor(first: number, second: number): number {
     let hash = Math.imul(first ^ this.#seed, 0x9e3779b1)
     hash = Math.imul(hash ^ (hash >>> 15) ^ second, 0x85ebca6b)
-    return (hash ^ (hash >>> 13)) >>> 0
-  }
-
-  /** Maps a hash to a bucket by multiplication, so that the size need not be a power of two. */
-  #bucketFor(hash: number): number {
+    hash = (hash ^ (hash >>> 13)) >>> 0
     return Math.floor((hash * this.#buckets.length) / 2 ** 32)
   }
 
   #homeBucket(words: Uint32Array, slot: number): number {
-    return this.#bucketFor(this.#hash(words[slot * KEY_WORDS]!, words[slot * KEY_WORDS + 1]!))
+    return this.#bucketFor(words[slot * KEY_WORDS]!, words[slot * KEY_WORDS + 1]!)
   }
 
   /** Returns the bucket of the key in `#searchWords`, or the free bucket at which the search ends. */
   #probe(words: Uint32Array): number {
     const [a, b, c, d] = [this.#searchWords[0]!, this.#searchWords[1]!, this.#searchWords[2]!, this.#searchWords[3]!]
     const size = this.#buckets.length
-    let bucket = this.#bucketFor(this.#hash(a, b))
+    let bucket = this.#bucketFor(a, b)
     for (;;) {
       const occupant = this.#buckets[bucket]!
       if (occupant === 0) return bucket

@@ -160,22 +160,19 @@ export class SessionIndex {
   /** Sets a slot's flags, and adds the slot to the counts and digests. `#removeFromTotals` is the inverse. */
   #addToTotals(slot: number, flags: number): void {
     this.#columns.flags[slot] = flags
-    this.#adjustCounts(flags, 1)
-    const { words, versions } = this.#columns
-    if ((flags & (FLAG.due | FLAG.corrupt)) === 0)
-      this.#sums.add(words[slot * KEY_WORDS]!, versions[2 * slot]!, versions[2 * slot + 1]!)
+    this.#adjustTotals(slot, 1)
   }
 
   #removeFromTotals(slot: number): void {
-    const flags = this.#columns.flags[slot]!
+    this.#adjustTotals(slot, -1)
     this.#columns.flags[slot] = 0
-    this.#adjustCounts(flags, -1)
-    const { words, versions } = this.#columns
-    if ((flags & (FLAG.due | FLAG.corrupt)) === 0)
-      this.#sums.subtract(words[slot * KEY_WORDS]!, versions[2 * slot]!, versions[2 * slot + 1]!)
   }
 
-  #adjustCounts(flags: number, delta: 1 | -1): void {
+  #adjustTotals(slot: number, delta: 1 | -1): void {
+    const { words, versions } = this.#columns
+    const flags = this.#columns.flags[slot]!
+    if ((flags & (FLAG.due | FLAG.corrupt)) === 0)
+      this.#sums.add(words[slot * KEY_WORDS]!, delta * versions[2 * slot]!, delta * versions[2 * slot + 1]!)
     this.#counts.records += delta
     if (flags & FLAG.ended) this.#counts.ended += delta
     else if (flags & FLAG.expired) this.#counts.expired += delta
@@ -306,7 +303,7 @@ export class SessionIndex {
       const slot = this.#find(key)
       if (slot >= 0) this.#packSlot(slot, view, position * SLOT_BYTES)
       else {
-        writeKeyWords(key, words, 0)
+        writeKeyWords(key, words)
         for (const [at, word] of words.entries()) view.setUint32(position * SLOT_BYTES + 4 * at, word, true)
       }
     }
@@ -415,6 +412,13 @@ export class SessionIndex {
       sequence: this.#columns.sequences[slot]!,
       origin: this.#columns.originAt(slot),
     }
+  }
+
+  /** Advances a cursor over up to `count` sessions, and returns their keys. */
+  nextKeys(cursor: FeedCursor, count: number): SessionKey[] {
+    const keys: SessionKey[] = []
+    while (keys.length < count && this.#order.after(cursor.slot) >= 0) keys.push(this.nextInFeed(cursor)!.key)
+    return keys
   }
 
   /** The sum of the version hashes of all records, except due and corrupt ones. */

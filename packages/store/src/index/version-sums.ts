@@ -14,31 +14,20 @@ export interface VersionSum {
 }
 
 export class VersionSums {
-  readonly #high = new Uint32Array(RANGES)
-  readonly #low = new Uint32Array(RANGES)
+  /** The low halves of the sums of all ranges, which are enough to find differences. */
+  readonly ranges = new Uint32Array(RANGES)
   #totalHigh = 0
   #totalLow = 0
 
-  /** Adds a version hash to the range of the key whose first word is `word`. */
+  /** Adds a version hash to the range of the key whose first word is `word`. Negated halves subtract it. */
   add(word: number, high: number, low: number): void {
-    const range = word >>> (32 - RANGE_BITS)
-    this.#high[range]! += high
-    this.#low[range]! += low
+    this.ranges[word >>> (32 - RANGE_BITS)]! += low
     this.#totalHigh = (this.#totalHigh + high) >>> 0
     this.#totalLow = (this.#totalLow + low) >>> 0
-  }
-
-  subtract(word: number, high: number, low: number): void {
-    this.add(word, -high >>> 0, -low >>> 0)
   }
 
   /** The sum over all keys. */
   get total(): VersionSum {
     return { high: this.#totalHigh, low: this.#totalLow }
-  }
-
-  /** The low halves of all ranges, which are enough to find differences. */
-  get ranges(): Uint32Array {
-    return this.#low
   }
 }
