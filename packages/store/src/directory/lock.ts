@@ -35,26 +35,6 @@ import { fileError, tryOrUndefined } from './small-files.js'
 const OWNER_FILE = /^owner\.(\d{1,15})$/
 const OWNER_FILE_PREFIX = 'owner.'
 
-export interface DirectoryLock {
-  /** The directory's real path. Use only this one to open it. */
-  readonly directory: string
-  /**
-   * Takes the kernel lock. Until then, only the owner file keeps out other processes, and only in the same container.
-   * @throws STORE_LOCKED, STORE_FAILED
-   */
-  takeKernelLock(): Promise<void>
-  /**
-   * Writes the owner file. Call it after the storage engine has opened the directory, because the engine's own lock may
-   * reveal an owner of an earlier version that this process cannot see.
-   * @throws STORE_LOCKED, STORE_FAILED
-   */
-  writeOwnerFile(): void
-  /** True if another owner has taken the directory, for example on a network disk that lost its locks. */
-  readonly isTakenOver: boolean
-  /** Releases the lock. It never rejects. */
-  release(): Promise<void>
-}
-
 /** The content of the owner file. */
 interface Owner {
   readonly pid: number
@@ -89,13 +69,14 @@ interface OwnerFile {
 export const lockDirectory = (path: string): DirectoryLock => {
   try {
     makePrivateDirectory(join(path, 'owner'))
-    return new Lock(realpathSync(path))
+    return new DirectoryLock(realpathSync(path))
   } catch (cause) {
     throw fileError(`${path} cannot be locked`, cause)
   }
 }
 
-class Lock implements DirectoryLock {
+export class DirectoryLock {
+  /** The directory's real path. Use only this one to open it. */
   readonly directory: string
   /** Closed once the owner file is written: when a thread ends, Bun closes LevelDB's files, but not this one. */
   #attemptDescriptor: number | undefined
@@ -118,6 +99,10 @@ class Lock implements DirectoryLock {
     this.#attemptDescriptor = undefined
   }
 
+  /**
+   * Takes the kernel lock. Until then, only the owner file keeps out other processes, and only in the same container.
+   * @throws STORE_LOCKED, STORE_FAILED
+   */
   async takeKernelLock(): Promise<void> {
     const folder = join(this.directory, 'owner')
     const open = async () => {
@@ -140,6 +125,11 @@ class Lock implements DirectoryLock {
     }
   }
 
+  /**
+   * Writes the owner file. Call it after the storage engine has opened the directory, because the engine's own lock may
+   * reveal an owner of an earlier version that this process cannot see.
+   * @throws STORE_LOCKED, STORE_FAILED
+   */
   writeOwnerFile(): void {
     const { directory } = this
     const latest = latestOwnerFile(directory)
@@ -171,12 +161,14 @@ class Lock implements DirectoryLock {
     )
   }
 
+  /** True if another owner has taken the directory, for example on a network disk that lost its locks. */
   get isTakenOver(): boolean {
     const { directory } = this
     if (this.#ownerFile === undefined || this.#hasOwnerFile || !existsSync(directory)) return false
     return latestOwnerFile(directory).number > 0
   }
 
+  /** Releases the lock. It never rejects. */
   async release(): Promise<void> {
     // Truncate the file instead of replacing it, which also works on a full disk.
     if (this.#hasOwnerFile) tryOrUndefined(() => truncateSync(this.#ownerFile!.path))

@@ -20,8 +20,7 @@ export const assignRegion = (directory: string, region: string): boolean => {
   const path = join(directory, REGION_FILE)
   const storedRegion = readMarker(path)
   if (storedRegion === region) return true
-  if (storedRegion !== undefined && unquotedName(storedRegion) !== region)
-    throw foreignRegionError(directory, storedRegion, region)
+  checkRegion(directory, storedRegion, region)
   writeMarker(path, region)
   return storedRegion !== undefined
 }
@@ -31,11 +30,8 @@ export const assignRegion = (directory: string, region: string): boolean => {
  * @example refuseForeign('/var/lib/sojourn/store', 'eu')
  * @throws STORE_FOREIGN if it belongs to another region
  */
-export const refuseForeign = (directory: string, region: string): void => {
-  const storedRegion = readMarker(join(directory, REGION_FILE))
-  if (storedRegion !== undefined && unquotedName(storedRegion) !== region)
-    throw foreignRegionError(directory, storedRegion, region)
-}
+export const refuseForeign = (directory: string, region: string): void =>
+  checkRegion(directory, readMarker(join(directory, REGION_FILE)), region)
 
 /**
  * Marks a directory as sharded, by appending an explanation to the region's name. Versions without shards then refuse
@@ -66,9 +62,10 @@ const unquotedName = (name: string): string =>
     .replace(/^(["'])(.*)\1$/, '$2')
     .trim()
 
-const foreignRegionError = (directory: string, storedRegion: string, region: string): SojournError => {
+const checkRegion = (directory: string, storedRegion: string | undefined, region: string): void => {
+  if (storedRegion === undefined || unquotedName(storedRegion) === region) return
   const [theirs, ours] = [storedRegion, region].map((name) => JSON.stringify(name))
-  return new SojournError(
+  throw new SojournError(
     'STORE_FOREIGN',
     `${directory} belongs to region ${theirs}, and cannot be opened as ${ours}. A new region needs no copy: give it an empty directory, ` +
       `and its peers fill it. To start ${ours} with the sessions of ${theirs}, take a backup of ${theirs}, ` +

@@ -19,13 +19,8 @@ const REPLACE_PAUSE_MS = 10
 export const fileError = (description: string, cause: unknown): SojournError => {
   if (cause instanceof SojournError) return cause
   const text = cause instanceof Error ? cause.message : String(cause)
-  return new SojournError(
-    'STORE_FAILED',
-    `${description} (${text})${PERMISSION_DENIED.test(text) ? OWNERSHIP_HINT : ''}`,
-    {
-      cause,
-    },
-  )
+  const hint = PERMISSION_DENIED.test(text) ? OWNERSHIP_HINT : ''
+  return new SojournError('STORE_FAILED', `${description} (${text})${hint}`, { cause })
 }
 
 /**
@@ -37,6 +32,15 @@ export const tryOrUndefined = <T>(step: () => T): T | undefined => {
     return step()
   } catch {
     return undefined
+  }
+}
+
+/** Uses an open file, and closes it afterwards. */
+export const withDescriptor = <T>(file: number, use: (file: number) => T): T => {
+  try {
+    return use(file)
+  } finally {
+    closeSync(file)
   }
 }
 
@@ -66,13 +70,10 @@ export const writeWhole = (path: string, text: string, draftSuffix = 'new', isSy
   try {
     // Remove any draft that a crash left, because it would keep its old mode.
     rmSync(draft, { force: true })
-    const file = openSync(draft, 'w', 0o600)
-    try {
+    withDescriptor(openSync(draft, 'w', 0o600), (file) => {
       writeFileSync(file, text)
       if (isSynced) fsyncSync(file)
-    } finally {
-      closeSync(file)
-    }
+    })
     renameWithRetries(draft, path)
     if (isSynced) syncDirectory(dirname(path))
   } catch (cause) {
@@ -95,13 +96,9 @@ const renameWithRetries = (draft: string, path: string): void => {
  * @example syncDirectory('./data')
  */
 export const syncDirectory = (path: string): void => {
-  let directory: number | undefined
-  try {
-    directory = openSync(path, 'r')
-    fsyncSync(directory)
-  } catch {
-    // Windows cannot open directories.
-  } finally {
-    if (directory !== undefined) closeSync(directory)
-  }
+  const directory = tryOrUndefined(() => openSync(path, 'r'))
+  // Windows cannot open directories.
+  if (directory === undefined) return
+  tryOrUndefined(() => fsyncSync(directory))
+  closeSync(directory)
 }

@@ -20,7 +20,7 @@ import {
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Journal, type JournalEntry, SojournError } from '@sojourn/core/internal'
-import { fileError } from '../directory/small-files.js'
+import { fileError, withDescriptor } from '../directory/small-files.js'
 import { FRAME_HEADER_BYTES, type Frames, readFrames, writeFrame } from './frames.js'
 
 const SUFFIX = '.journal'
@@ -263,12 +263,8 @@ export class SegmentJournal implements Required<Journal> {
 
 const readFileRange = (path: string, start: number, end: number): Buffer => {
   const buffer = Buffer.allocUnsafe(end - start)
-  const file = openSync(path, 'r')
-  try {
-    return buffer.subarray(0, readSync(file, buffer, 0, buffer.length, start))
-  } finally {
-    closeSync(file)
-  }
+  const length = withDescriptor(openSync(path, 'r'), (file) => readSync(file, buffer, 0, buffer.length, start))
+  return buffer.subarray(0, length)
 }
 
 /** Makes the names of new files durable. */
