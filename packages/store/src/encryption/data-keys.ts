@@ -59,7 +59,7 @@ export class DataKeys {
   readonly #usesPerReservation: number
   #ring: Ring
   /** The data keys, oldest first. The last one is current. */
-  #keys: readonly DataKey[]
+  #keys: readonly DataKey[] = []
   readonly #byNumber = new Map<number, DataKey>()
   /** The encoded number of the current data key, which precedes every value that it encrypts. */
   #prefix = Buffer.alloc(KEY_NUMBER_BYTES)
@@ -80,7 +80,6 @@ export class DataKeys {
     this.#usesPerReservation = reservedUses
     this.#refillThreshold = reservedUses / 2
     this.#ring = ring
-    this.#keys = keys
     this.#useKeys(keys)
   }
 
@@ -129,11 +128,8 @@ export class DataKeys {
       currentKey.ringKeyId !== this.#ring.active ||
       currentKey.reservedUses + extraUses > this.#maxUses
     if (needsNewKey) return this.#createKey(this.#keys, extraUses)
-    const reservedUses = currentKey.reservedUses + extraUses
-    await this.#persist(
-      [...this.#keys.slice(0, -1), await this.#rewrap(currentKey, reservedUses)],
-      () => this.#remainingUses + extraUses,
-    )
+    const extendedKey = await this.#rewrap(currentKey, currentKey.reservedUses + extraUses)
+    await this.#persist([...this.#keys.slice(0, -1), extendedKey], () => this.#remainingUses + extraUses)
     this.#refillThreshold = this.#usesPerReservation / 2
   }
 
@@ -164,7 +160,7 @@ export class DataKeys {
     this.#byNumber.clear()
     for (const key of keys) this.#byNumber.set(key.number, key)
     this.#prefix = Buffer.alloc(KEY_NUMBER_BYTES)
-    this.#prefix.writeUInt32BE(this.#currentNumber)
+    this.#prefix.writeUInt32BE(this.current)
   }
 
   #enqueueChange(change: () => Promise<void>): Promise<void> {
@@ -173,7 +169,8 @@ export class DataKeys {
     return result
   }
 
-  get #currentNumber(): number {
+  /** The number of the current data key. */
+  get current(): number {
     return this.#keys.at(-1)?.number ?? 0
   }
 
@@ -205,7 +202,7 @@ export class DataKeys {
 
   /** Returns true if the bytes were encrypted with the current data key. */
   isCurrent(encrypted: Uint8Array): boolean {
-    return encrypted.length >= KEY_NUMBER_BYTES && keyNumberOf(encrypted) === this.#currentNumber
+    return encrypted.length >= KEY_NUMBER_BYTES && keyNumberOf(encrypted) === this.current
   }
 
   /** True if other data keys or ring keys are still needed besides the current ones. */
@@ -246,11 +243,6 @@ export class DataKeys {
   /** Resolves when no change is in progress. */
   idle(): Promise<void> {
     return this.#lastChange
-  }
-
-  /** The number of the current data key. */
-  get current(): number {
-    return this.#currentNumber
   }
 }
 

@@ -3,17 +3,16 @@
  * store is refused if no key ring is given.
  */
 import type { Random, StorageEngine } from '@sojourn/core/internal'
-import { type CompleteStorage, completeStorage } from '../engines/complete.js'
+import { type CompleteStorage, completeStorage, hasRows } from '../engines/complete.js'
 import { readDataKeys, type WrappedKey } from './data-key-row.js'
 import { DataKeys, type KeyUseLimits } from './data-keys.js'
-import { EncryptedJournal } from './encrypted-journal.js'
+import { encryptedJournal } from './encrypted-journal.js'
 import { EncryptedRows } from './encrypted-rows.js'
 import { type Encryption, keyRefused, Ring } from './key-ring.js'
 
 /** The encrypting parts of an open store, which `Rekey` needs to rotate its keys. */
 export interface StoreEncryption {
   readonly keys: DataKeys
-  readonly journal: EncryptedJournal
   readonly rows: EncryptedRows
 }
 
@@ -73,13 +72,11 @@ export class EncryptedEngine implements StorageEngine {
     const ring = new Ring(encryption, this.#options.keepsKey ? storedKeys?.at(-1)?.ringKeyId : undefined)
     const keys = await DataKeys.open(ring, storedKeys ?? [], { ...this.#options, rows: storage.rows })
     const rows = new EncryptedRows(storage.rows, keys)
-    const journal = new EncryptedJournal(storage.journal, keys)
-    this.#encryption = { keys, journal, rows }
+    this.#encryption = { keys, rows }
     return {
-      journal,
+      ...storage,
+      journal: encryptedJournal(storage.journal, keys),
       rows,
-      place: storage.place,
-      isEmptied: storage.isEmptied,
       async close() {
         await rows.idle()
         await keys.idle()
@@ -100,14 +97,7 @@ const missingRingError = (storedKeys: readonly WrappedKey[]): Error => {
  * @throws ENCRYPTION_KEY
  */
 const refuseUnencrypted = async ({ journal, rows }: CompleteStorage): Promise<void> => {
-  let isEmpty = journal.head === 0
-  if (isEmpty)
-    for await (const chunk of rows.scan())
-      if (chunk.length > 0) {
-        isEmpty = false
-        break
-      }
-  if (!isEmpty)
+  if (journal.head > 0 || (await hasRows(rows)))
     throw keyRefused(
       'the store is not encrypted, but encryption keys were given. Take a backup without them, move the directory away, ' +
         'and run `sojourn restore` with them. Or give an empty directory, and the peers fill it',

@@ -50,26 +50,23 @@ export class EncryptedRows implements Rows {
   }
 
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
-    return this.#enqueue(async () => {
-      const { length } = writes
-      // A data key may encrypt only a limited number of values, so uses are reserved in advance. The journal may spend
-      // them while we wait, so check again after each wait.
-      for (let refill = this.#dataKeys.reserveUses(length); refill; refill = this.#dataKeys.reserveUses(length))
-        await refill
-      await this.#rows.write(
-        writes.map((write) => this.#encryptWrite(write)),
-        sync,
-      )
-    })
+    return this.#enqueue(() => this.#encryptAndWrite(writes, sync))
+  }
+
+  async #encryptAndWrite(writes: readonly RowWrite[], sync: boolean): Promise<void> {
+    const { length } = writes
+    // A data key may encrypt only a limited number of values, so uses are reserved in advance. The journal may spend
+    // them while we wait, so check again after each wait.
+    for (let refill = this.#dataKeys.reserveUses(length); refill; refill = this.#dataKeys.reserveUses(length))
+      await refill
+    const encrypted = writes.map((write) => this.#encryptWrite(write))
+    await this.#rows.write(encrypted, sync)
   }
 
   /** Runs writes in call order, so that re-encryption cannot overwrite a newer value. */
-  #enqueue<T>(work: () => Promise<T>): Promise<T> {
+  #enqueue(work: () => Promise<void>): Promise<void> {
     const result = this.#lastWrite.then(work)
-    this.#lastWrite = result.then(
-      () => {},
-      () => {},
-    )
+    this.#lastWrite = result.catch(() => {})
     return result
   }
 
@@ -94,23 +91,13 @@ export class EncryptedRows implements Rows {
    */
   reencrypt(rowKeys: readonly Uint8Array[]): Promise<void> {
     return this.#enqueue(async () => {
-      const outdated: Row[] = []
+      const outdated: RowWrite[] = []
       for (const key of rowKeys) {
         const value = await this.#rows.get(key)
         const body = value && !this.#dataKeys.isCurrent(value) && this.#dataKeys.decrypt(associatedDataOf(key), value)
-        if (body) outdated.push([key, body])
+        if (body) outdated.push({ type: 'put', key, value: body })
       }
-      if (outdated.length === 0) return
-      for (
-        let refill = this.#dataKeys.reserveUses(outdated.length);
-        refill;
-        refill = this.#dataKeys.reserveUses(outdated.length)
-      )
-        await refill
-      await this.#rows.write(
-        outdated.map(([key, value]) => this.#encryptWrite({ type: 'put', key, value })),
-        false,
-      )
+      if (outdated.length > 0) await this.#encryptAndWrite(outdated, false)
     })
   }
 

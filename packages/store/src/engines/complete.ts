@@ -1,5 +1,5 @@
 /** Fills in the optional parts of a storage engine with defaults, so that the store can rely on all of them. */
-import type { Journal, Rows, Storage } from '@sojourn/core/internal'
+import type { Deferred, Journal, Rows, Storage } from '@sojourn/core/internal'
 
 /** Storage with all optional parts. Wrappers return this type, so that none of them can forget a part. */
 export interface CompleteStorage extends Storage {
@@ -25,24 +25,15 @@ export const completeStorage = (storage: Storage): CompleteStorage => {
 export const withOverrides = (
   storage: CompleteStorage,
   journal: Partial<Pick<Journal, 'append' | 'sync' | 'drop'>>,
-  { write }: Pick<Rows, 'write'>,
-): CompleteStorage => {
-  const { rows } = storage
-  return {
-    ...storage,
-    journal: forwardJournal(storage.journal, journal),
-    rows: {
-      get: (key) => rows.get(key),
-      write,
-      scan: () => rows.scan(),
-      compact: () => rows.compact(),
-      limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
-      bufferBytes: () => rows.bufferBytes?.() ?? 0,
-    },
-  }
-}
+  rows: Pick<Rows, 'write'>,
+): CompleteStorage => ({
+  ...storage,
+  journal: forwardJournal(storage.journal, journal),
+  rows: forwardRows(storage.rows, rows),
+})
 
-const forwardJournal = (journal: Journal, overrides?: Partial<Journal>): Required<Journal> => ({
+/** Returns a journal that forwards all calls, except those in `overrides`. */
+export const forwardJournal = (journal: Journal, overrides?: Partial<Journal>): Required<Journal> => ({
   get head() {
     return journal.head
   },
@@ -57,26 +48,31 @@ const forwardJournal = (journal: Journal, overrides?: Partial<Journal>): Require
   ...overrides,
 })
 
+const forwardRows = (rows: Rows, overrides?: Partial<Rows>): CompleteStorage['rows'] => ({
+  get: (key) => rows.get(key),
+  write: (writes, sync) => rows.write(writes, sync),
+  scan: () => rows.scan(),
+  compact: async () => rows.compact?.(),
+  limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
+  bufferBytes: () => rows.bufferBytes?.() ?? 0,
+  ...overrides,
+})
+
 const completeJournal = (journal: Journal): Required<Journal> =>
   journal.readsAnytime === undefined ? forwardJournal(journal) : (journal as Required<Journal>)
 
-const completeRows = (rows: Rows): CompleteStorage['rows'] =>
-  rows.compact === undefined || rows.getMany !== undefined
-    ? {
-        get: rows.getMany ? batchReads((keys) => rows.getMany!(keys)) : (key) => rows.get(key),
-        write: (writes, sync) => rows.write(writes, sync),
-        scan: () => rows.scan(),
-        compact: async () => rows.compact?.(),
-        limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
-        bufferBytes: () => rows.bufferBytes?.() ?? 0,
-      }
-    : (rows as CompleteStorage['rows'])
-
-interface PendingRead {
-  readonly key: Uint8Array
-  readonly resolve: (value: Uint8Array | undefined) => void
-  readonly reject: (error: unknown) => void
+const completeRows = (rows: Rows): CompleteStorage['rows'] => {
+  if (rows.getMany) return forwardRows(rows, { get: batchReads((keys) => rows.getMany!(keys)) })
+  return rows.compact ? (rows as CompleteStorage['rows']) : forwardRows(rows)
 }
+
+/** Returns true if there is any row. It scans, so call it before the first write. */
+export const hasRows = async (rows: Rows): Promise<boolean> => {
+  for await (const chunk of rows.scan()) if (chunk.length > 0) return true
+  return false
+}
+
+type PendingRead = Omit<Deferred<Uint8Array | undefined>, 'promise'> & { readonly key: Uint8Array }
 
 /** Combines the reads of one tick into `getMany` calls. */
 const batchReads = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {

@@ -6,33 +6,25 @@ import type { CompleteStorage } from './complete.js'
 const ENTRIES_PER_CHUNK = 256
 
 class MemoryJournal implements Required<Journal> {
-  /** The entries that have not been dropped. The last one has the number `#head`. */
+  /** The entries that have not been dropped. The last one has the number `head`. */
   #entries: JournalEntry[] = []
-  #head = 0
-  #bytes = 0
+  head = 0
+  bytes = 0
   readonly readsAnytime = true
 
-  get head(): number {
-    return this.#head
-  }
-
-  get bytes(): number {
-    return this.#bytes
-  }
-
   append(after: number, bytes: Uint8Array): undefined {
-    if (after !== this.#head)
-      throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.#head}, not at ${after}`)
-    this.#entries.push({ number: ++this.#head, bytes })
-    this.#bytes += bytes.length
+    if (after !== this.head)
+      throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.head}, not at ${after}`)
+    this.#entries.push({ number: ++this.head, bytes })
+    this.bytes += bytes.length
   }
 
   async sync(): Promise<void> {}
 
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
-    for (let lastYielded = after; lastYielded < this.#head; ) {
+    for (let lastYielded = after; lastYielded < this.head; ) {
       // The array index of the next entry to yield, or 0 if that entry was dropped.
-      const start = Math.max(0, lastYielded - this.#head + this.#entries.length)
+      const start = Math.max(0, lastYielded - this.head + this.#entries.length)
       const chunk = this.#entries.slice(start, start + ENTRIES_PER_CHUNK)
       if (chunk.length === 0) return
       yield chunk
@@ -41,8 +33,8 @@ class MemoryJournal implements Required<Journal> {
   }
 
   async drop(through: number): Promise<void> {
-    const count = Math.max(0, through - this.#head + this.#entries.length)
-    for (const { bytes } of this.#entries.splice(0, count)) this.#bytes -= bytes!.length
+    const count = Math.max(0, through - this.head + this.#entries.length)
+    for (const { bytes } of this.#entries.splice(0, count)) this.bytes -= bytes!.length
   }
 }
 
