@@ -4,12 +4,13 @@
  */
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
 import { FORMATS, SojournError, yieldToLoop } from '@sojourn/core/internal'
+import { hasRows } from '../engines/complete.js'
 import type { IndexView } from '../index/index-view.js'
 import { isFlatCopy, migrateRows } from '../migration/flat-rows.js'
 import { decodeFormatRow, formatRows, type StoreFormat } from '../opening/format.js'
 import { encodeState, type StoreState } from '../opening/state.js'
 import type { JournaledRead } from '../records/reader.js'
-import { encodeRecordRow, FORMAT_KEY, isBackupRowKey, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
+import { encodeRecordRow, FORMAT_KEY, isBackupRowKey, putOf, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
 
 /** The part of `RecordStore` that {@link snapshotRows} reads. */
 export interface SnapshotSource {
@@ -47,12 +48,7 @@ export const snapshotRows = async function* (
         await yieldToLoop(clock)
       }
     for (;;) {
-      const changed: SessionKey[] = []
-      while (changed.length < ROWS_PER_CHUNK) {
-        const next = store.index.nextInFeed(cursor)
-        if (next === undefined) break
-        changed.push(next.key)
-      }
+      const changed = store.index.nextKeys(cursor, ROWS_PER_CHUNK)
       if (changed.length > 0) yield await readRecordRows(store, changed, corruptKeys)
       // Stop at the first partial chunk. Later changes may be left out, because they are newer than the copy's state.
       if (changed.length < ROWS_PER_CHUNK) break
@@ -120,29 +116,30 @@ export const fillStore = async (
   const storage = await engine.open(location, region)
   try {
     await refuseUnlessEmpty(storage, location)
-    let count = 0
-    // One chunk is held back, so that the last write can be synced, which includes all earlier ones.
-    let heldBackWrites: RowWrite[] = []
-    for await (const chunk of checkedRows(rows, isForeign)) {
-      const writes = chunk.map(([key, value]): RowWrite => ({ type: 'put', key, value }))
-      count += writes.length
-      if (heldBackWrites.length > 0) await storage.rows.write(heldBackWrites, false)
-      heldBackWrites = writes
-    }
-    await storage.rows.write(heldBackWrites, true)
-    return count
+    return await writeAllRows(storage.rows, checkedRows(rows, isForeign))
   } finally {
     await storage.close()
   }
 }
 
+/** Writes rows durably, and returns their number. */
+export const writeAllRows = async (target: Storage['rows'], chunks: AsyncIterable<readonly Row[]>): Promise<number> => {
+  let count = 0
+  // One chunk is held back, so that the last write can be synced, which includes all earlier ones.
+  let heldBackWrites: RowWrite[] = []
+  for await (const chunk of chunks) {
+    if (heldBackWrites.length > 0) await target.write(heldBackWrites, false)
+    heldBackWrites = chunk.map(putOf)
+    count += chunk.length
+  }
+  await target.write(heldBackWrites, true)
+  return count
+}
+
 /** Checks that a storage is empty. @throws INVALID_OPTION if it has rows */
 export const refuseUnlessEmpty = async ({ rows }: Storage, location: string): Promise<void> => {
-  for await (const chunk of rows.scan())
-    if (chunk.length > 0)
-      throw new SojournError('INVALID_OPTION', `${location} already contains a store; give an empty location`, {
-        option: 'location',
-      })
+  const message = `${location} already contains a store; give an empty location`
+  if (await hasRows(rows)) throw new SojournError('INVALID_OPTION', message, { option: 'location' })
 }
 
 /** Validates the rows of a copy, and yields those that belong in the new store. @throws STORE_FORMAT */
@@ -184,30 +181,26 @@ export const copiesIn = async function* (
 ): AsyncGenerator<AsyncIterable<readonly Row[]>> {
   const source = rows[Symbol.asyncIterator]()
   let chunk: readonly Row[] = []
-  let isSourceDone = false
-  const nextCopy = async function* (): AsyncGenerator<readonly Row[]> {
-    while (!isSourceDone) {
-      // The position after the state row, or 0 if the current copy continues beyond this chunk.
-      const endOfCopy = chunk.findIndex(([key]) => Buffer.compare(key, STATE_KEY) === 0) + 1
-      if (endOfCopy > 0) {
-        yield chunk.slice(0, endOfCopy)
-        chunk = chunk.slice(endOfCopy)
-        return
-      }
-      if (chunk.length > 0) yield chunk
+  /** Fetches the next rows if `chunk` is used up. Returns false at the end of the stream. */
+  const hasMore = async (): Promise<boolean> => {
+    while (chunk.length === 0) {
       const next = await source.next()
-      isSourceDone = next.done === true
-      chunk = next.done ? [] : next.value
+      if (next.done) return false
+      chunk = next.value
+    }
+    return true
+  }
+  const nextCopy = async function* (): AsyncGenerator<readonly Row[]> {
+    while (await hasMore()) {
+      const stateAt = chunk.findIndex(([key]) => Buffer.compare(key, STATE_KEY) === 0)
+      const end = stateAt < 0 ? chunk.length : stateAt + 1
+      yield chunk.slice(0, end)
+      chunk = chunk.slice(end)
+      if (stateAt >= 0) return
     }
   }
   try {
-    while (!isSourceDone) {
-      if (chunk.length === 0) {
-        const next = await source.next()
-        if (next.done) return
-        chunk = next.value
-      } else yield nextCopy()
-    }
+    while (await hasMore()) yield nextCopy()
   } finally {
     await source.return?.()
   }

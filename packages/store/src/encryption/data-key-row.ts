@@ -4,7 +4,7 @@
  */
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { ByteReader, ByteWriter, type Random, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
-import { DATA_KEY_ROWS, verifyChecksum, withChecksum } from '../records/row.js'
+import { checkedWrite, DATA_KEY_ROWS, verifyChecksum } from '../records/row.js'
 import { decryptBytes, ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES } from './aes-gcm.js'
 import { isKeyId, keyRefused, type Ring } from './key-ring.js'
 
@@ -99,10 +99,9 @@ const decodeKeys = (body: Uint8Array): WrappedKey[] => {
 export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly WrappedKey[] | undefined> => {
   let hasRow = false
   for (const key of DATA_KEY_ROWS) {
-    const maybeRow = rows.get(key)
-    const row = maybeRow instanceof Promise ? await maybeRow : maybeRow
+    const row = await rows.get(key)
     hasRow ||= row !== undefined
-    const body = row && verifyChecksum(key, row)
+    const body = verifyChecksum(key, row)
     if (body) return decodeKeys(body)
   }
   if (!hasRow) return undefined
@@ -115,5 +114,5 @@ export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly Wr
 /** Returns the writes that store both copies of the data keys. */
 export const dataKeyWrites = (keys: readonly WrappedKey[]): RowWrite[] => {
   const body = encodeKeys(keys)
-  return DATA_KEY_ROWS.map((key) => ({ type: 'put', key, value: withChecksum(key, body) }))
+  return DATA_KEY_ROWS.map((key) => checkedWrite(key, body))
 }

@@ -6,7 +6,7 @@
  * When too many entries are outdated, a checkpoint *rewrites* the log: it appends all entries, and drops the older parts.
  */
 import { ByteReader, ByteWriter, isSojournError, type Rows, type RowWrite } from '@sojourn/core/internal'
-import { indexRowKey, verifyChecksum, withChecksum } from '../records/row.js'
+import { checkedWrite, indexRowKey, verifyChecksum, withChecksum } from '../records/row.js'
 import { SLOT_BYTES } from './columns.js'
 import type { SessionIndex } from './session-index.js'
 
@@ -80,8 +80,7 @@ export class SavedIndex {
   /** Returns undefined for a row that is missing or corrupt. */
   async #read(key: Uint8Array, seed = key): Promise<Uint8Array | undefined> {
     try {
-      const row = await this.#rows.get(key)
-      return row && verifyChecksum(seed, row)
+      return verifyChecksum(seed, await this.#rows.get(key))
     } catch (error) {
       if (isSojournError(error, 'STORE_CORRUPT')) return undefined
       throw error
@@ -111,7 +110,7 @@ export class SavedIndex {
     // A failed write may have been applied, so its number is not used again. If it was not, `load` finds the gap.
     this.#end = { part: this.#end.part + 1, entries: this.#end.entries + entries.length / SLOT_BYTES }
     const header = this.#headerWrite(this.#checkpoint, this.#start)
-    return this.#rows.write([...records, { type: 'put', key, value: withChecksum(key, entries) }, header], false)
+    return this.#rows.write([...records, checkedWrite(key, entries), header], false)
   }
 
   /** Ends a checkpoint: durably writes its state, and drops the parts before a rewrite. An empty store keeps none. */

@@ -5,15 +5,7 @@
  *     optional notes | format | parts, each tagged with a byte of `PART`
  */
 import type { SessionKey, WriteId } from '@sojourn/core/internal'
-import {
-  ByteReader,
-  ByteWriter,
-  CALLER_BYTES,
-  FORMATS,
-  isSojournError,
-  KEY_BYTES,
-  keyOfItem,
-} from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, CALLER_BYTES, FORMATS, KEY_BYTES, keyOfItem } from '@sojourn/core/internal'
 import type { Origin } from '../index/session-index.js'
 import { checkFormat } from '../opening/format.js'
 import {
@@ -24,6 +16,7 @@ import {
   writeIncarnation,
   writeProgress,
 } from '../opening/state.js'
+import { unlessCorrupt } from '../records/row.js'
 
 /** A commit in the journal. */
 export interface JournalCommit {
@@ -133,14 +126,8 @@ export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array =>
 }
 
 /** Returns the commits of an entry, or undefined if it is corrupt. @throws STORE_FORMAT */
-export const decodeCommits = (bytes: Uint8Array): readonly JournalCommit[] | undefined => {
-  try {
-    return decodeEntry(bytes).commits
-  } catch (error) {
-    if (!isSojournError(error, 'STORE_CORRUPT')) throw error
-    return undefined
-  }
-}
+export const decodeCommits = (bytes: Uint8Array): readonly JournalCommit[] | undefined =>
+  unlessCorrupt(() => decodeEntry(bytes).commits)
 
 /** Decodes an entry. Its items share memory with `bytes`. @throws STORE_FORMAT, STORE_CORRUPT */
 export const decodeEntry = (bytes: Uint8Array): EntryContent => {

@@ -5,7 +5,7 @@
 import type { Clock, Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, SojournError, sleep } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
-import { READERS_KEY, verifyChecksum, withChecksum } from '../records/row.js'
+import { checkedWrite, READERS_KEY, verifyChecksum } from '../records/row.js'
 import { decodeCommits, type JournalCommit } from './entry.js'
 
 const MAX_READERS = 16
@@ -51,7 +51,7 @@ export const positionsWrite = (positions: ReaderPositions): RowWrite => {
     output.text(name).uint(through).uint(bookmark.length)
     for (const number of bookmark) output.f64(number)
   }
-  return { type: 'put', key: READERS_KEY, value: withChecksum(READERS_KEY, output.finish()) }
+  return checkedWrite(READERS_KEY, output.finish())
 }
 
 interface ReaderPosition {
@@ -102,7 +102,7 @@ export class JournalReaders {
 
   private constructor(options: JournalReadersOptions, row: Uint8Array | undefined) {
     this.#options = options
-    const body = row && verifyChecksum(READERS_KEY, row)
+    const body = verifyChecksum(READERS_KEY, row)
     this.#arePositionsLost = row !== undefined && body === undefined
     const input = new ByteReader(body ?? new Uint8Array(0), 'STORE_CORRUPT')
     const hasBookmarks = body?.[0] === WITH_BOOKMARKS

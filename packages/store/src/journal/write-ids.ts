@@ -7,7 +7,7 @@
  */
 import type { Clock, RowWrite, WriteId } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, CALLER_BYTES, SojournError } from '@sojourn/core/internal'
-import { verifyChecksum, WRITE_IDS_KEY, withChecksum } from '../records/row.js'
+import { checkedWrite, verifyChecksum, WRITE_IDS_KEY } from '../records/row.js'
 import { MAX_UNSETTLED_WRITES } from './entry.js'
 
 /** Beyond this many callers, the one that has not written for the longest time is evicted. */
@@ -90,12 +90,12 @@ export class WriteIds {
       writer.hex(caller).uint(settledBelow).uint(numbers.length)
       for (const [number] of numbers) writer.uint(number)
     }
-    return { type: 'put', key: WRITE_IDS_KEY, value: withChecksum(WRITE_IDS_KEY, writer.finish()) }
+    return checkedWrite(WRITE_IDS_KEY, writer.finish())
   }
 
   /** Reads the row of {@link checkpointWrite}. @param checkpoint the entry after which the journal is replayed */
   load(row: Uint8Array | undefined, checkpoint: number): void {
-    const body = row && verifyChecksum(WRITE_IDS_KEY, row)
+    const body = verifyChecksum(WRITE_IDS_KEY, row)
     if (body === undefined) {
       if (checkpoint > 0) this.markIncomplete()
       return

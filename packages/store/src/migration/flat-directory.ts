@@ -6,7 +6,8 @@
  */
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Row, SojournError } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
+import { writeAllRows } from '../copies/snapshot.js'
 import { makePrivateDirectory } from '../directory/private-directory.js'
 import { syncDirectory } from '../directory/small-files.js'
 import { LevelRows } from '../engines/level-rows.js'
@@ -74,18 +75,7 @@ const convert = async (from: string, to: string, report: (progress: MigrationPro
     makePrivateDirectory(to)
     const newRows = await LevelRows.open(to)
     try {
-      let heldBackRows: readonly Row[] = []
-      const write = (sync: boolean) =>
-        newRows.write(
-          heldBackRows.map(([key, value]) => ({ type: 'put', key, value })),
-          sync,
-        )
-      for await (const chunk of migrateRows(oldRows.scan(), report)) {
-        await write(false)
-        heldBackRows = chunk
-      }
-      // The last write is synced, which includes all earlier ones.
-      await write(true)
+      await writeAllRows(newRows, migrateRows(oldRows.scan(), report))
     } finally {
       await newRows.close()
     }

@@ -6,7 +6,7 @@
 import { ByteReader, ByteWriter, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import type { SessionIndex } from '../index/session-index.js'
-import { STATE_KEY, verifyChecksum, withChecksum } from '../records/row.js'
+import { checkedWrite, STATE_KEY, verifyChecksum } from '../records/row.js'
 
 const MARKER_FORMAT = 99
 const MAX_ATTEMPT_BYTES = 64
@@ -41,12 +41,12 @@ export interface StoreMove {
 export const moveMarkerWrite = ({ attempt = '', filledFor, stateRow = new Uint8Array(0) }: MoveMarker): RowWrite => {
   const name = filledFor === undefined ? attempt : FILLED_PREFIX + filledFor
   const body = new ByteWriter().uint(MARKER_FORMAT).text(name).raw(stateRow).finish()
-  return { type: 'put', key: STATE_KEY, value: withChecksum(STATE_KEY, body) }
+  return checkedWrite(STATE_KEY, body)
 }
 
 /** Decodes the marker in a state row. Returns undefined for an ordinary state row. */
 export const decodeMoveMarker = (row: Uint8Array | undefined): MoveMarker | undefined => {
-  const body = row && verifyChecksum(STATE_KEY, row)
+  const body = verifyChecksum(STATE_KEY, row)
   if (body?.[0] !== MARKER_FORMAT) return undefined
   const reader = new ByteReader(body.subarray(1), 'STORE_CORRUPT')
   const name = reader.text(MAX_ATTEMPT_BYTES) || undefined

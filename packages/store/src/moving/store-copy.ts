@@ -184,10 +184,8 @@ export class StoreCopy {
     const { journal, rows } = this.#options.store.parts.gate.ungated
     const row = await rows.get(STATE_KEY)
     await journal.sync()
-    await rows.write(
-      [moveMarkerWrite({ attempt, stateRow: decodeMoveMarker(row) ? decodeMoveMarker(row)!.stateRow : row })],
-      true,
-    )
+    const { stateRow } = decodeMoveMarker(row) ?? { stateRow: row }
+    await rows.write([moveMarkerWrite({ attempt, stateRow })], true)
   }
 
   /** Unblocks the store's writes. A marker that cannot be removed is harmless; the next checkpoint overwrites it. */

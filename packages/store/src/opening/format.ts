@@ -31,7 +31,7 @@ export const formatRows = (format: number): Row[] =>
 
 /** Reads the format row. A missing or corrupt one means the first format. @throws STORE_FORMAT */
 export const decodeFormatRow = (row: Uint8Array | undefined, dataName: string): number =>
-  checkFormat((row && verifyChecksum(FORMAT_KEY, row)?.[0]) ?? FORMATS.first, dataName)
+  checkFormat(verifyChecksum(FORMAT_KEY, row)?.[0] ?? FORMATS.first, dataName)
 
 /** The store's format. Every journal entry names it, so it reaches the disk with the first record that needs it. */
 export class StoreFormat {

@@ -6,7 +6,7 @@
 import type { FeedId, RowWrite, Storage } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter } from '@sojourn/core/internal'
 import type { SessionIndex } from '../index/session-index.js'
-import { HANDOVER_KEY, verifyChecksum, withChecksum } from '../records/row.js'
+import { checkedWrite, HANDOVER_KEY, verifyChecksum } from '../records/row.js'
 import type { RecoveryResult } from './recovery.js'
 
 /** Identifies a store's final state: its files (`place`), last feed, journal head, and the digest of its records. */
@@ -36,7 +36,7 @@ export const handoverWrites = (
     .bytes(fingerprintOf(storage, index, feed, head))
     .raw(bytes)
     .finish()
-  return [{ type: 'put', key: HANDOVER_KEY, value: withChecksum(HANDOVER_KEY, body) }]
+  return [checkedWrite(HANDOVER_KEY, body)]
 }
 
 /**

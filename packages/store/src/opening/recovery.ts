@@ -3,7 +3,7 @@
  * Damage does not prevent the opening. It is reported instead, so that the peers resend what was lost. `state.ts`
  * explains the terms *incarnation*, *feed* and *lineage*.
  */
-import type { JournalEntry, RowWrite, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
+import type { Journal, JournalEntry, RowWrite, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
 import {
   applyItem,
   decodeItem,
@@ -30,6 +30,7 @@ import {
   recordRowKey,
   rowOf,
   STATE_KEY,
+  unlessCorrupt,
 } from '../records/row.js'
 import type { UnverifiedRecords } from '../records/unverified.js'
 import type { StoreFormat } from './format.js'
@@ -60,20 +61,12 @@ interface RecoveredState extends StoreState {
 }
 
 /** Decodes the store's state. Returns undefined if there is none or it is corrupt. @throws STORE_FORMAT */
-export const decodeStoredState = (
-  row: Uint8Array | undefined,
-  journal: Storage['journal'],
-): RecoveredState | undefined => {
-  if (row === undefined) return undefined
-  try {
-    const state = decodeState(row)
-    // A journal that has lost its tail reuses those numbers. Move the checkpoint back, so that they get replayed.
-    const checkpoint = Math.min(state.checkpoint, journal.head)
-    return { ...state, checkpoint, lostTailEntries: state.checkpoint - checkpoint }
-  } catch (error) {
-    if (isSojournError(error, 'STORE_CORRUPT')) return undefined
-    throw error
-  }
+export const decodeStoredState = (row: Uint8Array | undefined, journal: Journal): RecoveredState | undefined => {
+  const state = row && unlessCorrupt(() => decodeState(row))
+  if (state === undefined) return undefined
+  // A journal that has lost its tail reuses those numbers. Move the checkpoint back, so that they get replayed.
+  const checkpoint = Math.min(state.checkpoint, journal.head)
+  return { ...state, checkpoint, lostTailEntries: state.checkpoint - checkpoint }
 }
 
 /** Disables the clock check during replay, because entries were checked when they were committed. */
@@ -134,7 +127,6 @@ class Recovery {
   readonly #options: RecoveryOptions
   #incarnation: Incarnation | undefined
   #progress: StoreProgress
-  #head: number
   /** The highest sequence in the state and the journal. Rows do not count: one may be from a lost journal entry. */
   #replayedThrough: number
   /** The last sequence before the first loss. Later progress entries are ignored, because they count lost commits. */
@@ -153,7 +145,7 @@ class Recovery {
     this.#prefetcher = new ReadAhead(options.storage.rows)
     this.#incarnation = state && { actor: state.actor, lineage: state.lineage }
     this.#progress = { vector: state?.vector ?? [], expiredThrough: state?.expiredThrough ?? 0 }
-    this.#head = this.#replayedThrough = state?.head ?? 0
+    this.#replayedThrough = state?.head ?? 0
   }
 
   get result(): RecoveryResult {
@@ -165,7 +157,7 @@ class Recovery {
     return {
       incarnation: this.#incarnation && { actor: this.#incarnation.actor, lineage },
       progress: this.#progress,
-      head: Math.max(this.#head, this.#options.index.lastSequence),
+      head: Math.max(this.#replayedThrough, this.#options.index.lastSequence),
       heldThrough,
       corrupt: [...this.#corrupt],
       lostEntries: this.#lostEntries,
@@ -227,7 +219,7 @@ class Recovery {
     let expectedNumber = after === undefined ? undefined : after + 1
     for await (const entries of journal.read(after ?? 0))
       for (const batch of batchesOf(entries)) {
-        const contents = batch.map(({ bytes }) => bytes && this.#tryDecode(bytes))
+        const contents = batch.map(({ bytes }) => bytes && unlessCorrupt(() => decodeEntry(bytes)))
         this.#readAhead(contents.flatMap((content) => content?.commits ?? []))
         for (const [index, { number, bytes }] of batch.entries()) {
           this.#options.checkpoint.countReplayed(bytes?.length ?? 0)
@@ -265,15 +257,6 @@ class Recovery {
     this.#intactThrough ??= 0
   }
 
-  #tryDecode(bytes: Uint8Array): EntryContent | undefined {
-    try {
-      return decodeEntry(bytes)
-    } catch (error) {
-      if (!isSojournError(error, 'STORE_CORRUPT')) throw error
-      return undefined
-    }
-  }
-
   /**
    * Corrects a state that is ahead of the journal or says that the store is closed, and deletes an unusable saved index.
    * Call it before anything is appended.
@@ -294,7 +277,6 @@ class Recovery {
     for (const commit of commits) {
       this.#replayedCommits++
       this.#replayedThrough = Math.max(this.#replayedThrough, commit.sequence)
-      this.#head = Math.max(this.#head, commit.sequence)
       await this.#apply(commit)
     }
   }
@@ -304,11 +286,7 @@ class Recovery {
     const { key, sequence, item } = commit
     const indexedSequence = index.sequenceOf(key)
     // Skip the commit if an interrupted checkpoint has already written it, or a later one, to the row.
-    if (
-      indexedSequence !== undefined &&
-      (item === undefined ? indexedSequence > sequence : indexedSequence >= sequence)
-    )
-      return
+    if (indexedSequence !== undefined && (item ? indexedSequence >= sequence : indexedSequence > sequence)) return
     if (item === undefined) {
       index.remove(key)
       checkpoint.put(key, undefined)
@@ -348,15 +326,14 @@ class Recovery {
 
   async #readRecord(key: SessionKey): Promise<SessionRecord | undefined> {
     const { storage, checkpoint, index } = this.#options
-    if (!index.has(key) || this.#corrupt.has(key)) return undefined
+    const sequence = index.sequenceOf(key)
+    if (sequence === undefined || this.#corrupt.has(key)) return undefined
     const rowKey = recordRowKey(key)
-    let row = checkpoint.row(key)
-    if (row === undefined) {
-      const value = await (this.#prefetcher.take(key, index.sequenceOf(key)!) ?? storage.rows.get(rowKey))
-      row = value && decodeRecordRow(rowKey, value)
-    }
+    const row =
+      checkpoint.row(key) ??
+      decodeRecordRow(rowKey, await (this.#prefetcher.take(key, sequence) ?? storage.rows.get(rowKey)))
     // A damaged engine may return an older row.
-    if (row === undefined || row.sequence !== index.sequenceOf(key)) return undefined
+    if (row?.sequence !== sequence) return undefined
     // The record was validated when the commit was made on it.
     return decodeTrustedRecord(row.encoded)
   }

@@ -122,7 +122,10 @@ export class RecordReader<P extends QueuedRecord> {
   readAhead(source: readonly SessionKey[] | FeedCursor, readCount: number): void {
     const { writer, index, checkpoint } = this.#options
     if (!writer.isRemote || readCount % ROWS_AHEAD > 0) return
-    for (const key of 'slot' in source ? keysAfter(index, source) : source.slice(readCount, readCount + ROWS_AHEAD)) {
+    // Copy a cursor, so that it does not move.
+    const keys =
+      'slot' in source ? index.nextKeys({ ...source }, ROWS_AHEAD) : source.slice(readCount, readCount + ROWS_AHEAD)
+    for (const key of keys) {
       const sequence = index.sequenceOf(key)
       const isOnlyInRows = sequence !== undefined && !index.isCorrupt(key) && !checkpoint.has(key)
       if (isOnlyInRows && !this.#findInMemory(key)) this.#prefetcher.request(key, sequence)
@@ -236,7 +239,7 @@ export class RecordReader<P extends QueuedRecord> {
       const value = this.#prefetcher.take(key, sequence) ?? rows.get(rowKey)
       // An older version, which a damaged engine may return, is treated as corrupt.
       const verifyAndBuild = (bytes: Uint8Array | undefined) => {
-        const stored = bytes && decodeRecordRow(rowKey, bytes)
+        const stored = decodeRecordRow(rowKey, bytes)
         return stored?.sequence === sequence ? this.#build(key, stored, fromRow) : this.#reportCorrupt(key)
       }
       if (!(value instanceof Promise)) return verifyAndBuild(value)
@@ -307,23 +310,12 @@ export class RecordReader<P extends QueuedRecord> {
   }
 }
 
-/** Yields the next keys of the feed without moving the cursor. */
-const keysAfter = function* (index: SessionIndex, cursor: FeedCursor): Iterable<SessionKey> {
-  const lookahead = { ...cursor }
-  for (let count = 0; count < ROWS_AHEAD; count++) {
-    const next = index.nextInFeed(lookahead)
-    if (next === undefined) return
-    yield next.key
-  }
-}
-
 /** Builds the result of a read from a row. @throws STORE_CORRUPT */
 type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
 
 /** The row's checksum is right, and its document was validated before it was written. */
-const entryOf = ({ encoded, sequence }: Pick<RecordRow, 'encoded' | 'sequence'>): Entry => {
-  return new Entry(decodeTrustedRecord(encoded), sequence, encoded.length)
-}
+const entryOf = ({ encoded, sequence }: Pick<RecordRow, 'encoded' | 'sequence'>): Entry =>
+  new Entry(decodeTrustedRecord(encoded), sequence, encoded.length)
 
 /** Decodes the record at once, so that damaged bytes are never sent to a peer. */
 const journaledRecordOf: FromRow<JournaledRecord> = ({ encoded, sequence }) =>

@@ -3,20 +3,20 @@
  * the store's own state (SPEC.md).
  */
 import { crc32 } from 'node:zlib'
-import type { SessionKey, SessionRecord, SubjectHash } from '@sojourn/core/internal'
+import type { Row, RowWrite, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
   ByteReader,
   ByteWriter,
   expiresAt,
   invisibleEverywhereAt,
   isEndedRecord,
+  isSojournError,
   KEY_BYTES,
   nibble,
   versionHash,
 } from '@sojourn/core/internal'
 import type { IndexChange } from '../index/index-entry.js'
 import type { Origin } from '../index/session-index.js'
-import type { VersionSum } from '../index/version-sums.js'
 
 /**
  * The first byte of each kind of key. Add a new kind to `encryption/rekey.ts` too; otherwise, a rekey deletes the data
@@ -94,6 +94,11 @@ export const withChecksum = (key: Uint8Array, body: Uint8Array): Uint8Array => {
   return fillChecksum(key, row)
 }
 
+/** Returns the write that stores a value with its checksum. */
+export const checkedWrite = (key: Uint8Array, body: Uint8Array): RowWrite => putOf([key, withChecksum(key, body)])
+
+export const putOf = ([key, value]: Row): RowWrite => ({ type: 'put', key, value })
+
 /** Writes the checksum into the first bytes of `row`, which the caller has left free. */
 const fillChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
   let checksum = crc32(row.subarray(CHECKSUM_BYTES), crc32(key))
@@ -101,28 +106,31 @@ const fillChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
   return row
 }
 
-/** Returns the value without its checksum, or undefined if the checksum is wrong. */
-export const verifyChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array | undefined => {
-  if (row.length < CHECKSUM_BYTES) return undefined
+/** Returns the value without its checksum, or undefined if the row is missing or its checksum is wrong. */
+export const verifyChecksum = (key: Uint8Array, row: Uint8Array | undefined): Uint8Array | undefined => {
+  if (row === undefined || row.length < CHECKSUM_BYTES) return undefined
   const body = row.subarray(CHECKSUM_BYTES)
   const storedChecksum = (row[0]! | (row[1]! << 8) | (row[2]! << 16) | (row[3]! << 24)) >>> 0
   return crc32(body, crc32(key)) === storedChecksum ? body : undefined
 }
 
+/** Decodes stored bytes. Returns undefined if they are corrupt. */
+export const unlessCorrupt = <T>(decode: () => T): T | undefined => {
+  try {
+    return decode()
+  } catch (error) {
+    if (isSojournError(error, 'STORE_CORRUPT')) return undefined
+    throw error
+  }
+}
+
 /** A record's row. Its times and version can be derived, but are stored so that opening need not decode records. */
-export interface RecordRow {
-  /** The sequence number of the record's latest commit. */
-  readonly sequence: number
-  readonly origin: Origin | undefined
-  readonly version: VersionSum
+export interface RecordRow
+  extends Pick<IndexChange, 'sequence' | 'origin' | 'version' | 'isEnded' | 'isCutoff' | 'subject'> {
   /** When the session expires, milliseconds since the epoch; 0 for a tombstone. */
   readonly expiresAt: number
   /** When the session is over in every region, so that the record only awaits its purge. */
   readonly dueAt: number
-  readonly isEnded: boolean
-  /** True for a record that holds no session but *cutoffs*, each of which ends a user's earlier sessions. */
-  readonly isCutoff: boolean
-  readonly subject: SubjectHash | undefined
   readonly encoded: Uint8Array
 }
 
@@ -178,7 +186,7 @@ export const encodeRecordRow = (rowKey: Uint8Array, row: RecordRow): Uint8Array 
 }
 
 /** Decodes a record's row, or returns undefined if it is corrupt. The record's bytes share memory with the row. */
-export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array): RecordRow | undefined => {
+export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array | undefined): RecordRow | undefined => {
   const body = verifyChecksum(rowKey, row)
   if (body === undefined) return undefined
   const reader = new ByteReader(body, 'STORE_CORRUPT')

@@ -4,7 +4,7 @@
  * replaces the corrupt rows; until then, a recovery finds the repairs in the journal.
  */
 import { ByteReader, ByteWriter, KEY_BYTES, type Rows, type SessionKey } from '@sojourn/core/internal'
-import { UNVERIFIED_KEY, verifyChecksum, withChecksum } from './row.js'
+import { checkedWrite, UNVERIFIED_KEY, verifyChecksum } from './row.js'
 
 /** The maximum number of keys that are stored. Further ones are forgotten when the store closes. */
 const MAX_STORED_KEYS = 16_384
@@ -25,7 +25,7 @@ export class UnverifiedRecords {
   static async open(rows: Rows): Promise<UnverifiedRecords> {
     const unverified = new UnverifiedRecords(rows)
     const row = await rows.get(UNVERIFIED_KEY)
-    const reader = new ByteReader((row && verifyChecksum(UNVERIFIED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
+    const reader = new ByteReader(verifyChecksum(UNVERIFIED_KEY, row) ?? new Uint8Array(0), 'STORE_CORRUPT')
     while (reader.left > 0) unverified.add(reader.hex(KEY_BYTES))
     unverified.#savedChangeCount = unverified.#changeCount
     return unverified
@@ -65,11 +65,8 @@ export class UnverifiedRecords {
     const changeCount = this.#changeCount
     const writer = new ByteWriter()
     for (const key of [...this.keys()].slice(0, MAX_STORED_KEYS)) writer.hex(key)
-    const value = withChecksum(UNVERIFIED_KEY, writer.finish())
-    await this.#rows.write(
-      [this.size > 0 ? { type: 'put', key: UNVERIFIED_KEY, value } : { type: 'del', key: UNVERIFIED_KEY }],
-      true,
-    )
+    const write = checkedWrite(UNVERIFIED_KEY, writer.finish())
+    await this.#rows.write([this.size > 0 ? write : { type: 'del', key: UNVERIFIED_KEY }], true)
     this.#savedChangeCount = changeCount
   }
 }
