@@ -34,6 +34,7 @@ import {
   type CommitResult,
   ItemEncoder,
   nextState,
+  type PendingCommit,
   purgeCommit,
   type TransactOptions,
 } from './journal/commit.js'
@@ -54,8 +55,6 @@ import { indexChangeOf, rowOf } from './records/row.js'
 
 export type { RecordStoreOptions } from './opening/parts.js'
 
-type PendingCommit = Commit & { done: Promise<void> }
-
 /**
  * The records of one replica. All reads and changes go through it.
  * @example
@@ -67,15 +66,17 @@ export class RecordStore {
   readonly actor: FeedId
   readonly lineage: readonly Ancestor[]
   readonly recovered: RecoveryResult
+  /** The data that the previous process handed over when it closed the store. */
+  readonly inherited: Uint8Array | undefined
   /** The latest commits, for links to peers. */
   readonly tail: JournalTail
-  readonly notes: StoreParts<PendingCommit>['notes']
-  readonly writeIds: Pick<StoreParts<PendingCommit>['writeIds'], 'has' | 'markIncomplete'>
-  readonly unverified: StoreParts<PendingCommit>['unverified']
-  readonly format: StoreParts<PendingCommit>['format']
+  readonly notes: StoreParts['notes']
+  readonly writeIds: Pick<StoreParts['writeIds'], 'has' | 'markIncomplete'>
+  readonly unverified: StoreParts['unverified']
+  readonly format: StoreParts['format']
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
   readonly #options: RecordStoreOptions
-  readonly #parts: StoreParts<PendingCommit>
+  readonly #parts: StoreParts
   readonly #index: SessionIndex
   readonly #reader: RecordReader<PendingCommit>
   readonly #itemEncoder: ItemEncoder
@@ -84,12 +85,13 @@ export class RecordStore {
   #expiredThrough: number
   #isClosed = false
 
-  private constructor(options: RecordStoreOptions, parts: StoreParts<PendingCommit>) {
+  private constructor(options: RecordStoreOptions, parts: StoreParts) {
     const { storage, index, checkpoint, recovered, incarnation } = parts
     this.#options = options
     this.#parts = parts
     this.#index = index
     this.recovered = recovered
+    this.inherited = parts.inherited
     ;({ notes: this.notes, writeIds: this.writeIds, readers: this.readers } = parts)
     ;({ unverified: this.unverified, format: this.format } = parts)
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
@@ -112,7 +114,7 @@ export class RecordStore {
   static async open(options: RecordStoreOptions): Promise<RecordStore> {
     // The parts call back as soon as they are open, before the store exists.
     let store: RecordStore | undefined
-    const parts = await openParts<PendingCommit>(options, {
+    const parts = await openParts(options, {
       progress: () => store?.progress,
       stateAt: (checkpoint) => store!.stateAt(checkpoint),
       onAppended: (commits) => store?.onAppended(commits),
@@ -125,7 +127,7 @@ export class RecordStore {
   }
 
   /** @internal For `StoreCopy`. */
-  get parts(): StoreParts<PendingCommit> {
+  get parts(): StoreParts {
     return this.#parts
   }
 
@@ -137,11 +139,6 @@ export class RecordStore {
   /** The last sequence that is in the journal. */
   get committed(): number {
     return this.#journaledThrough
-  }
-
-  /** The data that the previous process handed over when it closed the store. */
-  get inherited(): Uint8Array | undefined {
-    return this.#parts.inherited
   }
 
   get counts() {

@@ -5,8 +5,8 @@
  * 2. Write the state row, which names the last journal entry that the rows cover.
  * 3. Drop the journal through that entry.
  */
-import type { Clock, Journal, Limits, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
-import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
+import type { Clock, Journal, Limits, RowWrite, SessionKey } from '@sojourn/core/internal'
+import { isSojournError, SojournError, Task, yieldToLoop } from '@sojourn/core/internal'
 import type { SavedIndex } from '../index/saved-index.js'
 import type { SessionIndex } from '../index/session-index.js'
 import { encodeState, type StoreState } from '../opening/state.js'
@@ -60,7 +60,8 @@ export class Checkpoint {
   readonly #dirty = new Map<SessionKey, DirtyRow>()
   #dirtyBytes = 0
   #running: Promise<void> | undefined
-  #timer: Timer | undefined
+  /** Schedules the next checkpoint. */
+  readonly #task: Task
   #retryMs = MIN_RETRY_MS
   #isBackingOff = false
   /** Callers that wait for {@link whenWritable}. */
@@ -69,12 +70,12 @@ export class Checkpoint {
   #syncedThrough: number | undefined
   /** The baseline for the journal's growth: its size without the entries that the next checkpoint will cover. */
   #baselineBytes: number
-  #isClosed = false
   readonly totals = { checkpoints: 0, rows: 0, failed: 0 }
 
   /** @param through the last entry whose records are all in the rows */
   constructor(options: CheckpointOptions, through: number) {
     this.#options = options
+    this.#task = new Task(options.clock)
     this.#checkpointedThrough = through
     this.#baselineBytes = options.journal.bytes
   }
@@ -119,12 +120,12 @@ export class Checkpoint {
 
   /** Resolves when more changes fit, or after closing. Returns undefined if they fit now. */
   whenWritable(): Promise<void> | undefined {
-    if (this.#hasCapacity || this.#isClosed) return undefined
+    if (this.#hasCapacity || this.#task.isClosed) return undefined
     return new Promise((resolve) => this.#blockedWriters.push(resolve))
   }
 
   #wakeBlockedWriters(): void {
-    if (this.#hasCapacity || this.#isClosed) for (const resolve of this.#blockedWriters.splice(0)) resolve()
+    if (this.#hasCapacity || this.#task.isClosed) for (const resolve of this.#blockedWriters.splice(0)) resolve()
   }
 
   /** Marks a record as dirty once the journal has its change. Without a row, the checkpoint deletes the record. */
@@ -143,7 +144,7 @@ export class Checkpoint {
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
     const { journal, limits } = this.#options
-    if (this.#running || this.#isBackingOff || this.#isClosed) return
+    if (this.#running || this.#isBackingOff || this.#task.isClosed) return
     const journalGrowth = journal.bytes - this.#baselineBytes
     const isCheap = journalGrowth >= EARLY_BYTES && this.#dirtyBytes <= journalGrowth * EARLY_SHARE
     // Start at a quarter of the limit for dirty records, so that writes can continue during the checkpoint.
@@ -152,21 +153,18 @@ export class Checkpoint {
       Math.max(journalGrowth, this.#dirtyBytes) >= limits.checkpointBytes ||
       this.#dirtyBytes * 4 >= limits.maxUncheckpointedBytes
     if (isDue) this.#start()
-    else if (this.#timer === undefined) this.#startIn(MAX_AGE_MS)
+    else if (this.#task.timer === undefined) this.#startIn(MAX_AGE_MS)
   }
 
   #startIn(delayMs: number): void {
-    this.#timer?.cancel()
-    this.#timer = this.#options.clock.after(delayMs, () => {
-      this.#timer = undefined
+    this.#task.after(delayMs, () => {
       this.#isBackingOff = false
-      if (!this.#isClosed && !this.#running) this.#start()
+      if (!this.#running) this.#start()
     })
   }
 
   #start(): void {
-    this.#timer?.cancel()
-    this.#timer = undefined
+    this.#task.cancel()
     const run = this.run().then(
       () => {
         this.#retryMs = MIN_RETRY_MS
@@ -193,7 +191,7 @@ export class Checkpoint {
   async runNow(): Promise<void> {
     // Wait for a running checkpoint, which does not include the changes since its start.
     while (this.#running) await this.#running
-    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+    if (this.#task.isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
     this.#options.savedIndex.requestRewrite()
     const run = this.run()
     this.#track(run.catch(() => {}))
@@ -308,8 +306,7 @@ export class Checkpoint {
 
   /** Makes a last checkpoint. @throws STORE_FAILED, STORE_CORRUPT; the changes are then still in the journal */
   async close(): Promise<void> {
-    this.#isClosed = true
-    this.#timer?.cancel()
+    void this.#task.close()
     this.#wakeBlockedWriters()
     await this.#running
     await this.run()

@@ -36,6 +36,9 @@ export interface Commit extends JournalCommit, PendingRecord {
   done: Promise<void> | undefined
 }
 
+/** A commit that has been passed to the writer. */
+export type PendingCommit = Commit & { done: Promise<void> }
+
 /** Creates the commit that removes a record. A purge gets no sequence, so `sequence` is the previous commit's. */
 export const purgeCommit = (key: SessionKey, sequence: number): Commit => ({
   key,

@@ -3,8 +3,8 @@
  * syncs according to the `fsync` option. Once a second, it also journals the store's *progress*: how much of other
  * regions' writes it has, and up to which time it has reported expiries.
  */
-import type { Clock, Journal, Timer, WriteId } from '@sojourn/core/internal'
-import { isSojournError, SojournError } from '@sojourn/core/internal'
+import type { Clock, Journal, Limits, Timer, WriteId } from '@sojourn/core/internal'
+import { deferred, isSojournError, SojournError } from '@sojourn/core/internal'
 import type { StoreFormat } from '../opening/format.js'
 import type { Incarnation, StoreProgress } from '../opening/state.js'
 import { encodeEntry, type JournalCommit, type Notes } from './entry.js'
@@ -24,10 +24,7 @@ export interface JournalWriterOptions<C> {
   readonly format: Pick<StoreFormat, 'current'>
   readonly clock: Clock
   readonly fsync: Fsync
-  /** The maximum number of commits that may wait for the journal. */
-  readonly maxPending: number
-  /** The size limit of the pending items. */
-  readonly maxPendingBytes: number
+  readonly limits: Limits
   readonly progress: () => StoreProgress
   /** Called before the commits resolve, when they are as durable as `fsync` requires. */
   readonly onAppended: (commits: readonly C[]) => void
@@ -51,12 +48,7 @@ interface Batch<C> {
 }
 
 const newBatch = <C>(): Batch<C> => {
-  let resolve!: () => void
-  let reject!: (error: unknown) => void
-  const done = new Promise<void>((resolveDone, rejectDone) => {
-    resolve = resolveDone
-    reject = rejectDone
-  })
+  const { promise: done, resolve, reject } = deferred()
   // Callers receive the error. If all have given up, it must not end the process.
   done.catch(() => {})
   return { commits: [], writeIds: [], notes: undefined, progress: undefined, done, resolve, reject }
@@ -68,6 +60,11 @@ const notWrittenError = (cause: SojournError): SojournError =>
     cause,
     ...(cause.reason && { reason: cause.reason }),
   })
+
+const overloadedError = (limits: Limits, name: keyof Limits, unit: string): SojournError => {
+  const message = `${limits[name]} ${unit} wait for the disk (limits.${name}). Try again later, and check the disk`
+  return new SojournError('OVERLOADED', message, { limit: limits[name] })
+}
 
 /** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
 export class JournalWriter<C extends JournalCommit> {
@@ -124,21 +121,10 @@ export class JournalWriter<C extends JournalCommit> {
   /** Checks that another commit can be accepted. @throws OVERLOADED, STORE_FENCED, before anything is changed */
   admit(): void {
     if (this.#fenceError) throw this.#fenceError
-    const { maxPending, maxPendingBytes } = this.#options
-    if (this.#pendingCount >= maxPending)
-      throw new SojournError(
-        'OVERLOADED',
-        `${maxPending} commits wait for the disk (limits.maxPendingCommits). Try again later, and check the disk`,
-        {
-          limit: maxPending,
-        },
-      )
-    if (this.#pendingBytes >= maxPendingBytes)
-      throw new SojournError(
-        'OVERLOADED',
-        `${maxPendingBytes} bytes of commits wait for the disk (limits.maxPendingBytes). Try again later, and check the disk`,
-        { limit: maxPendingBytes },
-      )
+    const { limits } = this.#options
+    if (this.#pendingCount >= limits.maxPendingCommits) throw overloadedError(limits, 'maxPendingCommits', 'commits')
+    if (this.#pendingBytes >= limits.maxPendingBytes)
+      throw overloadedError(limits, 'maxPendingBytes', 'bytes of commits')
   }
 
   /** Appends the entry that starts an incarnation (a run of the store). Call it before any other append. */

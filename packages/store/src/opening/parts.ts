@@ -6,19 +6,17 @@ import type {
   Clock,
   Limits,
   Random,
-  RowWrite,
   SessionKey,
   SojournError,
   StorageEngine,
   VectorEntry,
 } from '@sojourn/core/internal'
 import { isSojournError, longestLifeMs } from '@sojourn/core/internal'
-import { type CompleteStorage, completeStorage } from '../engines/complete.js'
+import { completeStorage } from '../engines/complete.js'
 import { SavedIndex } from '../index/saved-index.js'
 import { SessionIndex } from '../index/session-index.js'
 import { Checkpoint } from '../journal/checkpoint.js'
-import type { Annotator, Commit } from '../journal/commit.js'
-import type { JournalCommit } from '../journal/entry.js'
+import type { Annotator, Commit, PendingCommit } from '../journal/commit.js'
 import { JournalNotes } from '../journal/notes.js'
 import { JournalReaders } from '../journal/readers.js'
 import { WriteIds } from '../journal/write-ids.js'
@@ -26,16 +24,16 @@ import { type Fsync, JournalWriter } from '../journal/writer.js'
 import { checkAndHideMoveMarker, removeMoveMarker, type StoreMove } from '../moving/move-marker.js'
 import { WriteGate } from '../moving/write-gate.js'
 import { Erasure } from '../records/erasure.js'
-import { STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
+import { putOf, STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
 import { UnverifiedRecords } from '../records/unverified.js'
 import { formatRows, StoreFormat } from './format.js'
 import { consumeHandover, handoverWrites } from './handover.js'
 import { decodeStoredState, type RecoveryResult, recover } from './recovery.js'
-import { encodeState, type Incarnation, nextIncarnation, type StoreProgress, type StoreState } from './state.js'
+import { encodeState, nextIncarnation, type StoreProgress, type StoreState } from './state.js'
 
 const ERASURE_INTERVAL_MS = 12 * 3_600_000
 
-export interface PartsOptions {
+export interface RecordStoreOptions {
   readonly engine: StorageEngine
   readonly location: string
   /** The region of the store; undefined to accept any. */
@@ -58,9 +56,6 @@ export interface PartsOptions {
   readonly fenced: (error: SojournError) => void
   /** Called with the keys of refused commits. Reads in the meantime may have returned data that was never written. */
   readonly refused: (keys: readonly SessionKey[]) => void
-}
-
-export interface RecordStoreOptions extends PartsOptions {
   /** Called with commits once the journal has them. */
   readonly committed: (commits: readonly Commit[]) => void
   /** Called once for each unreadable record, until it is repaired. */
@@ -74,43 +69,22 @@ export interface RecordStoreOptions extends PartsOptions {
 }
 
 /** The callbacks from the parts to their store. */
-export interface PartsOwner<C> {
+export interface PartsOwner {
   /** Returns undefined while the store is still opening. */
   readonly progress: () => StoreProgress | undefined
   /** Returns the state to store once the rows contain everything through a journal entry. */
   readonly stateAt: (checkpoint: number) => StoreState
-  readonly onAppended: (commits: readonly C[]) => void
-  readonly onRefused: (commits: readonly C[], error: unknown) => void
+  readonly onAppended: (commits: readonly PendingCommit[]) => void
+  readonly onRefused: (commits: readonly PendingCommit[], error: unknown) => void
 }
 
-export interface StoreParts<C extends JournalCommit> {
-  readonly storage: CompleteStorage
-  readonly gate: WriteGate
-  readonly index: SessionIndex
-  readonly checkpoint: Checkpoint
-  readonly unverified: UnverifiedRecords
-  readonly readers: JournalReaders
-  readonly notes: JournalNotes<Annotator>
-  readonly writeIds: WriteIds
-  readonly format: StoreFormat
-  /** Returns the writes to store together with the state of a checkpoint. */
-  readonly extraWrites: (checkpoint: number) => readonly RowWrite[]
-  readonly erasure: Erasure
-  readonly writer: JournalWriter<C>
-  readonly recovered: RecoveryResult
-  readonly incarnation: Incarnation
-  /** The data of the previous process: see {@link RecordStoreOptions.handover}. */
-  readonly inherited: Uint8Array | undefined
-}
+export type StoreParts = Readonly<Awaited<ReturnType<typeof assembleParts>>>
 
 /**
  * Opens the engine, recovers the store, and starts a new *incarnation* (a run of the store; see `state.ts`).
  * @throws STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED
  */
-export const openParts = async <C extends JournalCommit>(
-  options: PartsOptions,
-  owner: PartsOwner<C>,
-): Promise<StoreParts<C>> => {
+export const openParts = async (options: RecordStoreOptions, owner: PartsOwner): Promise<StoreParts> => {
   const storage = completeStorage(await options.engine.open(options.location, options.region))
   try {
     return await assembleParts(new WriteGate(storage), options, owner)
@@ -120,14 +94,7 @@ export const openParts = async <C extends JournalCommit>(
   }
 }
 
-const formatWrites = ({ current }: StoreFormat): RowWrite[] =>
-  formatRows(current).map(([key, value]) => ({ type: 'put', key, value }))
-
-const assembleParts = async <C extends JournalCommit>(
-  gate: WriteGate,
-  options: PartsOptions,
-  owner: PartsOwner<C>,
-): Promise<StoreParts<C>> => {
+const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner: PartsOwner) => {
   const { clock, random, fsync, limits, maxLifetimeMs, isShard, failed, fenced } = options
   const { storage } = gate
   const { journal, rows } = storage
@@ -138,22 +105,22 @@ const assembleParts = async <C extends JournalCommit>(
   format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
   if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
+  /** Returns the writes to store together with the state of a checkpoint. */
   const extraWrites = (through: number) => [
-    ...formatWrites(format),
+    ...formatRows(format.current).map(putOf),
     ...(isShard ? [writeIds.checkpointWrite(through)] : []),
   ]
   // Create the parts. The callbacks that refer to `writer` and `recovered` run only after those are assigned.
   const index = unmarked.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
   const notes = new JournalNotes<Annotator>({ journal, clock, maxBytes: limits.maxRecentBytes, writer: () => writer })
-  const writer: JournalWriter<C> = new JournalWriter<C>({
+  const writer: JournalWriter<PendingCommit> = new JournalWriter({
     journal,
     notes,
     writeIds,
     format,
     clock,
     fsync,
-    maxPending: limits.maxPendingCommits,
-    maxPendingBytes: limits.maxPendingBytes,
+    limits,
     progress: () => owner.progress() ?? recovered.progress,
     onAppended: owner.onAppended,
     onRefused: owner.onRefused,
@@ -172,7 +139,7 @@ const assembleParts = async <C extends JournalCommit>(
   const now = clock.now()
   const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
   const input = { storage: unmarked.storage, isIndexed: index === unmarked.index, state, now, corruptDueAt }
-  const recovered = await recover({ ...input, ...stored, checkpoint, writeIds, format })
+  const recovered: RecoveryResult = await recover({ ...input, ...stored, checkpoint, writeIds, format })
   if (unmarked.hadMarker) await removeMoveMarker(rows)
   const inherited = await consumeHandover(storage, index, recovered)
   // Start a new feed under a new id: sequences that a crash has lost may already have reached peers.
@@ -194,8 +161,8 @@ const assembleParts = async <C extends JournalCommit>(
 }
 
 /** Writes pending commits, makes a checkpoint, saves the handover data, and closes the storage. */
-export const closeParts = async <C extends JournalCommit>(
-  { storage, index, writer, checkpoint, unverified, extraWrites, erasure, incarnation }: StoreParts<C>,
+export const closeParts = async (
+  { storage, index, writer, checkpoint, unverified, extraWrites, erasure, incarnation }: StoreParts,
   stateAt: (checkpoint: number) => StoreState,
   handover?: () => Uint8Array | undefined,
 ): Promise<void> => {

@@ -2,11 +2,11 @@
  * Erases deleted and overwritten data from the files within `erasureInterval`, while the store runs. Otherwise, the
  * journal and LevelDB's tables could keep personal data indefinitely.
  */
-import type { Clock, Timer } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, isSojournError } from '@sojourn/core/internal'
+import type { Clock } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, isSojournError, Task } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import type { JournalReaders } from '../journal/readers.js'
-import { ERASED_KEY, verifyChecksum, withChecksum } from './row.js'
+import { checkedWrite, ERASED_KEY, verifyChecksum } from './row.js'
 
 /** The shortest delay after opening, so that an erasure does not slow down the start. */
 const MIN_DELAY_MS = 60_000
@@ -30,15 +30,15 @@ export interface ErasureOptions {
 /** Compacts the rows once per interval if anything was deleted or overwritten. */
 export class Erasure {
   readonly #options: ErasureOptions
-  #timer: Timer | undefined
+  readonly #task: Task
   #isRunning = false
   #hasReplacedData = false
   /** The end of the journal at the start of the last erasure. */
   #lastErasureHead = 0
-  #isClosed = false
 
   constructor(options: ErasureOptions) {
     this.#options = options
+    this.#task = new Task(options.clock)
   }
 
   /** Continues the previous process's interval. Otherwise, frequent restarts would postpone the erasure forever. */
@@ -63,8 +63,7 @@ export class Erasure {
   }
 
   #schedule(delayMs: number): void {
-    if (this.#isClosed) return
-    this.#timer = this.#options.clock.after(delayMs, () => {
+    this.#task.after(delayMs, () => {
       this.#isRunning = true
       this.#run().then((nextDelayMs) => {
         this.#isRunning = false
@@ -86,29 +85,27 @@ export class Erasure {
       await checkpoint()
       await checkpoint()
       await rows.compact()
-      if (this.#isClosed) return intervalMs
-      const value = withChecksum(ERASED_KEY, new ByteWriter().uint(startedAt).uint(through).finish())
-      await rows.write([{ type: 'put', key: ERASED_KEY, value }], false)
+      if (this.#task.isClosed) return intervalMs
+      await rows.write([checkedWrite(ERASED_KEY, new ByteWriter().uint(startedAt).uint(through).finish())], false)
       this.#lastErasureHead = through
       this.#hasReplacedData ||= readers.isRetaining
       return this.#delayAfter(startedAt)
     } catch (error) {
       this.#hasReplacedData = true
-      if (!this.#isClosed && !isSojournError(error, 'REPLICA_CLOSED')) onError(error)
+      if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) onError(error)
       return Math.min(RETRY_MS, intervalMs)
     }
   }
 
   /** Stops scheduling. A running erasure ends when the storage is closed. */
   close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
+    void this.#task.close()
   }
 }
 
 /** Decodes when the last erasure started, and the journal's head at that time. Both are 0 if unknown. */
 const decodeLastErasure = (row: Uint8Array | undefined): { readonly at: number; readonly through: number } => {
-  const reader = new ByteReader((row && verifyChecksum(ERASED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
+  const reader = new ByteReader(verifyChecksum(ERASED_KEY, row) ?? new Uint8Array(0), 'STORE_CORRUPT')
   const readNumber = () => (reader.left > 0 ? reader.uint() : 0)
   return { at: readNumber(), through: readNumber() }
 }
