@@ -1,6 +1,6 @@
 /** The harness of the contract tests for *shared engines*. It simulates several processes that use one database. */
 import assert from 'node:assert/strict'
-import type { ErrorCode, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
+import type { ErrorCode, SharedEngine, Storage } from '@sojourn/core/internal'
 import { systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
 import { formatBytes } from './fixture.js'
 import { requireOrSkip } from './runner.js'
@@ -90,11 +90,7 @@ export class SharedHarness {
   }
 
   /** Connects another process of the region. */
-  async startProcess({
-    leaseMs = LONG_LEASE_MS,
-    region = REGION,
-    ...overrides
-  }: ProcessOptions = {}): Promise<TestProcess> {
+  async startProcess({ leaseMs = LONG_LEASE_MS, region = REGION, ...overrides }: ProcessOptions = {}) {
     const { engine, location } = { ...this.fixture, ...overrides }
     const id = Buffer.from(systemRandom.bytes(8)).toString('hex')
     const member = { id, address: `ws://${id}.example:7400` }
@@ -102,37 +98,21 @@ export class SharedHarness {
     const options = { region, member, leaseMs, shards: overrides.shards, ...ports }
     const storage = await engine.connect(location, options)
     this.#toClose.push(storage)
-    return new TestProcess(id, storage, (shard) => this.#toClose.push(shard))
-  }
-}
-
-class TestProcess {
-  readonly id: string
-  readonly storage: SharedStorage
-  readonly #onOpened: (storage: Storage) => void
-
-  constructor(id: string, storage: SharedStorage, onOpened: (storage: Storage) => void) {
-    this.id = id
-    this.storage = storage
-    this.#onOpened = onOpened
-  }
-
-  /** Opens a shard, or returns undefined if another process owns it. */
-  async tryOpen(shard = 0): Promise<Storage | undefined> {
-    const storage = await this.storage.open(shard)
-    if (storage) this.#onOpened(storage)
-    return storage
-  }
-
-  /** Opens a shard, waiting until it is free. */
-  open(shard = 0): Promise<Storage> {
-    return retryUntil(() => this.tryOpen(shard))
-  }
-
-  /** Returns the id of each shard's owner. It retries, because a short lease can time out on a busy machine. */
-  async owners(): Promise<(string | undefined)[]> {
-    const { owners } = await retryUntil(() => this.storage.renew())
-    return owners.map((owner) => owner?.id)
+    const tryOpen = async (shard = 0): Promise<Storage | undefined> => {
+      const opened = await storage.open(shard)
+      if (opened) this.#toClose.push(opened)
+      return opened
+    }
+    return {
+      id,
+      storage,
+      /** Opens a shard, or returns undefined if another process owns it. */
+      tryOpen,
+      /** Opens a shard, waiting until it is free. */
+      open: (shard = 0) => retryUntil(() => tryOpen(shard)),
+      /** Returns the id of each shard's owner. It retries, because a short lease can time out on a busy machine. */
+      owners: async () => (await retryUntil(() => storage.renew())).owners.map((owner) => owner?.id),
+    }
   }
 }
 
