@@ -4,36 +4,24 @@
  */
 
 export interface Part {
-  /** The name of the part in error messages. */
-  readonly name: string
-  start(): Promise<void> | void
+  start?(): Promise<void> | void
   /** Called once, and only after `start` has succeeded. */
-  stop(): Promise<void> | void
+  stop?(): Promise<void> | void
 }
 
-export interface StartedParts {
-  /**
-   * Stops all parts in reverse order, even if one of them fails.
-   * @param deadline once it resolves, the remaining parts are stopped without waiting for them, and the result is `cut`
-   * @throws the first error
-   */
-  stop(deadline: Promise<void>): Promise<'done' | 'cut'>
-}
-
+/**
+ * Stops all parts in reverse order, even if one of them fails.
+ * @param deadline once it resolves, the remaining parts are stopped without waiting for them, and the result is `cut`
+ * @throws the first error
+ */
 const stopAll = async (parts: readonly Part[], deadline: Promise<void>): Promise<'done' | 'cut'> => {
   const errors: unknown[] = []
   let outcome: 'done' | 'cut' = 'done'
   const timedOut = deadline.then(() => 'cut' as const)
   for (const part of parts.toReversed()) {
     const stopping = Promise.resolve()
-      .then(() => part.stop())
-      .then(
-        () => 'done' as const,
-        (error: unknown) => {
-          errors.push(error)
-          return 'done' as const
-        },
-      )
+      .then(() => part.stop?.())
+      .catch((error: unknown) => errors.push(error))
     if ((await Promise.race([stopping, timedOut])) === 'cut') outcome = 'cut'
   }
   if (errors.length > 0) throw errors[0]
@@ -48,19 +36,16 @@ const stopAll = async (parts: readonly Part[], deadline: Promise<void>): Promise
  * await running.stop(new Promise((resolve) => clock.after(5_000, resolve))) // first the listener, then the store
  * @throws the error of a part that fails to start, after the earlier ones were stopped
  */
-export const startParts = async (parts: readonly Part[]): Promise<StartedParts> => {
-  const started: Part[] = []
-  for (const part of parts) {
+export const startParts = async (parts: readonly Part[]) => {
+  for (const [index, part] of parts.entries())
     try {
-      await part.start()
+      await part.start?.()
     } catch (error) {
       // The original error is more useful than errors of stopping.
-      await stopAll(started, NEVER).catch(() => {})
+      await stopAll(parts.slice(0, index), NEVER).catch(() => {})
       throw error
     }
-    started.push(part)
-  }
-  return { stop: (deadline) => stopAll(started, deadline) }
+  return { stop: (deadline: Promise<void>) => stopAll(parts, deadline) }
 }
 
 const NEVER = new Promise<void>(() => {})

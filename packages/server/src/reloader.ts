@@ -2,42 +2,30 @@
  * Reloads a server's certificates, tokens and keys when their files change, so that they can be rotated without a
  * restart. It checks every `reloadInterval`, and on SIGHUP.
  */
-import { type Clock, isSojournError, SojournError, Task } from '@sojourn/core/internal'
-import type { TlsFiles } from '@sojourn/net'
-import type { Tokens } from '@sojourn/region/clients'
-import type { Config } from './config/load.js'
-import type { Logger } from './log.js'
-import type { Metrics } from './metrics.js'
+import { isSojournError, Task } from '@sojourn/core/internal'
+import type { ServerContext } from './context.js'
+import { optionError } from './errors.js'
+import type { IdentityKeys } from './identity/keys.js'
 import type { Part } from './part.js'
 
-export interface ReloaderOptions {
-  readonly config: Config
-  readonly clock: Clock
-  readonly log: Logger
-  readonly metrics: Metrics
-  /** The certificate files, by listener. */
-  readonly tls: { readonly [listener: string]: TlsFiles }
-  readonly tokens: Tokens
-  /** Key files by the name of their setting. `reload` returns true if the content has changed. */
-  readonly keys: { readonly [option: string]: { reload(): boolean } }
-  readonly onTokensChanged: () => void
-}
-
 export class Reloader implements Part {
-  readonly name = 'reload'
-  readonly #options: ReloaderOptions
+  readonly #server: ServerContext
+  readonly #keyFiles: IdentityKeys['files']
+  readonly #onTokensChanged: () => void
   /** Detects changes of the tokens. */
   #tokensJson: string
   readonly #task: Task
 
-  constructor(options: ReloaderOptions) {
-    this.#options = options
-    this.#task = new Task(options.clock)
-    this.#tokensJson = JSON.stringify(options.config.readTokens())
+  constructor(server: ServerContext, keyFiles: IdentityKeys['files'], onTokensChanged: () => void) {
+    this.#server = server
+    this.#keyFiles = keyFiles
+    this.#onTokensChanged = onTokensChanged
+    this.#task = new Task(server.clock)
+    this.#tokensJson = JSON.stringify(server.config.readTokens())
   }
 
   start(): void {
-    this.#task.every(this.#options.config.settings.reloadInterval, () => this.reload())
+    this.#task.every(this.#server.config.settings.reloadInterval, () => this.reload())
   }
 
   stop(): void {
@@ -46,52 +34,34 @@ export class Reloader implements Part {
 
   /** Checks all files now. If a changed file is invalid, it logs an error and keeps the previous content. */
   reload(): void {
-    for (const [listener, files] of Object.entries(this.#options.tls))
-      this.#tryReload(listener, () => this.#reloadCertificates(listener, files))
-    this.#tryReload('tokens', () => this.#reloadTokens())
-    for (const [option, file] of Object.entries(this.#options.keys))
-      this.#tryReload(option, () => this.#reloadKeys(option, file))
+    const { tls, tokens } = this.#server
+    for (const [listener, files] of Object.entries(tls))
+      this.#tryReload(listener, 'certificates', () => files.reload() && { listener, expiresAt: files.expiresAt })
+    this.#tryReload('tokens', 'tokens', () => this.#reloadTokens() && { count: tokens.size })
+    for (const [file, reload] of this.#keyFiles) this.#tryReload(file, 'keys', () => reload() && { file })
   }
 
-  #reloadCertificates(listener: string, files: TlsFiles): void {
-    const { log, metrics } = this.#options
-    if (!files.reload()) return
-    log.info({ listener, expiresAt: files.expiresAt }, 'certificates reloaded')
-    metrics.countReload(listener)
-  }
-
-  #reloadKeys(option: string, file: { reload(): boolean }): void {
-    const { log, metrics } = this.#options
-    if (!file.reload()) return
-    log.info({ file: option }, 'keys reloaded')
-    metrics.countReload(option)
-  }
-
-  #reloadTokens(): void {
-    const { config, tokens, onTokensChanged, log, metrics } = this.#options
-    const entries = config.readTokens()
+  #reloadTokens(): boolean {
+    const entries = this.#server.config.readTokens()
     const json = JSON.stringify(entries)
-    if (json === this.#tokensJson) return
+    if (json === this.#tokensJson) return false
     // Some editors truncate a file before writing it, and an empty list would lock everybody out.
     if (entries.length === 0)
-      throw new SojournError(
-        'INVALID_OPTION',
-        'tokensFile holds no token. Give one, or restart the server without any',
-        {
-          option: 'tokensFile',
-        },
-      )
+      throw optionError('tokensFile', 'tokensFile holds no token. Give one, or restart the server without any')
     this.#tokensJson = json
-    tokens.replace(entries)
-    onTokensChanged()
-    log.info({ count: tokens.size }, 'tokens reloaded')
-    metrics.countReload('tokens')
+    this.#server.tokens.replace(entries)
+    this.#onTokensChanged()
+    return true
   }
 
-  #tryReload(file: string, reload: () => void): void {
-    const { log, metrics } = this.#options
+  /** Logs and counts a reload. @param reload returns the fields of the log line, or false if nothing has changed */
+  #tryReload(file: string, content: 'certificates' | 'tokens' | 'keys', reload: () => object | false): void {
+    const { log, metrics } = this.#server
     try {
-      reload()
+      const fields = reload()
+      if (!fields) return
+      log.info(fields, `${content} reloaded`)
+      metrics.countReload(file)
     } catch (error) {
       metrics.countReload(file, error)
       log.error({ file, why: isSojournError(error) ? error.message : String(error) }, 'reload failed')

@@ -2,8 +2,9 @@
  * Implements `sojourn events tail`, which follows a region's event stream, and `sojourn events replay`, which sends
  * past events to a sink or to standard output.
  */
-import type { CloudEvent, EventSink } from '@sojourn/core/internal'
 import {
+  type CloudEvent,
+  type EventSink,
   eventKind,
   isSojournError,
   parseError,

@@ -3,8 +3,14 @@
  * holds the state that all its connections share, whatever their protocol.
  */
 
-import type { MaybePromise } from '@sojourn/core/internal'
-import { type Clock, type Random, readOptions, systemClock, systemRandom } from '@sojourn/core/internal'
+import {
+  type Clock,
+  type MaybePromise,
+  type Random,
+  readOptions,
+  systemClock,
+  systemRandom,
+} from '@sojourn/core/internal'
 import { KEYSPACE_OPTIONS, type KeyspaceSettings } from '../options.js'
 import type { EntryStore, Key } from './entry.js'
 import { Generations, type KeySessions } from './generations.js'

@@ -2,41 +2,31 @@
  * Records a server's activity for the console and `sojourn activity`. It samples this process every second. Every five
  * minutes it sums the samples of all the region's servers into one step of the history.
  */
-import { type Clock, isSojournError, type Timer } from '@sojourn/core/internal'
+import { isSojournError, type Timer } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import { ActivityRecorder, addUp, joinActivities, SAMPLE_MS } from '@sojourn/region/admin'
 import { readIfExists } from '@sojourn/store'
 import type { ActivitySample, AdminAnswer } from '@sojourn/wire'
-import type { DataPaths } from '../data-paths.js'
+import type { ServerContext } from '../context.js'
 import { writeUnsynced } from '../files.js'
-import type { LogThrottle } from '../log-throttle.js'
 import type { Part } from '../part.js'
-import type { OpenedRegion } from '../shards/open-region.js'
 import type { ServerCalls } from '../shards/server-calls.js'
 import { ActivityHistory, lastStepEnd, STEP_MS } from './history.js'
 
 /** A step is recorded this long after its end, so that every server has taken its last sample. */
 const RECORD_DELAY_MS = 3_000
 
-export interface ActivityOptions {
-  readonly clock: Clock
-  /** Returns the Redis and Memcached commands since the previous call. */
-  readonly takeCommands: () => ActivitySample['calls']
-  readonly paths: DataPaths
-  readonly throttle: LogThrottle
-  /** Returns the open region. It is only called once the region is open. */
-  readonly openedRegion: () => OpenedRegion
-}
-
 export class ActivityPart implements Part {
-  readonly name = 'activity'
-  readonly #options: ActivityOptions
+  readonly #server: ServerContext
+  /** Returns the Redis and Memcached commands since the previous call. */
+  readonly #takeCommands: () => ActivitySample['calls']
   #recorder: ActivityRecorder | undefined
   readonly #history = new ActivityHistory()
   #timer: Timer | undefined
 
-  constructor(options: ActivityOptions) {
-    this.#options = options
+  constructor(server: ServerContext, takeCommands: () => ActivitySample['calls']) {
+    this.#server = server
+    this.#takeCommands = takeCommands
   }
 
   /** Answers the region's other servers when they request this one's samples or history. */
@@ -46,7 +36,7 @@ export class ActivityPart implements Part {
   }
 
   start(): void {
-    this.#recorder = new ActivityRecorder(this.#options.openedRegion().meter, this.#options)
+    this.#recorder = new ActivityRecorder(this.#server.opened.meter, { takeCommands: this.#takeCommands })
     this.#recorder.start()
     this.#loadHistory().catch(this.#logFailure)
     this.#scheduleNextStep()
@@ -58,18 +48,18 @@ export class ActivityPart implements Part {
   }
 
   lastDay(): AdminAnswer<'history'> {
-    return this.#history.lastDay(this.#options.clock.now() - RECORD_DELAY_MS)
+    return this.#history.lastDay(this.#server.clock.now() - RECORD_DELAY_MS)
   }
 
   /** Servers on a database have no history file. They load it from each other, so it survives a rolling restart. */
   async #loadHistory(): Promise<void> {
-    const { paths, openedRegion } = this.#options
+    const { paths, opened } = this.#server
     if (paths.historyFile !== undefined) this.#history.add(tryParseJson(readIfExists(paths.historyFile) ?? ''))
-    else this.#history.add([...(await openedRegion().wholeRegion.onProcesses('history')).values()].flat())
+    else this.#history.add([...(await opened.wholeRegion.onProcesses('history')).values()].flat())
   }
 
   #scheduleNextStep(): void {
-    const { clock } = this.#options
+    const { clock } = this.#server
     const stepEnd = lastStepEnd(clock.now()) + STEP_MS
     this.#timer = clock.after(stepEnd + RECORD_DELAY_MS - clock.now(), () => {
       this.#scheduleNextStep()
@@ -78,8 +68,8 @@ export class ActivityPart implements Part {
   }
 
   async #recordStep(stepEnd: number): Promise<void> {
-    const { paths, openedRegion } = this.#options
-    const { wholeRegion, region } = openedRegion()
+    const { paths, opened } = this.#server
+    const { wholeRegion, region } = opened
     const { samples } = joinActivities([...(await wholeRegion.onProcesses('activity', 0)).values()])
     const stepSamples = samples.filter((sample) => sample.at > stepEnd - STEP_MS && sample.at <= stepEnd)
     // Skip a step that was only partly sampled, because it would look like a drop in traffic.
@@ -96,6 +86,6 @@ export class ActivityPart implements Part {
     // Expected while the servers of a region are upgraded.
     if (isSojournError(error, 'LINK_VERSION')) return
     const message = 'the history of session figures has a gap'
-    this.#options.throttle.write({ name: 'history', level: 'warn', body: { why: String(error) }, message })
+    this.#server.throttle.write({ name: 'history', level: 'warn', body: { why: String(error) }, message })
   }
 }

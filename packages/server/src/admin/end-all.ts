@@ -2,8 +2,7 @@
  * The admin call behind `sojourn end --all`. Ending every session can take long, so it streams the number of sessions
  * left, and finally a receipt that lists the regions that have received the logouts.
  */
-import type { SessionApi } from '@sojourn/core/internal'
-import { sleep } from '@sojourn/core/internal'
+import { type SessionApi, sleep } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, type AdminLine, type AdminReceipt, type AdminRequest } from '@sojourn/wire'
 import { pollDeliveries, type ReceiptHost } from './receipt.js'
 

@@ -1,6 +1,5 @@
 /** The live stream behind the console's overview: the status and new activity samples of each region, every second. */
-import type { Clock } from '@sojourn/core/internal'
-import { sleep } from '@sojourn/core/internal'
+import { type Clock, sleep } from '@sojourn/core/internal'
 import type { RegionUpdate } from '@sojourn/wire'
 import type { ServerSentEvent } from './answers.js'
 import type { AdminCaller } from './calls.js'

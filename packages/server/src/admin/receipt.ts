@@ -2,8 +2,7 @@
  * Tells an operator which regions a logout has reached. It notes each shard's last commit, and polls the links until
  * each peer has acknowledged it. The result, a receipt, marks each region as `held` (it has the commits) or `pending`.
  */
-import type { Clock } from '@sojourn/core/internal'
-import { sleep } from '@sojourn/core/internal'
+import { type Clock, sleep } from '@sojourn/core/internal'
 import type { AdminLine, AdminReceipt, ReplicaStatus } from '@sojourn/wire'
 
 const POLL_MS = 100

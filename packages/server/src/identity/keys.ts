@@ -22,8 +22,8 @@ export interface IdentityKeysOptions {
   readonly clock: Clock
   /** Returns the sessions. It is only called once the store is open. */
   readonly sessions: () => TokenSessions
-  /** Called after each attempt to fetch the provider's keys, with the error if it failed. */
-  readonly onFetched: (option: string, error?: SojournError) => void
+  /** Called if the provider's keys could not be fetched. */
+  readonly onFetchError: (option: string, error: SojournError) => void
 }
 
 const KEYS_FILE_SETTING = 'identity.keysFile'
@@ -36,6 +36,8 @@ export class IdentityKeys {
   readonly tokens: SessionTokens | undefined
   /** Verifies the provider's logout tokens. Undefined if they are not configured. */
   readonly logouts: LogoutTokens | undefined
+  /** The files to check for changes, by the name of their setting. A reload returns true if the keys have changed. */
+  readonly files = new Map<string, () => boolean>()
   #sessionKeys: TokenKeys | undefined
   #providerKeys: Jwks | undefined
 
@@ -47,17 +49,9 @@ export class IdentityKeys {
     this.#providerKeys = logout.keysFile === undefined ? undefined : this.#readProviderKeys(logout.keysFile)
     this.tokens = this.#sessionKeys && this.#createTokenVerifier(this.#sessionKeys)
     this.logouts = logout.issuer === undefined ? undefined : this.#createLogoutVerifier(logout.issuer)
-  }
-
-  /** The files to check for changes, by the name of their setting. */
-  get files(): { readonly [option: string]: { reload(): boolean } } {
-    const { keysFile, logout } = this.#options.settings
-    return {
-      ...(keysFile !== undefined && { [KEYS_FILE_SETTING]: { reload: () => this.#reloadSessionKeys(keysFile) } }),
-      ...(logout.keysFile !== undefined && {
-        [LOGOUT_FILE_SETTING]: { reload: () => this.#reloadProviderKeys(logout.keysFile!) },
-      }),
-    }
+    if (keysFile !== undefined) this.files.set(KEYS_FILE_SETTING, () => this.#reloadSessionKeys(keysFile))
+    if (logout.keysFile !== undefined)
+      this.files.set(LOGOUT_FILE_SETTING, () => this.#reloadProviderKeys(logout.keysFile!))
   }
 
   #createTokenVerifier(keys: TokenKeys): SessionTokens {
@@ -68,7 +62,7 @@ export class IdentityKeys {
   }
 
   #createLogoutVerifier(issuer: string): LogoutTokens {
-    const { settings, clock, sessions, onFetched } = this.#options
+    const { settings, clock, sessions, onFetchError } = this.#options
     const { audience, keysUrl, algorithms, maxAge } = settings.logout
     const verifierOptions = { issuer, audience, algorithms, maxAge, clock: regionClock(clock, sessions) }
     if (keysUrl === undefined) return logoutTokens({ ...verifierOptions, keys: () => this.#providerKeys! })
@@ -78,16 +72,14 @@ export class IdentityKeys {
       clock,
       maxBytes: settings.limits.maxKeysBytes,
       timeoutMs: settings.limits.maxKeysMs,
-      onFetched: (error) => onFetched(LOGOUT_URL_SETTING, error),
+      onFetched: (error) => error && onFetchError(LOGOUT_URL_SETTING, error),
     })
     return logoutTokens({ ...verifierOptions, keys: (request) => remoteKeys.get(request) })
   }
 
   #readSessionKeys(path: string): TokenKeys {
-    return verifyingKeys(
-      readKeyFile(path, KEYS_FILE_SETTING, this.#options.settings.limits.maxKeysBytes),
-      KEYS_FILE_SETTING,
-    )
+    const jwks = readKeyFile(path, KEYS_FILE_SETTING, this.#options.settings.limits.maxKeysBytes)
+    return verifyingKeys(jwks, KEYS_FILE_SETTING)
   }
 
   #readProviderKeys(path: string): Jwks {
@@ -117,7 +109,7 @@ export const checkKeyFiles = ({ identity }: ServerSettings): void => {
   const sessions = (): never => {
     throw new SojournError('REPLICA_CLOSED', 'no store is open')
   }
-  new IdentityKeys({ settings: identity, clock: systemClock, sessions, onFetched: () => {} })
+  new IdentityKeys({ settings: identity, clock: systemClock, sessions, onFetchError: () => {} })
 }
 
 const isSameJson = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)

@@ -1,5 +1,5 @@
 /** The limits of the identity listener, as settings: those of every HTTP listener, plus bodies and key sets. */
-import { limit, type SettingsOf } from '@sojourn/core/internal'
+import { limit } from '@sojourn/core/internal'
 import { HTTP_LIMITS } from '../http-limits.js'
 
 export const IDENTITY_LIMITS = {
@@ -8,5 +8,3 @@ export const IDENTITY_LIMITS = {
   maxKeysBytes: limit(262_144, 'Bytes of a JWKS'),
   maxKeysMs: limit(5_000, 'Milliseconds until a JWKS must have arrived from its URL'),
 }
-
-export type IdentityLimits = SettingsOf<typeof IDENTITY_LIMITS>

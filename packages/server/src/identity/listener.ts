@@ -5,34 +5,17 @@
 import { hash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
-import { type CreateServer, type HttpAnswer, readBody } from '@sojourn/net'
-import type { TokenBook, TokenScope } from '@sojourn/region/clients'
+import { type HttpAnswer, readBody } from '@sojourn/net'
+import type { TokenScope } from '@sojourn/region/clients'
+import type { ServerContext } from '../context.js'
 import { type HttpListener, type HttpRoute, listenForHttp } from '../http-listener.js'
+import type { Part } from '../part.js'
 import { authorizeCaller } from './callers.js'
-import type { Endpoints } from './endpoints.js'
-import type { IdentityLimits } from './limits.js'
+import { introspect, logOut, revoke } from './endpoints.js'
+import { IdentityKeys } from './keys.js'
 import { errorAnswer, toOAuthErrorAnswer } from './oauth-errors.js'
 
-export interface IdentityListenerOptions {
-  readonly host: string
-  readonly port: number
-  readonly createServer: CreateServer
-  readonly limits: IdentityLimits
-  /** The server tokens with which callers authenticate. */
-  readonly tokens: TokenBook
-  readonly endpoints: Endpoints
-  /** Returns the public keys; undefined if JWTs are not configured. */
-  readonly jwks: (() => object) | undefined
-  readonly acceptsLogouts: boolean
-  /** Returns true once the replica has caught up with its peers. Before that, live sessions may be missing. */
-  readonly isReady: () => boolean
-  /** Called with the outcome of each request, for the metrics. */
-  readonly onAnswered: (endpoint: EndpointName, outcome: string) => void
-  /** Called with unexpected errors. */
-  readonly onError: (error: unknown) => void
-}
-
-export type EndpointName = 'jwks' | 'introspect' | 'revoke' | 'logout'
+type EndpointName = 'jwks' | 'introspect' | 'revoke' | 'logout'
 
 interface EndpointResult {
   readonly outcome: string
@@ -48,91 +31,113 @@ const JWKS_MAX_AGE_SECONDS = 300
 /** RFC 7009 and Back-Channel Logout define an empty response. */
 const EMPTY_ANSWER: HttpAnswer = { text: '' }
 
-/** @throws INVALID_OPTION if the address cannot be listened on */
-export const listenForIdentity = (options: IdentityListenerOptions): Promise<HttpListener> => {
-  const { host, port, createServer, limits, onAnswered, onError } = options
-  return listenForHttp({
-    name: 'identity',
-    host,
-    port,
-    createServer,
-    limits,
-    routes: createEndpoints(options),
-    answerUnmatched: (endpoint) =>
-      endpoint === undefined
-        ? errorAnswer(404, 'invalid_request', 'there is nothing at this path')
-        : {
-            ...errorAnswer(405, 'invalid_request', `this endpoint takes ${endpoint.method}`),
-            headers: { allow: endpoint.method },
-          },
-    answerError: (error, endpoint) => {
-      if (endpoint) onAnswered(endpoint.name, outcomeOf(error))
-      return toOAuthErrorAnswer(error, onError)
-    },
-  })
-}
+/** Runs the identity listener if `identity.port` is set. */
+export class IdentityPart implements Part {
+  readonly keys: IdentityKeys
+  /** Undefined if the listener is disabled. */
+  listener: HttpListener | undefined
+  readonly #server: ServerContext
+  /** True once the replica has caught up, even if peers go offline later. Before that, live sessions may be missing. */
+  #isReady = false
 
-const createEndpoints = (options: IdentityListenerOptions): ReadonlyMap<string, Endpoint> => {
-  const { endpoints, jwks, acceptsLogouts, limits } = options
-  /** Creates an endpoint that accepts a form with one parameter. */
-  const formEndpoint = (
+  /** @throws INVALID_OPTION if the configured keys are invalid */
+  constructor(server: ServerContext) {
+    const { config, clock, metrics, throttle } = server
+    this.#server = server
+    this.keys = new IdentityKeys({
+      settings: config.settings.identity,
+      clock,
+      sessions: () => server.opened.region,
+      onFetchError(file, error) {
+        metrics.countReload(file, error)
+        const message = 'keys of the issuer are not available'
+        throttle.write({ name: file, level: 'warn', body: { file, why: error.message }, message })
+      },
+    })
+  }
+
+  /** @throws INVALID_OPTION if the address cannot be listened on */
+  async start(): Promise<void> {
+    const { config, tls, metrics, throttle } = this.#server
+    const { host, port, limits } = config.settings.identity
+    if (port === undefined) return
+    this.listener = await listenForHttp({
+      name: 'identity',
+      host,
+      port,
+      createServer: tls.identity.createServer,
+      limits,
+      routes: this.#createRoutes(),
+      answerUnmatched: (endpoint) =>
+        endpoint === undefined
+          ? errorAnswer(404, 'invalid_request', 'there is nothing at this path')
+          : {
+              ...errorAnswer(405, 'invalid_request', `this endpoint takes ${endpoint.method}`),
+              headers: { allow: endpoint.method },
+            },
+      answerError: (error, endpoint) => {
+        if (endpoint) metrics.countIdentityRequest(endpoint.name, outcomeOf(error))
+        return toOAuthErrorAnswer(error, (bug) => throttle.unexpected(bug))
+      },
+    })
+  }
+
+  async stop(): Promise<void> {
+    await this.listener?.drain()
+  }
+
+  #createRoutes(): ReadonlyMap<string, Endpoint> {
+    const { config, opened, metrics } = this.#server
+    const { tokens, logouts } = this.keys
+    const host = { sessions: opened.sessions, tokens, issuer: config.settings.identity.issuer }
+    const answerIntrospect = async (token: string) => {
+      const json = await introspect(host, token)
+      return { outcome: json.active ? 'active' : 'inactive', answer: { json } }
+    }
+    const answerRevoke = async (token: string) => ({ outcome: await revoke(host, token), answer: EMPTY_ANSWER })
+    const routes = new Map([
+      ['/introspect', this.#formEndpoint('introspect', 'read', 'token', answerIntrospect)],
+      ['/revoke', this.#formEndpoint('revoke', 'write', 'token', answerRevoke)],
+    ])
+    if (tokens) {
+      const answer = async (request: IncomingMessage) => {
+        const keySet = answerJwks(request, tokens.jwks())
+        metrics.countIdentityRequest('jwks', 'ok')
+        return keySet
+      }
+      routes.set('/.well-known/jwks.json', { name: 'jwks', method: 'GET', answer })
+    }
+    if (logouts) {
+      const answer = async (token: string) => ({ outcome: await logOut(host, logouts, token), answer: EMPTY_ANSWER })
+      routes.set('/backchannel-logout', this.#formEndpoint('logout', undefined, 'logout_token', answer))
+    }
+    return routes
+  }
+
+  /** Creates an endpoint that accepts a form with one parameter. @param scope the required scope; undefined if public */
+  #formEndpoint(
     name: EndpointName,
     scope: TokenScope | undefined,
     parameter: string,
     handle: (value: string) => Promise<EndpointResult>,
-  ) =>
-    createEndpoint(options, name, 'POST', scope, async (request) =>
-      handle(await readFormParameter(request, parameter, limits.maxBodyBytes)),
-    )
-  const routes: [path: string, endpoint: Endpoint][] = [
-    [
-      '/introspect',
-      formEndpoint('introspect', 'read', 'token', async (token) => {
-        const json = await endpoints.introspect(token)
-        return { outcome: json.active ? 'active' : 'inactive', answer: { json } }
-      }),
-    ],
-    [
-      '/revoke',
-      formEndpoint('revoke', 'write', 'token', async (token) => ({
-        outcome: await endpoints.revoke(token),
-        answer: EMPTY_ANSWER,
-      })),
-    ],
-  ]
-  if (jwks) {
-    const answer = async (request: IncomingMessage) => ({ outcome: 'ok', answer: answerJwks(request, jwks()) })
-    routes.push(['/.well-known/jwks.json', createEndpoint(options, 'jwks', 'GET', undefined, answer)])
-  }
-  if (acceptsLogouts) {
-    const logOut = async (token: string) => ({ outcome: await endpoints.logout(token), answer: EMPTY_ANSWER })
-    routes.push(['/backchannel-logout', formEndpoint('logout', undefined, 'logout_token', logOut)])
-  }
-  return new Map(routes)
-}
-
-/** Wraps a handler with authentication and metrics. @param scope the required scope; undefined if public */
-const createEndpoint = (
-  { tokens, isReady, onAnswered }: IdentityListenerOptions,
-  name: EndpointName,
-  method: 'GET' | 'POST',
-  scope: TokenScope | undefined,
-  handle: (request: IncomingMessage) => Promise<EndpointResult>,
-): Endpoint => ({
-  name,
-  method,
-  async answer(request, _url, onAuthenticated) {
-    if (scope !== undefined) {
-      authorizeCaller(request.headers, tokens, scope)
-      onAuthenticated()
+  ): Endpoint {
+    const { config, opened, tokens, metrics } = this.#server
+    const { maxBodyBytes } = config.settings.identity.limits
+    const answer: Endpoint['answer'] = async (request, _url, onAuthenticated) => {
+      if (scope !== undefined) {
+        authorizeCaller(request.headers, tokens, scope)
+        onAuthenticated()
+      }
+      this.#isReady ||= opened.region.readiness.mayOpen
+      if (!this.#isReady)
+        throw new SojournError('OVERLOADED', 'the region is catching up with the others. Try again later')
+      const result = await handle(await readFormParameter(request, parameter, maxBodyBytes))
+      metrics.countIdentityRequest(name, result.outcome)
+      return result.answer
     }
-    if (method === 'POST' && !isReady())
-      throw new SojournError('OVERLOADED', 'the region is catching up with the others. Try again later')
-    const { outcome, answer } = await handle(request)
-    onAnswered(name, outcome)
-    return answer
-  },
-})
+    return { name, method: 'POST', answer }
+  }
+}
 
 /** Reads one form parameter. @throws FRAME_INVALID, FRAME_TOO_LARGE */
 const readFormParameter = async (request: IncomingMessage, name: string, maxBytes: number): Promise<string> => {

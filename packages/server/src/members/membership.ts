@@ -3,15 +3,13 @@
  * servers of this region and, by gossip, to the other regions.
  */
 import type { RequestListener } from 'node:http'
-import { type Clock, SojournError, sleep } from '@sojourn/core/internal'
-import { type HostOf, readBody, sendHttpRequest, type TlsOptions, tlsFault } from '@sojourn/net'
-import type { Region } from '@sojourn/region'
+import { SojournError, sleep } from '@sojourn/core/internal'
+import { readBody, sendHttpRequest, tlsFault } from '@sojourn/net'
 import { CLIENTS_NOTICE } from '@sojourn/region/clients'
 import type { MemberEntry, NotifyResult } from '@sojourn/wire'
-import type { Config } from '../config/load.js'
+import { regionHostResolver } from '../certificates.js'
+import type { ServerContext } from '../context.js'
 import { dataPathsIn } from '../data-paths.js'
-import type { Logger } from '../log.js'
-import type { LogThrottle } from '../log-throttle.js'
 import type { Part } from '../part.js'
 import { Gossip } from './gossip.js'
 import { Members } from './members.js'
@@ -20,49 +18,32 @@ import { Members } from './members.js'
 const PROBE_TIMEOUT_MS = 5_000
 const PROBE_INTERVAL_MS = 250
 
-export interface MembershipPartOptions {
-  readonly config: Config
-  /** The file for added and removed regions; undefined if they are not stored. */
-  readonly file: string | undefined
-  readonly clock: Clock
-  readonly log: Logger
-  readonly throttle: LogThrottle
-  /** The TLS options for requests to other regions. */
-  readonly credentials: () => TlsOptions
-  readonly hostOf: HostOf | undefined
-  /** Returns the open region. It is first called by `start`. */
-  readonly region: () => Region
-  /** Sends the list to the other servers of this region, and returns theirs. */
-  readonly exchange: (entries: readonly MemberEntry[]) => Promise<readonly MemberEntry[]>
-}
-
 export class MembershipPart implements Part {
-  readonly name = 'regions'
   readonly members: Members
-  readonly #options: MembershipPartOptions
+  readonly #server: ServerContext
   /** Undefined without a link secret, because gossip is authenticated with it. */
   #gossip: Gossip | undefined
 
   /** @throws STORE_CORRUPT, STORE_FAILED */
-  constructor(options: MembershipPartOptions) {
-    const { region, peers, admin } = options.config.settings
-    const formerData = options.config.movedFrom?.data
-    this.#options = options
+  constructor(server: ServerContext) {
+    const { region, peers, admin } = server.config.settings
+    const formerData = server.config.movedFrom?.data
+    this.#server = server
     this.members = new Members({
       ownRegion: region,
       peers,
       adminPeers: admin.peers,
-      file: options.file,
+      file: server.paths.membersFile,
       formerFile: formerData && dataPathsIn(formerData).membersFile,
       onChange: (entries) => this.#onChange(entries),
     })
   }
 
   start(): void {
-    const { config, clock, credentials, hostOf, throttle, region } = this.#options
+    const { config, clock, tls, throttle, opened } = this.#server
     const { secret, acceptedSecret } = config
     const { members } = this
-    members.bindReplica(region())
+    members.bindReplica(opened.region)
     void this.#syncWithOwnServers()
     if (secret === undefined) return
     const gossip = new Gossip({
@@ -70,15 +51,15 @@ export class MembershipPart implements Part {
       secret,
       acceptedSecret,
       clock,
-      credentials,
-      hostOf,
+      credentials: () => tls.links.credentials,
+      hostOf: regionHostResolver(config.settings),
       onError: ({ code, message }) =>
         throttle.write({ name: `regions ${code}`, level: 'warn', body: { code }, message }),
     })
     this.#gossip = gossip
     gossip.start()
     // A region that was offline receives missed changes at once.
-    region().on('link', ({ region: peer, state }) => {
+    opened.region.on('link', ({ region: peer, state }) => {
       const member = state === 'up' ? members.list().find((other) => other.region === peer) : undefined
       if (member) void gossip.send(peer, member.url)
     })
@@ -99,7 +80,7 @@ export class MembershipPart implements Part {
    */
   async checkReachable(region: string, url: string | null, admin: string | undefined): Promise<void> {
     if (!this.members.wouldChange(region, url, admin) || url === null) return
-    const { clock, credentials } = this.#options
+    const { clock, tls } = this.#server
     const { host } = new URL(url)
     const refuse = (why: string): never => {
       throw new SojournError('INVALID_OPTION', `url is ${JSON.stringify(url)}, ${why}`, { option: 'url' })
@@ -108,14 +89,8 @@ export class MembershipPart implements Part {
     if (other) refuse(`the address of ${JSON.stringify(other.region)}. Give that of ${JSON.stringify(region)}`)
     const deadline = clock.monotonic() + PROBE_TIMEOUT_MS
     for (;;) {
-      const request = {
-        method: 'GET',
-        path: '/',
-        headers: {},
-        timeoutMs: PROBE_TIMEOUT_MS,
-        tls: credentials(),
-      } as const
-      const fault = await sendHttpRequest(new URL(url), request).then(
+      const request = { method: 'GET', path: '/', headers: {}, timeoutMs: PROBE_TIMEOUT_MS } as const
+      const fault = await sendHttpRequest(new URL(url), { ...request, tls: tls.links.credentials }).then(
         async (answer) => {
           // A WebSocket listener answers plain HTTP with 426. The body tells a client listener from a link listener.
           const isWebSocketListener = answer.statusCode === 426
@@ -149,9 +124,10 @@ export class MembershipPart implements Part {
 
   /** Merges lists with the other servers of this region. */
   async #syncWithOwnServers(): Promise<void> {
-    const { exchange, throttle } = this.#options
+    const { opened, throttle } = this.#server
     try {
-      this.members.merge(await exchange(this.members.entries))
+      const lists = await opened.wholeRegion.onProcesses('members', this.members.entries)
+      this.members.merge([...lists.values()].flat())
     } catch (error) {
       const body = { why: error instanceof Error ? error.message : String(error) }
       throttle.write({
@@ -164,7 +140,7 @@ export class MembershipPart implements Part {
   }
 
   #onChange(entries: readonly MemberEntry[]): void {
-    const { config, log } = this.#options
+    const { config, log } = this.#server
     for (const { region: peer, present, version } of entries)
       log.info({ peer, version }, present ? 'region added' : 'region removed')
     // Notify a removed region, too. Otherwise it would keep dialing.

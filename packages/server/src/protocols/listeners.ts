@@ -2,17 +2,12 @@
  * Runs a server's Redis and Memcached listeners, if the settings enable them. @sojourn/protocols implements the
  * protocols. This file connects them to the region, the tokens, the metrics and the log.
  */
-import { type Clock, isSojournError } from '@sojourn/core/internal'
-import type { TlsFiles } from '@sojourn/net'
+import { isSojournError } from '@sojourn/core/internal'
 import { Keyspace, MemcachedDialogue, ProtocolListener, RedisDialogue } from '@sojourn/protocols'
 import type { TokenBook } from '@sojourn/region/clients'
 import type { ActivitySample, AdminStatus } from '@sojourn/wire'
 import { CommandTally } from '../activity/command-tally.js'
-import { acceptedTokens, drainMsOf } from '../client-gate.js'
-import type { ServerSettings } from '../config/schema.js'
-import type { LogThrottle } from '../log-throttle.js'
-import type { Metrics } from '../metrics.js'
-import type { OpenedRegion } from '../shards/open-region.js'
+import type { ServerContext } from '../context.js'
 import { defineProtocolMetrics } from './metrics.js'
 import { createOwnerRequester } from './owner-requests.js'
 
@@ -34,38 +29,38 @@ const LOGGED_CODES = [
 /** An unsupported command is not a failure, because clients try optional commands whenever they connect. */
 const isFailure = (error: unknown): boolean => !isSojournError(error, 'COMMAND_REFUSED')
 
-export interface ProtocolsOptions {
-  readonly settings: ServerSettings
-  readonly clock: Clock
-  readonly tokens: TokenBook
-  readonly tls: { readonly [name in Protocol]: TlsFiles }
-  readonly metrics: Pick<Metrics, 'instruments'>
-  readonly throttle: LogThrottle
-}
+/** Returns the tokens that a listener accepts. With `dangerouslyAllowAnyone`, unknown callers get write access. */
+export const acceptedTokens = (listener: { readonly dangerouslyAllowAnyone: boolean }, tokens: TokenBook): TokenBook =>
+  listener.dangerouslyAllowAnyone
+    ? { check: (presented) => tokens.check(presented) ?? { name: 'anyone', scope: 'write' } }
+    : tokens
 
 export class ProtocolListeners {
-  readonly #options: ProtocolsOptions
+  readonly #server: ServerContext
+  readonly #peerCount: () => number
   readonly #listeners = new Map<Protocol, ProtocolListener>()
   readonly #tallies = { redis: new CommandTally('redis'), memcached: new CommandTally('memcached') }
   #keyspace: Keyspace | undefined
   #droppedWrites = 0
 
-  constructor(options: ProtocolsOptions) {
-    this.#options = options
-    defineProtocolMetrics(options.metrics.instruments, () => this.status())
+  constructor(server: ServerContext, peerCount: () => number) {
+    this.#server = server
+    this.#peerCount = peerCount
+    defineProtocolMetrics(server.metrics.instruments, () => this.status())
   }
 
   /** Starts listening. It is called once the region is ready for clients. @throws INVALID_OPTION */
-  async open(openedRegion: OpenedRegion, peerCount: () => number): Promise<void> {
-    const { settings, clock, tokens, tls } = this.#options
-    const { totals } = openedRegion.meter
+  async open(): Promise<void> {
+    const { config, opened, clock, tokens, tls } = this.#server
+    const { settings } = config
+    const { totals } = opened.meter
     for (const name of Object.keys(CONNECTION_HANDLERS) as Protocol[]) {
       const { host, port, limits } = settings[name]
       if (port === undefined) continue
       this.#keyspace ??= new Keyspace({
-        sessions: openedRegion.region,
-        ask: createOwnerRequester(openedRegion),
-        peers: peerCount,
+        sessions: opened.region,
+        ask: createOwnerRequester(opened),
+        peers: this.#peerCount,
         dropped: () => this.#logDroppedWrite(),
         settings: settings.keyspace,
         clock,
@@ -93,8 +88,8 @@ export class ProtocolListeners {
     }
   }
 
-  async stop(): Promise<void> {
-    await Promise.all([...this.#listeners.values()].map((each) => each.close(drainMsOf(this.#options.settings))))
+  async stop(drainMs: number): Promise<void> {
+    await Promise.all([...this.#listeners.values()].map((each) => each.close(drainMs)))
   }
 
   /** Checks the open connections against the tokens again, after a reload. */
@@ -121,11 +116,11 @@ export class ProtocolListeners {
     this.#droppedWrites++
     const message =
       'dropped a write that would have brought back a deleted key. If logins fail, keyspace.final, keyspace.unpooled or keyspace.merge does not fit the app'
-    this.#options.throttle.write({ name: 'late write', level: 'info', body: {}, message })
+    this.#server.throttle.write({ name: 'late write', level: 'info', body: {}, message })
   }
 
   #logFailure(listener: Protocol, error: unknown): void {
-    const { throttle } = this.#options
+    const { throttle } = this.#server
     if (!isSojournError(error)) throttle.unexpected(error)
     else if (LOGGED_CODES.includes(error.code)) {
       // An error with a path into session data may quote the client's input, so only its code is logged.

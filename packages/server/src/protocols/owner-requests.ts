@@ -4,7 +4,7 @@
  */
 import type { AskKeyOwner, OwnerRequest } from '@sojourn/protocols'
 import { shardOf } from '@sojourn/wire'
-import type { OpenedRegion } from '../shards/open-region.js'
+import type { OpenedRegion } from '../context.js'
 
 /** A batch is sent together with the caller's token, so it must fit in the 4 KB read before authentication. */
 const MAX_BATCH_BYTES = 3_000

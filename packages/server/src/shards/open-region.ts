@@ -2,48 +2,22 @@
  * Opens a server's region from its settings. Several servers may share one region, each running some of its shards, so
  * this also sets up the calls between them.
  */
-import {
-  type Call,
-  type Clock,
-  type SessionApi,
-  SessionCalls,
-  SojournError,
-  type Transport,
-} from '@sojourn/core/internal'
-import type { TlsFiles } from '@sojourn/net'
+import { type Call, SessionCalls, SojournError, type Transport } from '@sojourn/core/internal'
 import { hostRegion, type Region } from '@sojourn/region'
-import { Meter, type ProcessState, WholeRegion } from '@sojourn/region/admin'
+import { Meter, WholeRegion } from '@sojourn/region/admin'
+import { webSocketTransport } from '@sojourn/replica'
+import { regionHostResolver } from '../certificates.js'
 import type { Config } from '../config/load.js'
 import { readLocation } from '../config/secrets.js'
 import { eventOptions } from '../config/sinks.js'
+import type { OpenedRegion, ServerContext } from '../context.js'
 import { dataPathsIn } from '../data-paths.js'
-import type { Logger } from '../log.js'
+import type { MembershipPart } from '../members/membership.js'
 import { createLoggingEngine } from '../replica-log.js'
 import { SERVER_SHARD_CALLS, type ServerCalls, type ServerRegion } from './server-calls.js'
 
-export interface OpenedRegion {
-  readonly region: Region
-  /** Collects the region's metrics. */
-  readonly meter: Meter
-  /** Reaches all shards and servers of the region, wherever they run. */
-  readonly wholeRegion: ServerRegion
-  /** The session API, with each call timed for the metrics. */
-  readonly sessions: SessionApi
-}
-
 export interface OpenRegionOptions {
-  readonly config: Config
-  readonly location: string | readonly string[]
-  readonly peers: { readonly [region: string]: string | null }
-  readonly transport: Transport
-  /** The certificates of the links. The servers of a region also use them between each other. */
-  readonly tls: TlsFiles
-  readonly clock: Clock
-  readonly log: Logger
-  /** Returns true if this region has been removed from the member list. */
-  readonly isRemoved: () => boolean
-  /** Returns the server's state, for the metrics. */
-  readonly state: () => ProcessState
+  readonly membership: MembershipPart
   /** Called when this server begins to hand a shard over. */
   readonly onLeaving: () => void
   /** Called after each read of the roster, which lists the region's processes and shard owners. */
@@ -53,20 +27,14 @@ export interface OpenRegionOptions {
 }
 
 /** @throws the errors of `openRegion` */
-export const openServerRegion = async ({
-  config,
-  location,
-  peers,
-  transport,
-  tls,
-  clock,
-  log,
-  isRemoved,
-  state,
-  onLeaving,
-  onRosterRead,
-  calls,
-}: OpenRegionOptions): Promise<OpenedRegion> => {
+export const openServerRegion = async (
+  server: ServerContext,
+  { membership, onLeaving, onRosterRead, calls }: OpenRegionOptions,
+): Promise<OpenedRegion> => {
+  const { config, paths, tls, clock, log } = server
+  const location = config.location ?? paths.store
+  const transport = linkTransport(server, membership)
+  const isRemoved = () => membership.members.isRemoved
   let wholeRegion: ServerRegion | undefined
   const { shards, processes, readyPeerWait, restoredDangerouslyServeAtOnce } = config.settings
   // The region moves from a database, or from the store inside a data directory.
@@ -78,13 +46,13 @@ export const openServerRegion = async ({
       ...(movedFrom !== undefined && { movedFrom }),
       ...(shards !== undefined && { shards }),
       processes,
-      peers,
+      peers: membership.members.peers,
       ports: { clock, transport },
     },
     {
       engine: createLoggingEngine(log, clock),
       currentLocation: () => String(readLocation(config.settings) ?? location),
-      tls,
+      tls: tls.links,
       notice: (text) => log.info({}, text),
       // The server itself keeps clients away from a restored region, and logs moves.
       awaitsRestored: true,
@@ -99,7 +67,7 @@ export const openServerRegion = async ({
     },
   )
   wholeRegion = new WholeRegion(region, calls(region), SERVER_SHARD_CALLS)
-  const meter = new Meter(region, state)
+  const meter = new Meter(region, () => server.status())
   const runCall = (call: Call) => call.on(region)
   const sessions = Object.assign(new SessionCalls((call) => meter.time(call, runCall)), {
     lifetimes: () => region.lifetimes(),
@@ -107,6 +75,23 @@ export const openServerRegion = async ({
   })
   return { region, meter, wholeRegion, sessions }
 }
+
+/**
+ * Creates the WebSocket transport for the links between regions. The same port also serves the HTTP requests with which
+ * regions exchange their member lists.
+ */
+const linkTransport = ({ config: { settings }, tls, clock }: ServerContext, membership: MembershipPart): Transport =>
+  webSocketTransport(clock, {
+    name: 'links',
+    option: 'links.port',
+    allowedOrigins: settings.links.allowedOrigins,
+    createServer: (options, handler) =>
+      tls.links.createServer(options, (request, response) => {
+        if (!membership.handle(request, response)) handler(request, response)
+      }),
+    tls: tls.links,
+    hostOf: regionHostResolver(settings),
+  })
 
 /**
  * Converts a server's settings to the options of its region, except location, peers and ports.

@@ -8,7 +8,6 @@ const NEVER = new Promise<void>(() => {})
 const recorder = () => {
   const happened: string[] = []
   const part = (name: string, more: Partial<Part> = {}): Part => ({
-    name,
     async start() {
       await more.start?.()
       happened.push(`${name} starts`)
