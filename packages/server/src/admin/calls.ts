@@ -106,7 +106,11 @@ export class AdminCalls {
         const caller = { token, lastEventId: headers['last-event-id']?.toString(), signal: closeSignal() }
         const body = method === 'POST' ? parseJson(await readBody(request), 'the body') : undefined
         const input = adminRequest(route, url.searchParams, body)
-        const pendingAnswer = this.#answer(route, () => runHandler(input, caller), caller.signal, checkAccess)
+        const run = async () => {
+          if (route.answer === 'events') this.#countStream(caller.signal)
+          return answerCall(route, await runHandler(input, caller), { ...this.#options, checkAccess })
+        }
+        const pendingAnswer = run()
         if (route.isLogged) {
           const action = (input as { call?: string }).call
           const entry = { call: name, what: action, by: bearer?.name, address: socket.remoteAddress }
@@ -118,16 +122,6 @@ export class AdminCalls {
         return pendingAnswer
       },
     }
-  }
-
-  async #answer(
-    route: AdminRoute,
-    runHandler: () => unknown,
-    closeSignal: AbortSignal,
-    checkAccess: () => void,
-  ): Promise<HttpAnswer> {
-    if (route.answer === 'events') this.#countStream(closeSignal)
-    return answerCall(route, await runHandler(), { ...this.#options, checkAccess })
   }
 
   /** Counts an event stream until it closes. @throws OVERLOADED at the limit */

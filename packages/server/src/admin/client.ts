@@ -84,8 +84,7 @@ export class AdminClient {
     const { path, answer: shape } = ADMIN_ROUTES[name]
     for await (const text of readLines(await this.askRaw(name, request), maxBytes)) {
       const line = parseJson(text, 'a line of the answer')
-      if (adminError.fault(line) === undefined)
-        throw parseErrorBody(text, this.name, this.#token !== undefined, this.#names)
+      if (adminError.fault(line) === undefined) throw this.#parseErrorBody(text)
       yield this.#validate(path, shape.line, line) as AdminLine<N>
     }
   }
@@ -113,7 +112,28 @@ export class AdminClient {
       throw new SojournError('UNAVAILABLE', `${message}${adviceFor(cause.code ?? '', url, this.#names)}`, { cause })
     })
     if (answer.statusCode === 200) return answer
-    throw parseErrorBody(await readBody(answer, MAX_BODY_BYTES), this.name, this.#token !== undefined, this.#names)
+    throw this.#parseErrorBody(await readBody(answer, MAX_BODY_BYTES))
+  }
+
+  /** Rebuilds the error from the body of an error response. */
+  #parseErrorBody(text: string): SojournError {
+    const unavailable = (why: string) => new SojournError('UNAVAILABLE', `${this.name} ${why}`)
+    try {
+      const { error } = checkJson(adminError, JSON.parse(text), 'FRAME_INVALID', 'the answer')
+      const { code, message, ...details } = error
+      if (code === 'TOKEN_REFUSED') return new SojournError(code, `${this.name} ${this.#describeTokenError()}`)
+      const unknownCall = `does not know this call: it is older, or ${this.#names.address} has a path`
+      return parseError(message, details) ?? unavailable(code === 'NOT_FOUND' ? unknownCall : `answers: ${message}`)
+    } catch {
+      return unavailable('is not a Sojourn admin listener')
+    }
+  }
+
+  #describeTokenError(): string {
+    const { token } = this.#names
+    if (this.#token === undefined)
+      return `needs a token${token ? `. Set ${token.variable}, or give ${token.flag}` : ''}`
+    return `does not know the token${token ? ` from ${token.variable} or ${token.flag}` : ''}`
   }
 }
 
@@ -127,28 +147,4 @@ const adviceFor = (code: string, { protocol }: URL, names: SettingNames): string
   if (protocol === 'https:' && /^(EPROTO|ERR_SSL_)/.test(code)) return '. Is it http:// rather than https://?'
   if (protocol === 'http:' && /^(ECONNRESET|HPE_)/.test(code)) return '. Is it https:// rather than http://?'
   return ''
-}
-
-const describeTokenError = (hasToken: boolean, { token }: SettingNames): string =>
-  hasToken
-    ? `does not know the token${token ? ` from ${token.variable} or ${token.flag}` : ''}`
-    : `needs a token${token ? `. Set ${token.variable}, or give ${token.flag}` : ''}`
-
-/** Rebuilds the error from the body of an error response. */
-const parseErrorBody = (text: string, origin: string, hasToken: boolean, names: SettingNames): SojournError => {
-  try {
-    const { error } = checkJson(adminError, JSON.parse(text), 'FRAME_INVALID', 'the answer')
-    const { code, message, ...details } = error
-    if (code === 'TOKEN_REFUSED') return new SojournError(code, `${origin} ${describeTokenError(hasToken, names)}`)
-    const parsedError = parseError(message, details)
-    if (parsedError !== undefined) return parsedError
-    if (code === 'NOT_FOUND')
-      return new SojournError(
-        'UNAVAILABLE',
-        `${origin} does not know this call: it is older, or ${names.address} has a path`,
-      )
-    return new SojournError('UNAVAILABLE', `${origin} answers: ${message}`)
-  } catch {
-    return new SojournError('UNAVAILABLE', `${origin} is not a Sojourn admin listener`)
-  }
 }

@@ -5,12 +5,15 @@
 import { type Clock, isSojournError, messageOf, SojournError, sleep } from '@sojourn/core/internal'
 import type { TlsOptions } from '@sojourn/net'
 import type { AdminAnswer, AdminRequest, MemberStatus, RegionUpdate } from '@sojourn/wire'
+import type { ServerSentEvent } from './answers.js'
+import type { AdminCaller } from './calls.js'
 import { AdminClient, type SettingNames } from './client.js'
 import { compareRegions, type RegionTarget, toVerifyAnswer } from './compare.js'
 
 const SETTING_NAMES: SettingNames = { address: 'admin.peers', authorities: 'admin.tls.caFile' }
 /** How long `verify` waits by default for differences that may only be writes in flight. */
 const VERIFY_WAIT_MS = 10_000
+const LIVE_INTERVAL_MS = 1_000
 
 /** Returns an admin client for each other region. The region itself checks the forwarded token. */
 export const createPeerTargets = (
@@ -40,7 +43,7 @@ const CLIENT_WITHOUT_ADDRESS = {
 }
 
 /** Returns the status of a region, or the reason why it is unavailable. */
-export const askStatus = async ({ region, client }: RegionTarget): Promise<RegionUpdate> => {
+const askStatus = async ({ region, client }: RegionTarget): Promise<RegionUpdate> => {
   try {
     const status = await client.ask('status', {})
     if (status.region === region) return { region, status }
@@ -61,4 +64,40 @@ export const verifyCluster = async (
   const reachable = regions.filter((_, index) => index === 0 || statuses[index]!.status)
   const options = { repair, waitMs, clock, pause: (ms: number) => sleep(clock, ms) }
   return toVerifyAnswer(await compareRegions(reachable, options, { report: () => {} }), statuses)
+}
+
+const fetchUpdate = async (target: RegionTarget, after: number): Promise<RegionUpdate> => {
+  // Older versions lack the activity call, and the status is useful without it.
+  const activity = target.client.ask('activity', { after }).catch(() => undefined)
+  const update = await askStatus(target)
+  return update.status ? { ...update, activity: await activity } : update
+}
+
+/**
+ * Streams the status and new activity samples of each region to the console. Each region is polled independently, so
+ * that a slow one does not delay the others. The id of an event holds the time of each region's last sample, so a
+ * caller can resume at any server.
+ */
+export const streamLiveUpdates = async function* (
+  regions: () => readonly RegionTarget[],
+  { lastEventId, signal }: AdminCaller,
+  clock: Clock,
+): AsyncGenerator<ServerSentEvent> {
+  const lastSampleTimes = new URLSearchParams(lastEventId)
+  // The event id comes from the caller, so anything but a timestamp counts as 0.
+  const lastSampleTimeOf = (region: string) => Number(/^\d{1,15}$/.exec(lastSampleTimes.get(region) ?? '') ?? 0)
+  const pendingPolls = new Map<string, Promise<RegionUpdate>>()
+  // Each round starts a poll for every region that has none running, and yields the first poll to finish.
+  for (let delayMs = 0; !signal.aborted; delayMs = LIVE_INTERVAL_MS) {
+    for (const target of regions().filter(({ region }) => !pendingPolls.has(region))) {
+      const after = lastSampleTimeOf(target.region)
+      const poll = () => (signal.aborted ? { region: target.region } : fetchUpdate(target, after))
+      pendingPolls.set(target.region, sleep(clock, delayMs).then(poll))
+    }
+    const update = await Promise.race(pendingPolls.values())
+    pendingPolls.delete(update.region)
+    const lastSample = update.activity?.samples.at(-1)
+    if (lastSample) lastSampleTimes.set(update.region, String(lastSample.at))
+    yield { id: lastSampleTimes.toString(), data: update }
+  }
 }

@@ -107,11 +107,10 @@ export const compareRegions = async (
     await pause(PASS_INTERVAL_MS)
     lastPass = await compareOnce(regions, progress)
   }
-  const unchanged = [...lastPass.differing].filter(
-    ([key, versions]) => lastPass !== firstPass && haveSameVersions(versions, firstPass.differing.get(key)),
+  // A single pass cannot tell which records are still changing, so all of them count as different.
+  const differ = [...lastPass.differing].filter(([key, versions]) =>
+    haveSameVersions(versions, firstPass.differing.get(key)),
   )
-  // A single comparison cannot tell which records are still changing.
-  const differ = lastPass === firstPass ? [...lastPass.differing] : unchanged
   return { differ, moving: lastPass.differing.size - differ.length, records: lastPass.records }
 }
 

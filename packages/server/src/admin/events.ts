@@ -16,6 +16,8 @@ import {
 import type { ShardCaller } from '@sojourn/region/admin'
 import type { EventPage } from '@sojourn/replica'
 import { type AdminLine, type AdminRequest, type EventOffset, parsePosition, positionText } from '@sojourn/wire'
+import type { ServerSentEvent } from './answers.js'
+import type { AdminCaller } from './calls.js'
 
 /** How long a stream waits before it polls again, once it has reached the end of the journals. */
 const POLL_MS = 200
@@ -120,8 +122,8 @@ class Cursor {
 export const streamEvents = async (
   host: EventsHost,
   { from = 'now', types }: AdminRequest<'events'>,
-  { lastEventId, signal }: { readonly lastEventId?: string | undefined; readonly signal: AbortSignal },
-): Promise<AsyncIterable<{ id: string; event?: string; data: unknown }>> => {
+  { lastEventId, signal }: AdminCaller,
+): Promise<AsyncIterable<ServerSentEvent>> => {
   const { clock } = host
   const start = lastEventId || String(from)
   const cursor = new Cursor(host, start, types)

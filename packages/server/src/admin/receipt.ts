@@ -2,19 +2,18 @@
  * Tells an operator which regions a logout has reached. It notes each shard's last commit, and polls the links until
  * each peer has acknowledged it. The result, a receipt, marks each region as `held` (it has the commits) or `pending`.
  */
-import { type Clock, sleep } from '@sojourn/core/internal'
-import type { AdminLine, AdminReceipt, ReplicaStatus } from '@sojourn/wire'
+import { type SessionApi, sleep } from '@sojourn/core/internal'
+import { ADMIN_END_REASON, type AdminLine, type AdminReceipt, type AdminRequest } from '@sojourn/wire'
+import type { EventsHost } from './events.js'
 
 const POLL_MS = 100
 /** An unchanged line is repeated after this long, so that the caller does not time out. */
 const KEEP_ALIVE_MS = 5_000
 
-type ShardStatuses = ReadonlyMap<number, Pick<ReplicaStatus, 'head' | 'links'>>
-
-export interface ReceiptHost {
-  readonly region: string
-  readonly shards: () => Promise<ShardStatuses>
-  readonly clock: Clock
+export interface ReceiptHost extends EventsHost {
+  readonly sessions: SessionApi
+  /** How long `endAll` waits for linked regions to acknowledge the logouts. */
+  readonly receiptWaitMs: number
 }
 
 interface Delivery extends Pick<AdminReceipt, 'regions'> {
@@ -23,10 +22,11 @@ interface Delivery extends Pick<AdminReceipt, 'regions'> {
 }
 
 /** Yields the state immediately, and then on every poll until all regions hold the commits or the time is up. */
-export const pollDeliveries = async function* (
-  { region, shards, clock }: ReceiptHost,
+const pollDeliveries = async function* (
+  { region, wholeRegion, clock }: ReceiptHost,
   waitMs: number,
 ): AsyncGenerator<Delivery> {
+  const shards = () => wholeRegion.onShards('status', [])
   let baseline = await shards()
   const deadline = clock.monotonic() + waitMs
   for (let current = baseline; ; current = await shards()) {
@@ -59,4 +59,33 @@ export const streamReceipt = async function* (host: ReceiptHost, waitMs: number)
     lastLine = line
     yield { regions }
   }
+}
+
+/** Well below the caller's timeout, so that progress lines also keep the connection alive. */
+const PROGRESS_INTERVAL_MS = 1_000
+
+/**
+ * Ends all sessions, for `sojourn end --all`. That can take long, so it yields the number of sessions left, and finally
+ * a receipt. The work continues even if the caller disconnects.
+ * @throws the errors of the session API's `endAll`
+ */
+export const streamEndAll = async function* (
+  host: ReceiptHost,
+  { write, reason = ADMIN_END_REASON }: AdminRequest<'endAll'>,
+): AsyncGenerator<AdminLine<'endAll'>> {
+  const { sessions, clock, receiptWaitMs } = host
+  const pendingEnd = sessions.endAll({ reason, write })
+  // Avoids an unhandled rejection if `endAll` fails after the caller has disconnected.
+  pendingEnd.catch(() => {})
+  let endedCount: number | undefined
+  while (endedCount === undefined) {
+    endedCount = await Promise.race([pendingEnd, sleep(clock, PROGRESS_INTERVAL_MS)])
+    if (endedCount === undefined) yield { left: await sessions.count() }
+  }
+  let regions: AdminReceipt['regions'] = {}
+  for await (const delivery of pollDeliveries(host, receiptWaitMs)) {
+    regions = delivery.regions
+    if (!delivery.isInFlight) break
+  }
+  yield { ended: endedCount, regions }
 }

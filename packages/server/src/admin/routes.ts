@@ -2,7 +2,7 @@
  * The handlers of the admin API, independent of HTTP. Two hosts run them: a server, behind its admin listener, and a
  * CLI command that attaches to a region with `--location`.
  */
-import { type Clock, type EndReceipt, type SessionApi, systemRandom, VERSION } from '@sojourn/core/internal'
+import { type EndReceipt, type SessionApi, systemRandom, VERSION } from '@sojourn/core/internal'
 import {
   joinActivities,
   type ProcessCalls,
@@ -15,24 +15,17 @@ import { ADMIN_END_REASON, type AdminAnswer, type AdminRequest, shardOf } from '
 import { BackupCipher } from '../backup/cipher.js'
 import { encodeBackup } from '../backup/format.js'
 import type { AdminCaller, AdminHandlers } from './calls.js'
-import { verifyCluster } from './cluster.js'
+import { streamLiveUpdates, verifyCluster } from './cluster.js'
 import type { RegionTarget } from './compare.js'
-import { streamEndAll } from './end-all.js'
 import { replayEvents, streamEvents } from './events.js'
-import { streamLiveUpdates } from './live.js'
-import { streamReceipt } from './receipt.js'
+import { type ReceiptHost, streamEndAll, streamReceipt } from './receipt.js'
 import { listRecentSessions } from './recent.js'
 
-export interface AdminHost {
-  readonly region: string
+export interface AdminHost extends ReceiptHost {
   /** Reaches all shards and processes of the region, wherever they run. */
   readonly wholeRegion: ShardCaller & Pick<WholeRegion<Pick<ProcessCalls, 'activity'>>, 'onProcesses'>
-  readonly sessions: SessionApi
-  readonly clock: Clock
   /** The fields of session data that `inspect` may show. */
   readonly showData: readonly string[]
-  /** How long `endAll` waits for linked regions to acknowledge the logouts. */
-  readonly receiptWaitMs: number
   /** Reads the key ring, which encrypts backups. */
   readonly readKeys: () => Encryption | undefined
   /** Returns clients for the other regions that use this caller's credentials. */
@@ -47,8 +40,7 @@ export type HostHandlers = Pick<
 >
 
 export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers): AdminHandlers => {
-  const { region, wholeRegion, sessions, clock, showData, receiptWaitMs } = host
-  const shards = () => wholeRegion.onShards('status', [])
+  const { region, wholeRegion, sessions, clock, showData } = host
   // This region comes first, and is called in process.
   const allRegions = (caller: AdminCaller): RegionTarget[] => [
     { region, client: { ask: async (name, request) => handlers[name](request, caller) as never } },
@@ -56,7 +48,7 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
   ]
   const handlers: AdminHandlers = {
     ...hostHandlers,
-    activity: ({ after }) => activityAfter(host, after),
+    activity: async ({ after = 0 }) => joinActivities([...(await wholeRegion.onProcesses('activity', after)).values()]),
     live: (_, caller) => streamLiveUpdates(() => allRegions(caller), caller, clock),
     inspect: async ({ handle }) => {
       const shard = shardOf(handle, wholeRegion.shardCount)
@@ -66,8 +58,8 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
     sessions: ({ subject }) => sessions.sessionsOf(subject),
     recent: (request) => listRecentSessions(wholeRegion, request),
     end: (request) => endSessions(sessions, request),
-    endAll: (request) => streamEndAll({ region, shards, sessions, clock, receiptWaitMs }, request),
-    receipt: ({ waitMs = 0 }) => streamReceipt({ region, shards, clock }, waitMs),
+    endAll: (request) => streamEndAll(host, request),
+    receipt: ({ waitMs = 0 }) => streamReceipt(host, waitMs),
     verify: (request, caller) => verifyCluster(allRegions(caller), request, clock),
     digests: async ({ asOf = clock.now() }) => {
       const digests = [...(await wholeRegion.onShards('digests', [asOf])).values()].flat()
@@ -75,9 +67,8 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
       return { region, asOf, slices }
     },
     versions: async ({ slice, asOf }) => {
-      const [versions] = (
-        await wholeRegion.onShards('versions', [slice, asOf], [shardOfSlice(slice, wholeRegion.shardCount)])
-      ).values()
+      const shard = shardOfSlice(slice, wholeRegion.shardCount)
+      const [versions] = (await wholeRegion.onShards('versions', [slice, asOf], [shard])).values()
       return { versions: versions! }
     },
     events: (request, stream) => streamEvents(host, request, stream),
@@ -90,9 +81,6 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
   }
   return handlers
 }
-
-const activityAfter = async ({ wholeRegion }: AdminHost, sampledAt = 0) =>
-  joinActivities([...(await wholeRegion.onProcesses('activity', sampledAt)).values()])
 
 const backUp = async (host: AdminHost, { seal: encryptionMode = 'ring', corrupt }: AdminRequest<'backup'>) => {
   const { region, wholeRegion, clock, log } = host
