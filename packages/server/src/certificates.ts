@@ -4,7 +4,7 @@ import { hostOfRegion } from '@sojourn/wire'
 import type { ServerSettings } from './config/schema.js'
 import type { LogThrottle } from './log-throttle.js'
 
-const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'] as const
+export const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'] as const
 export type ListenerName = (typeof LISTENERS)[number]
 
 /**

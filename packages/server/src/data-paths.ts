@@ -7,11 +7,11 @@ import { pathExists } from './files.js'
 export interface DataPaths {
   readonly store: string
   /** The file of regions added and removed at run time. All paths but `store` are undefined for `:memory:`. */
-  readonly membersFile: string | undefined
+  readonly membersFile?: string
   /** A marker file that exists while a restored store has not caught up yet. */
-  readonly restoredMarker: string | undefined
+  readonly restoredMarker?: string
   /** The file with the session counts of the last eight days, for the console's charts. */
-  readonly historyFile: string | undefined
+  readonly historyFile?: string
 }
 
 /**
@@ -19,8 +19,7 @@ export interface DataPaths {
  * @example dataPathsIn('/var/lib/sojourn').store // '/var/lib/sojourn/store'
  */
 export const dataPathsIn = (data: string): DataPaths => {
-  if (data === IN_MEMORY)
-    return { store: IN_MEMORY, membersFile: undefined, restoredMarker: undefined, historyFile: undefined }
+  if (data === IN_MEMORY) return { store: IN_MEMORY }
   const subdirectory = join(data, 'store')
   const isAppDirectory = !pathExists(subdirectory) && holdsSessions(data)
   return {

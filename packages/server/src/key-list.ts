@@ -1,6 +1,8 @@
 /** Parses the text form of an encryption key ring, as `sojourn keygen` writes it and a file or variable holds it. */
-import { maskedValue, mayBeSecret, SojournError } from '@sojourn/core/internal'
+import { maskedValue, mayBeSecret } from '@sojourn/core/internal'
+import { tryOrUndefined } from '@sojourn/store'
 import { isKeyId, KEY_IDS, type KeyRing, ringKeyBytes } from '@sojourn/store/keys'
+import { optionError } from './errors.js'
 
 export const KEY_LIST_FORMAT = 'id=key, where key is 32 bytes in base64url or hex, as `sojourn keygen` writes it'
 
@@ -14,7 +16,7 @@ export const KEY_LIST_FORMAT = 'id=key, where key is 32 bytes in base64url or he
  */
 export const parseKeys = (text: string, active?: string, option = 'encryptionKeys'): KeyRing => {
   const fail = (why: string): never => {
-    throw new SojournError('INVALID_OPTION', `${option}: ${why}`, { option })
+    throw optionError(option, `${option}: ${why}`)
   }
   const keys = new Map<string, Uint8Array>()
   const entries = text
@@ -32,21 +34,11 @@ export const parseKeys = (text: string, active?: string, option = 'encryptionKey
   }
   const lastId = [...keys.keys()].at(-1) ?? fail('there is no key in it. Run `sojourn keygen` to make one')
   if (active !== undefined && !keys.has(active))
-    throw new SojournError(
-      'INVALID_OPTION',
+    throw optionError(
+      'encryptionActive',
       `encryptionActive is ${mayBeSecret(active) ? maskedValue(active) : active}, and ${option} has no such key`,
-      {
-        option: 'encryptionActive',
-      },
     )
   return { keys: Object.fromEntries(keys), active: active ?? lastId }
 }
 
-export const isKeyList = (text: string): boolean => {
-  try {
-    parseKeys(text)
-    return true
-  } catch {
-    return false
-  }
-}
+export const isKeyList = (text: string): boolean => tryOrUndefined(() => parseKeys(text)) !== undefined

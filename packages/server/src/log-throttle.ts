@@ -20,8 +20,8 @@ interface ThrottleState {
   windowStart: number
   writtenLines: number
   suppressed: number
-  /** Writes the latest state change, if it is still held back. */
-  writePending: ((suppressed: number) => void) | undefined
+  /** The latest state change, if it is still held back. */
+  pending: LogLine | undefined
   timer: Timer | undefined
 }
 
@@ -72,8 +72,7 @@ export class LogThrottle {
   writeState(line: LogLine, maxPerWindow: number): void {
     const state = this.#stateOf(line.name)
     state.suppressed++
-    // This line was counted as suppressed above, and must not count itself if it is written after all.
-    state.writePending = (suppressed) => this.#write(line, suppressed - 1)
+    state.pending = line
     state.timer?.cancel()
     if (state.writtenLines < maxPerWindow) {
       state.writtenLines++
@@ -90,9 +89,11 @@ export class LogThrottle {
   #flush(state: ThrottleState): void {
     state.timer?.cancel()
     state.timer = undefined
-    state.writePending?.(state.suppressed)
-    if (state.writePending) state.suppressed = 0
-    state.writePending = undefined
+    if (state.pending === undefined) return
+    // The pending line was counted as suppressed, and must not count itself now that it is written after all.
+    this.#write(state.pending, state.suppressed - 1)
+    state.suppressed = 0
+    state.pending = undefined
   }
 
   #stateOf(name: string): ThrottleState {
@@ -100,7 +101,7 @@ export class LogThrottle {
     let state = this.#states.get(name)
     if (state === undefined) {
       if (this.#states.size >= MAX_NAMES) this.close()
-      state = { windowStart: now, writtenLines: 0, suppressed: 0, writePending: undefined, timer: undefined }
+      state = { windowStart: now, writtenLines: 0, suppressed: 0, pending: undefined, timer: undefined }
       this.#states.set(name, state)
     } else if (now - state.windowStart >= WINDOW_MS) {
       state.windowStart = now

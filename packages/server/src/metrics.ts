@@ -3,21 +3,12 @@ import { isSojournError } from '@sojourn/core/internal'
 import { exposeMetrics, Instruments, type Meter } from '@sojourn/region/admin'
 import type { ClientsStatus } from '@sojourn/wire'
 import { collectDefaultMetrics, Registry } from 'prom-client'
+import { LISTENERS } from './certificates.js'
 import { defineClientMetrics } from './metrics/clients.js'
 
 /** The failures whose counters are exported as 0 from the start, so that alerts see their first increase. */
 const IDENTITY_OUTCOMES = ['INVALID_OPTION', 'FRAME_INVALID', 'TOKEN_REFUSED', 'SCOPE_REFUSED', 'OVERLOADED', 'BUG']
-const RELOADED_FILES = [
-  'links',
-  'clients',
-  'admin',
-  'identity',
-  'redis',
-  'memcached',
-  'tokens',
-  'identity.keysFile',
-  'identity.logout.keysFile',
-]
+const RELOADED_FILES = [...LISTENERS, 'tokens', 'identity.keysFile', 'identity.logout.keysFile']
 
 /** All metrics of `/metrics`. Labels never contain ids, keys, or text chosen by callers. */
 export class Metrics {

@@ -10,7 +10,7 @@ export { AdminClient } from './admin/client.js'
 export { type CompareOptions, compareRegions, differingText, toVerifyAnswer } from './admin/compare.js'
 export { checkBackup, decodeBackup } from './backup/format.js'
 export { stateEventsOf } from './backup/state-events.js'
-export { loadCertificates } from './certificates.js'
+export { LISTENERS, loadCertificates } from './certificates.js'
 export { SETTINGS, type Setting } from './config/catalogue.js'
 export {
   type Config,

@@ -3,6 +3,7 @@
 import { memoryShortage } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { RESTORED_WITHOUT_PEERS } from '@sojourn/region'
+import { tryOrUndefined } from '@sojourn/store'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
 import { unquote } from './config/sources.js'
@@ -60,13 +61,8 @@ const findExposedKeyFiles = ({ encryptionKeysFile, identity }: Config['settings'
 }
 
 /** Returns false for an unreadable file, which is reported when its keys are loaded. */
-const holdsPrivateKey = (path: string, maxBytes: number): boolean => {
-  try {
-    return /"[dk]"\s*:/.test(readText(path, 'identity.keysFile', maxBytes))
-  } catch {
-    return false
-  }
-}
+const holdsPrivateKey = (path: string, maxBytes: number): boolean =>
+  /"[dk]"\s*:/.test(tryOrUndefined(() => readText(path, 'identity.keysFile', maxBytes)) ?? '')
 
 /** Logs the budget of memory, and warns if the container is too small for it. */
 export const reportMemory = ({ settings: { memory } }: Config, log: Pick<Logger, 'info' | 'warn'>): void => {

@@ -48,7 +48,7 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
   ]
   const handlers: AdminHandlers = {
     ...hostHandlers,
-    activity: async ({ after = 0 }) => joinActivities([...(await wholeRegion.onProcesses('activity', after)).values()]),
+    activity: ({ after }) => activityAfter(host, after),
     live: (_, caller) => streamLiveUpdates(() => allRegions(caller), caller, clock),
     inspect: async ({ handle }) => {
       const shard = shardOf(handle, wholeRegion.shardCount)
@@ -81,6 +81,9 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
   }
   return handlers
 }
+
+const activityAfter = async ({ wholeRegion }: AdminHost, sampledAt = 0) =>
+  joinActivities([...(await wholeRegion.onProcesses('activity', sampledAt)).values()])
 
 const backUp = async (host: AdminHost, { seal: encryptionMode = 'ring', corrupt }: AdminRequest<'backup'>) => {
   const { region, wholeRegion, clock, log } = host

@@ -1,5 +1,6 @@
 /** Keeps renamed settings working. A former name is mapped to the current one, with a deprecation warning. */
-import { SojournError, warnDeprecated } from '@sojourn/core/internal'
+import { type SojournError, warnDeprecated } from '@sojourn/core/internal'
+import { optionError } from '../errors.js'
 import { envNameOf } from './catalogue.js'
 
 /** The current path of each renamed setting, by its former path. */
@@ -30,10 +31,9 @@ export const withCurrentNames = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
 
 /** Builds the error for a setting with two different values. `givenName` may be its former or its current name. */
 export const duplicateSettingError = (givenName: string, current: string): SojournError =>
-  new SojournError(
-    'INVALID_OPTION',
+  optionError(
+    current,
     givenName === current
       ? `${current} is given twice, with different values. Give it once`
       : `${givenName} is the former name of ${current}, and they differ. Give ${current} only`,
-    { option: current },
   )

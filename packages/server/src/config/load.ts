@@ -15,7 +15,6 @@ import {
   PROFILES,
   parseDuration,
   readOptions,
-  SojournError,
 } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
@@ -23,6 +22,7 @@ import { linkTlsFaults, optionFaults, tlsFaults, withinLifetime } from '@sojourn
 import { regionIn, tryOrUndefined } from '@sojourn/store'
 import type { KeyRing } from '@sojourn/store/keys'
 import { dataPathsIn } from '../data-paths.js'
+import { optionError } from '../errors.js'
 import { pathExists } from '../files.js'
 import { childNamesOf, SETTINGS, type Setting } from './catalogue.js'
 import { SERVER_OPTIONS, type ServerSettings } from './schema.js'
@@ -107,7 +107,7 @@ const mergeAndValidate = (
   keepCommentedRegion(values, env)
   faults.push(...needed.flatMap((setting) => validateSetting(setting, values)))
   if (file === undefined && !explicitValues.has('region')) faults.push(...unreadFileFaults())
-  if (faults.length > 0) throwFaults(faults)
+  refuseFaults(faults)
   return values
 }
 
@@ -135,7 +135,7 @@ export const loadConfig = (input: ConfigInput): Config => {
   const parsed = readOptions(SERVER_OPTIONS, unflatten(valuesWithProfile))
   const settings = { ...parsed, session: withinLifetime(parsed.session, values.has('session.idleTimeout')) }
   const faults = contradictionFaults(settings, values)
-  if (faults.length > 0) throwFaults(faults)
+  refuseFaults(faults)
   const readTokens = () =>
     settings.tokensFile === undefined
       ? parseTokens(settings.tokens ?? '')
@@ -166,9 +166,17 @@ export const loadConfig = (input: ConfigInput): Config => {
   const tokens = collectFault(readTokens)
   if (tokens) collectFault(() => requireTokens(settings, new Tokens(tokens).size))
   for (const check of input.checks?.(settings) ?? []) collectFault(check)
-  if (faults.length > 0) throwFaults(faults)
+  refuseFaults(faults)
   return { settings, from, location, movedFrom, secret, acceptedSecret, subjectKey, readTokens, readKeys }
 }
+
+const STORE_SETTINGS = ['region', 'data', 'shards', 'location', 'locationFile', 'movedFrom', 'movedFromFile'] as const
+const KEY_SETTINGS = ['encryptionKeys', 'encryptionKeysFile', 'encryptionActive'] as const
+
+const optionsNamed = <N extends keyof typeof SERVER_OPTIONS>(names: readonly N[]) =>
+  Object.fromEntries(names.map((name) => [name, SERVER_OPTIONS[name]])) as Pick<typeof SERVER_OPTIONS, N>
+
+const settingsOf = (rules: object): Setting[] => SETTINGS.filter(({ path }) => Object.hasOwn(rules, path))
 
 /**
  * Loads only the settings that locate and decrypt a store, for commands such as `sojourn restore`.
@@ -179,24 +187,10 @@ export const loadStoreSettings = (input: ConfigInput, region?: string) => {
   const defaults: SettingsSource = new Map(
     region === undefined ? [] : [['region', { value: region, from: 'the backup' }]],
   )
-  const { data, shards, location, locationFile, encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
-  const keyOptions = { encryptionKeys, encryptionKeysFile, encryptionActive }
-  const { movedFrom, movedFromFile } = SERVER_OPTIONS
-  const rules = {
-    region: SERVER_OPTIONS.region,
-    data,
-    shards,
-    location,
-    locationFile,
-    movedFrom,
-    movedFromFile,
-    ...keyOptions,
-  }
-  const needed = SETTINGS.filter(({ path }) => Object.hasOwn(rules, path))
-  const values = mergeAndValidate(input, needed, defaults)
+  const rules = optionsNamed([...STORE_SETTINGS, ...KEY_SETTINGS])
+  const values = mergeAndValidate(input, settingsOf(rules), defaults)
   const settings = readOptions(rules, unflatten(values))
-  const faults = valueAndFileFaults(values, ['location', 'encryptionKeys'])
-  if (faults.length > 0) throwFaults(faults)
+  refuseFaults(valueAndFileFaults(values, ['location', 'encryptionKeys']))
   return {
     region: settings.region,
     data: settings.data,
@@ -209,17 +203,12 @@ export const loadStoreSettings = (input: ConfigInput, region?: string) => {
 
 /** Loads the region options that a command needs to attach to a region with `--location`. @throws INVALID_OPTION */
 export const loadAttachSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) => {
-  const { secret, secretFile, subjectKey, subjectKeyFile, processes } = SERVER_OPTIONS
-  const { encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
-  const rules = { secret, secretFile, subjectKey, subjectKeyFile, encryptionKeys, encryptionKeysFile, encryptionActive }
+  const rules = optionsNamed(['secret', 'secretFile', 'subjectKey', 'subjectKeyFile', ...KEY_SETTINGS])
   const values = merge(fromEnvironment(env), fromFlags(flags))
   // A flag such as --secret-file overrides the variable SOJOURN_SECRET, although they are different settings.
   for (const path of flags.keys()) if (path.endsWith('File')) values.delete(path.slice(0, -'File'.length))
-  const faults = SETTINGS.filter(({ path }) => Object.hasOwn(rules, path)).flatMap((setting) =>
-    validateSetting(setting, values),
-  )
-  if (faults.length > 0) throwFaults(faults)
-  const settings = readOptions({ ...rules, processes }, unflatten(values))
+  refuseFaults(settingsOf(rules).flatMap((setting) => validateSetting(setting, values)))
+  const settings = readOptions({ ...rules, processes: SERVER_OPTIONS.processes }, unflatten(values))
   // `processes.port` is left out, because a server on this machine may be using it.
   const { host, lease } = settings.processes
   return {
@@ -236,9 +225,11 @@ export const loadArchiveUrl = ({ file, env }: ConfigInput): string | undefined =
   return readArchiveUrl(readOptions({ archive: SERVER_OPTIONS.archive }, unflatten(values)))
 }
 
-const throwFaults = (faults: readonly string[]): never => {
+/** @throws INVALID_OPTION if there are any faults */
+const refuseFaults = (faults: readonly string[]): void => {
+  if (faults.length === 0) return
   const text = faults.length === 1 ? faults[0]! : `\n${faults.map((fault) => `  ${fault}`).join('\n')}`
-  throw new SojournError('INVALID_OPTION', text, { option: faults[0]!.split(' ')[0]! })
+  throw optionError(faults[0]!.split(' ')[0]!, text)
 }
 
 const merge = (...sources: readonly SettingsSource[]): Map<string, SourcedValue> =>
@@ -398,12 +389,11 @@ const identityFaults = (
 ): string[] => {
   const faults: string[] = []
   const requireAllOrNone = (group: string, isSetByName: { readonly [name: string]: boolean }) => {
-    const names = Object.keys(isSetByName).map((name) => `${group}.${name}`)
-    const setFlags = Object.values(isSetByName)
-    if (setFlags.some((isSet) => isSet) && !setFlags.every((isSet) => isSet))
-      faults.push(
-        `${nameWithSource(names[setFlags.indexOf(false)]!)} is not set; give all of ${names.join(', ')}, or none of them`,
-      )
+    const names = Object.keys(isSetByName)
+    const missing = names.filter((name) => !isSetByName[name])
+    if (missing.length === 0 || missing.length === names.length) return
+    const paths = names.map((name) => `${group}.${name}`).join(', ')
+    faults.push(`${nameWithSource(`${group}.${missing[0]}`)} is not set; give all of ${paths}, or none of them`)
   }
   requireAllOrNone('identity', {
     issuer: issuer !== undefined,

@@ -2,10 +2,11 @@
  * Resolves the secret settings: the link secret, the key ring and database addresses. Each can be given directly in the
  * environment, or in a file that a second setting with the suffix `File` names.
  */
-import { refuseOption, SojournError } from '@sojourn/core/internal'
+import { refuseOption } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { MIN_SECRET_CHARS } from '@sojourn/replica/options'
 import type { KeyRing } from '@sojourn/store/keys'
+import { optionError } from '../errors.js'
 import { ACCESS_MASK, exposureOf } from '../files.js'
 import { parseKeys } from '../key-list.js'
 import { isDatabase, type ServerSettings, splitDatabases } from './schema.js'
@@ -26,20 +27,18 @@ export const readKeyRing = ({
   if (encryptionKeys !== undefined) return parseKeys(encryptionKeys, encryptionActive)
   if (encryptionActive === undefined) return undefined
   // Naming an active key shows that encryption is wanted, so missing keys must not lead to an unencrypted store.
-  throw new SojournError(
-    'INVALID_OPTION',
+  throw optionError(
+    'encryptionActive',
     'encryptionActive is set, and there are no keys. Give SOJOURN_ENCRYPTION_KEYS or encryptionKeysFile',
-    { option: 'encryptionActive' },
   )
 }
 
 /** @throws INVALID_OPTION if users other than owner and group can access a key file, and `chmod` could prevent it */
 const checkKeysFile = (path: string): void => {
   if (exposureOf(path, ACCESS_MASK.all) !== 'open') return
-  throw new SojournError(
-    'INVALID_OPTION',
+  throw optionError(
+    'encryptionKeysFile',
     `encryptionKeysFile is ${JSON.stringify(path)}, and every user can open it. Run chmod 600`,
-    { option: 'encryptionKeysFile' },
   )
 }
 
@@ -54,10 +53,9 @@ export const readSecret = (
   if (file === undefined) return settings[name]
   const secret = readText(file, option).trim()
   if (secret.length < MIN_SECRET_CHARS)
-    throw new SojournError(
-      'INVALID_OPTION',
+    throw optionError(
+      option,
       `${option} is ${JSON.stringify(file)}, which holds ${secret.length} characters; it must hold at least ${MIN_SECRET_CHARS}`,
-      { option },
     )
   return secret
 }
@@ -70,8 +68,7 @@ export const readLocation = ({
   const text = locationFile === undefined ? location : readText(locationFile, 'locationFile')
   if (text === undefined) return undefined
   const databases = splitDatabases(text)
-  if (databases.length === 0)
-    throw new SojournError('INVALID_OPTION', 'locationFile is empty', { option: 'locationFile' })
+  if (databases.length === 0) throw optionError('locationFile', 'locationFile is empty')
   return databases.length === 1 ? databases[0]! : databases
 }
 
@@ -103,15 +100,13 @@ export const requireTokens = ({ clients, identity, redis, memcached }: ServerSet
   if (tokenCount > 0) return
   for (const [name, { port, dangerouslyAllowAnyone }] of Object.entries({ clients, redis, memcached }))
     if (port !== undefined && !dangerouslyAllowAnyone)
-      throw new SojournError(
-        'INVALID_OPTION',
+      throw optionError(
+        'tokens',
         `tokens is not set, but ${name}.port is. Give SOJOURN_TOKENS or tokensFile, or let anyone in with ${name}.dangerouslyAllowAnyone`,
-        { option: 'tokens' },
       )
   if (identity.port !== undefined)
-    throw new SojournError(
-      'INVALID_OPTION',
+    throw optionError(
+      'tokens',
       'tokens is not set, but identity.port is. Give SOJOURN_TOKENS or tokensFile, because its callers need a token',
-      { option: 'tokens' },
     )
 }

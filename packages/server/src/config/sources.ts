@@ -4,6 +4,7 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import { type Document, isScalar, parseDocument, visit } from 'yaml'
+import { optionError } from '../errors.js'
 import { pathExists } from '../files.js'
 import { SETTINGS, type Setting } from './catalogue.js'
 import { currentPathOf, duplicateSettingError, FORMER_VARIABLES, withCurrentNames } from './former-names.js'
@@ -122,8 +123,7 @@ export const fromYaml = (text: string, file: string): { source: SettingsSource; 
   const yamlText = text.replace(/\r\n?/g, '\n')
   checkSize(yamlText, file)
   const root = parseYaml(yamlText, file)
-  if (root !== null && !isMap(root))
-    throw new SojournError('INVALID_OPTION', `${file} must hold settings, such as \`region: eu\``, { option: 'config' })
+  if (root !== null && !isMap(root)) throw optionError('config', `${file} must hold settings, such as \`region: eu\``)
   const source = new Map<string, SourcedValue>()
   const refusedPaths: string[] = []
   const collectSettings = (object: Record<string, unknown>, prefix: string): void => {
@@ -192,10 +192,9 @@ const MAX_SETTINGS_CHARS = 128 * 1024
 const checkSize = (text: string, file: string): void => {
   const { length } = text.replace(/^[^\S\n]*#.*\n?/gm, '')
   if (length > MAX_SETTINGS_CHARS)
-    throw new SojournError(
-      'INVALID_OPTION',
+    throw optionError(
+      'config',
       `${file} has ${length} characters without its comments; the limit is ${MAX_SETTINGS_CHARS}`,
-      { option: 'config' },
     )
 }
 

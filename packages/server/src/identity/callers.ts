@@ -2,21 +2,18 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { SojournError } from '@sojourn/core/internal'
 import { allows, type Bearer, type TokenBook, type TokenScope } from '@sojourn/region/clients'
+import { tryOrUndefined } from '@sojourn/store'
 
 /**
- * Returns the name and scope of the caller's token. OAuth 2.0 libraries use HTTP Basic, with the token's name as
- * client id and the token as client secret.
+ * Checks that the caller's token is known and has the scope. OAuth 2.0 libraries use HTTP Basic, with the token's name
+ * as client id and the token as client secret.
  * @throws TOKEN_REFUSED, SCOPE_REFUSED
  */
-export const authorizeCaller = (
-  { authorization = '' }: IncomingHttpHeaders,
-  tokens: TokenBook,
-  needed: TokenScope,
-): Bearer => {
-  const bearer = authenticate(authorization, tokens)
+export const authorizeCaller = (headers: IncomingHttpHeaders, tokens: TokenBook, needed: TokenScope): void => {
+  const bearer = authenticate(headers.authorization ?? '', tokens)
   if (bearer === undefined)
     throw new SojournError('TOKEN_REFUSED', 'send a token of this server, by Authorization: Bearer or Basic')
-  if (allows(bearer.scope, needed)) return bearer
+  if (allows(bearer.scope, needed)) return
   throw new SojournError('SCOPE_REFUSED', `the scope of the token is ${bearer.scope}. This request needs ${needed}`)
 }
 
@@ -33,10 +30,4 @@ const authenticate = (authorization: string, tokens: TokenBook): Bearer | undefi
     .find((bearer) => bearer !== undefined && (bearer.name === name || bearer.name === formDecode(name)))
 }
 
-const formDecode = (text: string): string => {
-  try {
-    return decodeURIComponent(text.replaceAll('+', ' '))
-  } catch {
-    return text
-  }
-}
+const formDecode = (text: string): string => tryOrUndefined(() => decodeURIComponent(text.replaceAll('+', ' '))) ?? text

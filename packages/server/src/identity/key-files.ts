@@ -1,7 +1,8 @@
 /** Reads JSON Web Key Sets (JWKS) from the files that the identity settings name, and checks their permissions. */
-import { quoted, SojournError } from '@sojourn/core/internal'
+import { quoted } from '@sojourn/core/internal'
 import type { Jwks, TokenKey, TokenKeys } from '@sojourn/identity'
 import { readText, tryParseJson } from '@sojourn/net'
+import { optionError } from '../errors.js'
 import { ACCESS_MASK, exposureOf } from '../files.js'
 
 /** The private members of a JWK (RFC 7518). */
@@ -32,14 +33,12 @@ export const verifyingKeys = ({ keys }: Jwks, option: string): TokenKeys => ({
   keys: keys.map((jwk, index): TokenKey => {
     const { kid, alg } = jwk
     if (typeof kid !== 'string' || typeof alg !== 'string')
-      throw new SojournError('INVALID_OPTION', `${option}: key ${index + 1} has no kid, or no alg; give it both`, {
-        option,
-      })
+      throw optionError(option, `${option}: key ${index + 1} has no kid, or no alg; give it both`)
     const publicKey = Object.fromEntries(Object.entries(jwk).filter(([name]) => !PRIVATE_MEMBERS.includes(name as 'd')))
     return { kid, alg: alg as NonNullable<TokenKey['alg']>, publicKey }
   }),
 })
 
 const refuse = (option: string, path: string, problem: string): never => {
-  throw new SojournError('INVALID_OPTION', `${option} is ${quoted(path)}, which ${problem}`, { option })
+  throw optionError(option, `${option} is ${quoted(path)}, which ${problem}`)
 }

@@ -14,6 +14,7 @@ import {
   type TokenSessions,
 } from '@sojourn/identity'
 import type { ServerSettings } from '../config/schema.js'
+import { optionError } from '../errors.js'
 import { readKeyFile, verifyingKeys } from './key-files.js'
 import { RemoteKeys } from './remote-keys.js'
 
@@ -141,6 +142,6 @@ const withOptionName = <T>(option: string, call: () => T): T => {
     return call()
   } catch (error) {
     if (!isSojournError(error, 'INVALID_OPTION')) throw error
-    throw new SojournError('INVALID_OPTION', `${option}: ${messageOf(error)}`, { option })
+    throw optionError(option, `${option}: ${messageOf(error)}`)
   }
 }

@@ -114,7 +114,7 @@ export class IdentityPart implements Part {
     return routes
   }
 
-  /** Creates an endpoint that accepts a form with one parameter. @param scope the required scope; undefined if public */
+  /** Creates an endpoint for a form with one parameter. @param scope the required scope; undefined if public */
   #formEndpoint(
     name: EndpointName,
     scope: TokenScope | undefined,

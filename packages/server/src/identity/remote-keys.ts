@@ -2,7 +2,7 @@
  * Fetches and caches the JSON Web Key Set of an OpenID provider. Keys are refreshed when they are old or a token names
  * an unknown key. If the provider is unavailable, the cached keys stay in use for a day.
  */
-import { type Clock, isSojournError, SojournError } from '@sojourn/core/internal'
+import { type Clock, deferred, isSojournError, SojournError } from '@sojourn/core/internal'
 import { type Jwks, readIssuerKeys } from '@sojourn/identity'
 import { parseJson, readBody, sendHttpRequest } from '@sojourn/net'
 
@@ -91,12 +91,9 @@ export class RemoteKeys {
       timeoutMs,
     })
     // One deadline covers headers and body, so that a provider that sends slowly cannot hold the request open.
-    let rejectWithTimeout: () => void
-    const timeout = new Promise<never>((_, reject) => {
-      rejectWithTimeout = () => reject(new SojournError('TIMEOUT', `the issuer did not answer within ${timeoutMs} ms`))
-    })
+    const { promise: timeout, reject } = deferred<never>()
     const timer = clock.after(timeoutMs, () => {
-      rejectWithTimeout()
+      reject(new SojournError('TIMEOUT', `the issuer did not answer within ${timeoutMs} ms`))
       pendingResponse.then(
         (answer) => answer.destroy(),
         () => {},

@@ -13,6 +13,7 @@ import {
   memberEntries,
   REGION_NAMES,
 } from '@sojourn/wire'
+import { optionError } from '../errors.js'
 
 /** True if `a` replaces `b`. All regions choose alike: the higher version wins, then a removal, then the address. */
 const supersedes = (a: MemberEntry, b: MemberEntry): boolean => {
@@ -28,16 +29,13 @@ export const mergeEntries = (
   ours: ReadonlyMap<string, MemberEntry>,
   theirs: readonly MemberEntry[],
 ): ReadonlyMap<string, MemberEntry> | undefined => {
-  const newerEntries = theirs.filter((entry) => {
-    const existing = ours.get(entry.region)
+  const isNewer = (entry: MemberEntry, list: typeof ours) => {
+    const existing = list.get(entry.region)
     return existing === undefined || supersedes(entry, existing)
-  })
-  if (newerEntries.length === 0) return undefined
-  const merged = new Map(ours)
-  for (const entry of newerEntries) {
-    const existing = merged.get(entry.region)
-    if (existing === undefined || supersedes(entry, existing)) merged.set(entry.region, entry)
   }
+  if (!theirs.some((entry) => isNewer(entry, ours))) return undefined
+  const merged = new Map(ours)
+  for (const entry of theirs) if (isNewer(entry, merged)) merged.set(entry.region, entry)
   if (merged.size > MAX_MEMBERS)
     throw new SojournError('OVERLOADED', `more than ${MAX_MEMBERS} regions have been added or removed`, {
       limit: MAX_MEMBERS,
@@ -48,7 +46,7 @@ export const mergeEntries = (
 /** Validates a region that is being added. @throws INVALID_OPTION, with advice for the operator */
 export const checkMember = (region: string, url: string | null, admin: string | undefined): void => {
   const refuse = (option: string, text: string, allowed: string): never => {
-    throw new SojournError('INVALID_OPTION', `${option} is ${JSON.stringify(text)}; give ${allowed}`, { option })
+    throw optionError(option, `${option} is ${JSON.stringify(text)}; give ${allowed}`)
   }
   if (!isRegionName(region)) refuse('region', region, REGION_NAMES)
   const lengthLimit = `of at most ${MAX_URL_CHARS} characters`

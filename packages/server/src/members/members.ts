@@ -4,15 +4,14 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
+import type { Region } from '@sojourn/region'
 import { readIfExists, writeWhole } from '@sojourn/store'
 import type { MemberEntry, MemberStatus } from '@sojourn/wire'
+import { optionError } from '../errors.js'
 import { checkMember, mergeEntries, parseEntries } from './entry.js'
 
 /** The replica's functions for adding and removing regions. */
-interface PeerSet {
-  addPeer(region: string, url: string | null): void
-  removePeer(region: string): boolean
-}
+type PeerSet = Pick<Region, 'addPeer' | 'removePeer'>
 
 export interface MembersOptions {
   readonly ownRegion: string
@@ -80,8 +79,7 @@ export class Members {
   wouldChange(region: string, url: string | null, admin: string | undefined): boolean {
     const { ownRegion } = this.#options
     checkMember(region, url, admin)
-    if (region === ownRegion)
-      throw new SojournError('INVALID_OPTION', `${JSON.stringify(region)} is this region`, { option: 'region' })
+    if (region === ownRegion) throw optionError('region', `${JSON.stringify(region)} is this region`)
     const existing = this.list().find((member) => member.region === region)
     return existing?.url !== url || (admin !== undefined && existing.admin !== admin)
   }
@@ -102,8 +100,7 @@ export class Members {
 
   #change(change: Omit<MemberEntry, 'version'>): void {
     const version = (this.#entries.get(change.region)?.version ?? 0) + 1
-    const [entry] = parseEntries([{ ...change, version }], 'INVALID_OPTION', 'the region')
-    this.merge([entry!])
+    this.merge(parseEntries([{ ...change, version }], 'INVALID_OPTION', 'the region'))
   }
 
   /**

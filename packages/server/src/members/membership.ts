@@ -10,6 +10,7 @@ import type { MemberEntry, NotifyResult } from '@sojourn/wire'
 import { regionHostResolver } from '../certificates.js'
 import type { ServerContext } from '../context.js'
 import { dataPathsIn } from '../data-paths.js'
+import { optionError } from '../errors.js'
 import type { Part } from '../part.js'
 import { Gossip } from './gossip.js'
 import { Members } from './members.js'
@@ -83,7 +84,7 @@ export class MembershipPart implements Part {
     const { clock, tls } = this.#server
     const { host } = new URL(url)
     const refuse = (why: string): never => {
-      throw new SojournError('INVALID_OPTION', `url is ${JSON.stringify(url)}, ${why}`, { option: 'url' })
+      throw optionError('url', `url is ${JSON.stringify(url)}, ${why}`)
     }
     const other = this.members.list().find((member) => member.url === url && member.region !== region)
     if (other) refuse(`the address of ${JSON.stringify(other.region)}. Give that of ${JSON.stringify(region)}`)

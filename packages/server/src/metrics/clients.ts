@@ -21,41 +21,38 @@ const NO_CLIENTS: ClientsStatus = {
 
 /** Adds the metrics to `instruments`. @param getStatus returns undefined without a client listener */
 export const defineClientMetrics = (instruments: Instruments, getStatus: () => ClientsStatus | undefined): void => {
-  const defineGauge = (name: string, help: string, read: (status: ClientsStatus) => number) =>
-    instruments.gauge(name, help, () => read(getStatus() ?? NO_CLIENTS))
-  defineGauge('sojourn_client_connections', 'Open client connections', ({ connections }) => connections)
-  defineGauge('sojourn_client_in_flight', 'Client requests in flight', ({ inFlight }) => inFlight)
-  defineGauge('sojourn_client_remembered', 'Answers kept for retried writes', ({ remembered }) => remembered)
-  defineGauge('sojourn_client_watched', 'Sessions that clients keep in their near caches', ({ watched }) => watched)
+  const status = () => getStatus() ?? NO_CLIENTS
+  const defineGauge = (name: string, help: string, field: 'connections' | 'inFlight' | 'remembered' | 'watched') =>
+    instruments.gauge(name, help, () => status()[field])
+  const defineTotal = (name: string, help: string, field: keyof ClientsStatus['totals']) =>
+    instruments.total(name, help, () => status().totals[field])
+  defineGauge('sojourn_client_connections', 'Open client connections', 'connections')
+  defineGauge('sojourn_client_in_flight', 'Client requests in flight', 'inFlight')
+  defineGauge('sojourn_client_remembered', 'Answers kept for retried writes', 'remembered')
+  defineGauge('sojourn_client_watched', 'Sessions that clients keep in their near caches', 'watched')
   instruments.gauge('sojourn_client_kept_bytes', 'Bytes kept for clients, by purpose', (set) => {
     // `quorums` counts requests, not bytes, and has its own metric below.
-    const { quorums: _, ...bytesByPurpose } = (getStatus() ?? NO_CLIENTS).kept
+    const { quorums: _, ...bytesByPurpose } = status().kept
     for (const [purpose, bytes] of Object.entries(bytesByPurpose)) set({ what: purpose }, bytes)
   })
-  defineGauge(
+  instruments.gauge(
     'sojourn_client_quorums',
     'Client requests in flight that may wait for other regions',
-    ({ kept: { quorums } }) => quorums,
+    () => status().kept.quorums,
   )
   instruments.total('sojourn_client_exceeded_total', 'Times that a client budget was exhausted, by purpose', (set) => {
-    for (const [purpose, count] of Object.entries((getStatus() ?? NO_CLIENTS).exceeded)) set({ what: purpose }, count)
+    for (const [purpose, count] of Object.entries(status().exceeded)) set({ what: purpose }, count)
   })
-  const defineTotal = (name: string, help: string, read: (totals: ClientsStatus['totals']) => number) =>
-    instruments.total(name, help, (set) => set({}, read((getStatus() ?? NO_CLIENTS).totals)))
-  defineTotal('sojourn_client_accepted_total', 'Clients that were accepted', ({ accepted }) => accepted)
-  defineTotal('sojourn_client_requests_total', 'Client requests received', ({ requests }) => requests)
+  defineTotal('sojourn_client_accepted_total', 'Clients that were accepted', 'accepted')
+  defineTotal('sojourn_client_requests_total', 'Client requests received', 'requests')
   defineTotal(
     'sojourn_client_retries_total',
     'Retried writes that were answered from the reply cache',
-    (totals) => totals.answeredFromMemory,
+    'answeredFromMemory',
   )
-  defineTotal(
-    'sojourn_client_invalidations_total',
-    'Invalidations sent to near caches of clients',
-    (totals) => totals.invalidations,
-  )
+  defineTotal('sojourn_client_invalidations_total', 'Invalidations sent to near caches of clients', 'invalidations')
   instruments.total('sojourn_client_bytes_total', 'Bytes of client frames, by direction', (set) => {
-    const { bytesIn, bytesOut } = (getStatus() ?? NO_CLIENTS).totals
+    const { bytesIn, bytesOut } = status().totals
     set({ direction: 'received' }, bytesIn)
     set({ direction: 'sent' }, bytesOut)
   })
@@ -63,8 +60,7 @@ export const defineClientMetrics = (instruments: Instruments, getStatus: () => C
     'sojourn_client_refused_total',
     'Client connections and frames that were refused, by code',
     (set) => {
-      for (const [code, count] of withZeros(CLIENT_CODES, (getStatus() ?? NO_CLIENTS).totals.refused))
-        set({ code }, count)
+      for (const [code, count] of withZeros(CLIENT_CODES, status().totals.refused)) set({ code }, count)
     },
   )
 }

@@ -26,19 +26,12 @@ export const defineProtocolMetrics = (instruments: Instruments, getStatus: () =>
   defineGauge('sojourn_protocol_held_bytes', 'Bytes of pending Redis and Memcached commands and replies', 'heldBytes')
   defineTotal('sojourn_protocol_commands_total', 'Redis and Memcached commands, by name', 'commands', 'command')
   defineTotal('sojourn_protocol_errors_total', 'Refused Redis and Memcached commands and connections', 'errors', 'code')
-  instruments.gauge(
-    'sojourn_keyspace_read_bytes',
-    'Bytes of remembered reads of keys',
-    () => getStatus()?.readBytes ?? 0,
-  )
+  const figure = (field: 'readBytes' | 'evictedReads' | 'lateWrites') => () => getStatus()?.[field] ?? 0
+  instruments.gauge('sojourn_keyspace_read_bytes', 'Bytes of remembered reads of keys', figure('readBytes'))
   instruments.total(
     'sojourn_keyspace_evicted_reads_total',
     'Reads forgotten early for lack of room',
-    () => getStatus()?.evictedReads ?? 0,
+    figure('evictedReads'),
   )
-  instruments.total(
-    'sojourn_keyspace_late_writes_total',
-    'Dropped writes to deleted keys',
-    () => getStatus()?.lateWrites ?? 0,
-  )
+  instruments.total('sojourn_keyspace_late_writes_total', 'Dropped writes to deleted keys', figure('lateWrites'))
 }
