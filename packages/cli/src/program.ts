@@ -11,9 +11,10 @@ import {
   isGroup,
 } from './commands/command.js'
 import { invalidFlagError } from './flags/flags.js'
+import { outputFor, type ProcessOutput } from './terminal/output.js'
 
 /** The environment variables and streams with which a command runs. */
-export type CommandContext = Pick<Invocation, 'env' | 'input' | 'out'>
+export type CommandContext = Pick<Invocation, 'env' | 'input'> & { readonly out: ProcessOutput }
 
 export interface ProgramOptions {
   readonly entries: readonly CommandEntry[]
@@ -47,22 +48,15 @@ const parseInvocation = (
     if (argument !== undefined && choices !== undefined && !choices.includes(argument))
       throw invalidFlagError(name, argument, `one of ${choices.join(', ')}`)
   }
-  return {
-    ...context,
-    args,
-    flags: Object.fromEntries(
-      Object.entries(flags).map(([name, flag]) => [name, flag.read(rawFlags[name], flagName(name))]),
-    ),
-  }
+  const parsedFlags = Object.fromEntries(
+    Object.entries(flags).map(([name, flag]) => [name, flag.read(rawFlags[name], flagName(name))]),
+  )
+  return { ...context, args, flags: parsedFlags, out: outputFor(context.out, parsedFlags) }
 }
 
 const HELP_OPTION = ['-h, --help', 'Show the help'] as const
 
-const addCommand = (parent: Parser, path: string, command: CliCommand, options: ProgramOptions): void => {
-  const parser = parent
-    .command(command.name)
-    .description(`${command.about}.`)
-    .helpOption(...HELP_OPTION)
+const defineCommand = (parser: Parser, command: CliCommand, options: ProgramOptions): void => {
   for (const argument of command.arguments) parser.argument(argumentName(argument), argument.about)
   for (const [name, flag] of Object.entries(command.flags)) parser.addOption(createOption(name, flag))
   const { line, does } = command.example
@@ -70,7 +64,6 @@ const addCommand = (parent: Parser, path: string, command: CliCommand, options: 
     'after',
     `\nExample:\n  ${line}\n      ${does}.${command.helpFooter === undefined ? '' : `\n${command.helpFooter}`}`,
   )
-  reportUsageErrors(parser, path)
   parser.action(async (...actionArgs: unknown[]) => {
     const args = actionArgs.slice(0, command.arguments.length) as (string | undefined)[]
     const code = await command.run(parseInvocation(command, args, parser.opts(), options.context))
@@ -99,14 +92,13 @@ const reportUsageErrors = (parser: Parser, path: string): void => {
 const addEntries = (parent: Parser, entries: readonly CommandEntry[], path: string, options: ProgramOptions): void => {
   for (const entry of entries) {
     const entryPath = `${path} ${entry.name}`
-    if (isGroup(entry)) {
-      const group = parent
-        .command(entry.name)
-        .description(`${entry.about}.`)
-        .helpOption(...HELP_OPTION)
-      reportUsageErrors(group, entryPath)
-      addEntries(group, entry.commands, entryPath, options)
-    } else addCommand(parent, entryPath, entry, options)
+    const parser = parent
+      .command(entry.name)
+      .description(`${entry.about}.`)
+      .helpOption(...HELP_OPTION)
+    reportUsageErrors(parser, entryPath)
+    if (isGroup(entry)) addEntries(parser, entry.commands, entryPath, options)
+    else defineCommand(parser, entry, options)
   }
 }
 

@@ -4,7 +4,7 @@ import { isSojournError } from '@sojourn/core'
 import { COMMANDS } from '../../../packages/cli/src/commands/table.js'
 import { exitCodeOfError } from '../../../packages/cli/src/exit-codes.js'
 import { createProgram } from '../../../packages/cli/src/program.js'
-import type { Output } from '../../../packages/cli/src/terminal/output.js'
+import type { ProcessOutput } from '../../../packages/cli/src/terminal/output.js'
 import { NO_PROGRESS } from '../../../packages/cli/src/terminal/progress.js'
 
 export const commandHere = async (args: readonly string[], env: NodeJS.ProcessEnv = {}) => {
@@ -12,7 +12,7 @@ export const commandHere = async (args: readonly string[], env: NodeJS.ProcessEn
   const writing = (to: 'stdout' | 'stderr') => (text: string) => {
     ran[to] += `${text}\n`
   }
-  const out: Output = {
+  const out: ProcessOutput = {
     text: writing('stdout'),
     json: (value) => out.text(JSON.stringify(value)),
     notice: writing('stderr'),

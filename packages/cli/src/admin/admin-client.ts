@@ -1,7 +1,8 @@
 /** Creates the HTTP clients with which commands call a server's admin API, from flags and environment variables. */
-import { formatSetting, SojournError } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 import { readText, type TlsOptions } from '@sojourn/net'
 import { AdminClient } from '@sojourn/server/parts'
+import { invalidFlagError } from '../flags/flags.js'
 
 export type { AdminClient }
 
@@ -29,13 +30,7 @@ export interface AdminFlags {
 const parseUrl = (text: string): URL => {
   const url = /^(?:[\w.-]+|\[[\da-f:]+\]):\d+$/i.test(text) ? `http://${text}` : text
   if (URL.canParse(url) && /^https?:$/.test(new URL(url).protocol)) return new URL(url)
-  throw new SojournError(
-    'INVALID_OPTION',
-    `--admin is ${formatSetting(text)}; give an address such as ${DEFAULT_ADMIN_URL}`,
-    {
-      option: 'admin',
-    },
-  )
+  throw invalidFlagError('--admin', text, `an address such as ${DEFAULT_ADMIN_URL}`)
 }
 
 /** Reads the token and the certificates that the flags or the environment name. @throws INVALID_OPTION */
@@ -51,11 +46,9 @@ export const readCredentials = (
     )
   const readOptionalFile = (path: string | undefined, flag: string) =>
     path === undefined ? undefined : readText(path, flag)
-  const [ca, cert, key] = [
-    readOptionalFile(flags.caFile, '--ca-file'),
-    readOptionalFile(flags.certFile, '--cert-file'),
-    readOptionalFile(flags.keyFile, '--key-file'),
-  ]
+  const ca = readOptionalFile(flags.caFile, '--ca-file')
+  const cert = readOptionalFile(flags.certFile, '--cert-file')
+  const key = readOptionalFile(flags.keyFile, '--key-file')
   return { token: token || undefined, tls: { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) } }
 }
 

@@ -6,6 +6,7 @@ import { SojournError } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { keyRefused } from '@sojourn/store/keys'
 import type { Decrypter, Encrypter } from 'age-encryption'
+import { usageError } from '../flags/flags.js'
 
 type Bytes = AsyncIterable<Uint8Array>
 
@@ -44,7 +45,7 @@ const readKeyLines = (path: string, flag: string): { readonly line: string; read
 
 /** Builds an error that quotes neither the value nor the library's error, because either may contain an identity. */
 const keyFlagError = (flag: string, where: string, allowed: string): SojournError =>
-  new SojournError('INVALID_OPTION', `${flag}: ${where}. Give ${allowed}`, { option: flag.slice(2) })
+  usageError(flag.slice(2), `${flag}: ${where}. Give ${allowed}`)
 
 const RECIPIENT_HINT = 'public keys of age, such as age1…, which `age-keygen` shows'
 const IDENTITY_HINT = 'a file of age identities (AGE-SECRET-KEY-1…), which `age-keygen` writes'

@@ -10,6 +10,7 @@ import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { syncDirectory } from '@sojourn/server/parts'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
+import { usageError } from '../flags/flags.js'
 import { countBytes, formatMegabytes, formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
 import type { AgeRecipients } from './age.js'
@@ -22,8 +23,6 @@ export interface BackupOptions {
   readonly recipients?: AgeRecipients | undefined
   /** True to leave out corrupt records, instead of failing. */
   readonly skipsCorrupt?: boolean
-  readonly isJson: boolean
-  readonly isQuiet: boolean
 }
 
 const INTERRUPTED_MESSAGE = 'the backup broke off, because the connection was lost or the server could not read a shard'
@@ -49,16 +48,15 @@ export const rethrowBackupFailure = async (client: AdminClient, cause: unknown):
 /** Backs up a region, prints a summary, and returns the exit code. */
 export const backUp = async (
   client: AdminClient,
-  { file, recipients, skipsCorrupt, isJson, isQuiet }: BackupOptions,
+  { file, recipients, skipsCorrupt }: BackupOptions,
   out: Output,
 ): Promise<number> => {
-  if (existsSync(file))
-    throw new SojournError('INVALID_OPTION', `${file} exists already. Give another name`, { option: 'file' })
+  if (existsSync(file)) throw usageError('file', `${file} exists already. Give another name`)
   const tempFile = `${file}.part`
   // The file contains sessions, so only its owner may read it. A leftover file may have other permissions.
   rmSync(tempFile, { force: true })
   const copy = recipients ? encryptedCopy(recipients) : plainCopy
-  const progress = out.progress(isQuiet)
+  const progress = out.progress()
   const fileStream = createWriteStream(tempFile, { flags: 'wx', mode: 0o600, flush: true })
   const onWriteError = rethrowIoError(`${tempFile} cannot be written`)
   try {
@@ -84,21 +82,11 @@ export const backUp = async (
     renameSync(tempFile, file)
     syncDirectory(dirname(file))
     if (corrupt > 0) out.notice(`the backup lacks corrupt records: ${corrupt}`)
-    if (isJson)
-      out.json({
-        file,
-        ...header,
-        rows,
-        bytes: fileStream.bytesWritten,
-        ...(recipients && { recipients: recipients.count }),
-      })
-    else {
-      const ringNote = header.sealed ? `, encrypted with key ${header.sealed.key}` : ''
-      const ageNote = recipients ? `, encrypted to age recipients: ${recipients.count}` : ''
-      out.text(
-        `${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${fileStream.bytesWritten} bytes${ringNote}${ageNote}`,
-      )
-    }
+    const bytes = fileStream.bytesWritten
+    const ringNote = header.sealed ? `, encrypted with key ${header.sealed.key}` : ''
+    const ageNote = recipients ? `, encrypted to age recipients: ${recipients.count}` : ''
+    if (out.isJson) out.json({ file, ...header, rows, bytes, ...(recipients && { recipients: recipients.count }) })
+    else out.text(`${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${bytes} bytes${ringNote}${ageNote}`)
     return EXIT.ok
   } catch (error) {
     progress.end()

@@ -5,7 +5,7 @@
  */
 import { createReadStream, existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Row, refuseOption, SojournError, type StorageEngine, systemRandom } from '@sojourn/core/internal'
+import { type Row, refuseOption, type StorageEngine, systemRandom } from '@sojourn/core/internal'
 import { checkBackup, dataPathsIn, decodeBackup, fillRegion, syncDirectory, writeWhole } from '@sojourn/server/parts'
 import {
   EncryptedEngine,
@@ -18,6 +18,7 @@ import {
 } from '@sojourn/store'
 import { actAsCreator } from '../admin/directory-owner.js'
 import { EXIT } from '../exit-codes.js'
+import { usageError } from '../flags/flags.js'
 import { isDatabase } from '../flags/location-flags.js'
 import { formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
@@ -39,13 +40,6 @@ export interface RestoreTarget {
   readonly servesAtOnce?: boolean | undefined
 }
 
-export interface RestoreOptions {
-  /** The private keys for a backup that is encrypted with `age`. */
-  readonly identities?: AgeIdentities | undefined
-  readonly isJson: boolean
-  readonly isQuiet: boolean
-}
-
 /** Reads the region's name from a backup's header. @throws STORE_FAILED, STORE_CORRUPT, ENCRYPTION_KEY */
 export const readBackupRegion = async (file: string, identities: AgeIdentities | undefined): Promise<string> => {
   const stream = createReadStream(file)
@@ -62,12 +56,12 @@ export const readBackupRegion = async (file: string, identities: AgeIdentities |
 export const restore = async (
   file: string,
   target: RestoreTarget,
-  { identities, isJson, isQuiet }: RestoreOptions,
+  identities: AgeIdentities | undefined,
   out: Output,
 ): Promise<number> => {
   checkTarget(target)
   const { region, data, location, keys, fromRegion = region } = target
-  const progress = out.progress(isQuiet)
+  const progress = out.progress()
   // Read the size first, because the command may act as another user later.
   const size = tryOrUndefined(() => statSync(file).size) ?? 0
   const readBackup = (phase: string) =>
@@ -79,18 +73,17 @@ export const restore = async (
     .catch(rethrowIoError(`${file} cannot be read`))
     .finally(progress.end)
   if (header.region !== fromRegion)
-    throw new SojournError(
-      'INVALID_OPTION',
+    throw usageError(
+      'region',
       `the backup is of region ${JSON.stringify(header.region)}, and region is ${JSON.stringify(fromRegion)}; ` +
         'a new region needs no backup, for its peers fill it; to begin it with these sessions all the same, ' +
         `give --from-region ${header.region}`,
-      { option: 'region' },
     )
   const { shards = 1, takenAt } = header
   const backup = await decodeBackup(readBackup('restored'), keys)
   const isForeign = fromRegion !== region
   const destination = await fillTarget(target, { isForeign, shards, takenAt }, backup.rows).finally(progress.end)
-  if (isJson) out.json({ ...(location === undefined && { data }), ...header, rows })
+  if (out.isJson) out.json({ ...(location === undefined && { data }), ...header, rows })
   else out.text(`${destination}: ${rows} rows of ${JSON.stringify(region)}, as of ${new Date(takenAt).toISOString()}`)
   return EXIT.ok
 }
@@ -150,12 +143,8 @@ export const checkTarget = ({ data, location }: RestoreTarget): void => {
 
 const checkDataDirectory = (data: string): void => {
   const { restoredMarker, store } = dataPathsIn(data)
-  if (restoredMarker === undefined)
-    throw new SojournError('INVALID_OPTION', 'data is :memory:, which keeps nothing. Give a directory', {
-      option: 'data',
-    })
-  if (existsSync(store))
-    throw new SojournError('INVALID_OPTION', `${store} exists already. Move it away first`, { option: 'data' })
+  if (restoredMarker === undefined) throw usageError('data', 'data is :memory:, which keeps nothing. Give a directory')
+  if (existsSync(store)) throw usageError('data', `${store} exists already. Move it away first`)
 }
 
 /** Requires a directory to be empty. It is filled in place, as it may be a volume. A database is checked later. */
@@ -163,11 +152,8 @@ const checkLocation = (location: string): void => {
   if (location.trim() === '' || location === IN_MEMORY)
     refuseOption('location', 'keeps nothing. Give a directory, or the address of a database')
   if (isDatabase(location) || !existsSync(location)) return
-  try {
-    if (readdirSync(location).every((name) => name === 'lost+found')) return
-  } catch (cause) {
-    rethrowIoError(`${location} cannot be read as a directory`)(cause as Error)
-  }
+  const names = withIoError(`${location} cannot be read as a directory`, () => readdirSync(location))
+  if (names.every((name) => name === 'lost+found')) return
   refuseOption('location', `${location} is not empty. Stop the app, and move it away first`)
 }
 
@@ -182,7 +168,7 @@ const restoreDataDirectory = async (
   fill: (draft: string) => Promise<void>,
 ): Promise<void> => {
   const { restoredMarker, store } = dataPathsIn(data)
-  createDataDirectory(data)
+  withIoError(`data is ${JSON.stringify(data)}, which cannot be written`, () => makePrivateDirectory(data))
   // Concurrent restores would use the same draft.
   const lock = lockDirectory(data)
   try {
@@ -194,21 +180,18 @@ const restoreDataDirectory = async (
     // The marker is written first, so that the store never exists without it.
     if (takenAt === undefined) rmSync(restoredMarker!, { force: true })
     else writeWhole(restoredMarker!, `${JSON.stringify({ takenAt })}\n`)
-    try {
-      renameSync(draft, store)
-    } catch (cause) {
-      rethrowIoError(`${store} was created by another process meanwhile`)(cause as Error)
-    }
+    withIoError(`${store} was created by another process meanwhile`, () => renameSync(draft, store))
     syncDirectory(data)
   } finally {
     await lock.release()
   }
 }
 
-const createDataDirectory = (data: string): void => {
+/** Runs a step, and rethrows its I/O error as STORE_FAILED. */
+const withIoError = <T>(description: string, step: () => T): T => {
   try {
-    makePrivateDirectory(data)
+    return step()
   } catch (cause) {
-    rethrowIoError(`data is ${JSON.stringify(data)}, which cannot be written`)(cause as Error)
+    return rethrowIoError(description)(cause as Error)
   }
 }

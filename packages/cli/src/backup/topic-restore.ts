@@ -22,7 +22,7 @@ import { shardOf } from '@sojourn/wire'
 import { EXIT } from '../exit-codes.js'
 import { isDatabase } from '../flags/location-flags.js'
 import type { Output } from '../terminal/output.js'
-import { checkTarget, fillTarget, type RestoreOptions, type RestoreTarget } from './restore.js'
+import { checkTarget, fillTarget, type RestoreTarget } from './restore.js'
 
 /** The default shard counts of a new region. A topic does not record the count. */
 const DEFAULT_SHARDS = { directory: 1, database: 16 }
@@ -56,21 +56,13 @@ const toBackupRows = async function* (records: Iterable<EncodedRecord>, shards: 
   for (const shardRecords of byShard) yield* copyOfRecords(shardRecords)
 }
 
-export const restoreTopic = async (
-  url: string,
-  target: RestoreTarget,
-  { isJson, isQuiet }: RestoreOptions,
-  out: Output,
-): Promise<number> => {
+export const restoreTopic = async (url: string, target: RestoreTarget, out: Output): Promise<number> => {
   checkTarget(target)
-  const {
-    region,
-    location,
-    shards = isDatabase(`${location}`) ? DEFAULT_SHARDS.database : DEFAULT_SHARDS.directory,
-  } = target
+  const { region, location } = target
+  const shards = target.shards ?? DEFAULT_SHARDS[isDatabase(`${location}`) ? 'database' : 'directory']
   const takenAt = systemClock.now()
   const records = new Map<SessionKey, Uint8Array>()
-  const progress = out.progress(isQuiet)
+  const progress = out.progress()
   let events = 0
   try {
     for await (const batch of readKafka(url)) {
@@ -85,7 +77,7 @@ export const restoreTopic = async (
   const destination = await fillTarget(target, { isForeign: true, shards, takenAt }, toBackupRows(records, shards))
   const ended = [...records.values()].filter(isEndedRecord).length
   const sessions = records.size - ended
-  if (isJson) out.json({ region, shards, events, sessions, ended })
+  if (out.isJson) out.json({ region, shards, events, sessions, ended })
   else out.text(`${destination}: ${sessions} sessions and ${ended} ends from ${events} events, shards: ${shards}`)
   return EXIT.ok
 }

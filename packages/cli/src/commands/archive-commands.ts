@@ -7,11 +7,11 @@ import { type Archive, type ArchiveEntry, openArchive } from '@sojourn/events'
 import { loadArchiveUrl } from '@sojourn/server/parts'
 import { parseTime } from '@sojourn/wire'
 import { EXIT } from '../exit-codes.js'
-import { countFlag, handleFlag, invalidFlagError, JSON_FLAG, secretFlag, textFlag } from '../flags/flags.js'
+import { countFlag, handleFlag, invalidFlagError, JSON_FLAG, secretFlag, textFlag, valueFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput } from '../flags/settings-flags.js'
 import { printable } from '../terminal/output.js'
 import { formatTable } from '../terminal/table.js'
-import { type CommandGroup, command, type Flag, type Invocation } from './command.js'
+import { type CommandGroup, command, type Invocation } from './command.js'
 import { readSubject } from './session-commands.js'
 
 const FLAGS = {
@@ -21,16 +21,12 @@ const FLAGS = {
   ...JSON_FLAG,
 }
 
-const timeFlag = (about: string): Flag<Date | undefined> => ({
-  about: `${about}: a date, an RFC 3339 time, or an age such as 7d`,
-  placeholder: '<time>',
-  read(text, name) {
-    if (typeof text !== 'string') return undefined
+const timeFlag = (about: string) =>
+  valueFlag({ about: `${about}: a date, an RFC 3339 time, or an age such as 7d` }, '<time>', (text, name) => {
     const time = parseTime(text.trim(), systemClock.now())
     if (time === undefined) throw invalidFlagError(name, text, '2026-03-01, 2026-03-01T12:00:00Z, or an age such as 7d')
     return new Date(time)
-  },
-})
+  })
 
 const withArchive = async <T>(
   { flags, env }: Invocation<typeof FLAGS>,
@@ -41,6 +37,7 @@ const withArchive = async <T>(
   return use(archive).finally(archive.close)
 }
 
+const HEADINGS = ['TIME', 'TYPE', 'REASON', 'SUBJECT', 'HANDLE', 'REGION', 'DEVICE']
 const toTableRow = ({ time, type, reason, subject, handle, region, device }: ArchiveEntry) =>
   [time, type, reason, subject, handle, region, device].map((cell) => cell && printable(cell))
 
@@ -68,16 +65,9 @@ const find = command({
     )
     const entries = found.slice(0, limit)
     const hasMore = found.length > limit
-    if (flags.json) out.json({ entries, more: hasMore })
-    else
-      out.text(
-        formatTable(
-          ['TIME', 'TYPE', 'REASON', 'SUBJECT', 'HANDLE', 'REGION', 'DEVICE'],
-          entries.map(toTableRow),
-          out.paint,
-        ),
-      )
-    if (hasMore && !flags.json) out.notice('sojourn: there are older entries. Raise --limit, or give --until')
+    if (out.isJson) out.json({ entries, more: hasMore })
+    else out.text(formatTable(HEADINGS, entries.map(toTableRow), out.paint))
+    if (hasMore && !out.isJson) out.notice('sojourn: there are older entries. Raise --limit, or give --until')
     return EXIT.ok
   },
 })
@@ -95,7 +85,7 @@ const forget = command({
     if (flags.subject === undefined) return refuseOption('subject', 'give --subject')
     const subject = await readSubject(flags.subject, input)
     const erased = await withArchive(invocation, (archive) => archive.forget(subject))
-    if (flags.json) out.json({ erased })
+    if (out.isJson) out.json({ erased })
     else out.text(`entries erased: ${erased}`)
     return EXIT.ok
   },

@@ -29,14 +29,7 @@ export const backup = adminCommand({
   },
   async run({ args, flags, out }, [client]) {
     const recipients = await AgeRecipients.load(flags.ageRecipient, flags.ageRecipientsFile)
-    const options = {
-      file: args[0]!,
-      recipients,
-      skipsCorrupt: flags.skipCorrupt,
-      isJson: flags.json,
-      isQuiet: flags.quiet,
-    }
-    return backUp(client, options, out)
+    return backUp(client, { file: args[0]!, recipients, skipsCorrupt: flags.skipCorrupt }, out)
   },
 })
 
@@ -86,7 +79,7 @@ export const restoreCommand = command({
   },
   async run({ args, flags, env, out }) {
     const { nextStepText, readBackupRegion, restore } = await import('../backup/restore.js')
-    const { fromRegion, json, quiet, location, dangerouslyServeAtOnce: servesAtOnce } = flags
+    const { fromRegion, location, dangerouslyServeAtOnce: servesAtOnce } = flags
     const source = args[0] ?? flags.from
     if (source === undefined || (args[0] !== undefined && flags.from !== undefined))
       return refuseOption('file', 'give the file of a backup, or --from kafka://…')
@@ -97,18 +90,15 @@ export const restoreCommand = command({
       return { ...settings, location: location ?? settings.location, servesAtOnce }
     }
     const printNextStep = (exitCode: number): number => {
-      if (location !== undefined && !json) out.text(nextStepText(location, servesAtOnce))
+      if (location !== undefined && !out.isJson) out.text(nextStepText(location, servesAtOnce))
       return exitCode
     }
-    const options = { isJson: json, isQuiet: quiet }
     if (/^\w+:\/\//.test(source)) {
       const { restoreTopic } = await import('../backup/topic-restore.js')
-      return printNextStep(await restoreTopic(source, loadTarget(), options, out))
+      return printNextStep(await restoreTopic(source, loadTarget(), out))
     }
     const identities = await AgeIdentities.load(flags.ageIdentity)
     const backupRegion = fromRegion === undefined ? await readBackupRegion(source, identities) : undefined
-    return printNextStep(
-      await restore(source, { ...loadTarget(backupRegion), fromRegion }, { ...options, identities }, out),
-    )
+    return printNextStep(await restore(source, { ...loadTarget(backupRegion), fromRegion }, identities, out))
   },
 })

@@ -16,16 +16,13 @@ import {
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
 export type Shell = (typeof SHELLS)[number]
 
-const HELP_FLAG: readonly [names: readonly string[], flag: Pick<Flag, 'about'>] = [
-  ['-h', '--help'],
-  { about: 'Show the help' },
-]
-
 /** A flag with its spellings, such as `-c` and `--config`. */
 type NamedFlag = readonly [
   names: readonly string[],
   flag: Pick<Flag, 'about' | 'placeholder' | 'choices' | 'files' | 'repeats'>,
 ]
+
+const HELP_FLAG: NamedFlag = [['-h', '--help'], { about: 'Show the help' }]
 
 const flagsOf = ({ flags }: CliCommand): readonly NamedFlag[] => [
   ...Object.entries(flags).map(
@@ -213,13 +210,10 @@ const fishSubcommands = (path: readonly string[], entries: readonly CommandEntry
 const fishCommand = (path: readonly string[], command: CliCommand): string[] => {
   const condition = fishQuote(`__sojourn_below ${path.join(' ')}`)
   const argument = completableArgument(command)
-  const args =
-    argument === undefined
-      ? []
-      : [
-          `complete -c sojourn -n ${condition} ${argument.choices ? `-a ${fishQuote(argument.choices.join(' '))}` : '-F'}`,
-        ]
-  return [...flagsOf(command).map((flag) => fishFlag(condition, flag)), ...args]
+  const lines = flagsOf(command).map((flag) => fishFlag(condition, flag))
+  if (argument === undefined) return lines
+  const suggestions = argument.choices ? `-a ${fishQuote(argument.choices.join(' '))}` : '-F'
+  return [...lines, `complete -c sojourn -n ${condition} ${suggestions}`]
 }
 
 const fish = (

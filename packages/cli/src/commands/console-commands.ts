@@ -3,8 +3,9 @@
  * `inspect`, which show the console's data in a terminal.
  */
 import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
+import { createAdminClients } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
-import { ADMIN_FLAGS, adminClientsOf } from '../flags/admin-flags.js'
+import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { countFlag, invalidFlagError, textFlag } from '../flags/flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { inspectSession } from '../sessions/session.js'
@@ -25,7 +26,7 @@ export const activity = adminCommand({
     let answer = await client.ask('activity', {})
     if (answer.samples.length === 0 && (flags.location || flags.locationFile))
       answer = await systemPause(FIRST_SAMPLES_WAIT_MS).then(() => client.ask('activity', {}))
-    if (flags.json) out.json(answer)
+    if (out.isJson) out.json(answer)
     else out.text(activityText(answer, out.paint))
     return EXIT.ok
   },
@@ -37,8 +38,8 @@ export const history = command({
   flags: ADMIN_FLAGS,
   example: { line: 'sojourn history', does: 'Show live, created, ended and expired sessions over the last 24 hours' },
   async run({ flags, env, out }) {
-    const answer = await adminClientsOf({ flags, env })[0].ask('history', {})
-    if (flags.json) out.json(answer)
+    const answer = await createAdminClients(flags, env)[0].ask('history', {})
+    if (out.isJson) out.json(answer)
     else out.text(historyText(answer, out.paint))
     return EXIT.ok
   },
@@ -87,5 +88,5 @@ export const inspect = adminCommand({
   arguments: [{ name: 'handle', about: 'The handle of the session, from `sojourn sessions` or an event' }],
   flags: {},
   example: { line: 'sojourn inspect "$HANDLE"', does: 'Show when and why the session ended or expired' },
-  run: ({ args, flags, out }, [client]) => inspectSession(client, args[0]!.trim().toLowerCase(), flags.json, out),
+  run: ({ args, out }, [client]) => inspectSession(client, args[0]!.trim().toLowerCase(), out),
 })

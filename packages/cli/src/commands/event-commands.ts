@@ -1,8 +1,12 @@
-/** Declares `sojourn events tail` and `replay`, which read a region's log of session events. */
-import { textFlag } from '../flags/flags.js'
+/** Declares `sojourn events`: `tail` and `replay` read a region's log of events, and `snapshot` seeds a topic. */
+import { refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
+import { kafkaSink } from '@sojourn/events'
+import { decodeBackup, stateEventsOf } from '@sojourn/server/parts'
+import { rethrowBackupFailure } from '../backup/backup.js'
+import { EXIT } from '../exit-codes.js'
+import { QUIET_FLAG, textFlag } from '../flags/flags.js'
 import { adminCommand } from './admin-command.js'
 import type { CommandGroup } from './command.js'
-import { snapshot } from './snapshot-command.js'
 
 const FROM_HELP = 'Where to begin: an event position, a time such as 2026-12-24T18:00:00Z, an age such as 15m, or start'
 const TYPES_FLAG = {
@@ -41,6 +45,50 @@ const replay = adminCommand({
   async run({ flags, out }, [client]) {
     const { replayEvents } = await import('../operations/events.js')
     return replayEvents(client, flags, out)
+  },
+})
+
+/** Takes a backup stream, and sends each record as a `state` event. */
+const snapshot = adminCommand({
+  name: 'snapshot',
+  about: 'Copy all sessions into a compacted Kafka topic',
+  flags: {
+    sink: textFlag(
+      { about: 'The topic. It gets all session data unencrypted, also from an encrypted region' },
+      '<url>',
+    ),
+    ...QUIET_FLAG,
+  },
+  example: {
+    line: 'sojourn events snapshot --sink kafka://broker:9092/session-state',
+    does: '`sojourn restore --from` can create a region from the topic',
+  },
+  async run({ flags, out }, [client]) {
+    const url = flags.sink ?? refuseOption('sink', 'give --sink kafka://broker:9092/topic')
+    const sink = kafkaSink({ url, records: true })
+    const { region } = await client.ask('status', {})
+    const progress = out.progress()
+    const counts = { live: 0, expired: 0, ended: 0 }
+    const summary = () => `${counts.live} live sessions, ${counts.expired} expired ones and ${counts.ended} ends`
+    try {
+      await sink.open({ region, clock: systemClock })
+      const { header, rows } = await decodeBackup(await client.askRaw('backup', { seal: 'none' }))
+      for await (const batch of rows) {
+        const events = stateEventsOf(batch, header)
+        const [rejected] = (await sink.send(events)) ?? []
+        if (rejected) throw new SojournError('SINK_FAILED', `the snapshot is incomplete: ${rejected.reason}`)
+        for (const { data } of events) counts[data.state!]++
+        progress.report(summary)
+      }
+    } catch (error) {
+      await rethrowBackupFailure(client, error)
+    } finally {
+      progress.end()
+      await sink.close()
+    }
+    if (out.isJson) out.json({ region, ...counts })
+    else out.text(`copied ${summary()}`)
+    return EXIT.ok
   },
 })
 

@@ -1,6 +1,15 @@
 /** Declares `sojourn import` for Redis, PostgreSQL, MongoDB and JSON lines. The folder import/ implements it. */
-import { keysOf, pointerFault, SojournError, systemClock } from '@sojourn/core/internal'
-import { durationFlag, invalidFlagError, JSON_FLAG, QUIET_FLAG, switchFlag, textFlag } from '../flags/flags.js'
+import { keysOf, pointerFault, systemClock } from '@sojourn/core/internal'
+import {
+  durationFlag,
+  invalidFlagError,
+  JSON_FLAG,
+  QUIET_FLAG,
+  switchFlag,
+  textFlag,
+  usageError,
+  valueFlag,
+} from '../flags/flags.js'
 import { importSessions } from '../import/import-sessions.js'
 import { openJsonLines } from '../import/json-lines.js'
 import { openMongo } from '../import/mongodb.js'
@@ -11,24 +20,19 @@ import { openTarget, readAppLimits, TARGET_FLAGS } from '../import/target.js'
 import { argumentOrStdin } from '../terminal/standard-input.js'
 import { command, type Invocation } from './command.js'
 
-const SUBJECT_FLAG = textFlag(
-  {
-    about: 'A JSON pointer to the user id in the session data, such as /passport/user. Enables logging out everywhere',
-  },
-  '<pointer>',
-)
-
 const FLAGS = {
   ...TARGET_FLAGS,
-  subject: {
-    ...SUBJECT_FLAG,
-    read: (text: string | true | readonly string[] | undefined, name: string) => {
-      const pointer = SUBJECT_FLAG.read(text, name)
-      if (pointer !== undefined && (pointerFault(pointer) || keysOf(pointer).includes('*')))
-        throw invalidFlagError(name, pointer, 'a JSON pointer to one field, such as /user')
-      return pointer
+  subject: valueFlag(
+    {
+      about:
+        'A JSON pointer to the user id in the session data, such as /passport/user. Enables logging out everywhere',
     },
-  },
+    '<pointer>',
+    (pointer, name) => {
+      if (!pointerFault(pointer) && !keysOf(pointer).includes('*')) return pointer
+      throw invalidFlagError(name, pointer, 'a JSON pointer to one field, such as /user')
+    },
+  ),
   idleTimeout: durationFlag({
     about: 'The idle timeout for sessions that have no expiry. Default: session.idleTimeout',
   }),
@@ -57,13 +61,7 @@ const readAddress = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, 
   const expected = { description: 'address', option: 'address', maxChars: MAX_ADDRESS_CHARS }
   const address = await argumentOrStdin(args[0]!, input, expected)
   if (protocol.test(address)) return address
-  throw new SojournError(
-    'INVALID_OPTION',
-    'the address is not a URL for this type of database. `--help` shows an example',
-    {
-      option: 'address',
-    },
-  )
+  throw usageError('address', 'the address is not a URL for this type of database. `--help` shows an example')
 }
 
 /** Imports from a source into the target that the flags name, and closes both. */
@@ -75,11 +73,11 @@ const runImport = async (
   try {
     const target = flags.dryRun ? undefined : await openTarget({ flags, env })
     try {
-      const { subject, idleTimeout, json, quiet } = flags
+      const { subject, idleTimeout } = flags
       const targetInfo = target
         ? { isLifetimeGuessed: target.isLifetimeGuessed }
         : { limits: await readAppLimits(flags.location) }
-      const options = { subject, idleTimeout, ...targetInfo, isJson: json, isQuiet: quiet, clock: systemClock }
+      const options = { subject, idleTimeout, ...targetInfo, clock: systemClock }
       return await importSessions(source, target?.sessions, options, out)
     } finally {
       await target?.close()

@@ -1,9 +1,11 @@
-/** Declares `sojourn keygen` and `sojourn rekey`, which create and rotate the keys for encryption at rest. */
-import { systemClock, systemRandom } from '@sojourn/core/internal'
+/** `sojourn keygen` and `sojourn rekey` create and rotate the keys for encryption at rest. */
+import { parseError, SojournError, systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
+import { isKeyId, KEY_BYTES, KEY_IDS } from '@sojourn/store/keys'
+import { type AdminClient, createAdminClients } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
-import { ADMIN_FLAGS, adminClientsOf, REAL_TIME } from '../flags/admin-flags.js'
-import { QUIET_FLAG, textFlag } from '../flags/flags.js'
-import { newKeyLine, rekey } from '../operations/rekey.js'
+import { ADMIN_FLAGS } from '../flags/admin-flags.js'
+import { invalidFlagError, QUIET_FLAG, textFlag } from '../flags/flags.js'
+import type { Output } from '../terminal/output.js'
 import { command } from './command.js'
 
 export const keygen = command({
@@ -19,7 +21,7 @@ export const keygen = command({
   helpFooter: `
 The output is secret, except for the id. Keep each key as long as any backup needs it: a backup or store cannot be read without its key.`,
   async run({ flags, out }) {
-    out.text(newKeyLine(flags.id, systemClock.now(), systemRandom))
+    out.text(newKeyLine(flags.id))
     return EXIT.ok
   },
 })
@@ -35,6 +37,48 @@ export const rekeyCommand = command({
   helpFooter: `
 The work runs on the server and continues after Ctrl-C. If the server stops midway, nothing is lost, and the next rekey finishes the job.
 Earlier backups still need the key that they were encrypted with.`,
-  run: ({ flags, env, out }) =>
-    rekey(adminClientsOf({ flags, env })[0], { isJson: flags.json, isQuiet: flags.quiet, pause: REAL_TIME.pause }, out),
+  run: ({ flags, env, out }) => runRekey(createAdminClients(flags, env)[0], out),
 })
+
+const POLL_MS = 200
+
+/** Starts a rekey, or joins a running one, and waits for it. The region finishes even if the command is stopped. */
+const runRekey = async (client: AdminClient, out: Output): Promise<number> => {
+  await client.ask('rekey', {})
+  const progress = out.progress()
+  try {
+    for (;;) {
+      const { region, replica } = await client.ask('status', {})
+      const { encryption } = replica
+      if (encryption === undefined) throw new SojournError('UNAVAILABLE', `${client.name} shows no encryption`)
+      if (encryption.isRekeying) {
+        progress.report(
+          () => `${region}: ${encryption.waiting} records wait to be encrypted with key ${encryption.active}`,
+        )
+        await systemPause(POLL_MS)
+        continue
+      }
+      if (encryption.failure !== undefined)
+        throw parseError(encryption.failure) ?? new SojournError('STORE_FAILED', encryption.failure)
+      progress.end()
+      const { active, ringKeys } = encryption
+      const otherKeys = ringKeys.filter((key) => key !== active).join(', ')
+      const otherKeysNote = otherKeys
+        ? `but still needs ${otherKeys}. An app that runs shards must call rekey, too`
+        : 'and needs no other key'
+      if (out.isJson) out.json({ region, active, ringKeys })
+      else out.text(`${JSON.stringify(region)} is encrypted with key ${active}, ${otherKeysNote}`)
+      return otherKeys ? EXIT.negative : EXIT.ok
+    }
+  } finally {
+    progress.end()
+  }
+}
+
+/** Generates a line `id=key` for a key file. The default id is the date with a random suffix. */
+const newKeyLine = (id: string | undefined): string => {
+  const today = new Date(systemClock.now()).toISOString().slice(0, 10)
+  const name = id ?? `${today}-${Buffer.from(systemRandom.bytes(2)).toString('hex')}`
+  if (!isKeyId(name)) throw invalidFlagError('--id', name, KEY_IDS)
+  return `${name}=${Buffer.from(systemRandom.bytes(KEY_BYTES)).toString('base64url')}`
+}

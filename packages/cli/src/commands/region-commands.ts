@@ -1,12 +1,16 @@
 /** Declares the commands that inspect and change a cluster of regions: `status`, `top`, `verify` and `region`. */
-import { SojournError } from '@sojourn/core/internal'
-import { ADMIN_FLAGS, adminClientsOf, REAL_TIME } from '../flags/admin-flags.js'
-import { countFlag, durationFlag, QUIET_FLAG, switchFlag, textFlag } from '../flags/flags.js'
+
+import { systemClock, systemPause } from '@sojourn/core/internal'
+import { createAdminClients } from '../admin/admin-client.js'
+import { ADMIN_FLAGS } from '../flags/admin-flags.js'
+import { countFlag, durationFlag, QUIET_FLAG, switchFlag, textFlag, usageError } from '../flags/flags.js'
 import { changeRegions } from '../operations/region.js'
 import { showStatus, showTop } from '../status/status.js'
 import { verify } from '../status/verify.js'
 import { adminCommand } from './admin-command.js'
 import { command } from './command.js'
+
+const REAL_TIME = { clock: systemClock, pause: systemPause }
 
 export const status = adminCommand({
   name: 'status',
@@ -19,12 +23,8 @@ export const status = adminCommand({
   example: { line: 'sojourn status --watch', does: 'Show a live table of the regions, and the lag of each link' },
   run: ({ flags, out }, clients) => {
     if (flags.times !== undefined && !flags.watch)
-      throw new SojournError('INVALID_OPTION', '--times needs --watch. Give both, or neither', {
-        option: 'times',
-      })
-    const times = flags.watch ? flags.times : 1
-    const options = { isJson: flags.json, intervalMs: flags.interval, times, ...REAL_TIME }
-    return showStatus(clients, options, out)
+      throw usageError('times', '--times needs --watch. Give both, or neither')
+    return showStatus(clients, { intervalMs: flags.interval, times: flags.watch ? flags.times : 1 }, out)
   },
 })
 
@@ -40,7 +40,7 @@ export const top = adminCommand({
     does: 'Measure calls, errors and bytes for one second, and print one table',
   },
   run: ({ flags, out }, clients) =>
-    showTop(clients, { isJson: flags.json, intervalMs: flags.interval, times: flags.times, ...REAL_TIME }, out),
+    showTop(clients, { intervalMs: flags.interval, times: flags.times, ...REAL_TIME }, out),
 })
 
 export const verifyCommand = adminCommand({
@@ -58,11 +58,7 @@ export const verifyCommand = adminCommand({
     line: 'sojourn verify --repair',
     does: 'Repair records that differ, and exit with 0 once all regions match',
   },
-  run: ({ flags, out }, clients) => {
-    const { wait, repair, json, quiet } = flags
-    const options = { waitMs: wait, repair, isJson: json, isQuiet: quiet, ...REAL_TIME }
-    return verify(clients, options, out)
-  },
+  run: ({ flags, out }, clients) => verify(clients, { waitMs: flags.wait, repair: flags.repair, ...REAL_TIME }, out),
 })
 
 const regionAdd = command({
@@ -82,7 +78,7 @@ const regionAdd = command({
     does: 'Connect to sa, count it in majorities, and tell the other regions',
   },
   run: ({ args: [region, url], flags, env, out }) => {
-    const { adminUrl: admin, force, json } = flags
+    const { adminUrl: admin, force } = flags
     const request = {
       call: 'add' as const,
       region: region!,
@@ -90,7 +86,7 @@ const regionAdd = command({
       ...(admin && { admin }),
       ...(!force && { check: true }),
     }
-    return changeRegions(adminClientsOf({ flags, env })[0], request, json, out)
+    return changeRegions(createAdminClients(flags, env)[0], request, out)
   },
 })
 
@@ -104,7 +100,7 @@ const regionRemove = command({
     does: 'Disconnect the other regions from sa, and stop counting it in majorities',
   },
   run: ({ args, flags, env, out }) =>
-    changeRegions(adminClientsOf({ flags, env })[0], { call: 'remove', region: args[0]! }, flags.json, out),
+    changeRegions(createAdminClients(flags, env)[0], { call: 'remove', region: args[0]! }, out),
 })
 
 export const region = {

@@ -1,9 +1,9 @@
 /** Declares the commands that run servers or show their settings: `serve`, `dev`, `settings` and `config check`. */
-import { refuseOption, systemClock } from '@sojourn/core/internal'
+import { refuseOption } from '@sojourn/core/internal'
 import { settingsTable } from '@sojourn/server/parts'
 import { parseRegions } from '../dev/plan.js'
 import { EXIT } from '../exit-codes.js'
-import { countFlag, directoryFlag, JSON_FLAG, switchFlag, textFlag } from '../flags/flags.js'
+import { countFlag, directoryFlag, JSON_FLAG, switchFlag, valueFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SECRETS_HELP, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { checkConfig } from '../serve/config-check.js'
 import { command } from './command.js'
@@ -50,10 +50,11 @@ export const dev = command({
   name: 'dev',
   about: 'Run a cluster with sample visitors on this machine',
   flags: {
-    regions: {
-      ...textFlag({ about: 'The number of regions, or their names, such as eu,us,ap', default: '3' }, '<regions>'),
-      read: (text, name) => parseRegions(text as string, name),
-    },
+    regions: valueFlag(
+      { about: 'The number of regions, or their names, such as eu,us,ap', default: '3' },
+      '<regions>',
+      parseRegions,
+    ),
     data: directoryFlag({
       about: 'The directory for data, ports and tokens (default: a temporary one, removed on exit)',
     }),
@@ -77,7 +78,7 @@ If a region cannot start, or all stop unexpectedly, the exit code is 7, or the r
     if (idle && visitors) refuseOption('idle', 'give --idle or --visitors, not both')
     // With --json a program is driving the cluster, and sample visitors would distort its session counts.
     const isIdle = idle || (json && !visitors)
-    return runCluster({ regions, data, port, isIdle, isVerbose: verbose, isJson: json, clock: systemClock, env }, out)
+    return runCluster({ regions, data, port, isIdle, isVerbose: verbose, env }, out)
   },
 })
 
@@ -113,9 +114,5 @@ export const configCheck = command({
 Reads only the configuration file, the environment, the flags, and the secret, token and certificate files.
 Exits with 2 if anything is invalid. Secrets are never printed.`,
   run: async ({ args, flags, env, out }) =>
-    checkConfig(
-      configInput({ ...flags, config: args[0] ?? flags.config }, env),
-      { isJson: flags.json as boolean, isGivenOnly: flags.given as boolean },
-      out,
-    ),
+    checkConfig(configInput({ ...flags, config: args[0] ?? flags.config }, env), flags.given as boolean, out),
 })

@@ -2,7 +2,7 @@
  * Declares `sojourn get`, `touch`, `sessions` and `end`. Ids and subjects can be read from standard input, because
  * other users of a machine can see a process's arguments.
  */
-import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS, SojournError } from '@sojourn/core/internal'
+import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
 import {
   choiceFlag,
@@ -15,11 +15,10 @@ import {
   secretFlag,
   switchFlag,
   textFlag,
+  usageError,
 } from '../flags/flags.js'
-import { endAll, endHandle, endSubject } from '../sessions/ends.js'
-import { listRecent } from '../sessions/recent-sessions.js'
-import { callSession } from '../sessions/session.js'
-import { listSessions } from '../sessions/subject-sessions.js'
+import { endAll, endSessions } from '../sessions/ends.js'
+import { callSession, listRecent, listSessions } from '../sessions/session.js'
 import { argumentOrStdin } from '../terminal/standard-input.js'
 import { adminCommand } from './admin-command.js'
 import { type CliCommand, flagName, type Invocation } from './command.js'
@@ -58,7 +57,7 @@ export const get = adminCommand({
   helpFooter: ID_FOOTER,
   run: async ({ args, flags, input, out }, [client]) => {
     const id = await readId(args[0]!, input)
-    return callSession(client, { call: 'get', id, level: flags.read }, flags.json, out)
+    return callSession(client, { call: 'get', id, level: flags.read }, out)
   },
 })
 
@@ -70,12 +69,12 @@ export const touch = adminCommand({
   name: 'touch',
   about: 'Renew the idle deadline of a session',
   arguments: [ID_ARGUMENT],
-  flags: { ...WRITE_FLAG },
+  flags: WRITE_FLAG,
   example: pipedIdExample('touch', 'Keep the session alive for another idle timeout'),
   helpFooter: ID_FOOTER,
   run: async ({ args, flags, input, out }, [client]) => {
     const id = await readId(args[0]!, input)
-    return callSession(client, { call: 'touch', id, level: flags.write }, flags.json, out)
+    return callSession(client, { call: 'touch', id, level: flags.write }, out)
   },
 })
 
@@ -99,11 +98,11 @@ export const sessions = adminCommand({
   run: async ({ flags, input, out }, [client]) => {
     const { recent, before, limit } = flags
     if (recent && flags.subject !== undefined) throw usageError('recent', 'give --subject or --recent, not both')
-    if (recent) return listRecent(client, { before, limit }, flags.json, out)
+    if (recent) return listRecent(client, { before, limit }, out)
     if (before !== undefined || limit !== undefined) throw usageError('recent', '--before and --limit need --recent')
     if (flags.subject === undefined)
       throw usageError('subject', '--subject is not given. Give whose sessions to list, or --recent')
-    return listSessions(client, await readSubject(flags.subject, input), flags.json, out)
+    return listSessions(client, await readSubject(flags.subject, input), out)
   },
 })
 
@@ -117,8 +116,6 @@ const END_FLAGS = {
   wait: durationFlag({ about: 'How long to wait for the remaining regions to confirm the logout, at most 1h' }),
   ...QUIET_FLAG,
 } as const
-
-const usageError = (option: string, why: string): SojournError => new SojournError('INVALID_OPTION', why, { option })
 
 /** Returns the kind of target of `sojourn end`. @throws INVALID_OPTION unless exactly one is given */
 const endTargetOf = ({ args, flags }: Invocation<typeof END_FLAGS>): 'id' | 'subject' | 'handle' | 'all' => {
@@ -152,15 +149,15 @@ ${SUBJECT_FOOTER.trimStart()}`,
   run: async (invocation, [client]) => {
     const target = endTargetOf(invocation)
     const { args, flags, input, out } = invocation
-    const { json, write, reason, except } = flags
-    const options = { isJson: json, isQuiet: flags.quiet, waitMs: flags.wait }
+    const { write, reason, except, wait } = flags
     if (target === 'subject') {
       const subject = await readSubject(flags.subject!, input)
-      return endSubject(client, { subject, except, write, reason }, options, out)
+      return endSessions(client, { call: 'subject', subject, except, write, reason }, wait, out)
     }
-    if (target === 'handle') return endHandle(client, { handle: flags.handle!, write, reason }, options, out)
-    if (target === 'all') return endAll(client, { write, reason }, options, out)
+    if (target === 'handle')
+      return endSessions(client, { call: 'handle', handle: flags.handle!, write, reason }, wait, out)
+    if (target === 'all') return endAll(client, { write, reason }, wait, out)
     const id = await readId(args[0]!, input)
-    return callSession(client, { call: 'end', id, level: write, reason }, json, out)
+    return callSession(client, { call: 'end', id, level: write, reason }, out)
   },
 })

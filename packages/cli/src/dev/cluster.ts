@@ -2,7 +2,8 @@
  * `sojourn dev` runs a local cluster for trying Sojourn out, with one `sojourn serve` child process per region. It
  * chooses ports, prints how to connect, and runs until a signal arrives or all regions have exited.
  */
-import { type Clock, systemRandom } from '@sojourn/core/internal'
+
+import { deferred } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
 import { readControls } from './controls.js'
@@ -22,8 +23,6 @@ export interface DevOptions {
   /** True to run no sample visitors. */
   readonly isIdle: boolean
   readonly isVerbose: boolean
-  readonly isJson: boolean
-  readonly clock: Clock
   readonly env: NodeJS.ProcessEnv
 }
 
@@ -79,7 +78,7 @@ const runPlan = async (
   options: DevOptions,
   out: Output,
 ): Promise<{ readonly end: ProcessExit; readonly wasReady: boolean } | undefined> => {
-  const { isIdle, isJson, isVerbose, clock, env } = options
+  const { isIdle, isVerbose, env } = options
   directory.writeConfigs(plan)
   const nameWidth = Math.max(...plan.map(({ name }) => name.length))
   let isClusterUp = false
@@ -92,7 +91,6 @@ const runPlan = async (
   const cluster = new LocalCluster({
     names: plan.map(({ name }) => name),
     spawn: (name) => new ServerProcess(name, directory.configPathOf(name), env, printLine),
-    clock,
     onUnexpectedExit: (end) => {
       if (isClusterUp)
         out.notice(out.paintNotice('red', `${end.region} ${describeExit(end)}. "start ${end.region}" brings it back.`))
@@ -106,9 +104,8 @@ const runPlan = async (
     const started = await Promise.race([starting, stopRequest.promise])
     if (started === 'ready') {
       isClusterUp = true
-      const dependencies = { clock, random: systemRandom, isUp: (name: string) => cluster.isUp(name) }
-      if (!isIdle) workload = new Workload({ ...dependencies, plan, token: directory.tokens.app })
-      if (isJson) out.json(guideJson(plan, directory, cluster.pids))
+      if (!isIdle) workload = new Workload(plan, directory.tokens.app, (name) => cluster.isUp(name))
+      if (out.isJson) out.json(guideJson(plan, directory, cluster.pids))
       else out.text(guideText(plan, directory, isIdle, out.paint))
       stopReading = readControls(cluster, out.notice)
     }
@@ -127,20 +124,15 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /** `promise` resolves on the first signal, or when the output closes. A second signal stops the regions at once. */
 const listenForStop = (cluster: LocalCluster, out: Output) => {
-  let resolve: (value: 'asked') => void = () => {}
-  const promise = new Promise<'asked'>((done) => {
-    resolve = done
-  })
+  const { promise, resolve } = deferred<'asked'>()
   const onStop = () => {
     if (cluster.isStopping) void cluster.stopAll()
     resolve('asked')
   }
   for (const signal of SIGNALS) process.on(signal, onStop)
   out.onReaderClosed(onStop)
-  return {
-    promise,
-    release: () => {
-      for (const signal of SIGNALS) process.off(signal, onStop)
-    },
+  const release = () => {
+    for (const signal of SIGNALS) process.off(signal, onStop)
   }
+  return { promise, release }
 }

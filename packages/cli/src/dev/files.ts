@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path'
 import { systemRandom } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { writeWhole } from '@sojourn/server/parts'
-import { lockDirectory, makePrivateDirectory } from '@sojourn/store'
+import { lockDirectory, makePrivateDirectory, tryOrUndefined } from '@sojourn/store'
 import { HOST, type RegionPlan } from './plan.js'
 
 const SECRET_BYTES = 24
@@ -18,19 +18,12 @@ const SHUTDOWN_TIMEOUT = '5s'
 /** The session fields that the console shows: those of the sample visitors, and those common in apps. */
 const SHOWN_DATA = ['/cart', '/locale', '/user', '/passport', '/views']
 
-/** The generated tokens for apps and for operators. */
-export interface DevTokens {
-  /** Has the scope `write`. */
-  readonly app: string
-  /** Has the scope `admin`. */
-  readonly ops: string
-}
-
 export interface ClusterDirectory {
   readonly path: string
   /** True if the directory is removed on exit, with all sessions. */
   readonly isTemporary: boolean
-  readonly tokens: DevTokens
+  /** The generated tokens: `app` has the scope `write`, and `ops` has the scope `admin`. */
+  readonly tokens: { readonly app: string; readonly ops: string }
   /** The plan of the previous run in this directory. */
   readonly lastPlan: readonly RegionPlan[] | undefined
   /** Writes the settings of each region. @throws STORE_FAILED */
@@ -72,15 +65,6 @@ shutdownTimeout: ${SHUTDOWN_TIMEOUT}
 `
 }
 
-const readPlan = (file: string): readonly RegionPlan[] | undefined => {
-  try {
-    return JSON.parse(readFileSync(file, 'utf8')) as readonly RegionPlan[]
-  } catch {
-    // The file is missing or damaged, so new ports are chosen.
-    return undefined
-  }
-}
-
 /**
  * Creates or reopens the directory, and locks it. Without a path, it creates a temporary one.
  * @throws STORE_FAILED; STORE_LOCKED if another cluster uses it
@@ -101,7 +85,8 @@ export const openClusterDirectory = async (dataPath: string | undefined): Promis
     path,
     isTemporary,
     tokens,
-    lastPlan: readPlan(planFile),
+    // If the file is missing or damaged, new ports are chosen.
+    lastPlan: tryOrUndefined(() => JSON.parse(readFileSync(planFile, 'utf8'))),
     configPathOf,
     writeConfigs(plan) {
       for (const ownRegion of plan) writeWhole(configPathOf(ownRegion.name), renderConfig(plan, ownRegion, path))

@@ -1,6 +1,6 @@
 /** Chooses the region names and ports for `sojourn dev`. The resulting list is called the plan. */
 import { type AddressInfo, createServer, type Server } from 'node:net'
-import { formatSetting, SojournError } from '@sojourn/core/internal'
+import { invalidFlagError, usageError } from '../flags/flags.js'
 
 const MAX_REGIONS = 9
 const DEFAULT_NAMES = ['eu', 'us', 'ap', 'sa', 'af', 'me', 'ca', 'in', 'oc']
@@ -26,9 +26,7 @@ export const parseRegions = (text: string, flag: string): readonly string[] => {
   // The pattern is strict, because the names become file names.
   const areNames = names.every((name) => /^[a-z][a-z0-9-]{0,31}$/.test(name))
   if (areNames && names.length <= MAX_REGIONS && new Set(names).size === names.length) return names
-  throw new SojournError('INVALID_OPTION', `${flag} is ${formatSetting(text)}; give ${REGIONS_ALLOWED}`, {
-    option: flag.replace('--', ''),
-  })
+  throw invalidFlagError(flag, text, REGIONS_ALLOWED)
 }
 
 export const createPlan = (names: readonly string[], ports: readonly number[]): RegionPlan[] =>
@@ -41,10 +39,9 @@ export const createPlan = (names: readonly string[], ports: readonly number[]): 
 export const consecutivePorts = (first: number, regionCount: number): number[] => {
   const ports = Array.from({ length: regionCount * PORTS_PER_REGION }, (_, index) => first + index)
   if (ports.at(-1)! <= MAX_PORT) return ports
-  throw new SojournError(
-    'INVALID_OPTION',
+  throw usageError(
+    'port',
     `--port is ${first}, and ${regionCount} regions need ${ports.length} ports from there on; give at most ${MAX_PORT - ports.length + 1}`,
-    { option: 'port' },
   )
 }
 

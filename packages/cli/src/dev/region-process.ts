@@ -5,6 +5,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { deferred } from '@sojourn/core/internal'
+import { tryParseJson } from '@sojourn/net'
 import { ENDS_WITH_PARENT, type ParentMessage } from '../flags/settings-flags.js'
 
 const BIN = fileURLToPath(new URL('../../bin/sojourn.js', import.meta.url))
@@ -50,14 +52,6 @@ const summarize = ({ msg, peer, why }: LogLine): string =>
     .join(' ')
     .replace(/\p{C}/gu, '?')
 
-const parseLogLine = (text: string): LogLine | undefined => {
-  try {
-    return JSON.parse(text) as LogLine
-  } catch {
-    return undefined
-  }
-}
-
 /** Removes Sojourn's variables from the environment, because they would override each region's config file. */
 const childEnv = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
   ...Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('SOJOURN_'))),
@@ -65,27 +59,30 @@ const childEnv = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
 })
 
 export class ServerProcess {
-  readonly region: string
   /** Resolves when the region accepts clients, and never if it ends before that. */
   readonly ready: Promise<void>
   readonly exited: Promise<ProcessExit>
   readonly #child: ChildProcess
   #lastError: string | undefined
-  #resolveReady = () => {}
 
   constructor(region: string, configFile: string, env: NodeJS.ProcessEnv, onLine: (line: OutputLine) => void) {
-    this.region = region
-    this.ready = new Promise((resolve) => {
-      this.#resolveReady = resolve
-    })
+    const ready = deferred()
+    this.ready = ready.promise
     // The child gets its own process group, so that Ctrl-C reaches only this process, which then stops each region
     // once. The IPC channel closes when this process ends, which stops the child.
-    const options = { env: childEnv(env), detached: true, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] as const }
-    this.#child = spawn(process.execPath, [BIN, 'serve', '--config', configFile], {
-      ...options,
-      stdio: [...options.stdio],
+    const args = [BIN, 'serve', '--config', configFile]
+    this.#child = spawn(process.execPath, args, {
+      env: childEnv(env),
+      detached: true,
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
-    createInterface({ input: this.#child.stdout! }).on('line', (text) => this.#handleLog(text, onLine))
+    createInterface({ input: this.#child.stdout! }).on('line', (text) => {
+      const line = tryParseJson(text) as LogLine | undefined
+      const summary = line === undefined ? text : summarize(line)
+      if (line?.level === 'fatal') this.#lastError = summary
+      onLine({ region, text, summary, severity: line === undefined ? 'fault' : (SEVERITIES[line.level] ?? 'news') })
+      if (line?.msg === 'ready') ready.resolve()
+    })
     createInterface({ input: this.#child.stderr! }).on('line', (text) => {
       this.#lastError = text.replace(/^sojourn: /, '')
       onLine({ region, text, summary: text, severity: 'fault' })
@@ -115,18 +112,5 @@ export class ServerProcess {
     const confirmation = new Promise((resolve) => this.#child.once('message', resolve))
     this.#child.send({ isCutOff } satisfies ParentMessage)
     await Promise.race([confirmation, this.exited])
-  }
-
-  #handleLog(text: string, onLine: (line: OutputLine) => void): void {
-    const line = parseLogLine(text)
-    if (line?.level === 'fatal') this.#lastError = summarize(line)
-    const summary = line === undefined ? text : summarize(line)
-    onLine({
-      region: this.region,
-      text,
-      summary,
-      severity: line === undefined ? 'fault' : (SEVERITIES[line.level] ?? 'news'),
-    })
-    if (line?.msg === 'ready') this.#resolveReady()
   }
 }

@@ -2,7 +2,7 @@
  * Supervises the region processes of `sojourn dev`. It tracks the state of each, and can start it, stop it, or cut it
  * off from the others.
  */
-import { type Clock, deferred } from '@sojourn/core/internal'
+import { deferred, systemClock } from '@sojourn/core/internal'
 import { describeExit, type ProcessExit, type ServerProcess } from './region-process.js'
 
 /** How long a region may take to stop before it is killed. It is longer than the regions' shutdownTimeout. */
@@ -19,7 +19,6 @@ interface SupervisedRegion {
 export interface LocalClusterOptions {
   readonly names: readonly string[]
   readonly spawn: (name: string) => ServerProcess
-  readonly clock: Clock
   /** Called when a running region ends on its own, and others remain. */
   readonly onUnexpectedExit: (exit: ProcessExit) => void
 }
@@ -97,7 +96,7 @@ export class LocalCluster {
     const region = this.#regions.get(name)!
     region.state = 'stopped'
     region.process[method]()
-    const timer = this.#options.clock.after(STOP_TIMEOUT_MS, () => region.process.kill())
+    const timer = systemClock.after(STOP_TIMEOUT_MS, () => region.process.kill())
     await region.process.exited
     timer.cancel()
   }

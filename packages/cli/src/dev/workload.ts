@@ -3,7 +3,7 @@
  * fill carts, log in and out, and sometimes use another region.
  */
 import { type Client, openClient } from '@sojourn/client'
-import { type Clock, isSojournError, type Random, Task } from '@sojourn/core/internal'
+import { isSojournError, systemClock, systemRandom, Task } from '@sojourn/core/internal'
 import { HOST, type RegionPlan } from './plan.js'
 
 /** The interval between requests, across all visitors. */
@@ -33,31 +33,27 @@ interface Visitor {
   readonly isLoggedIn: boolean
 }
 
-export interface WorkloadOptions {
-  readonly plan: readonly RegionPlan[]
-  readonly token: string
-  readonly isUp: (region: string) => boolean
-  readonly clock: Clock
-  readonly random: Random
-}
+/** Returns a random number in [0, 1). */
+const randomFraction = (): number => Buffer.from(systemRandom.bytes(2)).readUInt16BE() / 65_536
+const randomIndex = ({ length }: readonly unknown[]): number => Math.floor(randomFraction() * length)
+const pick = <T>(choices: readonly T[]): T => choices[randomIndex(choices)]!
+const happens = (chance: number): boolean => randomFraction() < chance
 
 export class Workload {
-  readonly #options: WorkloadOptions
+  readonly #isUp: (region: string) => boolean
   readonly #clients: ReadonlyMap<string, Client>
-  readonly #task: Task
+  readonly #task = new Task(systemClock)
   /** Visitors without a request in flight. */
   readonly #idleVisitors: Visitor[] = []
   /** Counts visitors with a request in flight, too, so that requests cannot pile up at a hung region. */
   #visitorCount = 0
 
-  constructor(options: WorkloadOptions) {
-    const { plan, token, clock } = options
+  constructor(plan: readonly RegionPlan[], token: string, isUp: (region: string) => boolean) {
     const connection = { maxReconnectDelay: '500ms' } as const
-    this.#options = options
+    this.#isUp = isUp
     this.#clients = new Map(
       plan.map(({ name, clients }) => [name, openClient({ url: `ws://${HOST}:${clients}`, token, connection })]),
     )
-    this.#task = new Task(clock)
     this.#task.every(REQUEST_INTERVAL_MS, () => this.#sendNextRequest())
   }
 
@@ -65,31 +61,18 @@ export class Workload {
     await Promise.all([this.#task.close(), ...[...this.#clients.values()].map((client) => client.close())])
   }
 
-  /** Returns a random number in [0, 1). */
-  #randomFraction(): number {
-    const [high, low] = this.#options.random.bytes(2)
-    return (high! * 256 + low!) / 65_536
-  }
-
-  #pick<T>(choices: readonly T[]): T {
-    return choices[Math.floor(this.#randomFraction() * choices.length)]!
-  }
-
   /** Sends one request, from a new visitor or from a random idle one. */
   #sendNextRequest(): void {
-    const { clock, isUp } = this.#options
-    const runningRegions = [...this.#clients.keys()].filter(isUp)
+    const runningRegions = [...this.#clients.keys()].filter(this.#isUp)
     if (runningRegions.length === 0) return
     // Add a visitor if there are fewer than the target, which follows a sine wave between `min` and `max`.
-    const wave = (1 + Math.sin((2 * Math.PI * clock.monotonic()) / VISITORS.periodMs)) / 2
+    const wave = (1 + Math.sin((2 * Math.PI * systemClock.monotonic()) / VISITORS.periodMs)) / 2
     const isNew = this.#visitorCount < VISITORS.min + wave * (VISITORS.max - VISITORS.min)
-    const [visitor] = isNew
-      ? []
-      : this.#idleVisitors.splice(Math.floor(this.#randomFraction() * this.#idleVisitors.length), 1)
+    const [visitor] = isNew ? [] : this.#idleVisitors.splice(randomIndex(this.#idleVisitors), 1)
     if (isNew) this.#visitorCount++
     else if (visitor === undefined) return
-    const isAtHome = visitor && runningRegions.includes(visitor.home) && this.#randomFraction() >= CHANCE.travel
-    const region = isAtHome ? visitor.home : this.#pick(runningRegions)
+    const isAtHome = visitor && runningRegions.includes(visitor.home) && !happens(CHANCE.travel)
+    const region = isAtHome ? visitor.home : pick(runningRegions)
     const request = visitor ? this.#simulateRequest(visitor, this.#clients.get(region)!) : this.#createVisitor(region)
     // A Sojourn error means that the region has stopped or the session was ended. The visitor then leaves.
     const dropVisitor = (error: unknown) => (isSojournError(error) ? undefined : Promise.reject(error))
@@ -100,8 +83,8 @@ export class Workload {
   }
 
   async #createVisitor(home: string): Promise<Visitor> {
-    const device = this.#pick(DEVICES)
-    const data = { locale: this.#pick(LOCALES), cart: {} }
+    const device = pick(DEVICES)
+    const data = { locale: pick(LOCALES), cart: {} }
     const { id } = await this.#clients.get(home)!.create(data, { device, idleTimeout: IDLE_TIMEOUT })
     return { id, home, device, isLoggedIn: false }
   }
@@ -109,12 +92,11 @@ export class Workload {
   /** Makes one request of a visitor. Returns the visitor, or undefined if it has left. */
   async #simulateRequest(visitor: Visitor, sessions: Client): Promise<Visitor | undefined> {
     const { id, device, isLoggedIn } = visitor
-    const happens = (chance: number) => this.#randomFraction() < chance
     if (happens(CHANCE.leave) || (await sessions.touch(id)) === undefined) return undefined
     if (happens(CHANCE.logout)) return void (await sessions.end(id))
-    if (happens(CHANCE.order)) await sessions.increment(id, `/cart/${this.#pick(PRODUCTS)}`)
+    if (happens(CHANCE.order)) await sessions.increment(id, `/cart/${pick(PRODUCTS)}`)
     if (isLoggedIn || !happens(CHANCE.login)) return visitor
-    const login = { subject: `${this.#pick(USERS)}@example.net`, device, auth: { amr: ['pwd'] } }
+    const login = { subject: `${pick(USERS)}@example.net`, device, auth: { amr: ['pwd'] } }
     return { ...visitor, id: (await sessions.elevate(id, login)).id, isLoggedIn: true }
   }
 }

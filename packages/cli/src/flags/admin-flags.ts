@@ -1,7 +1,5 @@
 /** The flags that select and authenticate to admin listeners, shared by all commands that query running regions. */
-import { systemClock, systemPause } from '@sojourn/core/internal'
-import { createAdminClients, DEFAULT_ADMIN_URL } from '../admin/admin-client.js'
-import type { Invocation } from '../commands/command.js'
+import { DEFAULT_ADMIN_URL } from '../admin/admin-client.js'
 import { fileFlag, JSON_FLAG, repeatedTextFlag } from './flags.js'
 
 export const ADMIN_FLAGS = {
@@ -17,9 +15,3 @@ export const ADMIN_FLAGS = {
   certFile: fileFlag({ about: 'The PEM certificate to show' }),
   keyFile: fileFlag({ about: 'The PEM private key of that certificate' }),
 } as const
-
-/** Returns a client for each `--admin` address, in the given order. @throws INVALID_OPTION */
-export const adminClientsOf = ({ flags, env }: Pick<Invocation<typeof ADMIN_FLAGS>, 'flags' | 'env'>) =>
-  createAdminClients(flags, env)
-/** The real clock and sleep function, for commands that take them as options. */
-export const REAL_TIME = { clock: systemClock, pause: systemPause }

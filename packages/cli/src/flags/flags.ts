@@ -17,7 +17,7 @@ type FlagHelp = Completions & Pick<Flag, 'about' | 'default' | 'short' | 'group'
 type ParsedFlag<T, Help> = Flag<Help extends { readonly default: string } ? T : T | undefined>
 
 /** Creates a flag that takes one value. @param placeholder the value's name in the help */
-const valueFlag = <T, const Help extends FlagHelp>(
+export const valueFlag = <T, const Help extends FlagHelp>(
   help: Help,
   placeholder: string,
   read: (text: string, name: string) => T,
@@ -27,10 +27,12 @@ const valueFlag = <T, const Help extends FlagHelp>(
   read: (text, name) => (typeof text === 'string' ? read(text, name) : undefined) as never,
 })
 
+/** Builds the error for an invalid argument or flag. @param option the flag without its dashes */
+export const usageError = (option: string, message: string): SojournError =>
+  new SojournError('INVALID_OPTION', message, { option })
+
 export const invalidFlagError = (name: string, text: string, allowed: string): SojournError =>
-  new SojournError('INVALID_OPTION', `${name} is ${formatSetting(text)}; give ${allowed}`, {
-    option: name.replace('--', ''),
-  })
+  usageError(name.replace('--', ''), `${name} is ${formatSetting(text)}; give ${allowed}`)
 
 /** A flag without a value. */
 export const switchFlag = (about: string): Flag<boolean> => ({ about, read: (text) => text !== undefined })
@@ -52,7 +54,7 @@ export const secretFlag = (help: FlagHelp, name: string): Flag<string | undefine
 const checkRule = (text: string, name: string, { allowed, takes }: OptionRule): string => {
   const option = name.replace('--', '')
   if (takes(text, option, 'sojourn')) return text
-  throw new SojournError('INVALID_OPTION', `${name}: give ${allowed}`, { option })
+  throw usageError(option, `${name}: give ${allowed}`)
 }
 
 /** The handle of a session: its public name, which cannot be used to open it. */

@@ -1,5 +1,5 @@
 /** Keeps renamed flags working. A former name is replaced before parsing, with a deprecation warning. */
-import { SojournError } from '@sojourn/core/internal'
+import { usageError } from './flags.js'
 
 const RENAMED_SETTINGS = { '--clients-limits-max-walks': '--clients-limits-max-scans' }
 
@@ -21,9 +21,7 @@ export const withCurrentFlags = (argv: readonly string[], warn: (text: string) =
     const current = Object.hasOwn(renames, former) ? renames[former] : undefined
     if (current === undefined) return arg
     if (argv.some((other) => nameOf(other) === current))
-      throw new SojournError('INVALID_OPTION', `${former} is the former name of ${current}. Give ${current} only`, {
-        option: current.slice(2),
-      })
+      throw usageError(current.slice(2), `${former} is the former name of ${current}. Give ${current} only`)
     warn(`${former} is deprecated. Use ${current}`)
     return current + arg.slice(former.length)
   })

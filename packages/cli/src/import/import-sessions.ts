@@ -27,8 +27,6 @@ export interface ImportOptions {
   readonly isLifetimeGuessed?: boolean | undefined
   /** The app's limits, which a dry run checks against. */
   readonly limits?: Partial<Limits> | undefined
-  readonly isJson: boolean
-  readonly isQuiet: boolean
   readonly clock: Clock
 }
 
@@ -54,7 +52,7 @@ type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'fa
 export const importSessions = async (
   { total, sessions: foreignSessions }: ImportSource,
   sessions: SessionApi | undefined,
-  { subject, idleTimeout, isLifetimeGuessed, limits, isJson, isQuiet, clock }: ImportOptions,
+  { subject, idleTimeout, isLifetimeGuessed, limits, clock }: ImportOptions,
   out: Output,
 ): Promise<number> => {
   const counts = { imported: 0, shortened: 0, existing: 0, ended: 0, expired: 0, failed: 0 }
@@ -74,7 +72,7 @@ export const importSessions = async (
       return 'failed'
     }
   }
-  const progress = out.progress(isQuiet)
+  const progress = out.progress()
   let readCount = 0
   try {
     await forEachConcurrently(foreignSessions, async (entry) => {
@@ -93,7 +91,7 @@ export const importSessions = async (
   } finally {
     progress.end()
   }
-  if (isJson) out.json({ dryRun: sessions === undefined, ...counts, problems })
+  if (out.isJson) out.json({ dryRun: sessions === undefined, ...counts, problems })
   else out.text(summaryText(counts, problems, sessions === undefined))
   return counts.failed > 0 ? EXIT.negative : EXIT.ok
 }

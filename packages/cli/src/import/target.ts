@@ -1,12 +1,12 @@
 /** Opens the target of `sojourn import`: a server (`--url`), or an app's directory or database (`--location`). */
-import { type Limits, type SessionApi, SojournError } from '@sojourn/core/internal'
+import type { Limits, SessionApi } from '@sojourn/core/internal'
 import { loadStoreSettings } from '@sojourn/server/parts'
 import { readCredentials } from '../admin/admin-client.js'
 import { actAsCreator } from '../admin/directory-owner.js'
 import { readRegionSecrets } from '../admin/location-client.js'
 import type { Invocation } from '../commands/command.js'
 import { ADMIN_FLAGS } from '../flags/admin-flags.js'
-import { directoryFlag, durationFlag, textFlag } from '../flags/flags.js'
+import { directoryFlag, durationFlag, textFlag, usageError } from '../flags/flags.js'
 import { isDatabase, rethrowWithFlagHint, SECRET_FLAGS } from '../flags/location-flags.js'
 import { configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 
@@ -51,9 +51,7 @@ export const openTarget = async ({
 }: Pick<Invocation<typeof TARGET_FLAGS>, 'flags' | 'env'>): Promise<ImportTarget> => {
   const { url, location } = flags
   if ((url === undefined) === (location === undefined))
-    throw new SojournError('INVALID_OPTION', 'give --url for a server, or --location for the directory of an app', {
-      option: 'url',
-    })
+    throw usageError('url', 'give --url for a server, or --location for the directory of an app')
   if (url !== undefined) {
     const { connect } = await import('@sojourn/client')
     const { token, tls } = readCredentials(flags, env)

@@ -17,9 +17,11 @@ import { sinkFromUrl } from '@sojourn/events'
 import { parseJson, readLines } from '@sojourn/net'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
+import { usageError } from '../flags/flags.js'
 import { type Output, printable } from '../terminal/output.js'
 
 const RECONNECT_MS = 1_000
+const PERMANENT_ERRORS = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'INVALID_OPTION', 'FRAME_TOO_LARGE']
 const BATCH_EVENTS = 1_000
 /** The limit of one line. It fits an event with all data of a large session. */
 const MAX_EVENT_BYTES = 16 * 1024 * 1024
@@ -27,7 +29,6 @@ const MAX_EVENT_BYTES = 16 * 1024 * 1024
 interface EventFlags {
   readonly from: string | undefined
   readonly types: string | undefined
-  readonly json: boolean
 }
 
 const formatEvent = (event: CloudEvent): string => {
@@ -60,11 +61,7 @@ const parseServerSentEvents = async function* (lines: AsyncIterable<string>) {
 }
 
 /** Prints events until it is interrupted. After a lost connection, it resumes after the last event. */
-export const tailEvents = async (
-  client: AdminClient,
-  { from, types, json }: EventFlags,
-  out: Output,
-): Promise<never> => {
+export const tailEvents = async (client: AdminClient, { from, types }: EventFlags, out: Output): Promise<never> => {
   let position: string | undefined
   for (;;) {
     let wasConnected = false
@@ -74,12 +71,10 @@ export const tailEvents = async (
       )) {
         wasConnected = true
         position = id
-        if (event === undefined) out.text(json ? JSON.stringify(data) : formatEvent(data as CloudEvent))
+        if (event === undefined) out.text(out.isJson ? JSON.stringify(data) : formatEvent(data as CloudEvent))
       }
     } catch (error) {
-      const isPermanent = (['TOKEN_REFUSED', 'SCOPE_REFUSED', 'INVALID_OPTION', 'FRAME_TOO_LARGE'] as const).some(
-        (code) => isSojournError(error, code),
-      )
+      const isPermanent = isSojournError(error) && PERMANENT_ERRORS.includes(error.code)
       // Reconnect only if the stream has worked before, and the error may pass.
       if (position === undefined || isPermanent) throw error
     }
@@ -99,15 +94,11 @@ const sendAll = async (sink: EventSink, events: CloudEvent[]): Promise<number> =
 /** Replays the events since `from`. Exits with 1 if some are no longer in the journal or were rejected. */
 export const replayEvents = async (
   client: AdminClient,
-  { from, types, sink: sinkOption, json }: EventFlags & { readonly sink: string | undefined },
+  { from, types, sink: sinkOption }: EventFlags & { readonly sink: string | undefined },
   out: Output,
 ): Promise<number> => {
   if (from === undefined)
-    throw new SojournError(
-      'INVALID_OPTION',
-      '--from is not given. Give a position, a time, a duration such as 2h, or start',
-      { option: 'from' },
-    )
+    throw usageError('from', '--from is not given. Give a position, a time, a duration such as 2h, or start')
   const isToStdout = sinkOption === undefined || /^(-|stdout:?)$/.test(sinkOption)
   // A URL is a sink that this command opens itself. A plain name is one of the server's sinks.
   const localSink = !isToStdout && sinkOption.includes(':') ? sinkFromUrl(sinkOption) : undefined
@@ -134,7 +125,7 @@ export const replayEvents = async (
   } finally {
     await localSink?.close()
   }
-  if (!isToStdout) out.text(json ? JSON.stringify(totals) : `replayed ${totals.events} events`)
+  if (!isToStdout) out.text(out.isJson ? JSON.stringify(totals) : `replayed ${totals.events} events`)
   if (totals.rejected > 0) out.notice(`the sink rejected ${totals.rejected} events`)
   if (totals.gaps > 0)
     out.notice(

@@ -22,7 +22,6 @@ const START_FIRST_HINT =
 export const changeRegions = async (
   client: AdminClient,
   request: AdminRequest<'members'>,
-  isJson: boolean,
   out: Output,
 ): Promise<number> => {
   const answer = await client.ask('members', request).catch((error: unknown) => {
@@ -35,19 +34,16 @@ export const changeRegions = async (
     const { check: _, ...unchecked } = request
     return client.ask('members', unchecked)
   })
-  if (isJson) out.json(answer)
+  if (out.isJson) out.json(answer)
   else {
-    if (!answer.changed) out.text(`${JSON.stringify(request.region)} is not a region here`)
-    out.text(
-      formatTable(
-        ['REGION', 'ADDRESS', 'NEWS'],
-        answer.members.map(({ region, url }) => [
-          region,
-          url ?? undefined,
-          answer.notified[region] && NOTICE_TEXTS[answer.notified[region]],
-        ]),
-      ),
-    )
+    const { changed, members, notified } = answer
+    const rows = members.map(({ region, url }) => [
+      region,
+      url ?? undefined,
+      notified[region] && NOTICE_TEXTS[notified[region]],
+    ])
+    if (!changed) out.text(`${JSON.stringify(request.region)} is not a region here`)
+    out.text(formatTable(['REGION', 'ADDRESS', 'NEWS'], rows))
   }
   return answer.changed ? EXIT.ok : EXIT.negative
 }

@@ -15,6 +15,7 @@ import {
   type Config,
   type ConfigInput,
   checkKeyFiles,
+  LISTENERS,
   loadCertificates,
   loadConfig,
   redactDestination,
@@ -28,12 +29,6 @@ import { EXIT } from '../exit-codes.js'
 import { NON_SETTING_VARIABLES } from '../flags/settings-flags.js'
 import type { Output } from '../terminal/output.js'
 import { formatTable } from '../terminal/table.js'
-
-export interface CheckOptions {
-  readonly isJson: boolean
-  /** True to omit the settings that have their default value. */
-  readonly isGivenOnly: boolean
-}
 
 /** A setting with the value that the server would use. */
 interface EffectiveSetting {
@@ -78,19 +73,14 @@ const effectiveSetting = ({ settings, from }: Config, { path, secret, kind }: Se
   return { path, value: kind === 'duration' ? durationText(value as number) : withoutPasswords(value), from: source }
 }
 
-const UNKNOWN_VARIABLE = 'no setting has this variable'
+const VARIABLES = SETTINGS.map((setting) => setting.env)
 
 /** Warns about `SOJOURN_` variables that are not settings, and suggests the closest name. */
 const unknownVariableWarnings = (env: NodeJS.ProcessEnv): string[] =>
   unknownVariables(env, NON_SETTING_VARIABLES).map((name) => {
-    const closest = nearestName(
-      name,
-      SETTINGS.map((setting) => setting.env),
-    )
-    return `${name}: ${UNKNOWN_VARIABLE}${closest === undefined ? '' : `; did you mean ${closest}?`}`
+    const closest = nearestName(name, VARIABLES)
+    return `${name}: no setting has this variable${closest === undefined ? '' : `; did you mean ${closest}?`}`
   })
-
-const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'] as const
 
 /** Collects the warnings that a server would log at startup. */
 const startupWarnings = (config: Config): string[] => {
@@ -121,34 +111,30 @@ const splitProblems = (error: SojournError): string[] =>
 
 const valueText = (value: unknown): string => {
   if (value === undefined) return '–'
-  if (typeof value === 'string') return value
-  if (Array.isArray(value)) return value.join(', ') || '–'
   if (typeof value !== 'object' || value === null) return String(value)
-  return (
-    Object.entries(value)
-      .map(([name, entry]) => `${name}=${entry}`)
-      .join(', ') || '–'
-  )
+  const items = Array.isArray(value) ? value : Object.entries(value).map(([name, entry]) => `${name}=${entry}`)
+  return items.join(', ') || '–'
 }
 
 /**
  * Runs the check, and returns exit code 2 if there are errors. Unknown variables only cause a warning, because other
  * programs may use the prefix.
+ * @param isGivenOnly true to omit the settings that have their default value
  */
-export const checkConfig = (input: ConfigInput, { isJson, isGivenOnly }: CheckOptions, out: Output): number => {
+export const checkConfig = (input: ConfigInput, isGivenOnly: boolean, out: Output): number => {
   const warnings = unknownVariableWarnings(input.env)
   let config: Config
   try {
     config = loadConfig({ ...input, checks: fileChecksOf })
   } catch (error) {
-    if (!isJson || !isSojournError(error, 'INVALID_OPTION')) throw error
+    if (!out.isJson || !isSojournError(error, 'INVALID_OPTION')) throw error
     out.json({ valid: false, faults: splitProblems(error), warnings })
     return EXIT.usage
   }
   warnings.push(...startupWarnings(config))
   const allSettings = SETTINGS.map((setting) => effectiveSetting(config, setting))
   const rows = allSettings.filter(({ path }) => !isGivenOnly || config.from.has(path))
-  if (isJson) {
+  if (out.isJson) {
     const settings = Object.fromEntries(rows.map(({ path, value, from }) => [path, { value, from }]))
     out.json({ valid: true, settings, warnings })
   } else {

@@ -33,22 +33,15 @@ const printReceipt = (receipt: AdminReceipt, out: Output): void => {
   out.text(rows.join('\n'))
 }
 
-interface ReceiptOptions {
-  readonly isJson: boolean
-  readonly isQuiet: boolean
-  /** How long to wait for pending regions. */
-  readonly waitMs: number | undefined
-}
-
 /** Waits for pending regions if `--wait` is given, prints the receipt, and returns the exit code. */
 const awaitAndPrintReceipt = async (
   client: AdminClient,
   initialReceipt: AdminReceipt,
-  { isJson, isQuiet, waitMs }: ReceiptOptions,
+  waitMs: number | undefined,
   out: Output,
 ): Promise<number> => {
   let receipt = initialReceipt
-  const progress = out.progress(isQuiet)
+  const progress = out.progress()
   try {
     if (waitMs !== undefined && exitCodeOfReceipt(initialReceipt) !== EXIT.ok)
       for await (const line of client.askLines('receipt', { waitMs })) {
@@ -59,40 +52,34 @@ const awaitAndPrintReceipt = async (
   } finally {
     progress.end()
   }
-  if (isJson) out.json(receipt)
+  if (out.isJson) out.json(receipt)
   else printReceipt(receipt, out)
   return exitCodeOfReceipt(receipt)
 }
 
-/** Ends the sessions of a subject, including those that have not arrived in this region. */
-export const endSubject = async (
+/**
+ * Ends the session with a handle, or the sessions of a subject, including those that have not arrived in this region.
+ * Exits with 1 if no session has the handle.
+ */
+export const endSessions = async (
   client: AdminClient,
-  request: Omit<Extract<AdminRequest<'end'>, { readonly call: 'subject' }>, 'call'>,
-  options: ReceiptOptions,
-  out: Output,
-): Promise<number> =>
-  awaitAndPrintReceipt(client, await client.ask('end', { call: 'subject', ...request }), options, out)
-
-/** Ends the session with a handle. Exits with 1 if there is none. */
-export const endHandle = async (
-  client: AdminClient,
-  request: Omit<Extract<AdminRequest<'end'>, { readonly call: 'handle' }>, 'call'>,
-  options: ReceiptOptions,
+  request: AdminRequest<'end'>,
+  waitMs: number | undefined,
   out: Output,
 ): Promise<number> => {
-  const receipt = await client.ask('end', { call: 'handle', ...request })
-  const exitCode = await awaitAndPrintReceipt(client, receipt, options, out)
-  return receipt.ended === 0 ? EXIT.negative : exitCode
+  const receipt = await client.ask('end', request)
+  const exitCode = await awaitAndPrintReceipt(client, receipt, waitMs, out)
+  return request.call === 'handle' && receipt.ended === 0 ? EXIT.negative : exitCode
 }
 
 /** Ends all sessions of the region, and reports the progress. */
 export const endAll = async (
   client: AdminClient,
   request: AdminRequest<'endAll'>,
-  options: ReceiptOptions,
+  waitMs: number | undefined,
   out: Output,
 ): Promise<number> => {
-  const progress = out.progress(options.isQuiet)
+  const progress = out.progress()
   let receipt: AdminReceipt | undefined
   try {
     for await (const line of client.askLines('endAll', request)) {
@@ -104,5 +91,5 @@ export const endAll = async (
   }
   if (receipt === undefined)
     throw new SojournError('UNAVAILABLE', `${client.name} did not report the result. Run the command again`)
-  return awaitAndPrintReceipt(client, receipt, options, out)
+  return awaitAndPrintReceipt(client, receipt, waitMs, out)
 }

@@ -1,9 +1,22 @@
-/** Implements the commands for a single session: `sojourn get`, `touch` and `end` by id, and `inspect` by handle. */
-import { type AdminRequest, explainEnd, type Inspection } from '@sojourn/wire'
+/** Implements the commands that show sessions: `sojourn get`, `touch` and `end` by id, `inspect` and `sessions`. */
+import { deviceName } from '@sojourn/core/internal'
+import { type AdminLine, type AdminRequest, explainEnd, type Inspection } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
-import { authText, dateText } from './subject-sessions.js'
+import { formatTable } from '../terminal/table.js'
+
+type ListedSession = AdminLine<'sessions'>
+
+export const dateText = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`
+
+/** Formats a login as `2026-11-27T04:00:00Z pwd+otp (aal2)`. Undefined without a login time, as after an import. */
+const authText = (auth: ListedSession['auth']): string | undefined => {
+  if (!auth?.time) return undefined
+  const { time, acr, amr = [] } = auth
+  const parts = [dateText(time), ...(amr.length > 0 ? [amr.join('+')] : []), ...(acr === undefined ? [] : [`(${acr})`])]
+  return printable(parts.join(' '))
+}
 
 const detailsText = (session: Partial<Omit<Inspection, 'data'>> & { readonly handle?: string | undefined }): string => {
   const { state, cause, endedAt, createdAt, lastUsedAt, expiresAt, handle, subject, device, auth } = session
@@ -23,14 +36,9 @@ const detailsText = (session: Partial<Omit<Inspection, 'data'>> & { readonly han
 }
 
 /** Shows a session, or why it ended. Exits with 1 if the region has no readable record of it. */
-export const inspectSession = async (
-  client: AdminClient,
-  handle: string,
-  isJson: boolean,
-  out: Output,
-): Promise<number> => {
+export const inspectSession = async (client: AdminClient, handle: string, out: Output): Promise<number> => {
   const session = await client.ask('inspect', { handle })
-  if (isJson) out.json(session)
+  if (out.isJson) out.json(session)
   else {
     out.text(detailsText(session))
     if (session.data) out.text(JSON.stringify(session.data, undefined, 2))
@@ -42,11 +50,10 @@ export const inspectSession = async (
 export const callSession = async (
   client: AdminClient,
   request: AdminRequest<'session'>,
-  isJson: boolean,
   out: Output,
 ): Promise<number> => {
   const { found, session } = await client.ask('session', request)
-  if (isJson) out.json({ found, ...session })
+  if (out.isJson) out.json({ found, ...session })
   else if (!found) out.text('no live session has this id')
   else if (session === undefined) out.text('ended')
   else {
@@ -54,4 +61,52 @@ export const callSession = async (
     if (request.call === 'get') out.text(JSON.stringify(session.data, undefined, 2))
   }
   return found ? EXIT.ok : EXIT.negative
+}
+
+/** Lists a subject's sessions in one region, without their ids or data. Exits with 1 if there are none. */
+export const listSessions = async (client: AdminClient, subject: string, out: Output): Promise<number> => {
+  const sessions: ListedSession[] = []
+  for await (const session of client.askLines('sessions', { subject })) sessions.push(session)
+  if (out.isJson) out.json({ sessions })
+  else if (sessions.length === 0) out.text('no live session has this subject')
+  else
+    out.text(
+      formatTable(
+        ['HANDLE', 'DEVICE', 'CREATED', 'LAST USED', 'EXPIRES', 'LOGIN', 'REGION'],
+        sessions.map(({ handle, device, createdAt, lastUsedAt, expiresAt, auth, region }) => [
+          handle,
+          device && printable(deviceName(device)),
+          dateText(createdAt),
+          dateText(lastUsedAt),
+          dateText(expiresAt),
+          authText(auth),
+          region,
+        ]),
+        out.paint,
+      ),
+    )
+  return sessions.length === 0 ? EXIT.negative : EXIT.ok
+}
+
+/** Lists one page of the most recently written sessions, without their ids or data. */
+export const listRecent = async (
+  client: AdminClient,
+  request: AdminRequest<'recent'>,
+  out: Output,
+): Promise<number> => {
+  const { sessions, next } = await client.ask('recent', request)
+  const rows = sessions.map(({ handle, subject, device, lastUsedAt, expiresAt, region }) => [
+    handle,
+    subject && printable(subject),
+    device && printable(deviceName(device)),
+    dateText(lastUsedAt),
+    dateText(expiresAt),
+    region,
+  ])
+  const isEmpty = rows.length === 0 && next === undefined
+  if (out.isJson) out.json({ sessions, next })
+  else if (isEmpty) out.text('no live sessions')
+  else out.text(formatTable(['HANDLE', 'SUBJECT', 'DEVICE', 'LAST USED', 'EXPIRES', 'REGION'], rows, out.paint))
+  if (!out.isJson && next !== undefined) out.notice(`For older sessions, add --before ${printable(next)}`)
+  return isEmpty ? EXIT.negative : EXIT.ok
 }

@@ -1,6 +1,6 @@
 /** Formats the output of `sojourn activity` and `sojourn history`, which show the console's charts as tables. */
 import { type Activity, type AdminAnswer, callRates } from '@sojourn/wire'
-import { dateText } from '../sessions/subject-sessions.js'
+import { dateText } from '../sessions/session.js'
 import type { Paint } from '../terminal/colour.js'
 import { formatMegabytes } from '../terminal/counted.js'
 import { formatDuration, formatTable } from '../terminal/table.js'

@@ -2,10 +2,10 @@
 import { type AdminStatus, connectionsOf, rangesOf } from '@sojourn/wire'
 import type { RegionReport } from '../admin/regions.js'
 import type { Paint } from '../terminal/colour.js'
-import { formatDuration, formatTable } from '../terminal/table.js'
+import { formatDuration, tableIfAny } from '../terminal/table.js'
 
-/** Formats a table of the servers and their shards. Undefined if every region has a single server. */
-export const serverTable = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+/** Formats a table of the servers and their shards. Empty if every region has a single server. */
+export const serverTable = (reports: readonly RegionReport[], paint: Paint): string => {
   const rows = reports.flatMap(({ region, status }) =>
     (status?.servers ?? []).map(({ host, role, ready, reasons, shards, sessions, clients, uptimeSeconds }) => [
       `${region} ${host}${role ? ` ${role}` : ''}`,
@@ -18,22 +18,16 @@ export const serverTable = (reports: readonly RegionReport[], paint: Paint): str
       formatDuration(uptimeSeconds * 1_000),
     ]),
   )
-  return rows.length === 0
-    ? undefined
-    : formatTable(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
+  return tableIfAny(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
 }
 
-/** Formats a warning about shards that no server runs. Undefined if there are none. */
-export const unownedShardText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = reports.flatMap(({ region, status }) => {
-    const { shards = 1, servers } = status ?? {}
-    const owned = new Set(servers?.flatMap((server) => server.shards))
-    const unowned = Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !owned.has(shard))
-    return servers && unowned.length > 0
-      ? [paint('yellow', `${region}: no server runs the shards ${rangesOf(unowned)}`)]
-      : []
-  })
-  return lines.length > 0 ? lines.join('\n') : undefined
+/** Warns of shards that no server runs. */
+export const unownedShardLines = (region: string, { shards = 1, servers }: AdminStatus, paint: Paint): string[] => {
+  const owned = new Set(servers?.flatMap((server) => server.shards))
+  const unowned = Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !owned.has(shard))
+  return servers && unowned.length > 0
+    ? [paint('yellow', `${region}: no server runs the shards ${rangesOf(unowned)}`)]
+    : []
 }
 
 /** Counts the clients of all of a region's servers. An entry with a `role` is an app or a command, not a server. */

@@ -7,8 +7,8 @@ import { type Cell, formatDuration, formatTable } from '../terminal/table.js'
 const stateCell = (lastError: string | undefined): Cell =>
   lastError === undefined ? { text: 'ok', style: 'green' } : { text: printable(lastError), style: 'red' }
 
-/** Returns the table and the warnings, or undefined if no region has a sink. */
-export const sinkText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+/** Returns the table and the warnings, or an empty text if no region has a sink. */
+export const sinkText = (reports: readonly RegionReport[], paint: Paint): string => {
   const rows = reports.flatMap(({ region, status }) =>
     Object.entries(status?.replica.events?.sinks ?? {}).map(([name, sink]) => [
       `${region} → ${name}`,
@@ -21,19 +21,14 @@ export const sinkText = (reports: readonly RegionReport[], paint: Paint): string
       stateCell(sink.lastError),
     ]),
   )
-  if (rows.length === 0) return undefined
+  if (rows.length === 0) return ''
   const lines = [
     formatTable(['SINK', 'DELIVERED', 'BEHIND', 'LAG', 'FAILURES', 'DEAD LETTERS', 'GAPS', 'STATE'], rows, paint),
   ]
   for (const { region, status } of reports) {
     const { purgeDelayMs, maxPurgeDelayMs, purgedUnarchived } = status?.replica.events?.archive ?? {}
-    if (purgeDelayMs)
-      lines.push(
-        paint(
-          'yellow',
-          `${region}: the purge has waited ${formatDuration(purgeDelayMs)} of at most ${formatDuration(maxPurgeDelayMs)} for the archive`,
-        ),
-      )
+    const waited = `${formatDuration(purgeDelayMs)} of at most ${formatDuration(maxPurgeDelayMs)}`
+    if (purgeDelayMs) lines.push(paint('yellow', `${region}: the purge has waited ${waited} for the archive`))
     if (purgedUnarchived)
       lines.push(paint('red', `${region}: ${purgedUnarchived} sessions were purged before they were archived`))
   }

@@ -1,13 +1,13 @@
 /** The commands `sojourn status` and `sojourn top`, which ask the regions for their status and print it as tables. */
-import { type Clock, isSojournError } from '@sojourn/core/internal'
-import { moveText } from '@sojourn/wire'
+import { type Clock, isSojournError, systemPause } from '@sojourn/core/internal'
+import { type AdminStatus, moveText } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { fetchRegionReports, isLocationClient, type RegionReport } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
 import type { Paint, Style } from '../terminal/colour.js'
 import type { Output } from '../terminal/output.js'
-import { type Cell, formatDuration, formatTable } from '../terminal/table.js'
-import { countClients, serverTable, sumOfCalls, unownedShardText } from './servers.js'
+import { type Cell, formatDuration, formatTable, tableIfAny } from '../terminal/table.js'
+import { countClients, serverTable, sumOfCalls, unownedShardLines } from './servers.js'
 import { sinkText } from './sink-status.js'
 
 const styledCell = (text: string | undefined, style: Style): Cell => text && { text, style }
@@ -33,20 +33,20 @@ const regionTable = (reports: readonly RegionReport[], paint: Paint): string =>
     paint,
   )
 
-type Link = NonNullable<RegionReport['status']>['replica']['links'][string]
+/** Replaces control characters, because peers choose some texts, and they are printed to a terminal. */
+const sanitize = (text: string): string => text.replace(/\p{C}/gu, '?')
+
+type Link = AdminStatus['replica']['links'][string]
 
 /** Returns the state of a link. For a broken link, it adds the reason and the time of the next attempt. */
 const linkStateText = ({ state, lastError, nextTryAt }: Link): string => {
   if (state !== 'down' || lastError === undefined) return state
   const retryText = nextTryAt === undefined ? '' : `, next try at ${new Date(nextTryAt).toISOString().slice(11, 19)}`
-  // Peers choose this text, and it is printed to a terminal.
-  return `down: ${lastError.reason} (${lastError.why.replace(/\p{C}/gu, '?')})${retryText}`
+  return `down: ${lastError.reason} (${sanitize(lastError.why)})${retryText}`
 }
 
-const hasLinks = ({ status }: RegionReport): boolean => Object.keys(status?.replica.links ?? {}).length > 0
-
 const linkTable = (reports: readonly RegionReport[], paint: Paint): string =>
-  formatTable(
+  tableIfAny(
     ['LINK', 'STATE', 'UNACKED', 'LAG', 'TO RECEIVE', 'ROUND TRIP', 'SKEW', 'VERSION'],
     reports.flatMap(({ region, status }) =>
       Object.entries(status?.replica.links ?? {}).map(([peer, link]) => [
@@ -84,12 +84,6 @@ export interface PollingOptions {
   readonly intervalMs: number
   /** The number of refreshes. Default: until the command is interrupted. */
   readonly times: number | undefined
-  readonly clock: Clock
-  readonly pause: (ms: number) => Promise<void>
-}
-
-export interface StatusOptions extends PollingOptions {
-  readonly isJson: boolean
 }
 
 const CLEAR_SCREEN = '\u001b[H\u001b[2J'
@@ -98,14 +92,13 @@ const CLEAR_SCREEN = '\u001b[H\u001b[2J'
 const printRefresh = (text: string, isFirst: boolean, out: Output): void =>
   out.text(`${out.isRedrawable ? CLEAR_SCREEN : isFirst ? '' : '\n'}${text}`)
 
-/** Describes the encryption of the regions; undefined if none is encrypted. */
-const encryptionTable = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+/** Describes the encryption of the regions; empty if none is encrypted. */
+const encryptionTable = (reports: readonly RegionReport[], paint: Paint): string => {
   const encrypted = reports.flatMap(({ region, status }) => {
     const encryption = status?.replica.encryption
     return encryption ? [{ region, ...encryption }] : []
   })
-  if (encrypted.length === 0) return undefined
-  return formatTable(
+  return tableIfAny(
     ['ENCRYPTED', 'ACTIVE KEY', 'KEYS NEEDED', 'DATA KEYS', 'WAITING', 'REKEY'],
     encrypted.map(({ region, active, ringKeys, dataKeys, waiting, isRekeying, failure }) => [
       region,
@@ -119,64 +112,46 @@ const encryptionTable = (reports: readonly RegionReport[], paint: Paint): string
   )
 }
 
-/** Lists the permanent data losses that regions report; undefined if there are none. */
-const lossText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = reports.flatMap(({ region, status }) =>
-    (status?.replica.losses ?? []).map((loss) => paint('red', `${region}: ${loss.replace(/\p{C}/gu, '?')}`)),
-  )
-  return lines.length > 0 ? lines.join('\n') : undefined
-}
+/** Returns the lines about one region, for one section of the status. */
+type RegionLines = (region: string, status: AdminStatus, paint: Paint) => string[]
 
-/** Names the options that differ between regions although they must match; undefined if there are none. */
-const differenceText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = reports.flatMap(({ region, status }) =>
-    Object.entries(status?.replica.links ?? {}).flatMap(([peer, { differingOptions = [] }]) =>
-      differingOptions.length === 0
-        ? []
-        : paint(
-            'yellow',
-            `${region} and ${peer} differ in ${differingOptions.join(', ')}. Set the same in all regions`,
-          ),
-    ),
-  )
-  return lines.length > 0 ? lines.join('\n') : undefined
-}
+/** Lists a region's permanent data losses. */
+const lossLines: RegionLines = (region, { replica: { losses = [] } }, paint) =>
+  losses.map((loss) => paint('red', `${region}: ${sanitize(loss)}`))
 
-/** Names the regions that keep an older storage format, and why; undefined if there are none. */
-const oldFormatText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = reports.flatMap(({ region, status }) => {
-    const { current, reasons = [] } = status?.replica.format ?? {}
-    const why = reasons.join('; ').replace(/\p{C}/gu, '?')
-    return why === '' ? [] : paint('yellow', `${region} keeps format ${current}, in which arrays do not merge: ${why}`)
+/** Names the options that differ between regions although they must match. */
+const differenceLines: RegionLines = (region, { replica }, paint) =>
+  Object.entries(replica.links).flatMap(([peer, { differingOptions = [] }]) => {
+    const text = `${region} and ${peer} differ in ${differingOptions.join(', ')}. Set the same in all regions`
+    return differingOptions.length === 0 ? [] : paint('yellow', text)
   })
-  return lines.length > 0 ? lines.join('\n') : undefined
+
+/** Says why a region keeps an older storage format. */
+const oldFormatLines: RegionLines = (region, { replica }, paint) => {
+  const { current, reasons = [] } = replica.format ?? {}
+  const why = sanitize(reasons.join('; '))
+  return why === '' ? [] : [paint('yellow', `${region} keeps format ${current}, in which arrays do not merge: ${why}`)]
 }
 
-/** Describes each region's move to another storage location; undefined if there is none. */
-const movesText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = reports.flatMap(({ region, status: { move } = {} }) =>
-    move
-      ? paint(move.state === 'done' ? 'green' : 'yellow', `${region}: ${moveText(move).replace(/\p{C}/gu, '?')}`)
-      : [],
-  )
-  return lines.length > 0 ? lines.join('\n') : undefined
-}
+/** Describes a region's move to another storage location. */
+const moveLines: RegionLines = (region, { move }, paint) =>
+  move ? [paint(move.state === 'done' ? 'green' : 'yellow', `${region}: ${sanitize(moveText(move))}`)] : []
 
-const statusText = (reports: readonly RegionReport[], { paint }: Output): string =>
-  [
+const joinSections = (sections: readonly string[]): string => sections.filter((text) => text !== '').join('\n\n')
+
+const statusText = (reports: readonly RegionReport[], { paint }: Output): string => {
+  const sectionOf = (linesOf: RegionLines) =>
+    reports.flatMap(({ region, status }) => (status ? linesOf(region, status, paint) : [])).join('\n')
+  return joinSections([
     regionTable(reports, paint),
     serverTable(reports, paint),
-    unownedShardText(reports, paint),
-    reports.some(hasLinks) ? linkTable(reports, paint) : undefined,
+    sectionOf(unownedShardLines),
+    linkTable(reports, paint),
     sinkText(reports, paint),
     encryptionTable(reports, paint),
-    differenceText(reports, paint),
-    oldFormatText(reports, paint),
-    movesText(reports, paint),
-    lossText(reports, paint),
-  ]
-    .filter((part) => part !== undefined)
-    .join('\n\n')
+    ...[differenceLines, oldFormatLines, moveLines, lossLines].map(sectionOf),
+  ])
+}
 
 /**
  * Shows the status once or repeatedly. If the cluster stops answering later, it shows the error and goes on.
@@ -184,7 +159,7 @@ const statusText = (reports: readonly RegionReport[], { paint }: Output): string
  */
 export const showStatus = async (
   clients: readonly AdminClient[],
-  { isJson, intervalMs, times, pause }: StatusOptions,
+  { intervalMs, times }: PollingOptions,
   out: Output,
 ): Promise<number> => {
   for (let round = 1; ; round++) {
@@ -193,20 +168,21 @@ export const showStatus = async (
       if (round === 1 || !isSojournError(error, 'UNAVAILABLE')) throw error
       return error.message
     })
-    if (round === 1 && !isJson && typeof reports !== 'string') warnOfSkippedRegions(reports, out)
-    if (isJson) out.json(typeof reports === 'string' ? { error: reports } : statusJson(reports))
+    if (round === 1 && !out.isJson && typeof reports !== 'string') warnOfSkippedRegions(reports, out)
+    if (out.isJson) out.json(typeof reports === 'string' ? { error: reports } : statusJson(reports))
     else {
       const text = typeof reports === 'string' ? out.paint('red', reports) : statusText(reports, out)
       if (times === 1) out.text(text)
       else printRefresh(text, round === 1, out)
     }
     if (round === times) return typeof reports === 'string' ? EXIT.unreachable : exitCodeOfReports(reports)
-    await pause(intervalMs)
+    await systemPause(intervalMs)
   }
 }
 
 export interface TopOptions extends PollingOptions {
-  readonly isJson: boolean
+  readonly clock: Clock
+  readonly pause: (ms: number) => Promise<void>
 }
 
 /** Computes rates per second from two consecutive reports. Undefined if one is missing, or after a restart. */
@@ -255,7 +231,7 @@ const topText = (rows: readonly TopRow[], { paint }: Output): string =>
   )
 
 export const showTop = async (clients: readonly AdminClient[], options: TopOptions, out: Output): Promise<number> => {
-  const { intervalMs, times, isJson, clock, pause } = options
+  const { intervalMs, times, clock, pause } = options
   let previous: readonly RegionReport[] = await fetchRegionReports(clients)
   let sampledAt = clock.monotonic()
   for (let round = 0; times === undefined || round < times; round++) {
@@ -267,16 +243,11 @@ export const showTop = async (clients: readonly AdminClient[], options: TopOptio
       const previousReport = previous.find(({ region }) => region === report.region)
       return { report, rate: computeRates(report, previousReport, seconds) }
     })
-    if (isJson)
+    if (out.isJson)
       out.json({
         regions: Object.fromEntries(rows.map(({ report, rate }) => [report.region, rate ?? { error: report.why }])),
       })
-    else
-      printRefresh(
-        `${topText(rows, out)}${current.some(hasLinks) ? `\n\n${linkTable(current, out.paint)}` : ''}`,
-        round === 0,
-        out,
-      )
+    else printRefresh(joinSections([topText(rows, out), linkTable(current, out.paint)]), round === 0, out)
     previous = current
   }
   return exitCodeOfReports(previous)

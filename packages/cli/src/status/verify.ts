@@ -11,11 +11,6 @@ import type { Output } from '../terminal/output.js'
 import { formatTable } from '../terminal/table.js'
 import { warnOfSkippedRegions } from './status.js'
 
-export interface VerifyCommandOptions extends CompareOptions {
-  readonly isJson: boolean
-  readonly isQuiet: boolean
-}
-
 /** The maximum number of differing keys that are listed. The rest are only counted. */
 const MAX_SHOWN_KEYS = 20
 
@@ -25,12 +20,8 @@ const printVerdict = (
   out: Output,
 ): void => {
   const names = Object.keys(records)
-  out.text(
-    formatTable(
-      ['REGION', 'RECORDS'],
-      reports.map(({ region, why }) => [region, records[region] ?? why]),
-    ),
-  )
+  const rows = reports.map(({ region, why }) => [region, records[region] ?? why])
+  out.text(formatTable(['REGION', 'RECORDS'], rows))
   for (const { key, versions } of differ.slice(0, MAX_SHOWN_KEYS))
     out.text(`${key}: ${names.map((region) => `${region} ${versions[region]?.slice(0, 8) ?? 'none'}`).join(', ')}`)
   if (differ.length > MAX_SHOWN_KEYS) out.text(`… and ${differ.length - MAX_SHOWN_KEYS} more`)
@@ -46,15 +37,15 @@ const printVerdict = (
 /** Exits with 1 if records differ, and with 5 if the others agree but a region did not answer. */
 export const verify = async (
   clients: readonly AdminClient[],
-  options: VerifyCommandOptions,
+  options: CompareOptions,
   out: Output,
 ): Promise<number> => {
   const reports = await fetchRegionReports(clients)
-  if (!options.isJson) warnOfSkippedRegions(reports, out)
+  if (!out.isJson) warnOfSkippedRegions(reports, out)
   const regions = reports.flatMap(({ region, client, status }) => (client && status ? [{ region, client }] : []))
-  const progress = out.progress(options.isQuiet)
+  const progress = out.progress()
   const verdict = toVerifyAnswer(await compareRegions(regions, options, progress).finally(progress.end), reports)
-  if (options.isJson) out.json(verdict)
+  if (out.isJson) out.json(verdict)
   else printVerdict(reports, verdict, out)
   if (!verdict.agree) return EXIT.negative
   return verdict.complete ? EXIT.ok : EXIT.unreachable

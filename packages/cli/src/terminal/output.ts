@@ -6,8 +6,8 @@ import { SojournError, systemClock } from '@sojourn/core/internal'
 import { isRedrawable, type Paint, paintFor } from './colour.js'
 import { NO_PROGRESS, openProgress, type ProgressReporter } from './progress.js'
 
-/** The interface through which a command prints: text for people, or JSON with `--json`. */
-export interface Output {
+/** The streams to which commands print. */
+export interface ProcessOutput {
   text(text: string): void
   json(value: unknown): void
   /** Writes a hint or warning to standard error. */
@@ -24,6 +24,18 @@ export interface Output {
   markAsLog(): void
   progress(isQuiet: boolean): ProgressReporter
 }
+
+/** The output of one command: text for people, or JSON with `--json`. With `--quiet`, it shows no progress. */
+export interface Output extends Omit<ProcessOutput, 'progress'> {
+  readonly isJson: boolean
+  progress(): ProgressReporter
+}
+
+export const outputFor = (out: ProcessOutput, { json, quiet }: { readonly [flag: string]: unknown }): Output => ({
+  ...out,
+  isJson: json === true,
+  progress: () => out.progress(quiet === true),
+})
 
 const DEFAULT_COLUMNS = 80
 const exit = (): void => process.exit()
@@ -45,7 +57,7 @@ const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toStri
 const toSafeLine = (text: string): string =>
   `${text.replace(UNPRINTABLE, (char) => (char < ' ' ? char : char.split('').map(escapeCodeUnit).join('')))}\n`
 
-export const createProcessOutput = (env: NodeJS.ProcessEnv): Output => {
+export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
   const { stdout, stderr } = process
   return {
     text: (text) => void stdout.write(toSafeLine(text)),

@@ -1,6 +1,5 @@
 /** Reads one line from standard input, which keeps secrets out of process lists and shell history. */
-import { SojournError } from '@sojourn/core/internal'
-import { STANDARD_INPUT } from '../flags/flags.js'
+import { STANDARD_INPUT, usageError } from '../flags/flags.js'
 
 const MAX_UTF8_BYTES_PER_CHAR = 4
 
@@ -32,6 +31,6 @@ export const argumentOrStdin = async (
   }
   const line = Buffer.concat(chunks).toString('utf8').split(/\r?\n/)[0]!
   if (line.trim() === '' || line.length > maxChars)
-    throw new SojournError('INVALID_OPTION', `standard input holds no ${description} in its first line`, { option })
+    throw usageError(option, `standard input holds no ${description} in its first line`)
   return line
 }

@@ -38,6 +38,10 @@ export const formatTable = (
     .join('\n')
 }
 
+/** Like {@link formatTable}, but a table without rows is an empty text. */
+export const tableIfAny: typeof formatTable = (headings, rows, paint) =>
+  rows.length === 0 ? '' : formatTable(headings, rows, paint)
+
 /** Formats a duration, such as `350 ms`, `1.2 s` or `3 h`. */
 export const formatDuration = (ms: number | undefined): string | undefined => {
   if (ms === undefined) return undefined

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { createAdminClients } from '../../src/admin/admin-client.js'
 import { backUp } from '../../src/backup/backup.js'
-import { createProcessOutput } from '../../src/terminal/output.js'
+import { createProcessOutput, outputFor } from '../../src/terminal/output.js'
 
 it('[BACKUP-2] `sojourn backup` reports a lost connection and leaves no file if the stream breaks off', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'sojourn-broken-'))
@@ -20,7 +20,8 @@ it('[BACKUP-2] `sojourn backup` reports a lost connection and leaves no file if 
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const [client] = createAdminClients({ admin: [`127.0.0.1:${(server.address() as AddressInfo).port}`] }, {})
 
-  const options = { file: join(directory, 'eu.backup'), isJson: false, isQuiet: true }
-  await expect(backUp(client, options, createProcessOutput({}))).rejects.toMatchObject({ code: 'CONNECTION_LOST' })
+  const options = { file: join(directory, 'eu.backup') }
+  const out = outputFor(createProcessOutput({}), { quiet: true })
+  await expect(backUp(client, options, out)).rejects.toMatchObject({ code: 'CONNECTION_LOST' })
   expect(readdirSync(directory)).toEqual([])
 })

@@ -33,8 +33,13 @@ const importing = async (
   const file = join(directory, 'sessions.jsonl')
   await writeFile(file, lines)
   const printed: unknown[] = []
-  const out = { json: (value: unknown) => void printed.push(value), notice() {}, progress: () => NO_PROGRESS }
-  const options = { subject, isJson: true, isQuiet: true, clock }
+  const out = {
+    isJson: true,
+    json: (value: unknown) => void printed.push(value),
+    notice() {},
+    progress: () => NO_PROGRESS,
+  }
+  const options = { subject, clock }
   const source = await openJsonLines(file, process.stdin)
   const code = await importSessions(source, sessions, options, out as never).finally(source.close)
   return { code, ...(printed[0] as object) }
@@ -99,8 +104,10 @@ describe('[CLI-10] sojourn import', () => {
       }
     }
     const source = { sessions: found(), close: async () => {} }
-    const options = { subject: undefined, isJson: true, isQuiet: true, clock }
-    expect(await importSessions(source, eu, options, { json() {}, progress: () => NO_PROGRESS } as never)).toBe(0)
+    const options = { subject: undefined, clock }
+    expect(
+      await importSessions(source, eu, options, { isJson: true, json() {}, progress: () => NO_PROGRESS } as never),
+    ).toBe(0)
     expect((await eu.get('a'))!.data).toEqual({ owner: '0123456789abcdef01234567', at: new Date(now) })
   })
 

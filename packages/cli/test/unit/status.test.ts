@@ -21,7 +21,7 @@ const show = async (status: object) => {
     paint: (_: string, text: string) => text,
   } as unknown as Output
   const client = { url: new URL('http://eu:7402'), ask: async () => status } as unknown as AdminClient
-  const options = { isJson: false, intervalMs: 1, times: 1, clock: undefined as never, pause: async () => {} }
+  const options = { intervalMs: 1, times: 1 }
   expect(await showStatus([client], options, out)).toBe(0)
   return { text: written.text.join('\n'), aside: written.aside.join('\n') }
 }
@@ -62,8 +62,11 @@ it('[CLI-1] `sojourn top` sums the processes of a region, and shows no rates acr
   const pause = async (ms: number) => {
     now += ms
   }
-  const options = { isJson: true, intervalMs: 1_000, times: 2, clock: { monotonic: () => now } as never, pause }
-  await showTop([client], options, { json: (line: unknown) => void lines.push(line) } as unknown as Output)
+  const options = { intervalMs: 1_000, times: 2, clock: { monotonic: () => now } as never, pause }
+  await showTop([client], options, {
+    isJson: true,
+    json: (line: unknown) => void lines.push(line),
+  } as unknown as Output)
   expect(lines).toEqual([
     { regions: { eu: expect.objectContaining({ requests: 4, commits: 4 }) } },
     { regions: { eu: { error: undefined } } },
