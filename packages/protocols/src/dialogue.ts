@@ -46,6 +46,18 @@ export interface Caller {
   quit(): void
 }
 
+/** The input of a Redis or Memcached command. */
+export interface CommandCall {
+  /** The arguments, without the command name. */
+  readonly args: readonly ByteString[]
+  /** `allKeys` has the keys among the arguments, and `key` is the first of them. */
+  readonly allKeys: readonly Key[]
+  readonly key: Key
+  /** Not a list of keys: the connection's view of the keyspace, through which commands read and write. */
+  readonly keys: KeyspaceView
+  readonly caller: Caller
+}
+
 export interface Dialogue {
   /** True if part of a command has been consumed, and the rest has not arrived. */
   readonly isPartial: boolean

@@ -145,25 +145,23 @@ export class ProtocolListener {
     }
   }
 
+  /** @param describe says what has reached the limit */
+  #limitError(name: keyof ProtocolLimits, describe: (limit: number) => string): SojournError {
+    const limit = this.#host.limits[name]
+    return new SojournError('OVERLOADED', `${describe(limit)} (${this.#name}.limits.${name})`, { limit })
+  }
+
   #handshakeLimitError(): SojournError {
-    const { maxHandshakes, maxHandshakesPerAddress } = this.#host.limits
-    const isFull = this.#handshakeBudget.status.connections >= maxHandshakes
-    const [limit, name, from] = isFull
-      ? [maxHandshakes, 'maxHandshakes', '']
-      : [maxHandshakesPerAddress, 'maxHandshakesPerAddress', ' from this address']
-    return new SojournError(
-      'OVERLOADED',
-      `${limit} newer connections${from} have sent no token yet (${this.#name}.limits.${name})`,
-      { limit },
-    )
+    const isFull = this.#handshakeBudget.status.connections >= this.#host.limits.maxHandshakes
+    const [name, from] = isFull
+      ? (['maxHandshakes', ''] as const)
+      : (['maxHandshakesPerAddress', ' from this address'] as const)
+    return this.#limitError(name, (limit) => `${limit} newer connections${from} have sent no token yet`)
   }
 
   #admit(socket: Socket): void {
-    const limit = this.#host.limits.maxConnections
-    if (this.#authenticatedCount >= limit)
-      throw new SojournError('OVERLOADED', `${limit} clients are connected (${this.#name}.limits.maxConnections)`, {
-        limit,
-      })
+    if (this.#authenticatedCount >= this.#host.limits.maxConnections)
+      throw this.#limitError('maxConnections', (limit) => `${limit} clients are connected`)
     this.#authenticatedCount++
     socket.once('close', () => this.#authenticatedCount--)
     this.#handshakeBudget.authenticated(socket)
@@ -171,16 +169,11 @@ export class ProtocolListener {
 
   /** Updates the total memory of all connections. Beyond the limit, closes the connection that holds the most. */
   #addHeldBytes(bytes: number): void {
-    const limit = this.#host.limits.maxBytesInAll
     this.#heldBytes += bytes
-    if (bytes < 0 || this.#heldBytes <= limit || this.#connections.size === 0) return
+    if (bytes < 0 || this.#heldBytes <= this.#host.limits.maxBytesInAll || this.#connections.size === 0) return
     const largest = [...this.#connections].reduce((max, other) => (other.heldBytes > max.heldBytes ? other : max))
     this.#connections.delete(largest)
-    largest.abort(
-      new SojournError('OVERLOADED', `clients hold more than ${limit} bytes (${this.#name}.limits.maxBytesInAll)`, {
-        limit,
-      }),
-    )
+    largest.abort(this.#limitError('maxBytesInAll', (limit) => `clients hold more than ${limit} bytes`))
   }
 
   #sweep(): void {

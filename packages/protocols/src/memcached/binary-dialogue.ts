@@ -7,7 +7,7 @@ import { type Caller, checkCommandSize, type Dialogue, type Request, requestWith
 import type { Input } from '../input.js'
 import { type ByteString, bytesOf } from '../keyspace/values.js'
 import { type BinaryOperation, FAILURES, OPERATIONS, type Packet, type Response } from './binary.js'
-import { createTokenStripper, parseKey } from './key-names.js'
+import { createTokenStripper, parseKey } from './items.js'
 
 export const REQUEST_MAGIC = 0x80
 const RESPONSE_MAGIC = 0x81

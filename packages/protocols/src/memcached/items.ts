@@ -1,23 +1,17 @@
-/** What Memcached's text, meta and binary commands share: types, expiries, CAS tokens, storing and counters. */
+/** What Memcached's text, meta and binary commands share: key names, expiries, CAS tokens, storing and counters. */
+
 import { hash } from 'node:crypto'
 import { type MaybePromise, SojournError, VERSION } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
-import type { Caller } from '../dialogue.js'
-import { type DecideKeyChange, FOREVER, type Key, type KeyEntry } from '../keyspace/entry.js'
+import type { Caller, CommandCall } from '../dialogue.js'
+import { copyString } from '../input.js'
+import { type DecideKeyChange, FOREVER, type Key, type KeyEntry, keyOf } from '../keyspace/entry.js'
 import type { KeyspaceView } from '../keyspace/keys.js'
 import type { ByteString } from '../keyspace/values.js'
 
-export interface MemcachedCall {
-  /** The arguments, without the command name and `noreply`. */
-  readonly args: readonly ByteString[]
+/** A command's `args` do not include `noreply`. */
+export interface MemcachedCall extends CommandCall {
   readonly value: ByteString
-  /** Every key that the command names, as in `get a b c`. */
-  readonly allKeys: readonly Key[]
-  /** The first of `allKeys`. */
-  readonly key: Key
-  /** Not a list of keys: the connection's view of the keyspace, through which commands read and write. */
-  readonly keys: KeyspaceView
-  readonly caller: Caller
 }
 
 export interface MemcachedCommand {
@@ -133,3 +127,25 @@ export const incrementChange = (entry: KeyEntry, step: bigint) => {
   const sum = parseUnsigned(stringOf(entry).trim(), 64, 'cannot increment or decrement non-numeric value') + step
   return { kind: 'swap', value: String(sum < 0n ? 0n : BigInt.asUintN(64, sum)), flags: entry.flags } as const
 }
+
+const MAX_KEY_BYTES = 250
+const TOKEN_PREFIX = /^token=([^@]*)@/
+
+/**
+ * Returns a function that strips a prefix `token=…@` from a key name, and authenticates the caller with it. Some
+ * session libraries cannot log in, but all of them can prefix their keys.
+ */
+export const createTokenStripper = (caller: Caller): ((name: ByteString) => ByteString) => {
+  let lastToken: ByteString | undefined
+  return (name) => {
+    const [prefix = '', token] = TOKEN_PREFIX.exec(name) ?? []
+    if (token !== undefined && token !== lastToken) {
+      lastToken = copyString(token)
+      caller.authenticate(lastToken)
+    }
+    return name.slice(prefix.length)
+  }
+}
+
+export const parseKey = (name: ByteString): Key =>
+  name.length > MAX_KEY_BYTES ? refuse(BAD_FORMAT) : keyOf(0, copyString(name))

@@ -1,4 +1,4 @@
-/** Parses the lines of Memcached's text and meta protocols into requests. `text.ts` and `meta.ts` have the commands. */
+/** Parses the lines of Memcached's text and meta protocols into requests. `text.ts` has the commands. */
 import { messageOf, type SojournError } from '@sojourn/core/internal'
 import {
   type Caller,
@@ -12,10 +12,8 @@ import {
 } from '../dialogue.js'
 import type { Input } from '../input.js'
 import { type ByteString, bytesOf } from '../keyspace/values.js'
-import { BAD_FORMAT, type MemcachedCommand, parseUnsigned, refuse } from './items.js'
-import { createTokenStripper, parseKey } from './key-names.js'
-import { META_COMMANDS } from './meta.js'
-import { TEXT_COMMANDS } from './text.js'
+import { BAD_FORMAT, createTokenStripper, type MemcachedCommand, parseKey, parseUnsigned, refuse } from './items.js'
+import { META_COMMANDS, TEXT_COMMANDS } from './text.js'
 
 export const COMMANDS: ReadonlyMap<string, MemcachedCommand> = new Map(
   Object.entries({ ...TEXT_COMMANDS, ...META_COMMANDS }),

@@ -1,9 +1,7 @@
 /** The types and helpers for declaring a Redis command, and parsers for common arguments such as integers and times. */
 import type { MaybePromise } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
-import type { Caller } from '../dialogue.js'
-import type { Key } from '../keyspace/entry.js'
-import type { KeyspaceView } from '../keyspace/keys.js'
+import type { CommandCall } from '../dialogue.js'
 import type { ByteString } from '../keyspace/values.js'
 import { type RespReply, type RespVersion, refuse } from './replies.js'
 
@@ -14,16 +12,8 @@ export interface ConnectionSettings {
   name: ByteString | null
 }
 
-export interface RedisCall {
+export interface RedisCall extends CommandCall {
   readonly name: string
-  /** The arguments, without the command name. */
-  readonly args: readonly ByteString[]
-  /** `allKeys` has the keys among the arguments, and `key` is the first of them. */
-  readonly allKeys: readonly Key[]
-  readonly key: Key
-  /** The connection's view of the keyspace. */
-  readonly keys: KeyspaceView
-  readonly caller: Caller
   readonly settings: ConnectionSettings
 }
 

@@ -1,5 +1,5 @@
 /** Implements Redis's `INFO` command, with the fields that client libraries and redis_exporter read. */
-import { VERSION } from '@sojourn/core/internal'
+import { pause, VERSION } from '@sojourn/core/internal'
 import type { Keyspace } from '../keyspace/keyspace.js'
 import type { RedisCall } from './command.js'
 import type { RespReply } from './replies.js'
@@ -14,14 +14,9 @@ type Fields = { readonly [name: string]: string | number }
 
 /** Reports all sessions under `db0`, because they are not counted per database. Every session has an expiry. */
 const keyspaceSection = async ({ sessions, clock }: Keyspace): Promise<Fields> => {
-  const keyCount = await new Promise<number>((resolve) => {
-    const timer = clock.after(COUNT_TIMEOUT_MS, () => resolve(0))
-    sessions
-      .count()
-      .then(resolve, () => resolve(0))
-      .finally(() => timer.cancel())
-  })
-  return keyCount > 0 ? { db0: `keys=${keyCount},expires=${keyCount},avg_ttl=0` } : {}
+  const timeout = pause(clock, COUNT_TIMEOUT_MS)
+  const keyCount = await Promise.race([sessions.count().catch(() => 0), timeout.over]).finally(timeout.end)
+  return keyCount ? { db0: `keys=${keyCount},expires=${keyCount},avg_ttl=0` } : {}
 }
 
 const SECTIONS: { readonly [title: string]: (call: RedisCall) => Fields | Promise<Fields> } = {
