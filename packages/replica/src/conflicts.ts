@@ -2,17 +2,9 @@
  * Reports edits that were lost to concurrent writes. It counts them by field (a JSON pointer), emits `conflict`, and
  * prints one warning for each field (ADR 49).
  */
-import {
-  type Clock,
-  type Conflict,
-  FORMATS,
-  isAtOrBelow,
-  pointerSet,
-  type SessionKey,
-  warnOnce,
-} from '@sojourn/core/internal'
-import type { CommitResult, RecordStore } from '@sojourn/store'
-import type { Events } from './events.js'
+import { type Conflict, FORMATS, isAtOrBelow, pointerSet, type SessionKey, warnOnce } from '@sojourn/core/internal'
+import type { CommitResult } from '@sojourn/store'
+import type { ReplicaContext } from './context.js'
 
 /** Matches keys that look like field names in source code. Other keys may be personal data. */
 const FIELD_NAME = /^(?=.{1,24}$)[$_]?[A-Za-z][A-Za-z_-]*\d{0,2}$/
@@ -49,25 +41,16 @@ const warnAboutField = ({ pointer, kind }: Conflict, format: number, isMerged: (
   warnOnce(`SOJOURN_CONFLICT: ${pointer}`, sentences.filter(Boolean).join(' '), 'SojournConflictWarning')
 }
 
-export interface ConflictsOptions {
-  readonly store: Pick<RecordStore, 'format'>
-  readonly events: Events
-  readonly clock: Pick<Clock, 'soon'>
-  readonly maxPointers: number
-  /** The `session.merge` option of the region. */
-  readonly merge: readonly string[]
-}
-
 export class Conflicts {
-  readonly #options: ConflictsOptions
+  readonly #context: ReplicaContext
   /** Lost edits by pointer. A new pointer replaces the rarest one, so counts are lower bounds. */
   readonly #counts = new Map<string, number>()
   #total = 0
   /** The latest `merge` option of a call. It is remembered because changes from peers do not carry one. */
   #lastCallMerge: readonly string[] = []
 
-  constructor(options: ConflictsOptions) {
-    this.#options = options
+  constructor(context: ReplicaContext) {
+    this.#context = context
   }
 
   get total(): number {
@@ -96,21 +79,21 @@ export class Conflicts {
     }
     // If the commit fails, its caller gets the error and nothing was lost.
     if (done) done.then(report, () => {})
-    else this.#options.clock.soon(report)
+    else this.#context.clock.soon(report)
   }
 
   /** Returns true if the app has already declared this field, or a parent of it, in `merge`. */
   #isMerged(pointer: string): boolean {
-    const merged = pointerSet([...this.#options.merge, ...this.#lastCallMerge])
+    const merged = pointerSet([...this.#context.settings.merge, ...this.#lastCallMerge])
     return merged !== undefined && isAtOrBelow(merged, pointer)
   }
 
   #report(key: SessionKey, { pointer, kind }: Conflict, origin: string): void {
-    const { store, events, maxPointers } = this.#options
+    const { store, events, settings } = this.#context
     const conflict = { pointer: redactPointer(pointer), kind }
     const counts = this.#counts
     const count = counts.get(conflict.pointer) ?? 0
-    if (count === 0 && counts.size >= maxPointers)
+    if (count === 0 && counts.size >= settings.limits.maxConflictPointers)
       counts.delete([...counts].reduce((rarest, candidate) => (candidate[1] < rarest[1] ? candidate : rarest))[0])
     counts.set(conflict.pointer, count + 1)
     this.#total++

@@ -86,8 +86,6 @@ export type { Fault, ReplicaEvents, SessionEvent } from './events.js'
 export { EVENT_NAMES } from './events.js'
 /** @internal */
 export { proveOwnership, ShardCopy } from './moving/shard-copy.js'
-/** @internal */
-export type { MoveHost } from './moving/split-gate.js'
 export type { EventOptions, Ports, ReplicaOptions } from './options.js'
 /** @internal Used by `openRegion`, whose shards share one listener. */
 export { type Certificates, certificatesOf, checkPeer, checkRekey, checkRemoval } from './options.js'
@@ -99,14 +97,12 @@ export type { EventPage } from './outbox/history.js'
 export { eventSettings } from './outbox/settings.js'
 /** @internal */
 export { CertificateWatch } from './peering/certificate-watch.js'
-/** @internal */
-export type { FormatHost } from './peering/format-gate.js'
 export type { LinkChange } from './peering/link-history.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 export { Replica } from './replica.js'
 /** @internal */
 export { cookieKeysOf, reportUnsafeLinks } from './secrets.js'
 /** @internal */
-export type { ShardHost, Visit } from './shard-host.js'
+export type { FormatHost, MoveHost, ShardHost, Visit } from './shard-host.js'
 export { emptyStatus } from './status.js'
 export { ExcessSessions } from './subjects/excess-sessions.js'

@@ -27,7 +27,7 @@ const valuesAt = (data: object, pointers: readonly string[]) =>
 
 /** Describes a session without renewing it. @param pointers the fields to include if it is live */
 export const inspectSession = async (
-  { store, logins, subjects, settings }: Runtime,
+  { store, logins, subjects, clock }: Runtime,
   key: SessionKey,
   pointers: readonly string[],
 ): Promise<Inspection> => {
@@ -46,7 +46,7 @@ export const inspectSession = async (
   const cutoff = subjects.cutoffFor(key, record)
   if (cutoff) return { ...describeEnd(cutoff), ...details }
   const deadline = expiresAt(record)
-  if (deadline <= settings.ports.clock.now())
+  if (deadline <= clock.now())
     return { state: 'expired', cause: deadline === limit.deadline ? 'absolute' : 'idle', endedAt: deadline, ...details }
   const data = pointers.length > 0 ? valuesAt(dataToJson(store.viewOf(reading)!.data), pointers) : undefined
   return { state: 'live', expiresAt: deadline, ...details, data }

@@ -7,6 +7,7 @@ import {
   type Duration,
   type EventSink,
   type InputOf,
+  type Limits,
   newSessionId,
   optionalDuration,
   parseDuration,
@@ -14,6 +15,7 @@ import {
   type Random,
   refuseOption,
   regionsNeeded,
+  SojournError,
   settingsReader,
   shortPeriodWarning,
   shortTimeoutWarning,
@@ -25,14 +27,12 @@ import { TlsFiles } from '@sojourn/net'
 import { EncryptedEngine } from '@sojourn/store'
 import { hostOfRegion, LINK_DIALECT, type LinkShard, ONLY_SHARD, protocolOfferOf } from '@sojourn/wire'
 import { TrustedClock } from './agreement/trusted-clock.js'
-import type { MoveHost } from './moving/split-gate.js'
 import { optionFaults, withinLifetime } from './option-faults.js'
 import { ENCRYPTION_RULE, MIN_SECRET_CHARS, PEERS_RULE, REPLICA_OPTIONS } from './option-table.js'
 import { eventSettings } from './outbox/settings.js'
-import type { FormatHost } from './peering/format-gate.js'
 import { hashSharedOptions } from './peering/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
-import type { ShardHost } from './shard-host.js'
+import type { FormatHost, MoveHost, ShardHost } from './shard-host.js'
 import { resolveEngine } from './storage-check.js'
 import { linkTlsFaults } from './tls-options.js'
 
@@ -118,6 +118,12 @@ export const callTimeoutMs = (
   return requestedMs <= maxTimeoutMs
     ? requestedMs
     : refuseOption('timeout', `is ${requestedMs} ms; give at most limits.maxTimeoutMs, ${maxTimeoutMs} ms`)
+}
+
+/** Returns the error for a call that would exceed a limit on the calls that wait for peers. */
+export const tooManyWaiting = (limits: Limits, option: keyof Limits, description: string): SojournError => {
+  const limit = limits[option]
+  return new SojournError('OVERLOADED', `${limit} ${description} (limits.${option}). Check the links`, { limit })
 }
 
 type TlsSettings = NonNullable<ReturnType<typeof readSettings>['tls']>

@@ -5,12 +5,10 @@
  */
 import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { expiresAt, invisibleEverywhereAt, Task, yieldToLoop } from '@sojourn/core/internal'
-import type { Entry, RecordRead, RecordStore } from '@sojourn/store'
-import type { TrustedClock } from './agreement/trusted-clock.js'
-import type { Events } from './events.js'
+import type { Entry, RecordRead } from '@sojourn/store'
+import type { ReplicaContext } from './context.js'
 import { causeOfExpiry } from './outbox/facts.js'
 import type { Outbox } from './outbox/outbox.js'
-import type { Visit } from './shard-host.js'
 
 /** The longest sleep. It is limited because the wall clock may be changed. */
 const MAX_SLEEP_MS = 10_000
@@ -23,20 +21,15 @@ const DEFERRED_PURGE_MS = 60_000
 
 const RECORDS_PER_TICK = 128
 
-export interface ReaperOptions {
-  readonly store: RecordStore
-  readonly clock: TrustedClock
-  readonly purgeGraceMs: number
-  /** Set if a CLI command runs the shard instead of an app. */
-  readonly cliCommand?: Visit | undefined
-  readonly events: Events
+interface ReaperContext extends ReplicaContext {
   readonly outbox: Pick<Outbox, 'recordExpiry' | 'purgeGate'>
-  readonly onError: (error: unknown) => void
 }
 
 export class Reaper {
-  readonly #options: ReaperOptions
+  readonly #context: ReaperContext
   readonly #task: Task
+  /** True if a CLI command runs the shard instead of an app. */
+  readonly #isCliCommand: boolean
   #wakesAt = Number.POSITIVE_INFINITY
   /** The pending journal writes that record expiries. They may still fail. */
   readonly #expiryWrites = new Set<Promise<void>>()
@@ -44,9 +37,10 @@ export class Reaper {
   readonly #unreportedExpiries: SessionKey[] = []
   #expiredYoungCount = 0
 
-  constructor(options: ReaperOptions) {
-    this.#options = options
-    this.#task = new Task(options.clock)
+  constructor(context: ReaperContext) {
+    this.#context = context
+    this.#task = new Task(context.clock)
+    this.#isCliCommand = context.settings.host?.visit !== undefined
   }
 
   /** The number of sessions that expired at an age of less than twice their idle timeout. */
@@ -60,8 +54,8 @@ export class Reaper {
 
   /** Wakes up earlier if a record is due sooner than planned. */
   reschedule(): void {
-    if (!this.#task.isBusy && this.#options.store.index.nextDue < this.#wakesAt)
-      this.#sleepUntil(this.#options.store.index.nextDue)
+    if (!this.#task.isBusy && this.#context.store.index.nextDue < this.#wakesAt)
+      this.#sleepUntil(this.#context.store.index.nextDue)
   }
 
   /** Checks for due records at once. Call it when the state of the clock has changed. */
@@ -70,7 +64,7 @@ export class Reaper {
   }
 
   #sleepUntil(wakeAt: number): void {
-    const { clock } = this.#options
+    const { clock } = this.#context
     const now = clock.now()
     const delayMs = Math.min(Math.max(1, wakeAt - now), MAX_SLEEP_MS)
     this.#wakesAt = now + delayMs
@@ -78,14 +72,14 @@ export class Reaper {
   }
 
   #runAndSleep(): void {
-    const { store, clock, onError } = this.#options
+    const { store, clock, reportFault } = this.#context
     this.#wakesAt = Number.POSITIVE_INFINITY
     this.#task.enter()
     this.#processDueRecords()
       .then(
         () => (clock.isInitialCheckDone ? store.index.nextDue : clock.now() + RETRY_MS),
         (error: unknown) => {
-          onError(error)
+          reportFault(error)
           return clock.now() + RETRY_MS
         },
       )
@@ -96,7 +90,7 @@ export class Reaper {
   }
 
   async #processDueRecords(): Promise<void> {
-    const { store, clock } = this.#options
+    const { store, clock } = this.#context
     let now = clock.now()
     // Expire nothing until the peers have had a chance to contradict a wrong clock.
     if (!clock.isInitialCheckDone) return
@@ -112,11 +106,12 @@ export class Reaper {
     }
     if (this.#expiryWrites.size > 0) await this.#awaitExpiryWrites()
     // Record the progress only if nothing is due any more. A close or a concurrent commit may have left a due record.
-    if (store.index.nextDue > now && !this.#options.cliCommand) store.setExpiredThrough(now)
+    if (store.index.nextDue > now && !this.#isCliCommand) store.setExpiredThrough(now)
   }
 
   #processRecord(key: SessionKey, reading: RecordRead, now: number): void {
-    const { store, clock, purgeGraceMs, outbox } = this.#options
+    const { store, clock, outbox } = this.#context
+    const { purgeGraceMs } = this.#context.settings
     if (reading.state === 'absent') store.postponeCheck(key, now + RETRY_MS)
     else if (reading.state === 'corrupt') this.#purge(key, now)
     else {
@@ -134,8 +129,8 @@ export class Reaper {
   }
 
   #reportExpiry(key: SessionKey, entry: Entry, record: LiveRecord): void {
-    const { store, outbox, events, cliCommand } = this.#options
-    if (cliCommand) return void this.#unreportedExpiries.push(key)
+    const { store, outbox, events } = this.#context
+    if (this.#isCliCommand) return void this.#unreportedExpiries.push(key)
     const expiryWrite = outbox.recordExpiry(key, entry)
     if (expiryWrite) this.#expiryWrites.add(expiryWrite)
     // If the journal refuses the event, mark the expiry as unreported again.
@@ -153,15 +148,15 @@ export class Reaper {
 
   /** Purges a record. Its next check is scheduled first, so that the purge is retried if the disk refuses it. */
   #purge(key: SessionKey, now: number): void {
-    const { store, clock, cliCommand, onError } = this.#options
-    store.postponeCheck(key, now + (cliCommand ? DEFERRED_PURGE_MS : RETRY_MS))
-    if (clock.mayPurge && !cliCommand) store.purge(key).catch(onError)
+    const { store, clock, reportFault } = this.#context
+    store.postponeCheck(key, now + (this.#isCliCommand ? DEFERRED_PURGE_MS : RETRY_MS))
+    if (clock.mayPurge && !this.#isCliCommand) store.purge(key).catch(reportFault)
   }
 
   async close(): Promise<void> {
     await this.#task.close()
     // The next process takes over the index, and must find these expiries unreported.
-    const { store } = this.#options
+    const { store } = this.#context
     for (const key of this.#unreportedExpiries) if (store.index.has(key)) store.updateExpiryState(key, undefined, 0, 0)
   }
 }

@@ -1,26 +1,21 @@
 /** Scans the records of a store without blocking the event loop. Listings, `endAll` and digests are built on it. */
-import type { Clock, SessionKey, StoredSession } from '@sojourn/core/internal'
+import type { SessionKey, StoredSession } from '@sojourn/core/internal'
 import { expiresAt, yieldToLoop } from '@sojourn/core/internal'
-import type { RecordRead, RecordStore } from '@sojourn/store'
-import type { ReplicaSettings } from './options.js'
+import type { RecordRead } from '@sojourn/store'
+import type { ReplicaContext } from './context.js'
 import type { Logins } from './subjects/logins.js'
 import type { Subjects } from './subjects/subjects.js'
 
 const RECORDS_PER_TICK = 64
 
-export interface ScanContext {
-  readonly store: Pick<RecordStore, 'index' | 'readAhead' | 'readCommitted'>
-  readonly clock: Pick<Clock, 'soon'>
-  /** Returns true to stop, for example because the store is closed. */
-  readonly isOver?: () => boolean
-}
-
 /**
  * Yields the records that exist when the scan starts, ordered by key. A `slice` limits it to keys with that first byte.
+ * @param isOver returns true to stop, for example because the store is closed
  */
 export const scanRecords = async function* (
-  { store, clock, isOver = () => false }: ScanContext,
+  { store, clock }: ReplicaContext,
   slice?: number,
+  isOver = () => false,
 ): AsyncGenerator<readonly [SessionKey, RecordRead]> {
   let count = 0
   for (const keys of store.index.keys(slice))
@@ -33,16 +28,15 @@ export const scanRecords = async function* (
     }
 }
 
-interface ListContext {
-  readonly store: RecordStore
-  readonly settings: Pick<ReplicaSettings, 'ports'>
-  readonly subjects: Pick<Subjects, 'isLive'>
+interface ListContext extends ReplicaContext {
+  readonly subjects: Subjects
+  readonly logins: Logins
 }
 
 /** Yields every live session with its data. */
-export const listSessions = async function* ({ store, settings, subjects }: ListContext): AsyncIterable<StoredSession> {
-  const { clock } = settings.ports
-  for await (const [key, reading] of scanRecords({ store, clock })) {
+export const listSessions = async function* (context: ListContext): AsyncIterable<StoredSession> {
+  const { store, clock, subjects } = context
+  for await (const [key, reading] of scanRecords(context)) {
     if (reading.state !== 'held' || !subjects.isLive(key, reading.record, clock.now())) continue
     const { createdAt } = reading.record.limit
     yield { key, data: store.viewOf(reading)!.data, createdAt, expiresAt: expiresAt(reading.record) }
@@ -50,10 +44,10 @@ export const listSessions = async function* ({ store, settings, subjects }: List
 }
 
 /** Lists the keys of the live sessions whose first byte is `slice`. */
-export const liveKeysIn = async ({ store, settings, subjects }: ListContext, slice: number): Promise<SessionKey[]> => {
-  const { clock } = settings.ports
+export const liveKeysIn = async (context: ListContext, slice: number): Promise<SessionKey[]> => {
+  const { clock, subjects } = context
   const liveKeys: SessionKey[] = []
-  for await (const [key, reading] of scanRecords({ store, clock }, slice))
+  for await (const [key, reading] of scanRecords(context, slice))
     if (reading.state === 'held' && subjects.isLive(key, reading.record, clock.now())) liveKeys.push(key)
   return liveKeys
 }
@@ -64,11 +58,9 @@ const RECENT_LOGIN_MS = 10 * 60_000
 
 /** Returns the subjects of recent logins, whose session limit the previous owner of a shard may not have enforced. */
 const recentSubjects = async (
-  runtime: ListContext & { readonly logins: Logins },
+  { store, clock, logins }: ListContext,
   isOver: () => boolean,
 ): Promise<ReadonlySet<string>> => {
-  const { store, settings, logins } = runtime
-  const { clock } = settings.ports
   const cursor = store.index.openFeed(Math.max(0, store.committed - RECENT_COMMITS))
   const keys: SessionKey[] = []
   for (let next = store.index.nextInFeed(cursor); next; next = store.index.nextInFeed(cursor)) keys.push(next.key)
@@ -90,10 +82,7 @@ const recentSubjects = async (
  * Gives access to the most recently written sessions.
  * @param openRuntime returns the runtime, and throws once the replica is closed
  */
-export const recentActivity = (
-  openRuntime: () => ListContext & { readonly logins: Logins },
-  isOver: () => boolean,
-) => ({
+export const recentActivity = (openRuntime: () => ListContext, isOver: () => boolean) => ({
   subjects: async () => recentSubjects(openRuntime(), isOver),
   sessions: (before: number, count: number) => openRuntime().store.index.latestLive(before, count),
 })

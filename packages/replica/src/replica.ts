@@ -95,7 +95,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     this.#reads = new Reads(runtime, this.#commits)
     this.#logins = new LoginCalls(runtime, this.#commits, this.#changes)
     this.#subjects = new SubjectCalls(runtime, this.#commits, this.#ends)
-    this.turns = SessionLocks.of(runtime)
+    this.turns = new SessionLocks(runtime)
     this.states = new HeldStates(runtime, this.#commits.catchUp)
     if (runtime.settings.maxPerSubject !== undefined)
       this.#checkRecentLogins(runtime).catch((error: unknown) => this.#closing || runtime.reportFault(error))
@@ -117,7 +117,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
   }
 
   now(): number {
-    return this.#runtime.settings.ports.clock.now()
+    return this.#runtime.clock.now()
   }
 
   /** The default levels of calls. */

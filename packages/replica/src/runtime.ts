@@ -9,10 +9,11 @@ import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
 import { describeLosses, Healing } from './agreement/healing.js'
 import { QuorumReads } from './agreement/quorum-reads.js'
-import type { RepairCause } from './agreement/record-repair.js'
 import { RecordRepair } from './agreement/record-repair.js'
+import type { TrustedClock } from './agreement/trusted-clock.js'
 import { WriteQuorum } from './agreement/write-quorum.js'
 import { Conflicts } from './conflicts.js'
+import { newTotals, type ReplicaContext } from './context.js'
 import { flushToPeers } from './drain.js'
 import { Events } from './events.js'
 import type { ReplicaSettings } from './options.js'
@@ -22,7 +23,6 @@ import { Intake } from './peering/intake.js'
 import type { LinkChange } from './peering/link-history.js'
 import { Links } from './peering/links.js'
 import { ReplicationProgress } from './peering/replication-progress.js'
-import { FrameCache } from './peering/segments.js'
 import { Succession } from './peering/succession.js'
 import { Reaper } from './reaper.js'
 import { AutomaticEnds } from './subjects/automatic-ends.js'
@@ -30,11 +30,12 @@ import { ForeignLogins } from './subjects/foreign-logins.js'
 import { Logins } from './subjects/logins.js'
 import { Subjects } from './subjects/subjects.js'
 
-export class Runtime {
+export class Runtime implements ReplicaContext {
   readonly settings: ReplicaSettings
+  readonly clock: TrustedClock
   readonly store: RecordStore
   readonly actors: Actors
-  readonly #succession: Succession
+  readonly succession: Succession
   readonly events: Events
   readonly conflicts: Conflicts
   /** How far each region has replicated the writes of each other region. */
@@ -69,85 +70,32 @@ export class Runtime {
   fenced: SojournError | undefined
 
   private constructor(settings: ReplicaSettings, store: RecordStore) {
-    const { clock } = settings.ports
-    const onError = (error: unknown) => this.reportFault(error)
+    const { clock, storage } = settings.ports
     this.settings = settings
+    this.clock = clock
     this.store = store
-    const { encryption: encryptionState } = settings.ports.storage
-    this.rekey = encryptionState && new Rekey(encryptionState, store, clock)
-    this.#succession = new Succession(store, clock, settings.peers)
-    this.actors = new Actors(store, this.#succession)
+    this.rekey = storage.encryption && new Rekey(storage.encryption, store, clock)
+    this.succession = new Succession(this)
+    this.actors = new Actors(store, this.succession)
     this.events = new Events(clock)
-    const { limits, merge } = settings
-    this.conflicts = new Conflicts({
-      store,
-      events: this.events,
-      clock,
-      maxPointers: limits.maxConflictPointers,
-      merge,
-    })
-    this.writes = this.#createWriteQuorum()
+    this.conflicts = new Conflicts(this)
+    this.writes = new WriteQuorum(this, () => this.#pumpLinks())
     this.progress = this.#createProgress()
-    const { actors, conflicts, totals } = this
-    this.intake = new Intake({ store, limits, now: () => clock.now(), actors, conflicts, totals, onError })
-    this.repair = new RecordRepair({
-      store,
-      limits,
-      intake: this.intake,
-      onRepaired: (cause, count) => {
-        this.totals.repaired[cause] += count
-      },
-    })
-    this.reads = this.#createQuorumReads()
-    this.digests = new Digests({
-      store,
-      clock,
-      intervalMs: settings.digestIntervalMs,
-      targetFrameBytes: settings.limits.targetFrameBytes,
-      region: settings.region,
-      ackedBy: (peer) =>
-        this.links.get(peer.region)?.peer === peer ? this.progress.ackedBy(peer.feed, store.actor) : undefined,
-      repair: (keys) => this.repair.exchangeRecords(keys),
-      onError,
-    })
+    this.intake = new Intake(this)
+    this.repair = new RecordRepair(this)
+    this.reads = new QuorumReads(this)
+    this.digests = new Digests(this)
     this.outbox = new Outbox(this)
-    const commonOptions = { store, events: this.events, outbox: this.outbox, onError }
-    this.reaper = new Reaper({
-      ...commonOptions,
-      clock,
-      purgeGraceMs: settings.purgeGraceMs,
-      cliCommand: settings.host?.visit,
-    })
-    this.healing = this.#createHealing()
-    this.automaticEnds = new AutomaticEnds({ ...commonOptions, settings })
-    this.subjects = new Subjects({
-      ...settings,
-      store,
-      clock,
-      displace: (key) => this.automaticEnds.end(key, 'displaced'),
-      onError,
-    })
-    this.logins = new Logins(settings, store.actor, this.subjects)
-    this.foreignLogins = new ForeignLogins(store, this.logins.keys, clock)
-    this.links = this.#createLinks()
-    this.#certificateWatch = new CertificateWatch({ certificates: settings.certificates, clock, onError })
+    this.reaper = new Reaper(this)
+    this.healing = new Healing(this)
+    this.automaticEnds = new AutomaticEnds(this)
+    this.subjects = new Subjects(this, (key) => this.automaticEnds.end(key, 'displaced'))
+    this.logins = new Logins(this)
+    this.foreignLogins = new ForeignLogins(this, this.logins.keys)
+    this.links = new Links(this, (change) => this.#onLinkChange(change))
+    const { certificates } = settings
+    this.#certificateWatch = new CertificateWatch({ certificates, clock, onError: this.reportFault })
     clock.watch(() => this.#onClockChange())
-  }
-
-  #createWriteQuorum(): WriteQuorum {
-    const { settings } = this
-    const { limits, region } = settings
-    const { clock } = settings.ports
-    return new WriteQuorum({
-      clock,
-      region,
-      members: () => settings.members,
-      maxPending: limits.maxPendingQuorums,
-      maxPendingBytes: limits.maxPendingQuorumBytes,
-      onWaitStarted: () => {
-        for (const link of this.links) link.pump()
-      },
-    })
   }
 
   #createProgress(): ReplicationProgress {
@@ -166,86 +114,6 @@ export class Runtime {
       onAcked: (peer, through) => {
         if (peers.has(peer)) this.writes.recordAck(peer, through)
       },
-    })
-  }
-
-  #createQuorumReads(): QuorumReads {
-    const { settings, repair } = this
-    const { limits, region, peers } = settings
-    const { clock } = settings.ports
-    return new QuorumReads({
-      clock,
-      region,
-      peers,
-      maxPending: limits.maxPendingQuorums,
-      linkedPeerOf: (name) => this.links.get(name)?.peer,
-      sendQuestion: (peer, request) => {
-        const link = this.links.get(peer.region)
-        if (link?.peer === peer) link.send(request)
-      },
-      repair,
-      unverified: this.store.unverified,
-    })
-  }
-
-  #createHealing(): Healing {
-    const { peers, ports, timeoutMs } = this.settings
-    return new Healing({
-      clock: ports.clock,
-      links: () => this.links,
-      onCorruptRecord: (key) => {
-        this.totals.corrupt++
-        this.events.emit('fault', { code: 'STORE_CORRUPT', message: `the stored record ${key} cannot be read` })
-      },
-      unverified: this.store.unverified,
-      peers,
-      confirm: (key) => this.reads.askRegions(key, 'linked', timeoutMs),
-    })
-  }
-
-  #createLinks(): Links {
-    const { settings, store, progress, intake, repair, reads, digests } = this
-    const { limits, region } = settings
-    const { clock, random, transport } = settings.ports
-    return new Links({
-      ...settings,
-      random,
-      transport,
-      subjectKeyFingerprint: this.logins.keys?.fingerprint,
-      succession: this.#succession,
-      createHello: () => ({
-        type: 'hello',
-        feed: store.actor,
-        lineage: store.lineage,
-        ...clock.reportForPeers(),
-        vector: progress.vectorEntries(),
-        scanned: progress.scanEntries(),
-      }),
-      host: {
-        region,
-        store,
-        progress,
-        frameCache: new FrameCache(),
-        clock,
-        limits,
-        heartbeatMs: settings.heartbeatMs,
-        linkTimeoutMs: settings.linkTimeoutMs,
-        maxClockSkewMs: settings.maxClockSkewMs,
-        isOwner: settings.isOwner,
-        hasWaitingWrites: () => this.writes.pending > 0,
-        isAwaitingRange: (after, through) => this.writes.isAwaitingRange(after, through),
-        intake,
-        repair,
-        reads,
-        digests,
-        outbox: this.outbox,
-        onError: (error) => this.reportFault(error),
-      },
-      onReplaced: (oldLink, link) => {
-        reads.onLinkReplaced(oldLink.peer, link.peer)
-        this.healing.requestMissing(link)
-      },
-      onChange: (change) => this.#onLinkChange(change),
     })
   }
 
@@ -323,11 +191,15 @@ export class Runtime {
       if (this.healing.clearCorrupt(key, !entry) && entry) this.totals.repaired.corrupt++
     }
     this.reaper.reschedule()
-    for (const link of this.links) link.pump()
+    this.#pumpLinks()
     if (this.events.has('committed')) this.events.emit('committed', this.subjects.keysAffectedBy(commits))
     for (const { key, event, source: origin } of commits)
       if (event?.name === 'ended') this.events.emit('ended', { key, origin, reason: event.reason })
       else if (event) this.events.emit(event.name, { key, origin })
+  }
+
+  #pumpLinks(): void {
+    for (const link of this.links) link.pump()
   }
 
   /** Stops answering at once, because another process owns the store. The replica must then be closed. */
@@ -347,7 +219,7 @@ export class Runtime {
     this.writes.close()
   }
 
-  reportFault(error: unknown): void {
+  readonly reportFault = (error: unknown): void => {
     // Errors of operations that a close or a fence has interrupted are expected.
     if (this.fenced || (this.#isClosing && isSojournError(error, 'REPLICA_CLOSED'))) return
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
@@ -355,7 +227,7 @@ export class Runtime {
   }
 
   #onClockChange(): void {
-    const { clock } = this.settings.ports
+    const { clock } = this
     if (this.#isClosing) return
     this.reaper.wake()
     if (clock.isTrusted) return
@@ -366,8 +238,7 @@ export class Runtime {
   /** Compares all records once a link recovers from clock skew, because either region may have refused some. */
   #compareAfterSkew({ region, state, code }: LinkChange): void {
     if (code === 'LINK_SKEW') this.#skewedPeers.add(region)
-    if (state === 'live' && this.#skewedPeers.delete(region))
-      this.compareDigests().catch((error: unknown) => this.reportFault(error))
+    if (state === 'live' && this.#skewedPeers.delete(region)) this.compareDigests().catch(this.reportFault)
   }
 
   /** Reads all records, and compares them with every caught-up peer. */
@@ -382,7 +253,7 @@ export class Runtime {
     const isAlone = this.settings.peers.size === 0
     const losses = describeLosses(this.store, isAlone)
     if (isAlone) this.losses = losses
-    this.settings.ports.clock.soon(() => {
+    this.clock.soon(() => {
       for (const loss of losses) this.reportFault(new SojournError('STORE_CORRUPT', loss))
       for (const key of this.store.recovered.corrupt)
         if (this.store.index.isCorrupt(key)) this.healing.reportCorrupt(key)
@@ -411,7 +282,7 @@ export class Runtime {
     this.#certificateWatch.close()
     await this.reaper.close()
     this.reads.close()
-    await flushToPeers(this.store, this.links, this.settings.ports.clock)
+    await flushToPeers(this)
     await this.outbox.close()
     await this.links.close()
     this.writes.close()
@@ -419,14 +290,3 @@ export class Runtime {
     await this.store.close()
   }
 }
-
-/** The counters that a replica reports as `status().totals`. */
-const newTotals = () => ({
-  commits: 0,
-  refused: {} as Record<string, number>,
-  repaired: { read: 0, digest: 0, corrupt: 0 } as Record<RepairCause, number>,
-  refusedItems: 0,
-  catchUps: 0,
-  fullCatchUps: 0,
-  corrupt: 0,
-})

@@ -1,4 +1,5 @@
 /** The hooks through which a region's process controls a replica that runs one of its shards. */
+import type { StoreMove } from '@sojourn/store'
 
 /**
  * Set when a CLI command runs the shard instead of an app. The command leaves expiries, purges and the choice of the
@@ -15,4 +16,22 @@ export interface ShardHost {
   opened(isNew: boolean): void
   /** Called when a read finds no record at all, not even of an ended or expired session. */
   missed(id: string): void
+}
+
+/** The interface through which a shard coordinates the format with the other processes of its region. */
+export interface FormatHost {
+  /** Returns why the region does not allow the newest format, or undefined if it does. */
+  obstacle(): string | undefined
+  /** Called when the shard has the newest format. */
+  reached(): void
+}
+
+/** The interface through which a shard takes part in the moves of its region. */
+export interface MoveHost extends StoreMove {
+  /** The number of times that the region has moved. */
+  readonly moves: number
+  /** Returns true while other regions may briefly have a different number of shards. */
+  readonly isSplitting: () => boolean
+  /** Called when a peer has announced its readiness. */
+  readonly heard: () => void
 }

@@ -1,5 +1,6 @@
 /** Builds the result of `replica.status()` from the counters of the replica's parts. */
 import type { LinkStatus, ReplicaStatus } from '@sojourn/wire'
+import { newTotals } from './context.js'
 import type { Runtime } from './runtime.js'
 
 const DOWN_LINK = {
@@ -45,23 +46,11 @@ export const emptyStatus = (region: string): ReplicaStatus => ({
   certificateExpiresAt: undefined,
   pending: { commits: 0, writes: 0, reads: 0 },
   turns: { held: 0, waiting: 0, refused: 0, expired: 0 },
-  totals: {
-    commits: 0,
-    refused: {},
-    repaired: { read: 0, digest: 0, corrupt: 0 },
-    refusedItems: 0,
-    catchUps: 0,
-    fullCatchUps: 0,
-    corrupt: 0,
-    rotten: 0,
-    conflicts: 0,
-    reused: 0,
-    expiredYoung: 0,
-  },
+  totals: { ...newTotals(), rotten: 0, conflicts: 0, reused: 0, expiredYoung: 0 },
 })
 
 export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCaughtUp'> => {
-  const { settings, store, progress, links, writes, reads, subjects, totals } = runtime
+  const { settings, clock, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
     const history = { bytes: links.trafficWith(region), ...links.failuresOf(region) }
@@ -83,7 +72,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'is
     head: store.committed,
     vector: Object.fromEntries(progress.vector),
     links: Object.fromEntries([...settings.peers.keys()].map((region) => [region, linkStatus(region)])),
-    clock: { isTrusted: settings.ports.clock.isTrusted, offBy: settings.ports.clock.offByMs },
+    clock: { isTrusted: clock.isTrusted, offBy: clock.offByMs },
     cache: store.cached,
     recentBytes: store.tail.bytes,
     store: store.figures,
@@ -108,11 +97,11 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'is
 }
 
 /** Returns how many commits a region has not acknowledged, and the age of the oldest known one in milliseconds. */
-const unackedBy = ({ store, writes, settings }: Runtime, region: string) => {
+const unackedBy = ({ store, writes, clock }: Runtime, region: string) => {
   const ackedThrough = writes.ackedBy(region)
   const oldestCommitAt = store.tail.firstCommitTimeAfter(ackedThrough)
   return {
     unacked: store.committed - Math.min(store.committed, ackedThrough),
-    lag: oldestCommitAt === undefined ? 0 : settings.ports.clock.monotonic() - oldestCommitAt,
+    lag: oldestCommitAt === undefined ? 0 : clock.monotonic() - oldestCommitAt,
   }
 }

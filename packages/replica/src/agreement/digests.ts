@@ -9,12 +9,15 @@
  * A background *scrub* also reads all records, to find corrupt ones before they are needed.
  */
 import { createHash } from 'node:crypto'
-import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
-import { invisibleEverywhereAt, recordVersion, SojournError, sleep } from '@sojourn/core/internal'
-import { RANGE_BITS, type RecordStore } from '@sojourn/store'
+import type { SessionKey } from '@sojourn/core/internal'
+import { invisibleEverywhereAt, recordVersion, SojournError, sleep, Task } from '@sojourn/core/internal'
+import { RANGE_BITS } from '@sojourn/store'
 import { DIGEST_SLICES, type Digest, type RecordRequest, type Records, type Versions } from '@sojourn/wire'
-import type { Peer } from '../peering/handshake.js'
+import type { ReplicaContext } from '../context.js'
+import type { Peer } from '../peering/peer.js'
+import type { ReplicationProgress } from '../peering/replication-progress.js'
 import { scanRecords } from '../record-scan.js'
+import type { RecordRepair } from './record-repair.js'
 
 /** Each step splits a differing range into eight. Larger steps would send more sums, and longer lists at the end. */
 const STEP_BITS = 3
@@ -26,7 +29,7 @@ const MAX_LISTED_RECORDS = 8
 const MAX_ENTRIES_PER_MESSAGE = 2_048
 /** The approximate size of a range with its sums. A key with its version is smaller. */
 const ENTRY_BYTES = 40
-/** The scrub's pause between two *slices* (all keys with the same first byte), as a multiple of `intervalMs`. */
+/** The scrub's pause between two *slices* (all keys with the same first byte), as a multiple of `links.digestInterval`. */
 const INTERVALS_PER_SLICE = 5
 /** Differing records are checked again after this delay, because most are merely in flight. */
 const RECHECK_MS = 500
@@ -35,18 +38,9 @@ const PURGE_MARGIN_MS = 5_000
 const MAX_REPAIR_BACKOFF_MS = 60_000
 const MAX_REMEMBERED_REPAIRS = 4_096
 
-export interface DigestsOptions {
-  readonly store: RecordStore
-  readonly clock: Clock
-  /** The interval between comparisons with a peer that differs. */
-  readonly intervalMs: number
-  readonly targetFrameBytes: number
-  readonly region: string
-  /** Returns the sequence through which a peer has acknowledged our feed, or undefined if it is not linked. */
-  readonly ackedBy: (peer: Peer) => number | undefined
-  /** Sends our records of these keys, and requests those of the peer. */
-  readonly repair: (keys: readonly SessionKey[]) => AsyncIterable<RecordRequest | Records>
-  readonly onError: (error: unknown) => void
+interface DigestsContext extends ReplicaContext {
+  readonly progress: ReplicationProgress
+  readonly repair: RecordRepair
 }
 
 type KeyVersion = { readonly key: SessionKey; readonly version: string }
@@ -62,38 +56,37 @@ interface Comparison {
 }
 
 export class Digests {
-  readonly #options: DigestsOptions
+  readonly #context: DigestsContext
   readonly #comparisons = new WeakMap<Peer, Comparison>()
   #nextSlice = 0
   /** Each truncated message starts at another offset, so that unrepairable records cannot starve the others. */
   #truncationCount = 0
-  #scrubTimer: Timer | undefined
-  #isClosed = false
+  readonly #task: Task
 
-  constructor(options: DigestsOptions) {
-    this.#options = options
+  constructor(context: DigestsContext) {
+    this.#context = context
+    this.#task = new Task(context.clock)
   }
 
   start(): void {
-    if (this.#isClosed) return
-    this.#scrubTimer = this.#options.clock.after(INTERVALS_PER_SLICE * this.#options.intervalMs, () => {
+    this.#task.after(INTERVALS_PER_SLICE * this.#context.settings.digestIntervalMs, () => {
       const slice = this.#nextSlice
       this.#nextSlice = (slice + 1) % DIGEST_SLICES
       this.#scrub(slice)
-        .catch((error: unknown) => this.#options.onError(error))
+        .catch(this.#context.reportFault)
         .then(() => this.start())
     })
   }
 
   /** Reads a slice of the records, which makes the store report any corrupt ones. */
   async #scrub(slice: number): Promise<void> {
-    for await (const _ of scanRecords({ ...this.#options, isOver: () => this.#isClosed }, slice)) {
+    for await (const _ of scanRecords(this.#context, slice, () => this.#task.isClosed)) {
       // Reading a record verifies its checksum.
     }
   }
 
   get sum(): string {
-    const { high, low } = this.#options.store.index.sum
+    const { high, low } = this.#context.store.index.sum
     return hexOf(high, low)
   }
 
@@ -111,22 +104,22 @@ export class Digests {
    * time for one. Only the region whose name sorts first starts comparisons.
    */
   receivedSum(peer: Peer, sum: string): Digest | undefined {
-    const { region, clock, intervalMs } = this.#options
-    if (sum === this.sum || peer.region < region) return undefined
+    const { settings, clock } = this.#context
+    if (sum === this.sum || peer.region < settings.region) return undefined
     const comparison = this.#comparisonWith(peer)
     const now = clock.monotonic()
-    if (now - comparison.sentAt < intervalMs) return undefined
+    if (now - comparison.sentAt < settings.digestIntervalMs) return undefined
     comparison.sentAt = now
     return this.topLevelDigest(false)
   }
 
   async scrubAll(): Promise<void> {
-    for (let slice = 0; slice < DIGEST_SLICES && !this.#isClosed; slice++) await this.#scrub(slice)
+    for (let slice = 0; slice < DIGEST_SLICES && !this.#task.isClosed; slice++) await this.#scrub(slice)
   }
 
   /** Returns the sums of all top-level ranges. Normally the peer examines a range only if it differs twice. */
   topLevelDigest(skipsConfirmation: boolean): Digest {
-    const sums = encodeSums(this.#options.store.index.rangeSums)
+    const sums = encodeSums(this.#context.store.index.rangeSums)
     return { type: 'digest', bits: RANGE_BITS, above: 0, ranges: [], sums, isSure: skipsConfirmation }
   }
 
@@ -136,7 +129,7 @@ export class Digests {
    * @throws FRAME_INVALID
    */
   compareDigest(peer: Peer, digest: Digest): Digest | Versions | undefined {
-    const { store } = this.#options
+    const { store } = this.#context
     const { bits, above: parentBits, ranges } = digest
     checkDigest(digest)
     const ours = parentBits === 0 ? store.index.rangeSums : store.index.sumsBelow(ranges, parentBits, bits)
@@ -162,7 +155,7 @@ export class Digests {
 
   /** Returns the sums of the subranges, or the versions of the records if the ranges are small. */
   #descend(ranges: readonly number[], bits: number): Digest | Versions | undefined {
-    const { store } = this.#options
+    const { store } = this.#context
     if (ranges.length === 0) return undefined
     const examinedRanges = this.#truncate(ranges)
     if (bits >= MAX_BITS || store.index.size / 2 ** bits <= MAX_LISTED_RECORDS)
@@ -173,7 +166,8 @@ export class Digests {
   }
 
   get #maxEntries(): number {
-    return Math.max(1, Math.min(MAX_ENTRIES_PER_MESSAGE, Math.floor(this.#options.targetFrameBytes / ENTRY_BYTES)))
+    const { targetFrameBytes } = this.#context.settings.limits
+    return Math.max(1, Math.min(MAX_ENTRIES_PER_MESSAGE, Math.floor(targetFrameBytes / ENTRY_BYTES)))
   }
 
   #truncate(ranges: readonly number[]): readonly number[] {
@@ -186,7 +180,7 @@ export class Digests {
   /** Lists the versions of our records for as many whole ranges as fit into a message. */
   #listVersions(ranges: readonly number[], bits: number): Versions {
     const byRange = new Map<number, KeyVersion[]>(ranges.map((range) => [range, []]))
-    for (const { key, high, low } of this.#options.store.index.versionsIn(new Set(ranges), bits))
+    for (const { key, high, low } of this.#context.store.index.versionsIn(new Set(ranges), bits))
       byRange.get(rangeOf(key, bits))!.push({ key, version: hexOf(high, low) })
     const maxEntries = this.#maxEntries
     const listed: { ranges: number[]; versions: KeyVersion[] } = { ranges: [], versions: [] }
@@ -206,7 +200,7 @@ export class Digests {
     peer: Peer,
     { bits, ranges, versions }: Versions,
   ): Promise<AsyncIterable<RecordRequest | Records> | undefined> {
-    const { store, clock, ackedBy, repair } = this.#options
+    const { store, clock, repair } = this.#context
     checkRanges(bits, ranges)
     const theirs = new Map(versions.map(({ key, version }) => [key, version]))
     const ours = this.#versionsOf(ranges, bits)
@@ -215,27 +209,33 @@ export class Digests {
       (key) => ours.get(key) !== theirs.get(key) && !store.index.isDue(key),
     )
     if (differing.length === 0) return undefined
-    const ackedBefore = ackedBy(peer) ?? 0
+    const ackedBefore = this.#ackedBy(peer) ?? 0
     await sleep(clock, RECHECK_MS)
-    const ackedAfter = ackedBy(peer)
-    if (this.#isClosed || ackedAfter === undefined) return undefined
+    const ackedAfter = this.#ackedBy(peer)
+    if (this.#task.isClosed || ackedAfter === undefined) return undefined
     const oursAfterDelay = this.#versionsOf(ranges, bits)
     const keysToRepair: SessionKey[] = []
     for (const key of differing) {
       if (oursAfterDelay.get(key) !== ours.get(key) || (await this.#isTransient(key, ackedBefore, ackedAfter))) continue
       if (this.#tryClaimRepair(peer, key)) keysToRepair.push(key)
     }
-    return keysToRepair.length > 0 ? repair(keysToRepair) : undefined
+    return keysToRepair.length > 0 ? repair.exchangeRecords(keysToRepair) : undefined
+  }
+
+  /** Returns the sequence through which a peer has acknowledged our feed, or undefined if it is not linked. */
+  #ackedBy(peer: Peer): number | undefined {
+    const { links, progress, store } = this.#context
+    return links.get(peer.region)?.peer === peer ? progress.ackedBy(peer.feed, store.actor) : undefined
   }
 
   #versionsOf(ranges: readonly number[], bits: number): Map<SessionKey, string> {
-    const versions = this.#options.store.index.versionsIn(new Set(ranges), bits)
+    const versions = this.#context.store.index.versionsIn(new Set(ranges), bits)
     return new Map(versions.map(({ key, high, low }) => [key, hexOf(high, low)]))
   }
 
   /** Returns true if a record differed only because it was in flight, or because it is about to be purged. */
   async #isTransient(key: SessionKey, ackedBefore: number, ackedAfter: number): Promise<boolean> {
-    const { store, clock } = this.#options
+    const { store, clock } = this.#context
     if (store.index.isDue(key)) return true
     const reading = await store.journaled(key)
     // `held` means that the record exists and is readable.
@@ -247,10 +247,10 @@ export class Digests {
   /** Records a repair of the key and returns true, unless the backoff since its last repair is still running. */
   #tryClaimRepair(peer: Peer, key: SessionKey): boolean {
     const { repairs } = this.#comparisonWith(peer)
-    const now = this.#options.clock.monotonic()
+    const now = this.#context.clock.monotonic()
     const last = repairs.get(key)
     if (last && now < last.at + last.pauseMs) return false
-    const pauseMs = Math.min(2 * (last?.pauseMs ?? this.#options.intervalMs), MAX_REPAIR_BACKOFF_MS)
+    const pauseMs = Math.min(2 * (last?.pauseMs ?? this.#context.settings.digestIntervalMs), MAX_REPAIR_BACKOFF_MS)
     // Reinsert the key, so that the map stays ordered from oldest to newest repair.
     repairs.delete(key)
     repairs.set(key, { at: now, pauseMs })
@@ -267,7 +267,7 @@ export class Digests {
    */
   async versions(slice: number, asOf: number): Promise<KeyVersion[]> {
     const versions: KeyVersion[] = []
-    for await (const [key, reading] of scanRecords(this.#options, slice & 0xff))
+    for await (const [key, reading] of scanRecords(this.#context, slice & 0xff))
       if (reading.state === 'held' && invisibleEverywhereAt(reading.record) > asOf)
         versions.push({ key, version: recordVersion(reading.record) })
     return versions
@@ -282,8 +282,7 @@ export class Digests {
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#scrubTimer?.cancel()
+    void this.#task.close()
   }
 }
 

@@ -4,9 +4,11 @@
  * 2. That copy may be stale. So the record stays *unverified*, and counts for no quorum, until all peers have answered
  *    a read of it, which *confirms* it.
  */
-import { type Clock, type SessionKey, Task } from '@sojourn/core/internal'
+import { type SessionKey, Task } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
-import type { RecordRequest } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
+import type { PeerLink } from '../peering/peer.js'
+import type { QuorumReads } from './quorum-reads.js'
 
 /** The maximum number of keys in one request. Digest comparisons repair any further corrupt records. */
 const MAX_KEYS_PER_REQUEST = 1_024
@@ -14,46 +16,35 @@ const MAX_KEYS_PER_REQUEST = 1_024
 const MAX_CONCURRENT_CONFIRMS = 64
 const CONFIRM_INTERVAL_MS = 1_000
 
-interface HealingLink {
-  readonly hasCapacity: boolean
-  send(message: RecordRequest): void
-}
-
-export interface HealingOptions {
-  readonly clock: Clock
-  readonly links: () => Iterable<HealingLink>
-  /** Called once for each corrupt record, until it is healed. */
-  readonly onCorruptRecord: (key: SessionKey) => void
-  readonly unverified: RecordStore['unverified']
-  readonly peers: ReadonlyMap<string, unknown>
-  /** Asks all peers for a record, which verifies it if they all respond. */
-  readonly confirm: (key: SessionKey) => Promise<unknown>
+interface HealingContext extends ReplicaContext {
+  readonly reads: QuorumReads
 }
 
 export class Healing {
-  readonly #options: HealingOptions
+  readonly #context: HealingContext
   /** Corrupt keys that no peer has supplied yet. Each is requested once per link, not at every read. */
   readonly #corruptKeys = new Set<SessionKey>()
   /** The keys found in this tick, which are requested together. */
   #keysToRequest: SessionKey[] = []
   readonly #confirmTask: Task
 
-  constructor(options: HealingOptions) {
-    this.#options = options
-    this.#confirmTask = new Task(options.clock)
+  constructor(context: HealingContext) {
+    this.#context = context
+    this.#confirmTask = new Task(context.clock)
   }
 
   /** Reports a corrupt record once, and requests it from every peer. */
   reportCorrupt(key: SessionKey): void {
     this.confirmLater()
     if (this.#corruptKeys.has(key) || this.#confirmTask.isClosed) return
-    const { clock, links, onCorruptRecord } = this.#options
+    const { clock, links, totals, events } = this.#context
     this.#corruptKeys.add(key)
-    onCorruptRecord(key)
+    totals.corrupt++
+    events.emit('fault', { code: 'STORE_CORRUPT', message: `the stored record ${key} cannot be read` })
     // Only the first key of a tick schedules the request.
     if (this.#keysToRequest.push(key) > 1) return
     clock.soon(() => {
-      requestRecords(links(), this.#keysToRequest)
+      requestRecords(links, this.#keysToRequest)
       this.#keysToRequest = []
     })
   }
@@ -61,14 +52,17 @@ export class Healing {
   /** Schedules rounds of confirmation until no record is unverified. */
   confirmLater(): void {
     const task = this.#confirmTask
-    if (task.timer || task.isBusy || this.#options.unverified.size === 0) return
+    if (task.timer || task.isBusy || this.#context.store.unverified.size === 0) return
     task.after(CONFIRM_INTERVAL_MS, () => task.track(this.#confirmAll()).then(() => this.confirmLater()))
   }
 
   async #confirmAll(): Promise<void> {
-    const { unverified, peers, links, confirm } = this.#options
+    const { store, settings, links, reads } = this.#context
+    const { unverified } = store
+    const { peers, timeoutMs } = settings
+    const confirm = (key: SessionKey) => reads.askRegions(key, 'linked', timeoutMs)
     if (peers.size === 0) for (const key of unverified.keys()) unverified.remove(key)
-    const isFullyLinked = () => [...links()].length >= peers.size
+    const isFullyLinked = () => links.size >= peers.size
     const keys = isFullyLinked() ? [...unverified.keys()] : []
     // A request that fails, for example with OVERLOADED, is retried in the next round.
     while (keys.length > 0 && !this.#confirmTask.isClosed && isFullyLinked())
@@ -76,13 +70,13 @@ export class Healing {
   }
 
   /** Requests all missing records over a new link. */
-  requestMissing(link: HealingLink): void {
+  requestMissing(link: PeerLink): void {
     requestRecords([link], this.#corruptKeys)
   }
 
   /** Called after a commit or removal of a record. Returns true if it had been corrupt. */
   clearCorrupt(key: SessionKey, isRemoved: boolean): boolean {
-    if (isRemoved) this.#options.unverified.remove(key)
+    if (isRemoved) this.#context.store.unverified.remove(key)
     return this.#corruptKeys.delete(key)
   }
 
@@ -91,7 +85,7 @@ export class Healing {
   }
 }
 
-const requestRecords = (links: Iterable<HealingLink>, keys: Iterable<SessionKey>): void => {
+const requestRecords = (links: Iterable<PeerLink>, keys: Iterable<SessionKey>): void => {
   const requested = [...keys].slice(0, MAX_KEYS_PER_REQUEST)
   if (requested.length > 0) for (const link of links) if (link.hasCapacity) link.send({ type: 'want', keys: requested })
 }

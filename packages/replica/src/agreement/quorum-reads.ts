@@ -6,11 +6,12 @@
  * A record is *unverified* if it was corrupt and has been replaced by a copy that may be stale. Its region counts
  * toward the quorum only after all regions have responded, because only then can none have a newer copy.
  */
-import type { Clock, QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
-import { SojournError, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
-import type { JournaledRead, RecordStore } from '@sojourn/store'
-import type { Records, VersionQuery, VersionReply } from '@sojourn/wire'
-import type { Peer } from '../peering/handshake.js'
+import type { QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
+import { startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
+import type { Records, VersionReply } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
+import { tooManyWaiting } from '../options.js'
+import type { Peer } from '../peering/peer.js'
 import { type RecordRepair, versionOf } from './record-repair.js'
 
 /** How a response changes the tally, by the state of the peer's record. An `unsure` (unverified) one counts later. */
@@ -36,25 +37,17 @@ interface Question {
   readonly settle: (tally: QuorumTally) => void
 }
 
-export interface QuorumReadsOptions {
-  readonly clock: Clock
-  readonly region: string
-  readonly peers: ReadonlyMap<string, string | null>
-  readonly maxPending: number
-  readonly linkedPeerOf: (region: string) => Peer | undefined
-  readonly sendQuestion: (peer: Peer, ask: VersionQuery) => void
-  /** Applies answers; resolves when their records are in the journal. */
-  readonly repair: Pick<RecordRepair, 'readJournaled' | 'isTooLarge' | 'mergeAnswer'>
-  readonly unverified: RecordStore['unverified']
+interface QuorumReadsContext extends ReplicaContext {
+  readonly repair: RecordRepair
 }
 
 export class QuorumReads {
-  readonly #options: QuorumReadsOptions
+  readonly #context: QuorumReadsContext
   readonly #questions = new Map<number, Question>()
   #lastRequestId = 0
 
-  constructor(options: QuorumReadsOptions) {
-    this.#options = options
+  constructor(context: QuorumReadsContext) {
+    this.#context = context
   }
 
   get pending(): number {
@@ -73,42 +66,22 @@ export class QuorumReads {
     timeoutMs: number,
     caller?: object,
   ): Promise<QuorumTally> {
-    const localRecord = this.#options.repair.readJournaled(key)
-    return this.#startQuestion(
-      key,
-      localRecord instanceof Promise ? await localRecord : localRecord,
-      level,
-      timeoutMs,
-      caller,
-    )
-  }
-
-  #startQuestion(
-    key: SessionKey,
-    localRecord: JournaledRead,
-    level: number | 'linked' | Peer,
-    timeoutMs: number,
-    caller: object | undefined,
-  ): Promise<QuorumTally> {
-    const { clock, region, peers, linkedPeerOf, maxPending, unverified } = this.#options
-    if (this.#questions.size >= maxPending)
-      throw new SojournError(
-        'OVERLOADED',
-        `${maxPending} reads wait for other regions (limits.maxPendingQuorums). Check the links`,
-        {
-          limit: maxPending,
-        },
-      )
+    const { clock, settings, store, links } = this.#context
+    const { region, peers, limits } = settings
+    const reading = store.journaled(key)
+    const localRecord = reading instanceof Promise ? await reading : reading
+    if (this.#questions.size >= limits.maxPendingQuorums)
+      throw tooManyWaiting(limits, 'maxPendingQuorums', 'reads wait for other regions')
     const unanswered = new Set<Peer>()
     const unlinked: string[] = []
     for (const peerRegion of peers.keys()) {
-      const linkedPeer = linkedPeerOf(peerRegion)
+      const linkedPeer = links.get(peerRegion)?.peer
       if (linkedPeer && (typeof level !== 'object' || level.region === peerRegion)) unanswered.add(linkedPeer)
       else unlinked.push(peerRegion)
     }
     const isCorrupt = localRecord.state === 'corrupt'
     const need = typeof level === 'number' ? level : unanswered.size + (isCorrupt ? 0 : 1)
-    const corruptionId = unverified.findingOf(key)
+    const corruptionId = store.unverified.findingOf(key)
     const localTally = startTally(need, peers.size + 1, region, isCorrupt)
     const isUnverified = corruptionId !== undefined && typeof level === 'number'
     // Regions that cannot be asked have failed. If there is one, an unverified local record can never count.
@@ -138,7 +111,8 @@ export class QuorumReads {
   }
 
   #sendQuestion(peer: Peer, request: number, { key, version }: Question): void {
-    this.#options.sendQuestion(peer, { type: 'ask', request, key, version })
+    const link = this.#context.links.get(peer.region)
+    if (link?.peer === peer) link.send({ type: 'ask', request, key, version })
   }
 
   /** Resends the unanswered questions when a peer's connection is replaced. */
@@ -158,7 +132,7 @@ export class QuorumReads {
     const question = this.#questions.get(reply.request)
     if (!question?.unanswered.delete(peer)) return undefined
     const { region } = peer
-    if (this.#options.repair.isTooLarge(reply)) {
+    if (reply.record !== undefined && reply.record.length > this.#context.settings.limits.maxRecordBytes) {
       this.#updateTally(reply.request, question, withFailure(question.tally, region))
       return undefined
     }
@@ -168,7 +142,7 @@ export class QuorumReads {
       // A peer that answers `corrupt` and still sends a record has an unverified copy.
       const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const recordsForPeer =
-        state === 'unreadable' ? undefined : await this.#options.repair.mergeAnswer(region, question.key, reply)
+        state === 'unreadable' ? undefined : await this.#context.repair.mergeAnswer(region, question.key, reply)
       question.responses.set(region, state)
       updateTally = TALLY_UPDATES[state]
       return recordsForPeer
@@ -184,9 +158,9 @@ export class QuorumReads {
 
   /** Once every peer has responded, verifies the local record and adds the unverified regions to the tally. */
   #withUnverifiedRegions({ key, corruptionId, responses }: Question, tally: QuorumTally): QuorumTally {
-    const { region, peers, unverified } = this.#options
+    const { region, peers } = this.#context.settings
     if (![...peers.keys()].every((peer) => responses.has(peer))) return tally
-    if (corruptionId !== undefined) unverified.remove(key, corruptionId)
+    if (corruptionId !== undefined) this.#context.store.unverified.remove(key, corruptionId)
     const unsureRegions = [...responses].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
     return [...(corruptionId === undefined ? [] : [region]), ...unsureRegions].reduce(withAnswer, tally)
   }
@@ -203,28 +177,23 @@ export class QuorumReads {
 
   /** Settles the questions of a disconnected caller with their current tally. */
   abandon(caller: object): void {
-    for (const [request, question] of [...this.#questions]) {
-      if (question.caller !== caller) continue
-      question.timer.cancel()
-      this.#questions.delete(request)
-      question.settle(question.tally)
-    }
+    for (const [request, question] of this.#questions) if (question.caller === caller) this.#finish(request, question)
   }
 
   #updateTally(request: number, question: Question, tally: QuorumTally): void {
     question.tally = tally
     if (verdictOf(tally) !== 'open') question.settle(tally)
     if (question.unanswered.size + question.mergesInFlight > 0) return
+    this.#finish(request, question)
+  }
+
+  #finish(request: number, question: Question): void {
     question.timer.cancel()
     this.#questions.delete(request)
-    question.settle(tally)
+    question.settle(question.tally)
   }
 
   close(): void {
-    for (const question of this.#questions.values()) {
-      question.timer.cancel()
-      question.settle(question.tally)
-    }
-    this.#questions.clear()
+    for (const [request, question] of this.#questions) this.#finish(request, question)
   }
 }

@@ -3,21 +3,16 @@
  * record, and gets a `tell` with our record if that differs. It merges ours, and sends the result back if we lack part
  * of it. A `want` requests several records at once.
  */
-import type { Limits, MaybePromise, SessionKey } from '@sojourn/core/internal'
+import type { SessionKey } from '@sojourn/core/internal'
 import { decodeRecord, recordVersion } from '@sojourn/core/internal'
-import type { JournaledRead, RecordStore } from '@sojourn/store'
+import type { JournaledRead } from '@sojourn/store'
 import type { RecordRequest, Records, VersionQuery, VersionReply } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
 import type { Intake } from '../peering/intake.js'
 
-export interface RecordRepairOptions {
-  readonly store: RecordStore
-  readonly limits: Limits
+interface RepairContext extends ReplicaContext {
   readonly intake: Intake
-  /** Called after a record repaired a peer or this region. */
-  readonly onRepaired: (cause: RepairCause, count: number) => void
 }
-
-export type RepairCause = 'read' | 'digest' | 'corrupt'
 
 /** The approximate size of a key in a request for records. */
 const REQUESTED_KEY_BYTES = 20
@@ -27,24 +22,16 @@ export const versionOf = (stored: JournaledRead): string | undefined =>
   stored.state === 'held' ? recordVersion(stored.record) : undefined
 
 export class RecordRepair {
-  readonly #options: RecordRepairOptions
+  readonly #context: RepairContext
 
-  constructor(options: RecordRepairOptions) {
-    this.#options = options
-  }
-
-  /** Reads a record as the journal has it. @throws STORE_FAILED */
-  readJournaled(key: SessionKey): MaybePromise<JournaledRead> {
-    return this.#options.store.journaled(key)
-  }
-
-  isTooLarge({ record }: VersionReply): boolean {
-    return record !== undefined && record.length > this.#options.limits.maxRecordBytes
+  constructor(context: RepairContext) {
+    this.#context = context
   }
 
   /** Answers a peer's question, with our record if it differs from the peer's version. */
   async answer({ request, key, version }: VersionQuery): Promise<VersionReply> {
-    const stored = await this.readJournaled(key)
+    const { store } = this.#context
+    const stored = await store.journaled(key)
     const reply = (what: VersionReply['what'], record?: Uint8Array): VersionReply => ({
       type: 'tell',
       request,
@@ -52,7 +39,7 @@ export class RecordRepair {
       record,
     })
     // An unverified record must not count toward a quorum, but it may have writes that the peer lacks.
-    if (this.#options.store.unverified.findingOf(key) !== undefined)
+    if (store.unverified.findingOf(key) !== undefined)
       return reply('corrupt', stored.state === 'held' ? stored.encoded : undefined)
     if (stored.state !== 'held') return reply(stored.state === 'corrupt' ? 'corrupt' : 'none')
     return versionOf(stored) === version ? reply('same') : reply('record', stored.encoded)
@@ -60,35 +47,35 @@ export class RecordRepair {
 
   /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's copy lacks anything. */
   async mergeAnswer(region: string, key: SessionKey, reply: VersionReply): Promise<Records | undefined> {
-    const { limits, intake, onRepaired } = this.#options
+    const { store, settings, intake, totals } = this.#context
     if (reply.what === 'same') return undefined
     let theirVersion: string | undefined
     if (reply.record) {
-      theirVersion = recordVersion(decodeRecord(reply.record, limits))
-      const versionBefore = versionOf(await this.readJournaled(key))
+      theirVersion = recordVersion(decodeRecord(reply.record, settings.limits))
+      const versionBefore = versionOf(await store.journaled(key))
       await intake.mergeRecords([{ key, record: reply.record }], region)
-      if (versionOf(await this.readJournaled(key)) !== versionBefore) onRepaired('read', 1)
+      if (versionOf(await store.journaled(key)) !== versionBefore) totals.repaired.read++
     }
-    const stored = await this.readJournaled(key)
+    const stored = await store.journaled(key)
     if (stored.state !== 'held' || versionOf(stored) === theirVersion) return undefined
-    onRepaired('read', 1)
+    totals.repaired.read++
     return { type: 'records', records: [{ key, record: stored.encoded }], absent: [] }
   }
 
   /** Yields the records of `keys` in frame-sized messages. Each is read only after the previous one was sent. */
   async *supplyRecords(keys: readonly SessionKey[]): AsyncIterable<Records> {
-    const { limits, store } = this.#options
+    const { settings, store } = this.#context
     let records: { key: SessionKey; record: Uint8Array }[] = []
     let absent: SessionKey[] = []
     let bytes = 0
     for (const [index, key] of keys.entries()) {
       store.readAhead(keys, index)
-      const stored = await this.readJournaled(key)
+      const stored = await store.journaled(key)
       if (stored.state === 'held') {
         records.push({ key, record: stored.encoded })
         bytes += stored.encoded.length
       } else absent.push(key)
-      if (bytes < limits.targetFrameBytes) continue
+      if (bytes < settings.limits.targetFrameBytes) continue
       yield { type: 'records', records, absent }
       records = []
       absent = []
@@ -99,8 +86,8 @@ export class RecordRepair {
 
   /** Exchanges the records of keys that differ from those of a peer. */
   async *exchangeRecords(keys: readonly SessionKey[]): AsyncIterable<RecordRequest | Records> {
-    this.#options.onRepaired('digest', keys.length)
-    const keysPerFrame = Math.max(1, Math.floor(this.#options.limits.targetFrameBytes / REQUESTED_KEY_BYTES))
+    this.#context.totals.repaired.digest += keys.length
+    const keysPerFrame = Math.max(1, Math.floor(this.#context.settings.limits.targetFrameBytes / REQUESTED_KEY_BYTES))
     for (let start = 0; start < keys.length; start += keysPerFrame)
       yield { type: 'want', keys: keys.slice(start, start + keysPerFrame) }
     // The peer did not ask, so missing records are not reported.

@@ -2,9 +2,11 @@
  * Makes a write above the level `local` wait until enough regions have acknowledged it. Each commit has a sequence
  * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes.
  */
-import type { Clock, QuorumTally, Timer } from '@sojourn/core/internal'
-import { withAnswer as addAnswer, quorumUnmet, SojournError, startTally, verdictOf } from '@sojourn/core/internal'
+import type { QuorumTally, Timer } from '@sojourn/core/internal'
+import { withAnswer as addAnswer, quorumUnmet, type SojournError, startTally, verdictOf } from '@sojourn/core/internal'
 import type { CommitResult } from '@sojourn/store'
+import type { ReplicaContext } from '../context.js'
+import { tooManyWaiting } from '../options.js'
 
 interface PendingWrite {
   readonly sequence: number
@@ -20,11 +22,7 @@ interface PendingWrite {
 }
 
 export class WriteQuorum {
-  readonly #clock: Clock
-  readonly #region: string
-  readonly #memberCount: () => number
-  readonly #maxPending: number
-  readonly #maxPendingBytes: number
+  readonly #context: ReplicaContext
   readonly #onWaitStarted: () => void
   /** For each region, the sequence through which it has acknowledged this replica's feed. */
   readonly #ackedThrough = new Map<string, number>()
@@ -35,21 +33,10 @@ export class WriteQuorum {
   #pendingBytes = 0
   readonly #disconnectedCallers = new WeakSet<object>()
 
-  /** @param options.onWaitStarted called when a write starts to wait for acks */
-  constructor(options: {
-    clock: Clock
-    region: string
-    members: () => number
-    maxPending: number
-    maxPendingBytes: number
-    onWaitStarted: () => void
-  }) {
-    this.#clock = options.clock
-    this.#region = options.region
-    this.#memberCount = options.members
-    this.#maxPending = options.maxPending
-    this.#maxPendingBytes = options.maxPendingBytes
-    this.#onWaitStarted = options.onWaitStarted
+  /** @param onWaitStarted called when a write starts to wait for acks */
+  constructor(context: ReplicaContext, onWaitStarted: () => void) {
+    this.#context = context
+    this.#onWaitStarted = onWaitStarted
   }
 
   /** The number of writes that have not been answered yet. */
@@ -68,20 +55,11 @@ export class WriteQuorum {
     timeoutMs: number,
     caller?: object,
   ): Promise<T> {
-    if (this.#pendingCount >= this.#maxPending)
-      throw new SojournError(
-        'OVERLOADED',
-        `${this.#maxPending} writes wait for other regions (limits.maxPendingQuorums). Check the links`,
-        {
-          limit: this.#maxPending,
-        },
-      )
-    if (this.#pendingBytes >= this.#maxPendingBytes)
-      throw new SojournError(
-        'OVERLOADED',
-        `${this.#maxPendingBytes} bytes of sessions wait for other regions (limits.maxPendingQuorumBytes). Check the links`,
-        { limit: this.#maxPendingBytes },
-      )
+    const { limits } = this.#context.settings
+    if (this.#pendingCount >= limits.maxPendingQuorums)
+      throw tooManyWaiting(limits, 'maxPendingQuorums', 'writes wait for other regions')
+    if (this.#pendingBytes >= limits.maxPendingQuorumBytes)
+      throw tooManyWaiting(limits, 'maxPendingQuorumBytes', 'bytes of sessions wait for other regions')
     // While this is above 0, links send without batching, and ask their peers to acknowledge at once.
     this.#pendingCount++
     let resultBytes = 0
@@ -108,14 +86,15 @@ export class WriteQuorum {
     result: unknown,
     caller: object | undefined,
   ): Promise<void> {
-    let tally = startTally(need, this.#memberCount(), this.#region)
+    const { settings, clock } = this.#context
+    let tally = startTally(need, settings.members, settings.region)
     for (const [region, through] of this.#ackedThrough) if (through >= sequence) tally = addAnswer(tally, region)
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
     if (verdictOf(tally) === 'met' || sequence === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
       return Promise.reject(quorumUnmet(tally, true, result))
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(timeoutMs, () => this.#settle(write, quorumUnmet(write.tally, true, result)))
+      const timer = clock.after(timeoutMs, () => this.#settle(write, quorumUnmet(write.tally, true, result)))
       timer.hold()
       const write: PendingWrite = { sequence, tally, timer, result, caller, resolve, reject }
       this.#waitingWrites.add(write)

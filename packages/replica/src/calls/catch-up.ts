@@ -49,7 +49,7 @@ export const isRefusal = (failure: LinkFailure | undefined): failure is LinkFail
  */
 export class CatchUp {
   readonly #runtime: Runtime
-  readonly #clock: Runtime['settings']['ports']['clock']
+  readonly #clock: Runtime['clock']
   readonly #openedAt: number
   /** The feeds that the store knew at its last close. A peer with a new feed has restarted too, and may be behind. */
   readonly #knownFeeds: ReadonlySet<FeedId>
@@ -67,7 +67,7 @@ export class CatchUp {
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime
-    this.#clock = runtime.settings.ports.clock
+    this.#clock = runtime.clock
     this.#openedAt = this.#clock.monotonic()
     this.#knownFeeds = new Set(runtime.store.recovered.progress.vector.map(({ feed }) => feed))
     if (!this.isComplete) runtime.events.on('link', this.#onLinkChange)
@@ -94,7 +94,7 @@ export class CatchUp {
 
   /** True if the replica has no link, and has stopped waiting for one. */
   get isCutOff(): boolean {
-    return this.#ageMs >= MAX_WAIT_MS && [...this.#runtime.links].length === 0
+    return this.#ageMs >= MAX_WAIT_MS && this.#runtime.links.size === 0
   }
 
   /** True in the first seconds, while calls may be waiting for other regions, or behind a call that did. */

@@ -80,7 +80,7 @@ export class Changes {
 
   /** Describes how a use extends the idle deadline. An extension by less than `granularityMs` is not written. */
   renewal(idleTimeoutMs: number | undefined, granularityMs = this.#runtime.settings.touchGranularityMs): Renewal {
-    return { idleTimeoutMs, granularityMs, isClockVerified: this.#runtime.settings.ports.clock.isVerified }
+    return { idleTimeoutMs, granularityMs, isClockVerified: this.#runtime.clock.isVerified }
   }
 
   /** The common path of all changes to data: read, edit, commit. */

@@ -7,7 +7,6 @@
  * 4. Commit the decision, and wait for as many regions as the consistency level requires.
  */
 import type {
-  Clock,
   DecisionOrRefusal,
   EndReason,
   LiveRecord,
@@ -40,10 +39,9 @@ import {
   type WriteId,
   writeIdOf,
 } from '@sojourn/core/internal'
-import type { CommitResult, Entry, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
+import type { CommitResult, Entry, RecordRead, TransactOptions } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
-import type { Logins } from '../subjects/logins.js'
 import { CallOrder, commitHookOf } from './call-order.js'
 import { CatchUp } from './catch-up.js'
 import { type HashedId, IdCache } from './id-cache.js'
@@ -92,8 +90,7 @@ export class Commits {
     toResult: (committed: CommitResult) => T,
     onDenied?: () => DecisionOrRefusal,
   ): MaybePromise<T> {
-    const { store, settings } = this.#runtime
-    const { clock } = settings.ports
+    const { store, clock } = this.#runtime
     const writeId = writeIdOf(options)
     const commit = () => {
       const committed = store.transact(
@@ -123,8 +120,8 @@ export class Commits {
 
   /** Decides the outcome of a retried write: the caller gets the current session, if its id still opens it. */
   decideRetry({ key, secret }: ResolvedId, { newId }: WriteId, reading: RecordRead): DecisionOrRefusal {
-    const { subjects, settings } = this.#runtime
-    const now = settings.ports.clock.now()
+    const { subjects, clock } = this.#runtime
+    const now = clock.now()
     if (reading.state !== 'held' || !subjects.isLive(key, reading.record, now)) return notFound()
     const latestSecret = newId === undefined ? secret : resolveId(newId).secret
     return matchSecret(reading.record.identity?.credentials, latestSecret, now) === 'open' ? UNCHANGED : notFound()
@@ -132,9 +129,9 @@ export class Commits {
 
   /** Returns true if a session is live in this region. It is synchronous if the record can be read at once. */
   isLive(key: SessionKey): MaybePromise<boolean> {
-    const { store, subjects, settings } = this.#runtime
+    const { store, subjects, clock } = this.#runtime
     const isLiveReading = (reading: RecordRead) =>
-      reading.state === 'held' && subjects.isLive(key, reading.record, settings.ports.clock.now())
+      reading.state === 'held' && subjects.isLive(key, reading.record, clock.now())
     const readStored = () => andThen(store.readCommitted(key), isLiveReading)
     return store.whenJournaled(key) ? this.#afterJournal(key, isLiveReading, readStored) : readStored()
   }
@@ -253,7 +250,7 @@ export class Commits {
     resolved: ResolvedId,
     entry: RecordRead | undefined,
   ): Session<T> | undefined {
-    const now = this.#runtime.settings.ports.clock.now()
+    const now = this.#runtime.clock.now()
     const isUnexpired = entry?.state === 'held' && now < entry.expiresAt
     if (!isUnexpired && entry?.state !== 'held') this.#runtime.settings.host?.missed(id)
     return isUnexpired && this.idOpensSession(resolved, entry, now)
@@ -286,25 +283,19 @@ const resultOnceJournaled = <T>(committed: CommitResult, toResult: (committed: C
   return committed.done ? committed.done.then(() => value) : value
 }
 
-interface SessionContext {
-  readonly store: RecordStore
-  readonly logins: Logins
-  readonly settings: { readonly ports: { readonly clock: Pick<Clock, 'now'> } }
-}
-
 /** Supplies the fields of a `LazySession` from a cache entry, each only when the caller reads it. */
 class StoredSession implements SessionSource {
   readonly id: string
   readonly handle: SessionKey
   readonly #entry: Entry
-  readonly #context: SessionContext
+  readonly #runtime: Runtime
 
   /** @param entry holds a live record */
-  constructor(id: string, handle: SessionKey, entry: Entry, context: SessionContext) {
+  constructor(id: string, handle: SessionKey, entry: Entry, runtime: Runtime) {
     this.id = id
     this.handle = handle
     this.#entry = entry
-    this.#context = context
+    this.#runtime = runtime
   }
 
   get #record(): LiveRecord {
@@ -328,11 +319,11 @@ class StoredSession implements SessionSource {
   }
 
   data(): unknown {
-    return this.#context.store.viewOf(this.#entry)!.data
+    return this.#runtime.store.viewOf(this.#entry)!.data
   }
 
   fields(): unknown {
-    return this.#context.store.viewOf(this.#entry)!.fields
+    return this.#runtime.store.viewOf(this.#entry)!.fields
   }
 
   document(): Uint8Array | undefined {
@@ -340,15 +331,15 @@ class StoredSession implements SessionSource {
   }
 
   identity(): LoginInfo {
-    return this.#context.logins.loginOf(this.#record)
+    return this.#runtime.logins.loginOf(this.#record)
   }
 
   written(): string {
-    return formatWritePosition({ feed: this.#context.store.actor, sequence: this.#entry.sequence })
+    return formatWritePosition({ feed: this.#runtime.store.actor, sequence: this.#entry.sequence })
   }
 
   now(): number {
-    return this.#context.settings.ports.clock.now()
+    return this.#runtime.clock.now()
   }
 
   idleTimeoutMs(): number {

@@ -31,7 +31,7 @@ export class Ends {
     this.#commits.fetchIfCatchingUp(id.key, options)
     return this.#commits.order.runUntilCommitted([id.key], options, async (orderedOptions) => {
       const reading = await this.#runtime.store.readCommitted(id.key)
-      const now = this.#runtime.settings.ports.clock.now()
+      const now = this.#runtime.clock.now()
       if (reading.state !== 'held' || this.#commits.idOpensSession(id, reading, now))
         return this.endByKey(id.key, reason, orderedOptions)
       await this.#runtime.store.confirmStored()
@@ -46,7 +46,7 @@ export class Ends {
     options: WriteOptions,
     onCommit?: (commit: CommitResult) => void,
   ): Promise<boolean> {
-    const { store, settings, reads, subjects } = this.#runtime
+    const { store, settings, clock, reads, subjects } = this.#runtime
     let mayExistElsewhere = false
     if ((await store.read(key)).state !== 'held') {
       // The session may exist elsewhere. Skip the tombstone only if every region says that it has no such session.
@@ -57,7 +57,7 @@ export class Ends {
       if (reading.state === 'absent' && !mayExistElsewhere) return NO_SESSION
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
-      const ending = this.#commits.decideEnd(key, record, settings.ports.clock.now(), reason)
+      const ending = this.#commits.decideEnd(key, record, clock.now(), reason)
       // If a logout of all sessions of its user (a cutoff) had already ended the session, it does not count as live.
       const isCutOff = record?.kind === 'live' && subjects.cutoffFor(key, record) !== undefined
       return isCutOff && !('refusal' in ending) ? { ...ending, wasVisible: false } : ending
@@ -85,8 +85,7 @@ export class Ends {
     liveKeysIn: (slice: number) => Promise<readonly SessionKey[]>,
     answersWithinMs: number,
   ): Promise<number> {
-    const { store, settings, subjects } = this.#runtime
-    const { clock } = settings.ports
+    const { store, clock, subjects } = this.#runtime
     const { order } = this.#commits
     const endedEarly = new Map<SessionKey, Promise<boolean>>()
     const spared = new Set<SessionKey>()

@@ -25,10 +25,10 @@ export class HeldStates {
 
   /** Returns the latest state of a session if it is live, journaled and in memory, and otherwise undefined. */
   latest(key: SessionKey): HeldState | undefined {
-    const { store, subjects, settings, fenced } = this.#runtime
+    const { store, subjects, clock, fenced } = this.#runtime
     if (fenced || !this.catchUp.isComplete || store.whenJournaled(key)) return undefined
     const reading = store.read(key, 'memory') as RecordRead
-    const now = settings.ports.clock.now()
+    const now = clock.now()
     const isLive = reading.state === 'held' && subjects.isLive(key, reading.record, now)
     return isLive ? new HeldState(store, reading, now) : undefined
   }

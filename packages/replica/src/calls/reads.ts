@@ -58,8 +58,7 @@ export class Reads {
 
   /** Merges the copies of a record from `need` regions. @throws QUORUM_UNMET, STORE_FENCED */
   async #readQuorum(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
-    const { settings, reads, links } = this.#runtime
-    const { clock } = settings.ports
+    const { settings, clock, reads, links } = this.#runtime
     const deadline = clock.monotonic() + callTimeoutMs(settings, options?.timeout)
     for (;;) {
       if (links.firstLinks.expectsMoreLinks(need - 1)) await links.firstLinks.waitForLinks(need - 1, deadline)
@@ -78,14 +77,13 @@ export class Reads {
    * responded, or the write has arrived through replication.
    */
   async #awaitWrite(key: SessionKey, after: string, options: ReadOptions): Promise<void> {
-    const { settings, reads, progress, store, links } = this.#runtime
+    const { settings, clock, reads, progress, store, links } = this.#runtime
     const { feed, sequence } = parseWritePosition(after)
     // The write may come from this run of the store, from an earlier run (`lineage`), or from a peer.
     const inheritedThrough = store.lineage.find((ancestor) => ancestor.feed === feed)?.through ?? 0
     const hasWrite = () =>
       (feed === store.actor ? store.head : Math.max(inheritedThrough, progress.through(feed))) >= sequence
     if (hasWrite()) return
-    const { clock } = settings.ports
     const deadline = clock.monotonic() + callTimeoutMs(settings, options.timeout)
     await links.firstLinks.waitForLinks(settings.members - 1, deadline)
     if (hasWrite()) return

@@ -7,7 +7,6 @@
  * period in which no other lock is granted.
  */
 import {
-  type Clock,
   DESTROYED,
   GRANTED,
   type Limits,
@@ -20,7 +19,7 @@ import {
   SojournError,
   type TurnOptions,
 } from '@sojourn/core/internal'
-import type { Runtime } from '../runtime.js'
+import type { ReplicaContext } from '../context.js'
 
 /** The result of `keep` for a ticket that does not hold the lock. */
 const LOCK_LOST = 1
@@ -45,15 +44,8 @@ interface Queue {
   destroyedAt?: number
 }
 
-export interface SessionLocksOptions {
-  readonly clock: Clock
-  readonly limits: Pick<Limits, 'maxTurns' | 'maxTurnsPerSession'>
-  /** True if a previous owner may have granted locks. */
-  readonly hadSessions: boolean
-}
-
 export class SessionLocks {
-  readonly #options: SessionLocksOptions
+  readonly #context: ReplicaContext
   readonly #queues = new Map<SessionKey, Queue>()
   /** Until this monotonic time, only holders from the previous owner can get a lock. */
   #graceUntil: number
@@ -63,18 +55,11 @@ export class SessionLocks {
   #refusedCount = 0
   #expiredCount = 0
 
-  constructor(options: SessionLocksOptions) {
-    this.#options = options
-    this.#sweptAt = options.clock.monotonic()
-    this.#graceUntil = this.#sweptAt + (options.hadSessions ? LOCK_TICKET_TTL_MS : 0)
-  }
-
-  static of({ settings, store }: Runtime): SessionLocks {
-    return new SessionLocks({
-      clock: settings.ports.clock,
-      limits: settings.limits,
-      hadSessions: store.counts.sessions > 0,
-    })
+  constructor(context: ReplicaContext) {
+    this.#context = context
+    this.#sweptAt = context.clock.monotonic()
+    // If there are sessions, a previous owner may have granted locks.
+    this.#graceUntil = this.#sweptAt + (context.store.counts.sessions > 0 ? LOCK_TICKET_TTL_MS : 0)
   }
 
   get status() {
@@ -89,7 +74,7 @@ export class SessionLocks {
    * another status of `keep`, or the position of a ticket that is still waiting.
    */
   async ask(key: SessionKey, { step, ticket: name, place: position, pollMs }: TurnOptions): Promise<number> {
-    const { clock } = this.#options
+    const { clock } = this.#context
     const queue: Queue = this.#queues.get(key) ?? { holder: undefined, waiting: [] }
     const ownTicket = queue.holder?.name === name ? queue.holder : queue.waiting.find((other) => other.name === name)
     const now = clock.monotonic()
@@ -135,7 +120,8 @@ export class SessionLocks {
   }
 
   #createTicket(key: SessionKey, queue: Queue, name: string, position: number | undefined): Ticket {
-    const { clock, limits } = this.#options
+    const { clock } = this.#context
+    const { limits } = this.#context.settings
     if (this.#ticketCount >= limits.maxTurns) this.#throwOverloaded('maxTurns', 'requests hold or await a lock')
     if (queue.waiting.length >= limits.maxTurnsPerSession)
       this.#throwOverloaded('maxTurnsPerSession', 'requests of this session wait for its lock')
@@ -145,8 +131,8 @@ export class SessionLocks {
     return { name, position: position ?? this.#lastPosition, renewedAt: clock.monotonic() }
   }
 
-  #throwOverloaded(option: keyof SessionLocksOptions['limits'], description: string): never {
-    const limit = this.#options.limits[option]
+  #throwOverloaded(option: keyof Limits, description: string): never {
+    const limit = this.#context.settings.limits[option]
     this.#refusedCount++
     throw new SojournError(
       'OVERLOADED',
@@ -174,7 +160,8 @@ export class SessionLocks {
 
   /** Removes expired tickets, and grants a free lock to the first waiter. */
   #advance(key: SessionKey, queue: Queue): void {
-    const { clock, limits } = this.#options
+    const { clock } = this.#context
+    const { limits } = this.#context.settings
     const now = clock.monotonic()
     const isStale = ({ renewedAt }: Ticket, ttlMs = LOCK_TICKET_TTL_MS) => now >= renewedAt + ttlMs
     // A stalled holder keeps its lock for longer, unless others are waiting or tickets are running short.
@@ -194,7 +181,7 @@ export class SessionLocks {
 
   /** Periodically cleans up the queues that nobody polls any more. */
   #sweep(): void {
-    const now = this.#options.clock.monotonic()
+    const now = this.#context.clock.monotonic()
     if (now < this.#sweptAt + LOCK_TICKET_TTL_MS) return
     this.#sweptAt = now
     for (const [key, queue] of this.#queues) this.#advance(key, queue)

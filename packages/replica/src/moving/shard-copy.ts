@@ -45,8 +45,7 @@ export class ShardCopy {
     successors: readonly Successor[],
     { placeOf: successorIndexOf }: ShardCopyOptions,
   ) {
-    const { store, settings } = runtime
-    const { clock } = settings.ports
+    const { store, settings, clock } = runtime
     const copyOptions = { store, successors, successorOf: (key: SessionKey) => successors[successorIndexOf(key)]! }
     this.successors = successors
     this.#runtime = runtime
@@ -100,8 +99,7 @@ export class ShardCopy {
 
   /** Gives linked regions and working sinks a moment to receive the last commits. */
   async drain(): Promise<void> {
-    const { store, links, outbox, settings } = this.#runtime
-    await Promise.all([flushToPeers(store, links, settings.ports.clock), outbox.flush()])
+    await Promise.all([flushToPeers(this.#runtime), this.#runtime.outbox.flush()])
   }
 
   /**

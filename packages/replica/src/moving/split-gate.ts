@@ -2,72 +2,49 @@
  * Coordinates a split (an increase of the number of shards) with the other regions, which must all switch together. It
  * sends them this region's readiness, and reports which of them delay the split (ADR 53).
  */
-import { type Clock, quoted } from '@sojourn/core/internal'
-import type { RecordStore, StoreMove } from '@sojourn/store'
+import { quoted } from '@sojourn/core/internal'
 import type { Message } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
 import { GracePeriod } from '../peering/grace-period.js'
-
-/** The interface through which a shard takes part in the moves of its region. */
-export interface MoveHost extends StoreMove {
-  /** The number of times that the region has moved. */
-  readonly moves: number
-  /** Returns true while other regions may briefly have a different number of shards. */
-  readonly isSplitting: () => boolean
-  /** Called when a peer has announced its readiness. */
-  readonly heard: () => void
-}
+import type { PeerLink } from '../peering/peer.js'
 
 type SplitMessage = Extract<Message, { type: 'split' }>
 
-interface Link {
-  can(capability: 'split'): boolean
-  send(message: Message): void
-}
-
-export interface SplitGateOptions {
-  readonly store: Pick<RecordStore, 'recovered'>
-  readonly clock: Clock
-  readonly peers: ReadonlyMap<string, unknown>
-  readonly links: ReadonlyMap<string, Link>
-  /** Undefined for a replica that is a whole region. */
-  readonly move: MoveHost | undefined
-}
-
 export class SplitGate {
-  readonly #options: SplitGateOptions
+  readonly #context: ReplicaContext
   readonly #gracePeriod: GracePeriod
-  readonly #peerStates = new WeakMap<Link, SplitMessage>()
+  readonly #peerStates = new WeakMap<PeerLink, SplitMessage>()
   /** The regions that refused a link during a split. A refusal is reported only if it outlasts the split. */
   readonly #unreportedRefusals = new Set<string>()
   #ownState: SplitMessage | undefined
 
-  constructor(options: SplitGateOptions) {
-    this.#options = options
-    this.#gracePeriod = new GracePeriod(options)
+  constructor(context: ReplicaContext) {
+    this.#context = context
+    this.#gracePeriod = new GracePeriod(context)
   }
 
   /** Tells all peers how many shards this region wants, and whether it is ready to switch. */
   announce(shards: number, isReady: boolean): void {
     if (this.#ownState?.shards === shards && this.#ownState.isReady === isReady) return
     this.#ownState = { type: 'split', shards, isReady }
-    for (const link of this.#options.links.values()) this.sendState(link)
+    for (const link of this.#context.links) this.sendState(link)
   }
 
-  sendState(link: Link): void {
+  sendState(link: PeerLink): void {
     if (this.#ownState && link.can('split')) link.send(this.#ownState)
   }
 
-  received(link: Link, message: SplitMessage): void {
+  received(link: PeerLink, message: SplitMessage): void {
     this.#peerStates.set(link, message)
-    this.#options.move?.heard()
+    this.#context.settings.move?.heard()
   }
 
   /** Returns the reasons why the region cannot switch to `shards` now. Only states from current links count. */
   obstacles(shards: number): string[] {
-    const { peers, links } = this.#options
+    const { settings, links } = this.#context
     const { reasonToWait } = this.#gracePeriod
     if (reasonToWait) return [reasonToWait]
-    return [...peers.keys()].flatMap((region) => {
+    return [...settings.peers.keys()].flatMap((region) => {
       const link = links.get(region)
       const peerState = link && this.#peerStates.get(link)
       if (link === undefined) return `${quoted(region)} is not linked`
@@ -79,8 +56,8 @@ export class SplitGate {
 
   /** Returns true if a link that was refused for a different number of shards should be reported. */
   shouldReportRefusal(region: string, isRepeated: boolean): boolean {
-    if (!this.#options.move?.isSplitting()) return this.#unreportedRefusals.delete(region) || !isRepeated
-    if (this.#options.peers.has(region)) this.#unreportedRefusals.add(region)
+    if (!this.#context.settings.move?.isSplitting()) return this.#unreportedRefusals.delete(region) || !isRepeated
+    if (this.#context.settings.peers.has(region)) this.#unreportedRefusals.add(region)
     return false
   }
 }

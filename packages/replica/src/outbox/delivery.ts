@@ -17,10 +17,6 @@ import { type Selection, selectionOf } from './selection.js'
 export const BATCH_BYTES = 512 * 1024
 
 export interface DeliveryOptions {
-  readonly region: string
-  readonly shard: number
-  /** The offset that is added to entry numbers in event positions. */
-  readonly entryOffset: number
   readonly store: RecordStore
   readonly clock: Clock
   readonly reader: JournalReader

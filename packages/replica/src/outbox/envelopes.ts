@@ -1,6 +1,9 @@
 /** Converts *facts*, the compact form in which the journal stores events, to the CloudEvents that sinks receive. */
 import type { CloudEvent, EventData, EventKind, SubjectHash } from '@sojourn/core/internal'
 import { dataFromJson, decodeDetails, EVENT_KINDS, EVENT_TYPE_PREFIX, PARTIAL_SUFFIX } from '@sojourn/core/internal'
+import { positionPrefix } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
+import type { Logins } from '../subjects/logins.js'
 import { eventId, type Fact } from './facts.js'
 import { type Selection, select } from './selection.js'
 
@@ -13,23 +16,19 @@ const MAX_TIME = Date.UTC(9999, 11, 31)
 
 const formatTime = (time: number): string => new Date(Math.min(time, MAX_TIME)).toISOString()
 
-export interface EnvelopeBuilderOptions {
-  readonly region: string
-  readonly shard: number
-  readonly decryptSubject: (encrypted: Uint8Array) => string | undefined
-  /** The maximum number of decrypted subjects to cache. */
-  readonly maxSubjects: number
+interface EnvelopeContext extends ReplicaContext {
+  readonly logins: Logins
 }
 
 /** Builds the CloudEvents envelope of each fact, and decrypts its subject (the user). */
 export class EnvelopeBuilder {
-  readonly #options: EnvelopeBuilderOptions
+  readonly #context: EnvelopeContext
   /** Caches decrypted subjects, because decrypting one takes half as long as an update. */
   readonly #subjects = new Map<SubjectHash, string>()
   #lastFormattedTime = { time: Number.NaN, text: '' }
 
-  constructor(options: EnvelopeBuilderOptions) {
-    this.#options = options
+  constructor(context: EnvelopeContext) {
+    this.#context = context
   }
 
   /** Converts a fact to an event. `recordedAt` is its time if the fact has none. */
@@ -39,7 +38,7 @@ export class EnvelopeBuilder {
     // that deduplicate do not drop the complete event of another region.
     const id = kind === 'ended' && fact.lifetime === undefined ? fact.id + PARTIAL_SUFFIX : fact.id
     if (time !== this.#lastFormattedTime.time) this.#lastFormattedTime = { time, text: formatTime(time) }
-    const { region } = this.#options
+    const { region } = this.#context.settings
     const data = this.#eventData(fact, selection)
     const [type, text] = [TYPES[kind], this.#lastFormattedTime.text]
     return position === undefined
@@ -47,9 +46,15 @@ export class EnvelopeBuilder {
       : { specversion: '1.0', id, source: SOURCE, type, subject, time: text, region, position, data }
   }
 
+  /** Returns the start of the positions of a journal entry's events, each of which appends its index. */
+  positionPrefix(entry: number, time: number): string {
+    const { region, shard, entryOffset } = this.#context.settings
+    return positionPrefix(region, time, shard, entryOffset + entry)
+  }
+
   /** Creates the `gap` event, which reports that events after `entry` and `since` are missing. */
   gapEvent(entry: number, since: number, now: number): CloudEvent {
-    const { region, shard } = this.#options
+    const { region, shard } = this.#context.settings
     const id = eventId('gap', `${region} ${shard}`, `${entry} ${since}`)
     const data = { since: formatTime(since) }
     return { specversion: '1.0', id, source: SOURCE, type: TYPES.gap, time: formatTime(now), region, data }
@@ -74,8 +79,8 @@ export class EnvelopeBuilder {
   #decryptedSubject({ hash, encrypted }: NonNullable<Fact['subject']>): string | undefined {
     const cached = this.#subjects.get(hash)
     if (cached !== undefined) return cached
-    const subject = this.#options.decryptSubject(encrypted)
-    if (this.#subjects.size >= this.#options.maxSubjects) this.#subjects.clear()
+    const subject = this.#context.logins.decryptSubject(encrypted)
+    if (this.#subjects.size >= this.#context.settings.limits.maxCacheEntries) this.#subjects.clear()
     if (subject !== undefined) this.#subjects.set(hash, subject)
     return subject
   }

@@ -2,9 +2,11 @@
  * Reads the events that the journal still retains, from all regions, in pages. It serves replays through
  * `sojourn events` and the admin API.
  */
-import { type Clock, type CloudEvent, type FeedId, yieldToLoop } from '@sojourn/core/internal'
-import type { NotedEntry, RecordStore } from '@sojourn/store'
-import { type EventOffset, positionPrefix } from '@sojourn/wire'
+import { type CloudEvent, yieldToLoop } from '@sojourn/core/internal'
+import type { NotedEntry } from '@sojourn/store'
+import type { EventOffset } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
+import type { ReplicationProgress } from '../peering/replication-progress.js'
 import { BATCH_BYTES } from './delivery.js'
 import type { EnvelopeBuilder } from './envelopes.js'
 import { decodeFacts } from './fact-codec.js'
@@ -35,27 +37,22 @@ export interface EventPage {
   readonly head: number
 }
 
-export interface EventReaderOptions {
-  readonly region: string
-  readonly shard: number
-  /** The offset that is added to entry numbers in positions. */
-  readonly entryOffset: number
-  readonly store: RecordStore
-  readonly clock: Clock
-  readonly envelopes: EnvelopeBuilder
-  readonly regionOf: (feed: FeedId) => string | undefined
+interface EventReaderContext extends ReplicaContext {
+  readonly progress: ReplicationProgress
 }
 
 export class EventReader {
-  readonly #options: EventReaderOptions
+  readonly #context: EventReaderContext
+  readonly #envelopes: EnvelopeBuilder
 
-  constructor(options: EventReaderOptions) {
-    this.#options = options
+  constructor(context: EventReaderContext, envelopes: EnvelopeBuilder) {
+    this.#context = context
+    this.#envelopes = envelopes
   }
 
   /** Reads one page of events. @throws STORE_FAILED */
   async readPage({ position, time }: EventStart, filter: Filter): Promise<EventPage> {
-    const { entryOffset } = this.#options
+    const { entryOffset } = this.#context.settings
     const shift = ({ entry, index }: EventOffset, offset: number) => ({ entry: entry + offset, index })
     // A lower position is from before the region moved, so fall back to the time.
     const localPosition = position && position.entry > entryOffset ? shift(position, -entryOffset) : undefined
@@ -66,7 +63,7 @@ export class EventReader {
   }
 
   async #readLocalPage({ position, time }: EventStart, filter: Filter): Promise<EventPage> {
-    const { store, clock, envelopes } = this.#options
+    const { store, clock } = this.#context
     const { head } = store.notes
     // A position beyond the end belongs to a journal that was lost, so fall back to the time.
     const start = position && position.entry <= head + 1 ? position : await this.#positionAt(time)
@@ -84,7 +81,7 @@ export class EventReader {
         // which has no events and which a database drops at the first checkpoint.
         else if (!isBeforeOldest && entry.number > 1 && events.at(-1)?.event.data.since === undefined) {
           const since = events.at(-1)?.time ?? time ?? 0
-          events.push({ event: envelopes.gapEvent(entry.number, since, clock.now()), next, time: since })
+          events.push({ event: this.#envelopes.gapEvent(entry.number, since, clock.now()), next, time: since })
         }
         if (entry.notes?.time) isBeforeOldest = false
         bytes += entry.notes?.bytes.length ?? 0
@@ -95,22 +92,22 @@ export class EventReader {
   }
 
   #eventsOf({ number: entry, notes }: NotedEntry, firstIndex: number, filter: Filter): EventPage['events'] {
-    const { region, shard, entryOffset, envelopes, regionOf } = this.#options
+    const { settings, progress } = this.#context
     const { time, bytes } = notes!
     if (bytes.length === 0) return []
     const selection = selectionOf(filter)
-    const position = positionPrefix(region, time, shard, entryOffset + entry)
+    const position = this.#envelopes.positionPrefix(entry, time)
     return decodeFacts(bytes).flatMap((fact, index) => {
       if (index < firstIndex || !acceptsKind(filter, fact.kind)) return []
-      const event = envelopes.toEvent(fact, selection, time, position + index)
-      const origin = fact.sender ? regionOf(fact.sender.feed) : region
+      const event = this.#envelopes.toEvent(fact, selection, time, position + index)
+      const origin = fact.sender ? progress.regionOf(fact.sender.feed) : settings.region
       return { event, next: { entry, index: index + 1 }, time, origin }
     })
   }
 
   async #positionAt(time: number | undefined): Promise<EventOffset> {
     return {
-      entry: 1 + (time === undefined ? this.#options.store.notes.head : await this.lastEntryBefore(time)),
+      entry: 1 + (time === undefined ? this.#context.store.notes.head : await this.lastEntryBefore(time)),
       index: 0,
     }
   }
@@ -121,7 +118,7 @@ export class EventReader {
    */
   async lastEntryBefore(time: number): Promise<number> {
     let low = 0
-    for (let high = time > 0 ? this.#options.store.notes.head : 0; low < high; ) {
+    for (let high = time > 0 ? this.#context.store.notes.head : 0; low < high; ) {
       const middle = Math.floor((low + high) / 2)
       // Not every entry has a time, so probe with the next chunk of entries that do.
       const timedEntries = await this.#timedEntriesAfter(middle, high)
@@ -135,7 +132,7 @@ export class EventReader {
 
   /** Returns the first chunk of entries after `after` that have a time. */
   async #timedEntriesAfter(after: number, through: number): Promise<readonly NotedEntry[]> {
-    const { store, clock } = this.#options
+    const { store, clock } = this.#context
     for await (const entries of store.notes.read(after, through)) {
       await yieldToLoop(clock)
       const timedEntries = entries.filter(({ notes }) => notes?.time)

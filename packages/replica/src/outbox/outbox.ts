@@ -7,9 +7,12 @@
  */
 import type { EventKind, EventSink, SessionKey, Timer } from '@sojourn/core/internal'
 import { quoted, quotedList, refuseOption } from '@sojourn/core/internal'
-import type { Entry, RecordStore } from '@sojourn/store'
+import type { Entry } from '@sojourn/store'
 import type { DeliveryReport, EventsStatus } from '@sojourn/wire'
-import type { ReplicaSettings } from '../options.js'
+import type { ReplicaContext } from '../context.js'
+import type { PeerLink } from '../peering/peer.js'
+import type { ReplicationProgress } from '../peering/replication-progress.js'
+import type { Logins } from '../subjects/logins.js'
 import { Courier } from './courier.js'
 import type { Delivery } from './delivery.js'
 import { EnvelopeBuilder } from './envelopes.js'
@@ -37,20 +40,9 @@ const REPLAY_ATTEMPTS = 3
 /** The name of the journal reader that retains entries for replays. No sink can have this name. */
 const HISTORY_READER = '(history)'
 
-export interface ReportLink {
-  readonly peer: { readonly region: string; readonly feed: string }
-  readonly hasCapacity: boolean
-  can(capability: 'events'): boolean
-  send(report: DeliveryReport): void
-}
-
-export interface OutboxHost {
-  readonly settings: ReplicaSettings
-  readonly store: RecordStore
-  readonly links: Iterable<ReportLink>
-  readonly logins: { decryptSubject(encrypted: Uint8Array): string | undefined }
-  readonly progress: { regionOf(feed: string): string | undefined }
-  reportFault(error: unknown): void
+interface OutboxContext extends ReplicaContext {
+  readonly logins: Logins
+  readonly progress: ReplicationProgress
 }
 
 const progressOf = ({ sequence, expiredThrough }: JournalPosition) => ({
@@ -59,7 +51,7 @@ const progressOf = ({ sequence, expiredThrough }: JournalPosition) => ({
 })
 
 export class Outbox {
-  readonly #host: OutboxHost
+  readonly #context: OutboxContext
   readonly #recorder: Recorder
   readonly #envelopes: EnvelopeBuilder
   readonly #history: EventReader
@@ -74,44 +66,22 @@ export class Outbox {
   #saving: Promise<void> | undefined
   #isClosed = false
 
-  constructor(host: OutboxHost) {
-    const { settings, store } = host
-    const { region, shard, events, peers, purgeGraceMs, limits } = settings
-    const { clock } = settings.ports
-    this.#host = host
-    const filters = [events, ...events.sinks.filter(({ records }) => !records)]
-    this.#recorder = new Recorder({ store, clock, purgeGraceMs, filters })
-    const decryptSubject = (encrypted: Uint8Array) => host.logins.decryptSubject(encrypted)
-    this.#envelopes = new EnvelopeBuilder({ region, shard, decryptSubject, maxSubjects: limits.maxCacheEntries })
-    const regionOf = (feed: string) => host.progress.regionOf(feed)
-    this.#history = new EventReader({
-      region,
-      shard,
-      entryOffset: settings.entryOffset,
-      store,
-      clock,
-      envelopes: this.#envelopes,
-      regionOf,
-    })
-    this.#reports = new PeerReports({ ...events, clock, peers })
+  constructor(context: OutboxContext) {
+    this.#context = context
+    this.#recorder = new Recorder(context)
+    this.#envelopes = new EnvelopeBuilder(context)
+    this.#history = new EventReader(context, this.#envelopes)
+    this.#reports = new PeerReports(context)
   }
 
   /** Starts to record and deliver. Call it before the first commit. @throws INVALID_OPTION, STORE_FAILED */
   async start(): Promise<void> {
-    const { settings, store } = this.#host
-    const { region, shard, events, ports } = settings
+    const { settings, store } = this.#context
+    const { region, events, ports } = settings
     store.notes.annotator = this.#recorder.recordCommit
     store.readers.forgetAbsent([HISTORY_READER, ...events.sinks.map(readerName)])
     const historyReader = await store.readers.follow(HISTORY_READER)
-    const commonOptions = {
-      ...events,
-      ...ports,
-      region,
-      shard,
-      entryOffset: settings.entryOffset,
-      store,
-      onError: this.#onError,
-    }
+    const commonOptions = { ...events, ...ports, region, store, onError: this.#onError }
     for (const sink of events.sinks) {
       const reader = await store.readers.follow(readerName(sink))
       const courier = new Courier(sink, commonOptions, sink.deadLetters)
@@ -131,12 +101,12 @@ export class Outbox {
   }
 
   readonly #onError = (error: unknown): void => {
-    if (!this.#isClosed) this.#host.reportFault(error)
+    if (!this.#isClosed) this.#context.reportFault(error)
   }
 
   #repeat(name: 'tick' | 'cut', pauseMs: number, work: () => Promise<void>): void {
     if (this.#isClosed) return
-    this.#timers[name] = this.#host.settings.ports.clock.after(pauseMs, () => {
+    this.#timers[name] = this.#context.clock.after(pauseMs, () => {
       work()
         .catch(this.#onError)
         .then(() => this.#repeat(name, pauseMs, work))
@@ -153,7 +123,7 @@ export class Outbox {
     )
     if (sentCount === this.#sentAtLastSave || this.#saving) return
     this.#sentAtLastSave = sentCount
-    this.#saving = this.#host.store.readers
+    this.#saving = this.#context.store.readers
       .save(false)
       .catch(this.#onError)
       .then(() => {
@@ -164,7 +134,7 @@ export class Outbox {
   /** Schedules the deliveries after the journal has grown. */
   wake(): void {
     if (this.#deliveries.length === 0 || this.#isClosed) return
-    this.#timers.linger ??= this.#host.settings.ports.clock.after(LINGER_MS, () => {
+    this.#timers.linger ??= this.#context.clock.after(LINGER_MS, () => {
       this.#timers.linger = undefined
       for (const delivery of this.#deliveries) void delivery.wake()
     })
@@ -172,7 +142,7 @@ export class Outbox {
 
   /** Records an expiry. Resolves when the journal has it; returns undefined if events are not being recorded. */
   recordExpiry(key: SessionKey, entry: Entry): Promise<void> | undefined {
-    const { notes } = this.#host.store
+    const { notes } = this.#context.store
     if (notes.annotator === undefined) return undefined
     this.#recorder.recordExpiry(key, entry)
     return notes.write()
@@ -180,7 +150,7 @@ export class Outbox {
 
   /** Records the use of a superseded secret. */
   async recordReuse(key: SessionKey): Promise<void> {
-    const { store } = this.#host
+    const { store } = this.#context
     if (store.notes.annotator === undefined) return
     await store.load(
       [key],
@@ -189,7 +159,7 @@ export class Outbox {
   }
 
   /** Sends our report on a new link. Call it before any commit is sent, so that the peer knows who delivers what. */
-  greet(link: ReportLink): void {
+  greet(link: PeerLink): void {
     const { region, feed } = link.peer
     // A peer of an earlier version never reports, so treat it as one without sinks, whose events we must deliver.
     if (!link.can('events')) this.#reports.received(region, { type: 'delivered', feed, lineage: [], sinks: [] })
@@ -197,18 +167,18 @@ export class Outbox {
   }
 
   /** Handles a peer's report. A region without sinks answers it, so that the peer does not wait for its deliveries. */
-  received(link: ReportLink, report: DeliveryReport): void {
+  received(link: PeerLink, report: DeliveryReport): void {
     if (this.#deliveries.length > 0) this.#reports.received(link.peer.region, report)
     else if (report.sinks.length > 0 && link.hasCapacity) link.send(this.#currentReport)
   }
 
   #reportToAll(): void {
     if (this.#deliveries.length === 0) return
-    for (const link of this.#host.links) if (link.can('events')) link.send(this.#currentReport)
+    for (const link of this.#context.links) if (link.can('events')) link.send(this.#currentReport)
   }
 
   get #currentReport(): DeliveryReport {
-    const { actor: feed, lineage } = this.#host.store
+    const { actor: feed, lineage } = this.#context.store
     const sinks = this.#deliveries
       .filter((delivery) => delivery instanceof TransitionDelivery)
       .map(({ courier, start, delivered }) => ({
@@ -220,14 +190,14 @@ export class Outbox {
   }
 
   get status(): EventsStatus | undefined {
-    if (!this.#host.settings.events.isOn) return undefined
+    if (!this.#context.settings.events.isOn) return undefined
     const sinks = Object.fromEntries(this.#deliveries.map(({ courier, status }) => [courier.sink.name, status]))
     return this.purgeGate ? { sinks, archive: this.purgeGate.status } : { sinks }
   }
 
   /** Reads a page of events, with the data that `events.data` allows. @throws STORE_FAILED */
   read(start: EventStart, types?: readonly EventKind[]): Promise<EventPage> {
-    const { settings, store } = this.#host
+    const { settings, store } = this.#context
     if (!settings.events.isOn) {
       store.notes.annotator = this.#recorder.recordCommit
       this.#timers.watch?.cancel()
@@ -265,7 +235,7 @@ export class Outbox {
       ({ status }) => !status.lastError && status.lagMs < TICK_MS + FLUSH_TIMEOUT_MS,
     )
     const flushed = Promise.all(healthy.map((delivery) => delivery.wake()))
-    await withTimeout(this.#host.settings.ports.clock, FLUSH_TIMEOUT_MS, flushed, true).catch(() => {})
+    await withTimeout(this.#context.clock, FLUSH_TIMEOUT_MS, flushed, true).catch(() => {})
     this.#reportToAll()
   }
 

@@ -2,8 +2,9 @@
  * Tracks how far the other regions have delivered their events, so that this region can decide when to take over the
  * delivery (ADR 30). A *fact* is a stored event, and a *feed* the numbered writes of one run of a region's store.
  */
-import type { Clock, FeedId } from '@sojourn/core/internal'
+import type { FeedId } from '@sojourn/core/internal'
 import type { DeliveryReport } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
 
 /**
  * The delivery state of a fact that another region is responsible for. `delivered`: that region has confirmed it.
@@ -22,15 +23,8 @@ export interface DeliveryDuty {
   readonly measure: 'sequence' | 'expiredThrough'
 }
 
-export interface PeerReportsOptions {
-  readonly clock: Clock
-  readonly peers: ReadonlyMap<string, unknown>
-  readonly takeoverAfterMs: number
-  readonly retainForMs: number
-}
-
 export class PeerReports {
-  readonly #options: PeerReportsOptions
+  readonly #context: ReplicaContext
   readonly #reports = new Map<string, DeliveryReport>()
   /** The monotonic time of each region's last report. */
   readonly #reportedAt = new Map<string, number>()
@@ -38,20 +32,21 @@ export class PeerReports {
   /** Facts that were recorded until this time are not awaited any longer, milliseconds since the epoch. */
   #overdueThrough = 0
 
-  constructor(options: PeerReportsOptions) {
-    this.#options = options
+  constructor(context: ReplicaContext) {
+    this.#context = context
   }
 
   received(region: string, report: DeliveryReport): void {
     this.#reports.set(region, report)
-    this.#reportedAt.set(region, this.#options.clock.monotonic())
+    this.#reportedAt.set(region, this.#context.clock.monotonic())
     this.#silentRegions.delete(region)
   }
 
   /** Marks the regions that have not reported for `takeoverAfterMs` as silent. */
   tick(): void {
-    const { clock, peers, takeoverAfterMs } = this.#options
-    const now = clock.monotonic()
+    const { peers, events } = this.#context.settings
+    const { takeoverAfterMs } = events
+    const now = this.#context.clock.monotonic()
     for (const region of peers.keys()) if (!this.#reportedAt.has(region)) this.#reportedAt.set(region, now)
     for (const [region, at] of this.#reportedAt) if (now - at >= takeoverAfterMs) this.#silentRegions.add(region)
   }
@@ -63,15 +58,15 @@ export class PeerReports {
   deliveryStateOf(duty: DeliveryDuty, at: number, recordedAt: number): DeliveryState {
     const state = this.#reportedStateOf(duty, at)
     if (state !== 'awaited') return state
-    const { clock, retainForMs } = this.#options
+    const { clock, settings } = this.#context
     const now = clock.now()
     // The second condition holds after the clock was set back.
-    if (now - recordedAt >= retainForMs / 2 || now < this.#overdueThrough) this.#overdueThrough = now
+    if (now - recordedAt >= settings.events.retainForMs / 2 || now < this.#overdueThrough) this.#overdueThrough = now
     return recordedAt <= this.#overdueThrough ? 'orphaned' : state
   }
 
   #reportedStateOf(duty: DeliveryDuty, at: number): DeliveryState {
-    const { peers } = this.#options
+    const { peers } = this.#context.settings
     for (const [region, report] of this.#reports) {
       const state = deliveryStateIn(report, duty, at)
       if (state)

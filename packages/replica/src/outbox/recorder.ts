@@ -3,35 +3,30 @@
  * that neither can exist without the other. Every region records all facts. One that another region must deliver names
  * that region as its `sender`.
  */
-import type { Clock, EventKind, FeedId, LiveRecord, SessionKey } from '@sojourn/core/internal'
+import type { EventKind, FeedId, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
 import type { Commit, Entry, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
+import type { ReplicaContext } from '../context.js'
 import { writeFact } from './fact-codec.js'
 import { expiryFact, type Fact, factOf, type Sender, stateOf, transitionFacts } from './facts.js'
-import { acceptsKind, type Filter, type Selection, select, selectionOf } from './selection.js'
+import { acceptsKind, type Selection, select, selectionOf } from './selection.js'
 
 /** The reuse of an old secret is recorded once per session in this period, so that a thief cannot fill the journal. */
 const REUSE_PERIOD_MS = 1_000
 
-export interface RecorderOptions {
-  readonly store: RecordStore
-  readonly clock: Clock
-  readonly purgeGraceMs: number
-  /** The filters of all readers. Data that none of them allows is not recorded. */
-  readonly filters: readonly Filter[]
-}
-
 export class Recorder {
-  readonly #options: RecorderOptions
+  readonly #context: ReplicaContext
   readonly #selections: ReadonlyMap<EventKind, Selection | undefined>
   readonly #ownFeeds: ReadonlySet<FeedId>
   /** The store had no sessions before this time. 0 if it is unknown. */
   readonly #storeCreatedAt: number
   #recentReuses = { period: 0, keys: new Set<SessionKey>() }
 
-  constructor(options: RecorderOptions) {
-    const { store, clock, filters } = options
-    this.#options = options
+  constructor(context: ReplicaContext) {
+    const { store, clock, settings } = context
+    // Data that no reader's filter allows is not recorded.
+    const filters = [settings.events, ...settings.events.sinks.filter(({ records }) => !records)]
+    this.#context = context
     this.#selections = new Map(
       EVENT_KINDS.map((kind) => [kind, selectionOf(...filters.filter((filter) => acceptsKind(filter, kind)))]),
     )
@@ -61,7 +56,7 @@ export class Recorder {
   /** Returns true if the reaper has already processed all expiries up to this session's deadline. */
   #isExpiryProcessed(reading: RecordRead): boolean {
     if (reading.state !== 'held' || reading.record.kind !== 'live') return false
-    return expiresAt(reading.record) <= this.#options.store.expiredThrough
+    return expiresAt(reading.record) <= this.#context.store.expiredThrough
   }
 
   /**
@@ -70,7 +65,7 @@ export class Recorder {
    */
   #recordRevival(key: SessionKey, before: Entry, after: Entry): void {
     if (before.record.kind !== 'live') return
-    const now = this.#options.clock.now()
+    const now = this.#context.clock.now()
     const deadline = expiresAt(before.record)
     if ((deadline <= now || this.#isExpiryProcessed(before)) && isVisible(after.record, Math.max(deadline, now)))
       this.#writeFact(factOf('revived', key, deadline, after.record), after, undefined)
@@ -82,11 +77,11 @@ export class Recorder {
    * @param catchUpSender the sender, if the session came in a catch-up
    */
   #recordArrival(key: SessionKey, entry: Entry, catchUpSender: Sender | undefined): void {
-    const { clock, purgeGraceMs } = this.#options
+    const { clock, settings } = this.#context
     const { record } = entry
     const now = clock.now()
     if (!isVisible(record, now)) return
-    const mayBeRevived = Math.max(record.limit.createdAt, this.#storeCreatedAt) + purgeGraceMs <= now
+    const mayBeRevived = Math.max(record.limit.createdAt, this.#storeCreatedAt) + settings.purgeGraceMs <= now
     if (mayBeRevived || catchUpSender)
       this.#writeFact(stateOf(key, record, now), entry, mayBeRevived ? undefined : catchUpSender)
   }
@@ -101,7 +96,7 @@ export class Recorder {
 
   /** Records the use of a superseded secret. Returns false if nothing was recorded. */
   recordReuse(key: SessionKey, reading: RecordRead): boolean {
-    const period = Math.floor(this.#options.clock.now() / REUSE_PERIOD_MS)
+    const period = Math.floor(this.#context.clock.now() / REUSE_PERIOD_MS)
     if (period !== this.#recentReuses.period) this.#recentReuses = { period, keys: new Set() }
     if (this.#recentReuses.keys.has(key) || reading.state !== 'held' || reading.record.kind !== 'live') return false
     this.#recentReuses.keys.add(key)
@@ -110,7 +105,7 @@ export class Recorder {
   }
 
   #writeFact(fact: Fact, entry: Entry | undefined, sender: Sender | undefined): void {
-    const { store } = this.#options
+    const { store } = this.#context
     fact.sender = sender
     fact.data = entry && selectedDataJson(store, entry, this.#selections.get(fact.kind))
     writeFact(store.notes.out, fact)

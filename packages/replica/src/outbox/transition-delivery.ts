@@ -7,7 +7,6 @@
  */
 import { type CloudEvent, expiresAt, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry } from '@sojourn/store'
-import { positionPrefix } from '@sojourn/wire'
 import { BATCH_BYTES, Delivery, type DeliveryOptions } from './delivery.js'
 import { decodeFacts } from './fact-codec.js'
 import { type Fact, isSession } from './facts.js'
@@ -87,7 +86,7 @@ export class TransitionDelivery extends Delivery {
 
   /** Adds the events of an entry to `events`, and returns the position after the entry. */
   #collectEvents({ number, notes }: NotedEntry, before: JournalPosition, events: CloudEvent[]): JournalPosition {
-    const { envelopes, courier, region, shard, entryOffset } = this.options
+    const { envelopes, courier } = this.options
     if (notes === undefined) {
       this.#reportGap(before, events)
       return { ...before, entry: number }
@@ -97,7 +96,7 @@ export class TransitionDelivery extends Delivery {
     for (let index = 0; index < facts.length; index++) {
       const fact = facts[index]!
       if (!acceptsKind(courier.sink, fact.kind) || !this.#shouldSend(fact, before, notes.time)) continue
-      position ??= positionPrefix(region, notes.time, shard, entryOffset + number)
+      position ??= envelopes.positionPrefix(number, notes.time)
       events.push(envelopes.toEvent(fact, this.selection, notes.time, position + index))
     }
     const sequence = Math.max(before.sequence, notes.sequence)

@@ -1,14 +1,7 @@
 /** Dials each peer that has an address, and redials with exponential backoff until it is linked. */
-import type {
-  Clock,
-  Connection,
-  ConnectionHandler,
-  Random,
-  Timer,
-  Transport,
-  TransportOptions,
-} from '@sojourn/core/internal'
+import type { Connection, ConnectionHandler, Timer, TransportOptions } from '@sojourn/core/internal'
 import { Backoff, interceptClose } from '@sojourn/net'
+import type { ReplicaSettings } from '../options.js'
 
 /** The delay before the first retry; it doubles with each further one. */
 const MIN_RECONNECT_DELAY_MS = 50
@@ -16,17 +9,9 @@ const MIN_RECONNECT_DELAY_MS = 50
 const LEASE_POLL_MS = 100
 
 export interface DialersOptions {
-  readonly clock: Clock
-  readonly random: Random
-  readonly transport: Transport
+  readonly settings: ReplicaSettings
   readonly transportOptions: TransportOptions
-  readonly maxReconnectDelayMs: number
   readonly shouldDial: (region: string) => boolean
-  /**
-   * Returns false while the shard lease has lapsed. Peers would keep a link from this former owner, and refuse the
-   * shard's next owner.
-   */
-  readonly isOwner: () => boolean
   /** Returns the handler for a connection to a dialed region. */
   readonly handleConnection: (connection: Connection, region: string) => ConnectionHandler
 }
@@ -47,16 +32,17 @@ export class Dialers {
 
   constructor(options: DialersOptions) {
     this.#options = options
+    for (const [region, url] of options.settings.peers) this.add(region, url)
   }
 
   /** @param url `null` if the region is not dialed from here */
   add(region: string, url: string | null): void {
     if (url === null) return
-    const { random, maxReconnectDelayMs: maxMs } = this.#options
+    const { ports, maxReconnectDelayMs: maxMs } = this.#options.settings
     this.#dialers.set(region, {
       region,
       url,
-      backoff: new Backoff({ random, minMs: MIN_RECONNECT_DELAY_MS, maxMs }),
+      backoff: new Backoff({ random: ports.random, minMs: MIN_RECONNECT_DELAY_MS, maxMs }),
       timer: undefined,
       nextTryAt: undefined,
       connection: undefined,
@@ -110,9 +96,10 @@ export class Dialers {
   }
 
   #dial(dialer: Dialer): void {
-    const { shouldDial, isOwner, handleConnection, transport, transportOptions } = this.#options
+    const { settings, shouldDial, handleConnection, transportOptions } = this.#options
     if (dialer.connection || dialer.timer || !shouldDial(dialer.region)) return
-    if (!isOwner()) {
+    // Peers would keep a link from a former owner whose lease has lapsed, and refuse the shard's next owner.
+    if (!settings.isOwner()) {
       this.#scheduleDial(dialer, LEASE_POLL_MS)
       return
     }
@@ -135,20 +122,20 @@ export class Dialers {
       handler.closed(...closeDetails)
       this.#redial(dialer)
     })
-    connection = transport.dial(dialer.url, redialingHandler, transportOptions)
+    connection = settings.ports.transport.dial(dialer.url, redialingHandler, transportOptions)
     dialer.connection = connection
   }
 
   #redial(dialer: Dialer): void {
-    const { shouldDial, isOwner } = this.#options
+    const { settings, shouldDial } = this.#options
     const { region } = dialer
     if (dialer.timer || this.#dialers.get(region) !== dialer || !shouldDial(region)) return
     // The backoff has full jitter, so that two regions that lost each other do not keep dialing simultaneously.
-    this.#scheduleDial(dialer, isOwner() ? 1 + dialer.backoff.next() : LEASE_POLL_MS)
+    this.#scheduleDial(dialer, settings.isOwner() ? 1 + dialer.backoff.next() : LEASE_POLL_MS)
   }
 
   #scheduleDial(dialer: Dialer, delayMs: number): void {
-    const { clock } = this.#options
+    const { clock } = this.#options.settings.ports
     dialer.nextTryAt = clock.now() + Math.ceil(delayMs)
     dialer.timer = clock.after(delayMs, () => {
       dialer.timer = undefined

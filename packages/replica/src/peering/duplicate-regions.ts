@@ -2,8 +2,9 @@
  * Detects two processes that run under the same region name, and keeps the link of the one that came first. Each run of
  * a store has its own *feed* (its stream of writes), so the feed id tells the two processes apart.
  */
-import type { Clock, FeedId } from '@sojourn/core/internal'
+import type { FeedId } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
+import type { ReplicaContext } from '../context.js'
 import type { Link } from './link.js'
 
 /** The maximum number of feeds that are remembered per region. Each restart of its store creates one. */
@@ -12,29 +13,20 @@ const MAX_FEEDS_PER_REGION = 32
 /** How long a probed process may take to answer, in addition to the heartbeat interval: it answers by heartbeat. */
 const PROBE_MARGIN_MS = 1_000
 
-type ExistingLink = Pick<Link, 'peer' | 'isClosed' | 'sendHeartbeat'> & {
-  readonly heartbeat: Pick<Link['heartbeat'], 'answeredSince'>
-}
-
-export interface DuplicateRegionDetectorOptions {
-  readonly clock: Clock
-  readonly heartbeatMs: number
-}
-
 /**
  * A restarted process has a new feed, and its old feed never returns. So there are two processes if an earlier feed
  * returns, or if the linked feed still responds when a new one connects. The feed that connected first wins, because
  * the other regions already know it. Once its process is gone, the second one is accepted.
  */
 export class DuplicateRegionDetector {
-  readonly #options: DuplicateRegionDetectorOptions
+  readonly #context: ReplicaContext
   /** The feeds of each region in the order of their first connection. */
   readonly #feeds = new Map<string, FeedId[]>()
   /** The links whose process was asked for a sign of life, and when (monotonic). */
-  readonly #probedAt = new WeakMap<ExistingLink, number>()
+  readonly #probedAt = new WeakMap<Link, number>()
 
-  constructor(options: DuplicateRegionDetectorOptions) {
-    this.#options = options
+  constructor(context: ReplicaContext) {
+    this.#context = context
   }
 
   recordFeed(region: string, feed: FeedId): void {
@@ -50,7 +42,7 @@ export class DuplicateRegionDetector {
    * which retires earlier feeds. Returns an error with which to close the existing link, if that is the second process.
    * @throws LINK_REGION_TAKEN if the new connection is the second process; LINK_DUPLICATE until the probe has a result
    */
-  resolveDuplicate(existing: ExistingLink, feed: FeedId): SojournError | undefined {
+  resolveDuplicate(existing: Link, feed: FeedId): SojournError | undefined {
     const { region } = existing.peer
     if (existing.isClosed || existing.peer.feed === feed) return undefined
     const isKnown = this.#feeds.get(region)?.includes(feed) ?? false
@@ -70,11 +62,11 @@ export class DuplicateRegionDetector {
    * old link has not timed out yet.
    * @throws LINK_DUPLICATE while the answer is pending, which makes the new process dial again
    */
-  #isAlive(link: ExistingLink): boolean {
-    const { clock, heartbeatMs } = this.#options
+  #isAlive(link: Link): boolean {
+    const { clock, settings } = this.#context
     const probedAt = this.#probedAt.get(link)
     if (probedAt !== undefined && link.heartbeat.answeredSince(probedAt)) return true
-    if (probedAt !== undefined && clock.monotonic() - probedAt > heartbeatMs + PROBE_MARGIN_MS) return false
+    if (probedAt !== undefined && clock.monotonic() - probedAt > settings.heartbeatMs + PROBE_MARGIN_MS) return false
     if (probedAt === undefined) {
       this.#probedAt.set(link, clock.monotonic())
       link.sendHeartbeat()

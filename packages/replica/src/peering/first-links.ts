@@ -2,39 +2,32 @@
  * Lets quorum reads wait for the first links of a replica that has just opened, for example because its shard moved.
  * They would otherwise fail at once for lack of peers.
  */
-import { type Clock, SojournError } from '@sojourn/core/internal'
+import type { ReplicaContext } from '../context.js'
+import { tooManyWaiting } from '../options.js'
 
 /** How long after its first link a replica expects more links, or the replacement of one that both sides dialed. */
 const SETTLING_MS = 2_000
 
-export interface FirstLinksOptions {
-  readonly clock: Pick<Clock, 'monotonic' | 'after'>
-  readonly linkCount: () => number
-  readonly maxWaiting: number
-  /** How long after its opening a replica expects its first link. */
-  readonly linkTimeoutMs: number
-}
-
 export class FirstLinks {
-  readonly #options: FirstLinksOptions
-  /** The monotonic time after which no more links are expected. */
+  readonly #context: ReplicaContext
+  /** The monotonic time after which no more links are expected. The first has `links.timeout` to appear. */
   #expectedUntil: number
   /** The function that wakes each waiting read. */
   readonly #waitingReads = new Set<() => void>()
 
-  constructor(options: FirstLinksOptions) {
-    this.#options = options
-    this.#expectedUntil = options.clock.monotonic() + options.linkTimeoutMs
+  constructor(context: ReplicaContext) {
+    this.#context = context
+    this.#expectedUntil = context.clock.monotonic() + context.settings.linkTimeoutMs
   }
 
   /** Returns true if fewer than `neededLinks` regions are linked, but more may be soon. */
   expectsMoreLinks(neededLinks: number): boolean {
-    return this.#options.linkCount() < neededLinks && this.#options.clock.monotonic() < this.#expectedUntil
+    return this.#context.links.size < neededLinks && this.#context.clock.monotonic() < this.#expectedUntil
   }
 
   /** Wakes the waiting reads after a region was linked. */
   onLinked(): void {
-    this.#expectedUntil = Math.min(this.#expectedUntil, this.#options.clock.monotonic() + SETTLING_MS)
+    this.#expectedUntil = Math.min(this.#expectedUntil, this.#context.clock.monotonic() + SETTLING_MS)
     for (const wake of this.#waitingReads) wake()
   }
 
@@ -44,16 +37,10 @@ export class FirstLinks {
    * @throws OVERLOADED
    */
   async waitForLinks(neededLinks: number, deadline: number): Promise<void> {
-    const { clock, maxWaiting } = this.#options
+    const { clock, settings } = this.#context
     while (this.expectsMoreLinks(neededLinks) && clock.monotonic() < deadline) {
-      if (this.#waitingReads.size >= maxWaiting)
-        throw new SojournError(
-          'OVERLOADED',
-          `${maxWaiting} reads wait for links (limits.maxPendingQuorums). Check the links`,
-          {
-            limit: maxWaiting,
-          },
-        )
+      if (this.#waitingReads.size >= settings.limits.maxPendingQuorums)
+        throw tooManyWaiting(settings.limits, 'maxPendingQuorums', 'reads wait for links')
       await new Promise<void>((resolve) => {
         const wake = () => {
           this.#waitingReads.delete(wake)

@@ -5,8 +5,7 @@
  * peers are linked and allow the newest format. It also follows a peer that has already switched, unless something
  * prevents that, in which case it refuses the link. So a store never receives records in a later format than its own.
  */
-import { type Clock, FORMATS, quoted, SojournError, Task, warnOnce } from '@sojourn/core/internal'
-import type { RecordStore } from '@sojourn/store'
+import { FORMATS, quoted, SojournError, Task, warnOnce } from '@sojourn/core/internal'
 import {
   type Agreement,
   LINK_DIALECT,
@@ -15,86 +14,61 @@ import {
   protocolOfferOf,
   type ReplicaStatus,
 } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
 import { GracePeriod } from './grace-period.js'
-
-/** The interface through which a shard coordinates the format with the other processes of its region. */
-export interface FormatHost {
-  /** Returns why the region does not allow the newest format, or undefined if it does. */
-  obstacle(): string | undefined
-  /** Called when the shard has the newest format. */
-  reached(): void
-}
-
-interface Link {
-  readonly peer: { readonly region: string }
-  can(capability: 'format'): boolean
-  send(message: Message): void
-}
-
-export interface FormatGateOptions {
-  readonly region: string
-  readonly store: Pick<RecordStore, 'format' | 'notes' | 'recovered'>
-  readonly clock: Clock
-  readonly peers: ReadonlyMap<string, unknown>
-  readonly maxFormat: number
-  /** The versions that the settings allow. */
-  readonly protocolOffer: ProtocolOffer
-  /** Undefined for a replica that is a whole region. */
-  readonly formatHost: FormatHost | undefined
-  readonly links: ReadonlyMap<string, Link>
-}
+import type { PeerLink } from './peer.js'
 
 /** The first version of the link protocol whose builds read the newest format. */
 const MIN_LINK_VERSION = LINK_DIALECT.capabilities.format
 const CHECK_INTERVAL_MS = 1_000
 
 export class FormatGate {
-  readonly #options: FormatGateOptions
+  readonly #context: ReplicaContext
   readonly #task: Task
   /** The latest format that the peer of a link allows. */
-  readonly #allowedByPeer = new WeakMap<Link, number>()
+  readonly #allowedByPeer = new WeakMap<PeerLink, number>()
   /** The last announcement that was sent on each link. */
-  readonly #announced = new WeakMap<Link, string>()
+  readonly #announced = new WeakMap<PeerLink, string>()
   readonly #gracePeriod: GracePeriod
   /** True from the switch until the journal has it. Until then, a crash or a new owner would undo the switch. */
   #isSwitchUnsaved = false
   #saving: Promise<void> | undefined
 
-  constructor(options: FormatGateOptions) {
-    this.#options = options
-    this.#task = new Task(options.clock)
-    this.#gracePeriod = new GracePeriod(options)
+  constructor(context: ReplicaContext) {
+    this.#context = context
+    this.#task = new Task(context.clock)
+    this.#gracePeriod = new GracePeriod(context)
   }
 
   get #hasNewestFormat(): boolean {
-    return this.#options.store.format.current === FORMATS.newest
+    return this.#context.store.format.current === FORMATS.newest
   }
 
   /** The protocol versions to offer on a new link. With the newest format, earlier versions are refused. */
   get protocolOffer(): ProtocolOffer {
     return this.#hasNewestFormat
       ? { ...protocolOfferOf(LINK_DIALECT), min: MIN_LINK_VERSION }
-      : this.#options.protocolOffer
+      : this.#context.settings.protocolOffer
   }
 
   get status(): NonNullable<ReplicaStatus['format']> {
     if (this.#isSwitchUnsaved) return { current: FORMATS.first, reasons: ['the switch is not stored yet'] }
-    return { current: this.#options.store.format.current, reasons: this.#hasNewestFormat ? [] : this.#obstacles }
+    return { current: this.#context.store.format.current, reasons: this.#hasNewestFormat ? [] : this.#obstacles }
   }
 
   /** The option that prevents the switch, with its value. */
   get #blockingOption(): string | undefined {
-    const { maxFormat, protocolOffer } = this.#options
+    const { maxFormat, protocolOffer } = this.#context.settings
     if (maxFormat < FORMATS.newest) return `maxFormat is ${maxFormat}`
     return protocolOffer.max < MIN_LINK_VERSION ? `links.maxVersion is ${protocolOffer.max}` : undefined
   }
 
   get #ownObstacle(): string | undefined {
-    return this.#blockingOption ?? this.#options.formatHost?.obstacle()
+    return this.#blockingOption ?? this.#context.settings.formatHost?.obstacle()
   }
 
   /** Returns why a peer prevents the switch. Undefined if it allows it, or has not announced its format yet. */
-  #obstacleAt(link: Link): string | undefined {
+  #obstacleAt(link: PeerLink): string | undefined {
     const name = quoted(link.peer.region)
     if (!link.can('format')) return `${name} runs an earlier version, or has an earlier links.maxVersion`
     const isBehind = (this.#allowedByPeer.get(link) ?? FORMATS.newest) < FORMATS.newest
@@ -103,11 +77,11 @@ export class FormatGate {
 
   /** The reasons why the store cannot switch yet: one in this region, or otherwise one for each peer that blocks it. */
   get #obstacles(): string[] {
-    const { peers, links } = this.#options
+    const { settings, links } = this.#context
     const { reasonToWait } = this.#gracePeriod
     const ownObstacle = this.#ownObstacle ?? reasonToWait
     if (ownObstacle) return [ownObstacle]
-    return [...peers.keys()].flatMap((region) => {
+    return [...settings.peers.keys()].flatMap((region) => {
       const link = links.get(region)
       const hasAnnounced = link !== undefined && this.#allowedByPeer.has(link)
       return (link && this.#obstacleAt(link)) ?? (hasAnnounced ? [] : `${quoted(region)} is not linked`)
@@ -116,7 +90,7 @@ export class FormatGate {
 
   /** Starts checking. If the store can switch without any peer, resolves when that switch is stored. */
   async start(): Promise<void> {
-    const { formatHost, region } = this.#options
+    const { formatHost, region } = this.#context.settings
     const blockingOption = this.#blockingOption
     if (this.#hasNewestFormat) {
       formatHost?.reached()
@@ -131,50 +105,47 @@ export class FormatGate {
 
   /** Checks a completed handshake. @throws LINK_VERSION if the store has switched meanwhile and the peer is too old */
   checkAgreement({ capabilities }: Agreement): void {
+    const { region } = this.#context.settings
     if (this.#hasNewestFormat && !capabilities.includes('format'))
-      throw new SojournError('LINK_VERSION', `${quoted(this.#options.region)} has switched to format ${FORMATS.newest}`)
-  }
-
-  /** Announces the format on a new link. Call it before the link sends anything else. */
-  greet(link: Link): void {
-    this.#announce(link)
+      throw new SojournError('LINK_VERSION', `${quoted(region)} has switched to format ${FORMATS.newest}`)
   }
 
   /**
    * Handles a peer's announcement.
    * @throws LINK_VERSION if the peer has a format that this store must not adopt
    */
-  received(link: Link, { current, allowed }: Extract<Message, { type: 'format' }>): void {
+  received(link: PeerLink, { current, allowed }: Extract<Message, { type: 'format' }>): void {
     this.#allowedByPeer.set(link, Math.max(current, allowed))
-    if (current > this.#options.store.format.current) this.#followPeer(current)
+    if (current > this.#context.store.format.current) this.#followPeer(current)
     else this.#switchIfAllowed()
   }
 
   /** Adopts the later format of a peer. @throws LINK_VERSION if this region or another linked peer cannot read it */
   #followPeer(peerFormat: number): void {
-    const { links, region } = this.#options
+    const { links } = this.#context
+    const { region } = this.#context.settings
     const obstacle =
       peerFormat > FORMATS.newest
         ? 'it needs an upgrade'
-        : (this.#ownObstacle ?? [...links.values()].map((link) => this.#obstacleAt(link)).find(Boolean))
+        : (this.#ownObstacle ?? [...links].map((link) => this.#obstacleAt(link)).find(Boolean))
     if (obstacle) throw new SojournError('LINK_VERSION', `${quoted(region)} takes no format ${peerFormat}: ${obstacle}`)
     this.#switch()
   }
 
   #switchIfAllowed(): void {
-    const { links } = this.#options
+    const { links } = this.#context
     if (this.#hasNewestFormat || this.#task.isClosed) return
     if (this.#obstacles.length === 0) this.#switch()
-    else for (const link of links.values()) this.#announce(link)
+    else for (const link of links) this.announce(link)
   }
 
   #switch(): void {
-    const { store, links, formatHost } = this.#options
+    const { store, links, settings } = this.#context
     store.format.raise(FORMATS.newest)
-    for (const link of links.values()) this.#announce(link)
+    for (const link of links) this.announce(link)
     this.#isSwitchUnsaved = true
     this.#saveSwitch()
-    formatHost?.reached()
+    settings.formatHost?.reached()
   }
 
   /** Appends a journal entry, since every entry names the format. If that fails, the next check tries again. */
@@ -183,11 +154,12 @@ export class FormatGate {
       this.#isSwitchUnsaved = false
       this.close()
     }
-    this.#saving = this.#options.store.notes.write().then(onSaved, () => {})
+    this.#saving = this.#context.store.notes.write().then(onSaved, () => {})
   }
 
-  #announce(link: Link): void {
-    const { current } = this.#options.store.format
+  /** Announces the format if it has changed. On a new link, call it before the link sends anything else. */
+  announce(link: PeerLink): void {
+    const { current } = this.#context.store.format
     const allowed = this.#ownObstacle ? current : FORMATS.newest
     const announcement = `${current} ${allowed}`
     if (!link.can('format') || this.#announced.get(link) === announcement) return

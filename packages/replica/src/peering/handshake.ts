@@ -1,5 +1,5 @@
 /** The handshake that opens a link between two regions: it negotiates the protocol and authenticates both sides. */
-import type { Connection, FeedId, Random } from '@sojourn/core/internal'
+import type { Connection } from '@sojourn/core/internal'
 import { isSojournError, parseError, quoted, SojournError } from '@sojourn/core/internal'
 import {
   type Agreement,
@@ -19,28 +19,21 @@ import {
   shardRefusal,
   type Transcript,
 } from '@sojourn/wire'
+import type { ReplicaSettings } from '../options.js'
 
 /** The size limit of frames before authentication. */
 const MAX_GREETING_BYTES = 1_024
 
 export interface HandshakeOptions {
   readonly connection: Connection
-  readonly region: string
-  readonly secret: string
-  /** A second secret that the other side may use, during a rotation. */
-  readonly acceptedSecret: string | undefined
+  readonly settings: ReplicaSettings
   /** Undefined if this side has no key for subjects. */
   readonly subjectKeyFingerprint: string | undefined
-  readonly random: Random
   /** The region that this side dialed, or undefined for an incoming connection. */
   readonly dialedRegion: string | undefined
   readonly protocolOffer: ProtocolOffer
-  readonly isMember: (region: string) => boolean
   /** Creates our hello after authentication. */
   readonly createHello: () => Hello
-  readonly maxFrameBytes: number
-  /** Called when the other side has proven that it knows the secret. */
-  readonly onAuthenticated: () => void
   readonly onReady: (peer: AuthenticatedPeer) => void
 }
 
@@ -50,15 +43,6 @@ export interface AuthenticatedPeer {
   /** True if this side opened the connection. */
   readonly dialed: boolean
   readonly agreement: Agreement
-}
-
-/** The other side of an established link. Each link has its own object, so it also identifies the link. */
-export interface Peer {
-  readonly region: string
-  /** The id of the peer's current feed: the numbered writes of this run of its store. */
-  readonly feed: FeedId
-  /** The feeds that the peer gets without us: its own, and those of its other links. We do not relay their entries. */
-  directFeeds: ReadonlySet<FeedId>
 }
 
 type HandshakeStep = 'greet' | 'prove' | 'accept' | 'hello' | 'done'
@@ -83,7 +67,7 @@ export class Handshake {
 
   constructor(options: HandshakeOptions) {
     this.#options = options
-    this.#nonce = Buffer.from(options.random.bytes(NONCE_BYTES)).toString('hex')
+    this.#nonce = Buffer.from(options.settings.ports.random.bytes(NONCE_BYTES)).toString('hex')
     this.#expectedStep = options.dialedRegion === undefined ? 'greet' : 'prove'
   }
 
@@ -93,9 +77,9 @@ export class Handshake {
   }
 
   opened(): void {
-    const { region, dialedRegion, protocolOffer } = this.#options
+    const { settings, dialedRegion, protocolOffer } = this.#options
     if (dialedRegion !== undefined)
-      this.#send({ type: 'greet', magic: LINK_MAGIC, ...protocolOffer, region, nonce: this.#nonce })
+      this.#send({ type: 'greet', magic: LINK_MAGIC, ...protocolOffer, region: settings.region, nonce: this.#nonce })
   }
 
   /** @throws a LINK_ or FRAME_ error, after which the connection must be closed */
@@ -122,7 +106,7 @@ export class Handshake {
   #decode(frame: Uint8Array): Message {
     const isAuthenticated = this.#expectedStep === 'hello'
     try {
-      return decodeMessage(frame, isAuthenticated ? this.#options.maxFrameBytes : MAX_GREETING_BYTES)
+      return decodeMessage(frame, isAuthenticated ? this.#options.settings.limits.maxFrameBytes : MAX_GREETING_BYTES)
     } catch (error) {
       // The first frame of another version or program may have any form.
       if (this.#expectedStep === 'greet' && isSojournError(error, 'FRAME_INVALID'))
@@ -132,7 +116,8 @@ export class Handshake {
   }
 
   #handleGreet(message: Message & { type: 'greet' }): void {
-    const { region, secret, protocolOffer } = this.#options
+    const { settings, protocolOffer } = this.#options
+    const { region, secret } = settings
     if (message.magic !== LINK_MAGIC)
       throw new SojournError('LINK_VERSION', 'the first frame is not a greeting of this protocol')
     // Record the name before negotiating, so that a failure appears in the status of the right link.
@@ -146,7 +131,8 @@ export class Handshake {
   }
 
   #handleProve(message: Message & { type: 'prove' }): void {
-    const { region, secret, dialedRegion, protocolOffer } = this.#options
+    const { settings, dialedRegion, protocolOffer } = this.#options
+    const { region, secret } = settings
     this.#checkRegion(message.region)
     if (message.region !== dialedRegion)
       throw new SojournError(
@@ -178,31 +164,31 @@ export class Handshake {
 
   /** With different keys, a logout in one region would miss the logins of the other. @throws OPTIONS_DIFFER */
   #checkSubjectKey(peerFingerprint: string): void {
-    const { region, subjectKeyFingerprint = peerFingerprint } = this.#options
+    const { settings, subjectKeyFingerprint = peerFingerprint } = this.#options
     if (subjectKeyFingerprint === peerFingerprint) return
     throw new SojournError(
       'OPTIONS_DIFFER',
-      `${quoted(region)} and ${quoted(this.#peerRegion)} differ in subjectKey. Set it to the first secret, or key, in all regions`,
+      `${quoted(settings.region)} and ${quoted(this.#peerRegion)} differ in subjectKey. Set it to the first secret, or key, in all regions`,
     )
   }
 
   #verifyProof(proof: string, role: keyof Transcript): void {
-    const { secret, acceptedSecret = secret } = this.#options
+    const { secret, acceptedSecret = secret } = this.#options.settings
     if (![secret, acceptedSecret].some((key) => sameProof(proof, computeProof(key, role, this.#transcript!))))
       throw new SojournError(
         'LINK_SECRET',
         `the region ${quoted(this.#peerRegion)} does not know the secret. Give all regions the same`,
       )
-    this.#options.onAuthenticated()
+    this.#options.connection.authenticated?.()
   }
 
   #checkRegion(region: string): void {
-    const { connection } = this.#options
+    const { connection, settings } = this.#options
     this.#peerRegion = region
-    if (region === this.#options.region || !this.#options.isMember(region))
+    if (region === settings.region || !settings.peers.has(region))
       throw new SojournError(
         'LINK_REGION',
-        `${quoted(region)} is not a peer of ${quoted(this.#options.region)}. Add it to its \`peers\``,
+        `${quoted(region)} is not a peer of ${quoted(settings.region)}. Add it to its \`peers\``,
       )
     // All regions share the secret, so only a certificate can prove which region this is.
     const refusal = connection.refusalOf?.(region) ?? shardRefusal(parseLinkShard(connection.url), ONLY_SHARD)

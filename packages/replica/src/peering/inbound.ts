@@ -11,8 +11,8 @@
 import type { FeedId, MaybePromise, SessionKey, VectorEntry } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Segment } from '@sojourn/wire'
-import type { Peer } from './handshake.js'
 import type { AppliedItems, ReceivedItems } from './intake.js'
+import type { Peer } from './peer.js'
 import type { ReplicationProgress } from './replication-progress.js'
 
 /** An acknowledgement of the feed through `through`, which waits for the conditions below. */

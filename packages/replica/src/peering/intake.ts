@@ -2,15 +2,7 @@
  * Merges the data that peers send into the store: the *items* of their streams of writes (each a delta, a renewal or a
  * whole record), and the records that they supply for repairs. `Inbound` and `RecordRepair` call it.
  */
-import type {
-  Decision,
-  IdleDeadline,
-  Item,
-  Limits,
-  MaybePromise,
-  SessionKey,
-  SessionRecord,
-} from '@sojourn/core/internal'
+import type { Decision, IdleDeadline, Item, MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
   applyItem,
   applyRecord,
@@ -20,19 +12,15 @@ import {
   restoreIdleTimeout,
   SojournError,
 } from '@sojourn/core/internal'
-import type { Origin, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
+import type { Origin, RecordRead, TransactOptions } from '@sojourn/store'
 import type { Records } from '@sojourn/wire'
 import type { Actors } from '../actors.js'
 import type { Conflicts } from '../conflicts.js'
+import type { ReplicaContext } from '../context.js'
 
-export interface IntakeOptions {
-  readonly store: RecordStore
-  readonly limits: Limits
-  readonly now: () => number
+interface IntakeContext extends ReplicaContext {
   readonly actors: Actors
   readonly conflicts: Conflicts
-  readonly totals: { refusedItems: number }
-  readonly onError: (error: SojournError) => void
 }
 
 /** The items of one segment of a peer's feed. */
@@ -65,17 +53,17 @@ export const recordOf = (reading: RecordRead): SessionRecord | undefined =>
   reading.state === 'held' ? reading.record : undefined
 
 export class Intake {
-  readonly #options: IntakeOptions
+  readonly #context: IntakeContext
   /** The previous idle deadlines of the sessions whose app-chosen timeout the current merges have overwritten. */
   readonly #overwrittenDeadlines = new Map<SessionKey, IdleDeadline>()
 
-  constructor(options: IntakeOptions) {
-    this.#options = options
+  constructor(context: IntakeContext) {
+    this.#context = context
   }
 
-  get #context() {
-    const { limits, now } = this.#options
-    return { limits, now: now() }
+  get #mergeOptions() {
+    const { settings, clock } = this.#context
+    return { limits: settings.limits, now: clock.now() }
   }
 
   /**
@@ -88,7 +76,7 @@ export class Intake {
     const items = received.items.map(decodeItem)
     const keys = items.map(({ key }) => key)
     const commitItems = (readings: readonly RecordRead[]) => this.#commitItems(received, items, readings)
-    return this.#options.store.load(keys, commitItems, received.isCatchUp ? 'scan' : 'decision')
+    return this.#context.store.load(keys, commitItems, received.isCatchUp ? 'scan' : 'decision')
   }
 
   #commitItems(
@@ -96,8 +84,8 @@ export class Intake {
     items: readonly Item[],
     readings: readonly RecordRead[],
   ) {
-    const { store } = this.#options
-    const context = this.#context
+    const { store } = this.#context
+    const mergeOptions = this.#mergeOptions
     const changedRecords = new Map<SessionKey, SessionRecord>()
     const missingRecords = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
@@ -109,7 +97,7 @@ export class Intake {
       const { key } = item
       const reading = changedRecords.has(key) ? undefined : readings[index]!
       const before = reading ? recordOf(reading) : changedRecords.get(key)
-      const decision = applyItem(before, item, context)
+      const decision = applyItem(before, item, mergeOptions)
       if (decision.isMissing) missingRecords.add(key)
       if (decision.isRefused) refusedCount++
       if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[index]! })
@@ -133,9 +121,9 @@ export class Intake {
   }
 
   #reportRefusedItems(region: string, count: number): void {
-    this.#options.totals.refusedItems += count
+    this.#context.totals.refusedItems += count
     const text = `${region} sent ${count} sessions that were stamped more than a day ahead of the local clock, or are larger than limits.maxRecordBytes. The replica ignored them`
-    this.#options.onError(new SojournError('ITEM_REFUSED', text))
+    this.#context.reportFault(new SojournError('ITEM_REFUSED', text))
   }
 
   #commitDecision(
@@ -144,7 +132,7 @@ export class Intake {
     decision: Decision,
     options: TransactOptions,
   ): Promise<void> | undefined {
-    const { store, actors, conflicts } = this.#options
+    const { store, actors, conflicts } = this.#context
     const { next } = decision
     // A record that was missing here may return without some of our changes, so our actor in it must not write again.
     if (reading.state !== 'held' && next?.kind === 'live') actors.retireActorIn(key, frontierOf(next).seen.keys())
@@ -158,7 +146,7 @@ export class Intake {
 
   /** Restores the app-chosen idle timeouts that a peer's concurrent renewals overwrote. Returns the pending writes. */
   #restoreChosenTimeouts(): Promise<void>[] {
-    const { store } = this.#options
+    const { store } = this.#context
     const overwritten = [...this.#overwrittenDeadlines]
     this.#overwrittenDeadlines.clear()
     return overwritten.flatMap(([key, before]) => {
@@ -167,7 +155,7 @@ export class Intake {
       const deadline = record?.kind === 'live' && restoreIdleTimeout(before, record.idle, store.actor)
       if (!deadline) return []
       // `lease` is the item type of a renewal.
-      const decision = applyItem(record, { type: 'lease', key, idle: deadline }, this.#context)
+      const decision = applyItem(record, { type: 'lease', key, idle: deadline }, this.#mergeOptions)
       return store.commitDecision(key, reading, decision, { isAdmitted: true }).done ?? []
     })
   }
@@ -177,17 +165,18 @@ export class Intake {
    * @throws RECORD_INVALID, STORE_FAILED
    */
   async mergeRecords(records: Records['records'], region: string): Promise<void> {
-    const { store, limits } = this.#options
+    const { store } = this.#context
+    const { limits } = this.#context.settings
     const accepted = records.filter(({ record }) => record.length <= limits.maxRecordBytes)
     const decoded = accepted.map(({ key, record }) => ({ key, theirs: decodeRecord(record, limits) }))
     let refusedCount = records.length - accepted.length
     const keys = decoded.map(({ key }) => key)
     await store.load(keys, (readings) => {
-      const context = this.#context
+      const mergeOptions = this.#mergeOptions
       const mergedKeys = new Set<SessionKey>()
       for (const [index, { key, theirs }] of decoded.entries()) {
         const reading = mergedKeys.has(key) ? (store.read(key) as RecordRead) : readings[index]!
-        const decision = applyRecord(recordOf(reading), theirs, context)
+        const decision = applyRecord(recordOf(reading), theirs, mergeOptions)
         if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue
         this.#commitDecision(key, reading, decision, { source: region })

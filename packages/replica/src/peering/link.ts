@@ -23,12 +23,13 @@ import {
   NEEDED_CAPABILITIES,
   type Records,
 } from '@sojourn/wire'
-import type { AuthenticatedPeer, Peer } from './handshake.js'
+import type { AuthenticatedPeer } from './handshake.js'
 import { LinkHeartbeat } from './heartbeat.js'
 import { Inbound } from './inbound.js'
 import type { AppliedItems } from './intake.js'
-import type { LinkHost } from './link-host.js'
+import type { LinkContext, LinkHost } from './link-host.js'
 import { Outbound } from './outbound.js'
+import type { Peer } from './peer.js'
 import { AckReporter } from './replication-progress.js'
 import { SocketCapacity } from './socket-capacity.js'
 
@@ -40,6 +41,7 @@ export class Link {
   /** True if this side opened the connection. */
   readonly dialed: boolean
   readonly #agreement: Agreement
+  readonly #context: LinkContext
   readonly #host: LinkHost<Link>
   readonly #connection: Connection
   readonly #outbound: Outbound
@@ -58,16 +60,24 @@ export class Link {
   #closeError: SojournError | undefined
 
   /** @param helloAgeMs the maximum age of the peer's hello */
-  constructor(host: LinkHost<Link>, connection: Connection, peer: AuthenticatedPeer, helloAgeMs: number) {
+  constructor(
+    context: LinkContext,
+    host: LinkHost<Link>,
+    connection: Connection,
+    peer: AuthenticatedPeer,
+    helloAgeMs: number,
+  ) {
     const { hello } = peer
+    const { settings, store, progress, clock, intake } = context
+    const { limits } = settings
+    this.#context = context
     this.#host = host
     this.#connection = connection
     this.dialed = peer.dialed
     this.#agreement = peer.agreement
     this.peer = { region: peer.region, feed: hello.feed, directFeeds: new Set([hello.feed, ...hello.linked]) }
-    this.heartbeat = new LinkHeartbeat({ ...host, region: peer.region, helloAgeMs })
+    this.heartbeat = new LinkHeartbeat({ ...settings, clock, region: peer.region, helloAgeMs })
     this.heartbeat.checkSkew(hello, helloAgeMs)
-    const { store, progress, limits, clock } = host
     progress.recordHello(peer.region, hello.feed, hello.vector)
     // If the peer has restarted, its new feed continues its earlier ones (`lineage`), so our progress carries over.
     const from = resumeFrom(progress.vector, hello.feed, hello.lineage)
@@ -76,7 +86,7 @@ export class Link {
     this.#acks = new AckReporter({
       peer: this.peer,
       progress,
-      directFeeds: () => host.directFeeds(),
+      directFeeds: () => host.directFeeds,
       clock,
       maxRemembered: 8 * limits.maxVectorFeeds,
       send: (acks) => this.send(acks),
@@ -94,10 +104,10 @@ export class Link {
       from,
       maxPending: limits.maxPendingFrames,
       maxPendingBytes: limits.maxPendingBytes,
-      apply: (items) => andThen(host.intake.applyItems(items), (applied) => this.#afterCacheInvalidation(applied)),
+      apply: (items) => andThen(intake.applyItems(items), (applied) => this.#afterCacheInvalidation(applied)),
       requestRecords: (keys) => this.send({ type: 'want', keys }),
       requestResend: (position, epoch) =>
-        this.send({ type: 'resume', epoch, from: position, linked: host.directFeeds() }),
+        this.send({ type: 'resume', epoch, from: position, linked: host.directFeeds }),
       sendReceipt: (through, epoch) => this.send({ type: 'received', through, epoch }),
       settleAcks: () => host.settleAcks(),
       onAcknowledged: (isUrgent, coversWholeFeed) => {
@@ -117,16 +127,15 @@ export class Link {
       clock,
       from: this.#peerResumeSequence,
       scannedThrough: Math.min(hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0, store.committed),
-      hasWaitingWrites: () => host.hasWaitingWrites(),
-      isAwaitingRange: (after, through) => host.isAwaitingRange(after, through),
+      writes: context.writes,
       onStateChange: (state) => host.onStateChange(this, state),
-      onError: (error) => host.onError(error),
+      onError: context.reportFault,
     })
   }
 
   /** Returns the sequence through which the peer has this store's feed, and notices commits that the store has lost. */
   #compareWithOwnFeed(vector: readonly VectorEntry[]): number {
-    const { actor, lineage, writeIds } = this.#host.store
+    const { actor, lineage, writeIds } = this.#context.store
     const peerVector = new Map(vector.map(({ feed, through }) => [feed, through]))
     // After a failover, the peer sends the lost commits back, but not the ids of their writes.
     if (lineage.some(({ feed, through }) => heldThrough(peerVector, feed) > through)) writeIds.markIncomplete()
@@ -134,7 +143,7 @@ export class Link {
   }
 
   get status() {
-    const { store, progress, clock } = this.#host
+    const { store, progress, clock } = this.#context
     const unacked = this.#outbound.unacked
     const oldestUnackedAt =
       unacked > 0 ? store.tail.firstCommitTimeAfter(progress.ackedBy(this.peer.feed, store.actor)) : undefined
@@ -168,7 +177,7 @@ export class Link {
 
   /** True if this replica has everything that the peer had when the link opened. */
   get hasCaughtUp(): boolean {
-    return this.#host.progress.through(this.peer.feed) >= this.#catchUpTarget
+    return this.#context.progress.through(this.peer.feed) >= this.#catchUpTarget
   }
 
   /** Our feed was sent, or left out, up to this sequence. */
@@ -178,9 +187,9 @@ export class Link {
 
   /** Starts to send. Call it after the link was registered with the host. */
   start(): void {
-    this.#host.format.greet(this)
+    this.#host.format.announce(this)
     // The vector in the hello counts as an acknowledgement of our current feed.
-    const { store, progress } = this.#host
+    const { store, progress } = this.#context
     progress.recordProgress({
       region: this.peer.region,
       holder: this.peer.feed,
@@ -190,7 +199,7 @@ export class Link {
     // Pass on the peer's progress on other feeds, which the constructor recorded.
     this.#host.onPeerProgress(this)
     this.#host.sharedOptions.sendHashes(this)
-    this.#host.outbox.greet(this)
+    this.#context.outbox.greet(this)
     this.#host.split.sendState(this)
     this.#outbound.pump()
     this.#heartbeatTick()
@@ -204,7 +213,7 @@ export class Link {
   /** Sends a response or notification. A peer that requests more than it reads is disconnected. */
   send(message: Message): void {
     if (this.#isClosed) return
-    const { maxBufferedBytes, maxFrameBytes } = this.#host.limits
+    const { maxBufferedBytes, maxFrameBytes } = this.#context.settings.limits
     const limit = maxBufferedBytes + maxFrameBytes
     if (this.#connection.bufferedBytes > limit)
       this.close(new SojournError('LINK_OVERLOADED', `${limit} bytes wait for a peer that does not read`, { limit }))
@@ -218,11 +227,12 @@ export class Link {
   /** Handles a frame. @throws an error after which the connection must be closed */
   received(frame: Uint8Array): void {
     this.heartbeat.frameReceived()
-    this.#dispatch(decodeMessage(frame, this.#host.limits.maxFrameBytes))
+    this.#dispatch(decodeMessage(frame, this.#context.settings.limits.maxFrameBytes))
   }
 
   #dispatch(message: Message): void {
     const host = this.#host
+    const { settings, store, repair, reads, digests, outbox } = this.#context
     const needed = NEEDED_CAPABILITIES[message.type]
     if (needed && !this.can(needed))
       throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame without an agreed capability ${needed}`)
@@ -241,29 +251,29 @@ export class Link {
         break
       case 'resume':
         this.#setDirectFeeds(message.linked)
-        this.#outbound.resume(Math.min(message.from, host.store.committed), message.epoch)
+        this.#outbound.resume(Math.min(message.from, store.committed), message.epoch)
         break
       case 'ask':
         // `ask` requests our copy of a record, and `tell` is the response. If we may have lost the shard, we stay
         // silent, and the peer asks again when the next owner has linked.
-        this.#sendWhenReady(host.repair.answer(message).then((reply) => (host.isOwner() ? reply : undefined)))
+        this.#sendWhenReady(repair.answer(message).then((reply) => (settings.isOwner() ? reply : undefined)))
         break
       case 'tell':
-        this.#sendWhenReady(host.reads.handleResponse(this.peer, message))
+        this.#sendWhenReady(reads.handleResponse(this.peer, message))
         break
       case 'want':
-        this.#closeOnFailure(this.#sendAll(host.repair.supplyRecords(message.keys)))
+        this.#closeOnFailure(this.#sendAll(repair.supplyRecords(message.keys)))
         break
       case 'records':
         this.#handleRecords(message)
         break
       case 'digest':
         // Do not respond to a peer that has not read our earlier messages. It will compare again.
-        if (this.hasCapacity) this.#sendIfAny(host.digests.compareDigest(this.peer, message))
+        if (this.hasCapacity) this.#sendIfAny(digests.compareDigest(this.peer, message))
         break
       case 'versions':
         this.#closeOnFailure(
-          host.digests.compareVersions(this.peer, message).then((messages) => messages && this.#sendAll(messages)),
+          digests.compareVersions(this.peer, message).then((messages) => messages && this.#sendAll(messages)),
         )
         break
       case 'options':
@@ -276,7 +286,7 @@ export class Link {
         host.split.received(this, message)
         break
       case 'delivered':
-        host.outbox.received(this, message)
+        outbox.received(this, message)
         break
       default:
         throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame on an established link`)
@@ -284,23 +294,23 @@ export class Link {
   }
 
   #handleAcks(holdings: Acks['holdings']): void {
-    const { progress } = this.#host
+    const { progress } = this.#context
     const advanced = holdings.filter((report) => progress.recordProgress(report))
     if (advanced.length > 0) this.#host.onPeerProgress(this)
-    this.#outbound.handleAck(progress.ackedBy(this.peer.feed, this.#host.store.actor))
+    this.#outbound.handleAck(progress.ackedBy(this.peer.feed, this.#context.store.actor))
   }
 
   #handleRecords(message: Records): void {
     const keys = new Set([...message.records.map(({ key }) => key), ...message.absent])
-    const merging = this.#host.intake.mergeRecords(message.records, this.peer.region)
+    const merging = this.#context.intake.mergeRecords(message.records, this.peer.region)
     this.#closeOnFailure(
-      merging.then(() => andThen(this.#host.copiesEnded?.(), () => this.inbound.onRecordsSupplied(keys))),
+      merging.then(() => andThen(this.#context.settings.copiesEnded?.(), () => this.inbound.onRecordsSupplied(keys))),
     )
   }
 
   /** Delays the ack until no process of this region caches an older copy, because the write may be a logout. */
   #afterCacheInvalidation(applied: AppliedItems): AppliedItems {
-    const { copiesEnded } = this.#host
+    const { copiesEnded } = this.#context.settings
     if (copiesEnded === undefined) return applied
     const written = Promise.all(applied.writes).then(copiesEnded) as Promise<void>
     // Avoid an unhandled rejection: nobody awaits a segment that the peer has to resend.
@@ -359,20 +369,20 @@ export class Link {
   }
 
   #heartbeatTick(): void {
-    const { clock, heartbeatMs, linkTimeoutMs } = this.#host
+    const { heartbeatMs, linkTimeoutMs, isOwner } = this.#context.settings
     if (this.#isClosed) return
     if (this.heartbeat.isSilent())
       this.close(new SojournError('LINK_TIMEOUT', `the peer was silent for ${linkTimeoutMs} ms`))
-    else if (!this.#host.isOwner()) this.close(new SojournError('LINK_CLOSED', LEASE_LAPSED))
+    else if (!isOwner()) this.close(new SojournError('LINK_CLOSED', LEASE_LAPSED))
     else {
       this.sendHeartbeat()
-      this.#heartbeatTimer = clock.after(heartbeatMs, () => this.#heartbeatTick())
+      this.#heartbeatTimer = this.#context.clock.after(heartbeatMs, () => this.#heartbeatTick())
     }
   }
 
   /** Sends a heartbeat, which the peer echoes in its next one. `heartbeat.answeredSince` shows whether it has. */
   sendHeartbeat(): void {
-    const { store, progress } = this.#host
+    const { store, progress } = this.#context
     // Do not add heartbeats to a full send buffer.
     if (!this.hasCapacity) return
     this.#outbound.flushLeftOut()
@@ -380,14 +390,14 @@ export class Link {
       type: 'heartbeat',
       ...this.heartbeat.timingFields(),
       head: store.committed,
-      sum: this.#host.digests.sum,
+      sum: this.#context.digests.sum,
       vector: progress.vectorEntries(),
-      linked: this.#host.directFeeds(),
+      linked: this.#host.directFeeds,
     })
   }
 
   #handleHeartbeat(message: Heartbeat): void {
-    const { progress } = this.#host
+    const { progress } = this.#context
     this.heartbeat.received(message)
     this.#setDirectFeeds(message.linked)
     const { region, feed: holder } = this.peer
@@ -396,14 +406,14 @@ export class Link {
     this.#catchUpTarget = Math.min(this.#catchUpTarget, message.head)
     this.inbound.receivedHead(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.onFullyReceived(this)
-    if (this.isLive && this.can('digest')) this.#sendIfAny(this.#host.digests.receivedSum(this.peer, message.sum))
+    if (this.isLive && this.can('digest')) this.#sendIfAny(this.#context.digests.receivedSum(this.peer, message.sum))
   }
 
   #fail(error: unknown): void {
     const closeError = isSojournError(error)
       ? error
       : new SojournError('FRAME_INVALID', String(error), { cause: error })
-    this.#host.onError(error)
+    this.#context.reportFault(error)
     this.close(closeError)
   }
 

@@ -2,56 +2,30 @@
  * Manages a replica's links to the other regions. It listens and dials, wraps each connection in a `PendingLink` for
  * the handshake, and then registers the resulting `Link`. It keeps at most one link per region, whichever side dialed.
  */
-import type { Connection, ConnectionHandler, FeedId, Listener, Random, Transport } from '@sojourn/core/internal'
+import type { Connection, ConnectionHandler, FeedId, Listener } from '@sojourn/core/internal'
 import { messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
-import type { Hello, LinkFailure, ProtocolOffer } from '@sojourn/wire'
-import { SplitGate, type SplitGateOptions } from '../moving/split-gate.js'
+import type { Hello, LinkFailure } from '@sojourn/wire'
+import type { Healing } from '../agreement/healing.js'
+import { SplitGate } from '../moving/split-gate.js'
+import type { Logins } from '../subjects/logins.js'
 import { Dialers } from './dialers.js'
 import { DuplicateRegionDetector } from './duplicate-regions.js'
 import { FirstLinks } from './first-links.js'
-import { FormatGate, type FormatGateOptions } from './format-gate.js'
-import { type AuthenticatedPeer, Handshake } from './handshake.js'
+import { FormatGate } from './format-gate.js'
 import { settleAcknowledgements } from './inbound.js'
 import { LEASE_LAPSED, Link } from './link.js'
 import { type LinkChange, type LinkFailures, LinkHistory, type Traffic } from './link-history.js'
-import type { LinkHost } from './link-host.js'
+import type { LinkContext, LinkHost } from './link-host.js'
 import { type ConnectionEnd, PendingLink } from './pending-link.js'
-import { type OptionHashes, SharedOptions } from './shared-options.js'
+import { FrameCache } from './segments.js'
+import { SharedOptions } from './shared-options.js'
 import { StallDetector } from './stalls.js'
 import type { Succession } from './succession.js'
 
-export interface LinksOptions
-  extends Pick<FormatGateOptions, 'maxFormat' | 'formatHost'>,
-    Pick<SplitGateOptions, 'move'>,
-    Pick<LinkHost<Link>, 'copiesEnded'> {
-  readonly region: string
-  readonly peers: ReadonlyMap<string, string | null>
-  readonly secret: string
-  readonly acceptedSecret: string | undefined
-  readonly subjectKeyFingerprint: string | undefined
-  readonly protocolOffer: ProtocolOffer
-  readonly sharedOptions: OptionHashes
-  readonly random: Random
-  readonly transport: Transport
-  readonly maxReconnectDelayMs: number
+interface LinksContext extends LinkContext {
   readonly succession: Succession
-  readonly createHello: () => Omit<Hello, 'linked'>
-  /** The part of the link host that this class does not provide. */
-  readonly host: Omit<
-    LinkHost<Link>,
-    | 'sharedOptions'
-    | 'format'
-    | 'split'
-    | 'directFeeds'
-    | 'onStateChange'
-    | 'onPeerProgress'
-    | 'settleAcks'
-    | 'onFullyReceived'
-    | 'copiesEnded'
-  >
-  /** Called when a newer connection to the same region replaces a link. */
-  readonly onReplaced: (old: Link, link: Link) => void
-  readonly onChange: (change: LinkChange) => void
+  readonly logins: Logins
+  readonly healing: Healing
 }
 
 const withoutErrorCode = (why: string): string => {
@@ -68,9 +42,9 @@ const STEADY_LINK_MS = 100
  */
 const ACCEPTED_LINK_MS = 2_000
 
-export class Links {
-  readonly #options: LinksOptions
-  readonly #host: LinkHost<Link>
+export class Links implements LinkHost<Link> {
+  readonly #context: LinksContext
+  readonly #onChange: (change: LinkChange) => void
   readonly #links = new Map<string, Link>()
   readonly #dialers: Dialers
   readonly #history = new LinkHistory()
@@ -79,59 +53,49 @@ export class Links {
   readonly firstLinks: FirstLinks
   readonly format: FormatGate
   readonly split: SplitGate
+  readonly sharedOptions: SharedOptions
+  readonly frameCache = new FrameCache()
   /** Unauthenticated connections, oldest first. */
   readonly #pendingLinks = new Set<PendingLink>()
   #listener: Listener | undefined
   #isIsolated = false
   #isClosed = false
 
-  constructor(options: LinksOptions) {
-    this.#options = options
-    this.format = new FormatGate({ ...options, ...options.host, links: this.#links })
-    this.split = new SplitGate({ ...options, ...options.host, links: this.#links })
-    this.#host = {
-      ...options.host,
-      copiesEnded: options.copiesEnded,
-      format: this.format,
-      split: this.split,
-      sharedOptions: new SharedOptions(options.sharedOptions, options.host.onError),
-      directFeeds: () => this.directFeeds,
-      settleAcks: () => {
-        settleAcknowledgements([...this.#links.values()].map((link) => link.inbound))
-        this.#stalls.watchBlockedAcks()
-      },
-      onFullyReceived: (link) => this.#stalls.onFullyReceived(link),
-      onPeerProgress: (source) => {
-        for (const link of this.#links.values()) if (link !== source) link.relayProgress()
-      },
-      onStateChange: (link, state) => {
-        if (this.#links.get(link.peer.region) === link) {
-          const whole = state === 'lagging' && { whole: link.position === 0 }
-          options.onChange({ region: link.peer.region, state, ...whole })
-        }
-      },
-    }
-    this.#stalls = new StallDetector({
-      clock: options.host.clock,
-      minStallMs: options.host.linkTimeoutMs,
-      links: () => this.#links.values(),
-    })
-    const { clock, heartbeatMs, linkTimeoutMs, limits } = options.host
-    const linkCount = () => this.#links.size
-    this.firstLinks = new FirstLinks({ clock, linkCount, linkTimeoutMs, maxWaiting: limits.maxPendingQuorums })
-    this.#duplicates = new DuplicateRegionDetector({ clock, heartbeatMs })
-    const { random, transport, maxReconnectDelayMs } = options
+  constructor(context: LinksContext, onChange: (change: LinkChange) => void) {
+    const { settings, clock } = context
+    this.#context = context
+    this.#onChange = onChange
+    this.format = new FormatGate(context)
+    this.split = new SplitGate(context)
+    this.sharedOptions = new SharedOptions(settings.sharedOptions, context.reportFault)
+    this.#stalls = new StallDetector({ settings, clock, links: this })
+    this.firstLinks = new FirstLinks(context)
+    this.#duplicates = new DuplicateRegionDetector(context)
     this.#dialers = new Dialers({
-      clock,
-      random,
-      transport,
+      settings,
       transportOptions: this.#transportOptions,
-      maxReconnectDelayMs,
       shouldDial: (region) => !this.#isClosed && !this.#isIsolated && !this.#links.has(region),
-      isOwner: () => options.host.isOwner(),
       handleConnection: (connection, region) => this.#handleConnection(connection, region),
     })
-    for (const [region, url] of options.peers) this.#dialers.add(region, url)
+  }
+
+  settleAcks(): void {
+    settleAcknowledgements([...this.#links.values()].map((link) => link.inbound))
+    this.#stalls.watchBlockedAcks()
+  }
+
+  onFullyReceived(link: Link): void {
+    this.#stalls.onFullyReceived(link)
+  }
+
+  onPeerProgress(source: Link): void {
+    for (const link of this.#links.values()) if (link !== source) link.relayProgress()
+  }
+
+  onStateChange(link: Link, state: 'live' | 'lagging'): void {
+    if (this.#links.get(link.peer.region) !== link) return
+    const whole = state === 'lagging' && { whole: link.position === 0 }
+    this.#onChange({ region: link.peer.region, state, ...whole })
   }
 
   /** Adds a region or changes its address. An existing link is kept. */
@@ -154,13 +118,16 @@ export class Links {
     if (connection && !this.#links.has(region)) connection.close('LINK_REGION: the address changed')
   }
 
-  /** The feeds (streams of writes) that arrive over our own links, so that other peers need not relay them. */
   get directFeeds(): FeedId[] {
     return [...this.#links.values()].filter((link) => !this.#stalls.isStalled(link)).map((link) => link.peer.feed)
   }
 
   [Symbol.iterator](): IterableIterator<Link> {
     return this.#links.values()
+  }
+
+  get size(): number {
+    return this.#links.size
   }
 
   get(region: string): Link | undefined {
@@ -191,16 +158,17 @@ export class Links {
 
   /** Starts accepting links. @throws INVALID_OPTION if it cannot listen on the address */
   async listen(address: { host: string; port: number }): Promise<void> {
-    this.#listener = await this.#options.transport.listen(
+    this.#listener = await this.#context.settings.ports.transport.listen(
       address,
-      (connection) => this.#accept(connection),
+      (connection) => this.#handleConnection(connection, undefined),
       this.#transportOptions,
     )
   }
 
   get #transportOptions() {
-    const { maxFrameBytes, maxHandshakes, maxHandshakesPerAddress } = this.#host.limits
-    return { maxFrameBytes, connectTimeoutMs: this.#host.linkTimeoutMs, maxHandshakes, maxHandshakesPerAddress }
+    const { limits, linkTimeoutMs } = this.#context.settings
+    const { maxFrameBytes, maxHandshakes, maxHandshakesPerAddress } = limits
+    return { maxFrameBytes, connectTimeoutMs: linkTimeoutMs, maxHandshakes, maxHandshakesPerAddress }
   }
 
   /** Returns the connection failures of a region, and the time of the next dial in epoch milliseconds. */
@@ -246,24 +214,21 @@ export class Links {
     await this.#listener?.close()
   }
 
-  #accept(connection: Connection): ConnectionHandler {
-    return this.#handleConnection(connection, undefined)
-  }
-
   #handleConnection(connection: Connection, dialedRegion: string | undefined): ConnectionHandler {
-    const { clock, limits, linkTimeoutMs, onError } = this.#host
-    const { succession } = this.#options
+    const { settings, clock, succession, logins, reportFault } = this.#context
     const pending = new PendingLink({
       connection,
       dialedRegion,
-      clock,
-      timeoutMs: linkTimeoutMs,
-      createHandshake: (onReady) => this.#createHandshake(connection, dialedRegion, onReady),
+      settings,
+      subjectKeyFingerprint: logins.keys?.fingerprint,
+      protocolOffer: this.format.protocolOffer,
+      createHello: () => this.#createHello(),
       createLink: (peer, helloAgeMs) => {
         this.format.checkAgreement(peer.agreement)
         this.#resolveDuplicate(peer.region, peer.hello.feed)
         succession.recordHello(peer.region, peer.hello)
-        return this.#register(new Link(this.#host, this.#withTrafficCount(connection, peer.region), peer, helloAgeMs))
+        const counted = this.#withTrafficCount(connection, peer.region)
+        return this.#register(new Link(this.#context, this, counted, peer, helloAgeMs))
       },
       onFrame: (region, bytes) => {
         this.#history.trafficWith(region).received += bytes
@@ -274,39 +239,29 @@ export class Links {
         if (link) this.#onLinkLost(link, end)
         else this.#onHandshakeFailed(end, dialedRegion !== undefined)
       },
-      onError,
+      onError: reportFault,
     })
     this.#pendingLinks.add(pending)
     // Refuse on a later tick, because the handler is not attached to an incoming connection yet.
-    if (pending.isIncoming && (this.#isIsolated || !this.#host.isOwner()))
+    if (pending.isIncoming && (this.#isIsolated || !settings.isOwner()))
       clock.soon(() =>
         pending.refuse(new SojournError('LINK_CLOSED', this.#isIsolated ? 'the region is isolated' : LEASE_LAPSED)),
       )
-    else if (this.#unauthenticatedIncoming.length > limits.maxHandshakes) this.#refuseOldestHandshake()
+    else if (this.#unauthenticatedIncoming.length > settings.limits.maxHandshakes) this.#refuseOldestHandshake()
     return pending
   }
 
-  #createHandshake(
-    connection: Connection,
-    dialedRegion: string | undefined,
-    onReady: (peer: AuthenticatedPeer) => void,
-  ): Handshake {
-    const { region, secret, acceptedSecret, subjectKeyFingerprint, random, peers, createHello } = this.#options
-    return new Handshake({
-      connection,
-      region,
-      secret,
-      acceptedSecret,
-      subjectKeyFingerprint,
-      protocolOffer: this.format.protocolOffer,
-      random,
-      dialedRegion,
-      isMember: (name) => peers.has(name),
-      createHello: () => ({ ...createHello(), linked: this.directFeeds }),
-      maxFrameBytes: this.#host.limits.maxFrameBytes,
-      onAuthenticated: () => connection.authenticated?.(),
-      onReady,
-    })
+  #createHello(): Hello {
+    const { store, clock, progress } = this.#context
+    return {
+      type: 'hello',
+      feed: store.actor,
+      lineage: store.lineage,
+      ...clock.reportForPeers(),
+      vector: progress.vectorEntries(),
+      scanned: progress.scanEntries(),
+      linked: this.directFeeds,
+    }
   }
 
   /** Evicts the oldest unauthenticated connection: it has had its chance, while the newest may be a real peer. */
@@ -327,21 +282,18 @@ export class Links {
     // Emit a fault for differing options only once, because every further dial fails in the same way.
     const isRepeated = this.#history.failuresOf(region).lastError?.code === failureCode
     if (failureCode === 'OPTIONS_DIFFER' && this.split.shouldReportRefusal(region, isRepeated))
-      this.#host.onError(
+      this.#context.reportFault(
         new SojournError(failureCode, `no link with ${quoted(region)}, because ${withoutErrorCode(why)}`),
       )
     const failure = this.#recordFailure({ region, code: failureCode, fault, why })
-    this.#options.onChange({
-      region,
-      state: failureCode === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused',
-      ...failure,
-    })
+    this.#onChange({ region, state: failureCode === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused', ...failure })
   }
 
   #recordFailure({ region, code = 'LINK_CLOSED', fault, why }: ConnectionEnd): Omit<LinkFailure, 'at'> {
     const isUnreachable = code === 'LINK_UNREACHABLE' || (code === 'LINK_CLOSED' && fault !== undefined)
     const failure = { code, reason: isUnreachable ? (fault ?? 'other') : code, why }
-    if (this.#options.peers.has(region)) this.#history.recordFailure(region, { ...failure, at: this.#host.clock.now() })
+    const { settings, clock } = this.#context
+    if (settings.peers.has(region)) this.#history.recordFailure(region, { ...failure, at: clock.now() })
     return failure
   }
 
@@ -364,7 +316,7 @@ export class Links {
     const duplicateError = current && this.#duplicates.resolveDuplicate(current, feed)
     if (!duplicateError) return
     const failure = this.#recordFailure({ region, code: duplicateError.code, why: duplicateError.message })
-    this.#options.onChange({ region, state: 'refused', ...failure })
+    this.#onChange({ region, state: 'refused', ...failure })
     current.close(duplicateError)
   }
 
@@ -373,14 +325,14 @@ export class Links {
    * keep the connection that the region whose name sorts first opened.
    */
   #register(link: Link): Link {
+    const { settings, reads, healing } = this.#context
     const { region } = link.peer
     // The region may have been removed during the handshake.
-    if (!this.#options.peers.has(region))
-      throw new SojournError('LINK_REGION', `${quoted(region)} is no longer a member`)
+    if (!settings.peers.has(region)) throw new SojournError('LINK_REGION', `${quoted(region)} is no longer a member`)
     const current = this.#links.get(region)
     if (current) {
       const isSimultaneousDial = current.peer.feed === link.peer.feed && current.dialed !== link.dialed
-      const isPreferredDialer = this.#options.region < region
+      const isPreferredDialer = settings.region < region
       if (isSimultaneousDial && link.dialed !== isPreferredDialer)
         throw new SojournError('LINK_DUPLICATE', `a link with ${quoted(region)} is open already`)
       current.close(
@@ -392,9 +344,12 @@ export class Links {
     this.#links.set(region, link)
     this.#duplicates.recordFeed(region, link.peer.feed)
     this.firstLinks.onLinked()
-    if (!current) this.#options.onChange({ region, state: 'up' })
+    if (!current) this.#onChange({ region, state: 'up' })
     link.start()
-    if (current) this.#options.onReplaced(current, link)
+    if (current) {
+      reads.onLinkReplaced(current.peer, link.peer)
+      healing.requestMissing(link)
+    }
     const hasFeedChanged = current !== undefined && current.peer.feed !== link.peer.feed
     for (const other of this.#links.values()) if (other !== link) other.linksChanged(hasFeedChanged)
     return link
@@ -409,7 +364,7 @@ export class Links {
     this.#links.delete(region)
     for (const other of this.#links.values()) other.linksChanged(true)
     const { reason } = this.#recordFailure({ region, code, fault, why })
-    this.#options.onChange({ region, state: 'down', ...(code && { code }), reason, why })
+    this.#onChange({ region, state: 'down', ...(code && { code }), reason, why })
     // Keep the backoff for a link that fails at once, for example because of a full disk, or it would be redialed in a
     // tight loop.
     this.#dialers.onLinkLost(region, link.heartbeat.ageMs >= STEADY_LINK_MS && code !== 'LINK_VERSION')

@@ -4,12 +4,11 @@
  * behind gets whole records, from a *scan* of the store. `SegmentSender` packs both into frames, and leaves out the entries
  * that the peer gets from another region.
  */
-import type { Clock, Connection, FeedId, Limits, Timer } from '@sojourn/core/internal'
+import type { Clock, FeedId, Limits, Timer } from '@sojourn/core/internal'
 import { encodeItem, yieldToLoop } from '@sojourn/core/internal'
 import type { FeedCursor, RecordStore } from '@sojourn/store'
-import type { Peer } from './handshake.js'
-import type { ReplicationProgress } from './replication-progress.js'
-import { type FrameCache, SegmentSender } from './segments.js'
+import type { WriteQuorum } from '../agreement/write-quorum.js'
+import { SegmentSender, type SegmentSenderOptions } from './segments.js'
 
 /**
  * The minimum interval between segments. A quiet link sends at once; a busy one combines the commits of this interval,
@@ -21,21 +20,15 @@ const SCAN_RETRY_MS = 1_000
 
 const RECORDS_PER_TICK = 64
 
-export interface OutboundOptions {
-  readonly frameCache: FrameCache
-  readonly connection: Connection
-  readonly peer: Peer
+export interface OutboundOptions extends SegmentSenderOptions {
   readonly store: RecordStore
-  readonly progress: ReplicationProgress
   readonly limits: Limits
   readonly clock: Clock
   /** The sequence through which the peer already has the feed. */
   readonly from: number
   /** The sequence that an earlier, interrupted scan has reached. */
   readonly scannedThrough: number
-  readonly hasWaitingWrites: () => boolean
-  /** Returns true if a write waits for the ack of a commit after `after` and up to `through`. */
-  readonly isAwaitingRange: (after: number, through: number) => boolean
+  readonly writes: WriteQuorum
   /** Called when the link changes between sending new commits and reading the feed from the disk. */
   readonly onStateChange: (state: 'live' | 'lagging') => void
   readonly onError: (error: unknown) => void
@@ -169,7 +162,7 @@ export class Outbound {
     if (this.#isWindowFull()) return
     const { through, mustReportHolds } = this.#segments
     // Left-out entries are normally reported with the next segment, but at once if a write waits for the peer's ack.
-    if (this.#position > through && this.#options.isAwaitingRange(through, this.#position))
+    if (this.#position > through && this.#options.writes.isAwaitingRange(through, this.#position))
       this.#segments.send([], this.#position, 'prompt')
     else if (mustReportHolds) this.#segments.send([], this.#position, 'live')
   }
@@ -182,9 +175,9 @@ export class Outbound {
 
   /** Returns true if the next commits should wait briefly to share a segment, and sets a timer that sends them. */
   #deferForBatching(): boolean {
-    const { clock, hasWaitingWrites } = this.#options
+    const { clock, writes } = this.#options
     const waitMs = this.#lastSentAt + MIN_SEND_INTERVAL_MS - clock.monotonic()
-    if (waitMs <= 0 || hasWaitingWrites()) return false
+    if (waitMs <= 0 || writes.pending > 0) return false
     this.#batchTimer ??= clock.after(waitMs, () => {
       this.#batchTimer = undefined
       this.pump()
@@ -193,7 +186,7 @@ export class Outbound {
   }
 
   #sendFromTail(): void {
-    const { store, limits, hasWaitingWrites, clock } = this.#options
+    const { store, limits, writes, clock } = this.#options
     const segments = this.#segments
     const items: Uint8Array[] = []
     let bytes = 0
@@ -209,7 +202,7 @@ export class Outbound {
     }
     this.#position = bytes >= limits.targetFrameBytes ? through : Math.max(through, store.committed)
     // If all entries were left out, send nothing. The next segment or heartbeat reports them.
-    if (items.length > 0) segments.send(items, this.#position, hasWaitingWrites() ? 'prompt' : 'live')
+    if (items.length > 0) segments.send(items, this.#position, writes.pending > 0 ? 'prompt' : 'live')
   }
 
   /**

@@ -2,9 +2,9 @@
  * Handles one connection to another region from start to end. It runs the handshake under a timeout, and then forwards
  * frames to the resulting link.
  */
-import type { Clock, Connection, ConnectionFault, ConnectionHandler, ErrorCode, Timer } from '@sojourn/core/internal'
+import type { Connection, ConnectionFault, ConnectionHandler, ErrorCode, Timer } from '@sojourn/core/internal'
 import { isSojournError, parseError, SojournError } from '@sojourn/core/internal'
-import type { AuthenticatedPeer, Handshake } from './handshake.js'
+import { type AuthenticatedPeer, Handshake, type HandshakeOptions } from './handshake.js'
 import type { Link } from './link.js'
 
 export interface ConnectionEnd {
@@ -15,13 +15,7 @@ export interface ConnectionEnd {
   readonly why: string
 }
 
-export interface PendingLinkOptions {
-  readonly connection: Connection
-  /** The dialed region; undefined for an incoming connection. */
-  readonly dialedRegion: string | undefined
-  readonly clock: Clock
-  readonly timeoutMs: number
-  readonly createHandshake: (onReady: (peer: AuthenticatedPeer) => void) => Handshake
+export interface PendingLinkOptions extends Omit<HandshakeOptions, 'onReady'> {
   /**
    * Creates the link once the peer is authenticated.
    * @param helloAgeMs the maximum age of the peer's first message
@@ -48,21 +42,23 @@ export class PendingLink implements ConnectionHandler {
   #refusal: SojournError | undefined
 
   constructor(options: PendingLinkOptions) {
-    const { dialedRegion, clock, timeoutMs } = options
+    const { dialedRegion, settings } = options
+    const { clock } = settings.ports
     this.#options = options
     this.#state = dialedRegion === undefined ? 'greeting' : 'connecting'
     const startedAt = clock.monotonic()
-    this.#handshake = options.createHandshake((peer) => {
+    const onReady = (peer: AuthenticatedPeer) => {
       this.#finishHandshake()
       this.#link = options.createLink(peer, clock.monotonic() - startedAt)
       this.#state = 'linked'
-    })
-    this.#handshakeTimer = clock.after(timeoutMs, () => {
+    }
+    this.#handshake = new Handshake({ ...options, onReady })
+    this.#handshakeTimer = clock.after(settings.linkTimeoutMs, () => {
       const [code, stage] =
         this.#state === 'connecting'
           ? (['LINK_UNREACHABLE', 'connection'] as const)
           : (['LINK_TIMEOUT', 'handshake'] as const)
-      this.refuse(new SojournError(code, `no ${stage} within ${timeoutMs} ms`))
+      this.refuse(new SojournError(code, `no ${stage} within ${settings.linkTimeoutMs} ms`))
     })
   }
 

@@ -8,7 +8,7 @@
 import type { Ancestor, Clock, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
 import { heldThrough, quoted, raiseEntry, SojournError } from '@sojourn/core/internal'
 import type { Acks, FeedProgress } from '@sojourn/wire'
-import type { Peer } from './handshake.js'
+import type { Peer } from './peer.js'
 
 interface HolderState {
   readonly region: string

@@ -7,7 +7,7 @@
 import type { Connection, FeedId } from '@sojourn/core/internal'
 import type { Origin, RecordStore } from '@sojourn/store'
 import { encodeMessage, type Omission, type Segment } from '@sojourn/wire'
-import type { Peer } from './handshake.js'
+import type { Peer } from './peer.js'
 import type { ReplicationProgress } from './replication-progress.js'
 
 /** The memory that the peer needs for a decoded item until it is on disk, in addition to its encoded size. */

@@ -4,19 +4,10 @@
  */
 import { createHash } from 'node:crypto'
 import { type Options, optionsOfGroup, quoted, SojournError } from '@sojourn/core/internal'
-import type { LinkCapability, Message } from '@sojourn/wire'
-
-interface Link {
-  can(capability: LinkCapability): boolean
-  send(message: Message): void
-}
-
-interface Peer {
-  readonly region: string
-}
+import type { Peer, PeerLink } from './peer.js'
 
 /** The hash of each shared option with its path, as in the `options` message. */
-export type OptionHashes = readonly { readonly option: string; readonly hash: string }[]
+type OptionHashes = readonly { readonly option: string; readonly hash: string }[]
 
 const HASH_DIGITS = 16
 
@@ -51,7 +42,7 @@ export class SharedOptions {
     this.#onError = onError
   }
 
-  sendHashes(link: Link): void {
+  sendHashes(link: PeerLink): void {
     if (link.can('options')) link.send({ type: 'options', hashes: this.#hashes })
   }
 

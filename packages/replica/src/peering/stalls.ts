@@ -5,7 +5,8 @@
  * the later writes of `us`, even for a quorum that does not need `ap`. So we mark `ap` as *stalled* and announce it as
  * unlinked, which makes `us` send those writes itself.
  */
-import type { Clock, Timer } from '@sojourn/core/internal'
+import type { Timer } from '@sojourn/core/internal'
+import type { ReplicaContext } from '../context.js'
 import type { Link } from './link.js'
 
 /**
@@ -14,11 +15,8 @@ import type { Link } from './link.js'
  */
 const STALL_MS = 250
 
-export interface StallDetectorOptions {
-  readonly clock: Clock
-  /** A stall lasts at least this long, so that the state of a slow peer does not flap. */
-  readonly minStallMs: number
-  readonly links: () => Iterable<Link>
+interface StallContext extends Pick<ReplicaContext, 'settings' | 'clock'> {
+  readonly links: Iterable<Link>
 }
 
 /** A link whose next acknowledgement waits for entries from another link, the blocker. */
@@ -37,13 +35,13 @@ const isUnchanged = (before: BlockedAck, current: BlockedAck | undefined): boole
   before.blockerPosition === current.blockerPosition
 
 export class StallDetector {
-  readonly #options: StallDetectorOptions
+  readonly #context: StallContext
   /** The stalled links, and when each stalled (monotonic). */
   readonly #stalled = new Map<Link, number>()
   #timer: Timer | undefined
 
-  constructor(options: StallDetectorOptions) {
-    this.#options = options
+  constructor(context: StallContext) {
+    this.#context = context
   }
 
   isStalled(link: Link): boolean {
@@ -53,9 +51,9 @@ export class StallDetector {
   /** Starts a timer that checks if the blocked acks stay blocked. Call it after all possible acks were completed. */
   watchBlockedAcks(): void {
     if (this.#timer) return
-    const blockedAcks = [...this.#options.links()].flatMap((link) => this.#blockedAckOf(link) ?? [])
+    const blockedAcks = [...this.#context.links].flatMap((link) => this.#blockedAckOf(link) ?? [])
     if (blockedAcks.length === 0) return
-    this.#timer = this.#options.clock.after(STALL_MS, () => {
+    this.#timer = this.#context.clock.after(STALL_MS, () => {
       this.#timer = undefined
       this.#markStalled(blockedAcks.filter((blocked) => isUnchanged(blocked, this.#blockedAckOf(blocked.link))))
       this.watchBlockedAcks()
@@ -66,7 +64,7 @@ export class StallDetector {
   #blockedAckOf(link: Link): BlockedAck | undefined {
     const feed = link.isClosed ? undefined : link.inbound.awaitedFeed
     if (feed === undefined) return undefined
-    const blocker = [...this.#options.links()].find((other) => other.peer.feed === feed)
+    const blocker = [...this.#context.links].find((other) => other.peer.feed === feed)
     // The peer is not at fault if its data is merely being written here, or if it waits for another feed itself.
     if (blocker === undefined || blocker.inbound.isWriting || blocker.inbound.awaitedFeed !== undefined)
       return undefined
@@ -75,20 +73,23 @@ export class StallDetector {
 
   /** Marks the blockers as stalled, and notifies all peers. The blocked ones are asked to resend. */
   #markStalled(blockedAcks: readonly BlockedAck[]): void {
-    const { clock, links } = this.#options
+    const { clock, links } = this.#context
     if (blockedAcks.length === 0) return
     for (const { blocker } of blockedAcks) this.#stalled.set(blocker, clock.monotonic())
     const blockedLinks = new Set(blockedAcks.map(({ link }) => link))
-    for (const link of links()) link.linksChanged(blockedLinks.has(link))
+    for (const link of links) link.linksChanged(blockedLinks.has(link))
   }
 
-  /** Clears the stall of a peer once we have everything that it has sent, but not before `minStallMs`. */
+  /**
+   * Clears the stall of a peer once we have everything that it has sent. A stall lasts at least `links.timeout`, so that
+   * the state of a slow peer does not flap.
+   */
   onFullyReceived(link: Link): void {
     const stalledAt = this.#stalled.get(link)
-    const { clock, minStallMs, links } = this.#options
-    if (stalledAt === undefined || clock.monotonic() - stalledAt < minStallMs) return
+    const { clock, settings, links } = this.#context
+    if (stalledAt === undefined || clock.monotonic() - stalledAt < settings.linkTimeoutMs) return
     this.#stalled.delete(link)
-    for (const other of links()) if (other !== link) other.linksChanged(false)
+    for (const other of links) if (other !== link) other.linksChanged(false)
   }
 
   forget(link: Link): void {

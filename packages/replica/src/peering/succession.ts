@@ -6,9 +6,9 @@
  * its own *feed* of writes, and a peer's hello lists the feeds that it has (its *vector*). A peer drops a feed from
  * that list when it meets the next incarnation, so a peer that still lists our previous feed has met no later one.
  */
-import type { Clock, FeedId } from '@sojourn/core/internal'
-import type { RecordStore } from '@sojourn/store'
+import type { FeedId } from '@sojourn/core/internal'
 import type { Hello } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
 
 /** How long a peer may need to persist that it has met this incarnation. It stores its progress every second. */
 const PEER_PERSIST_MS = 5_000
@@ -16,7 +16,7 @@ const PEER_PERSIST_MS = 5_000
 /** What a peer's latest hello said about our feeds and those of other regions. */
 interface PeerReport {
   /** The current feed of the peer. */
-  readonly feed: FeedId | undefined
+  readonly feed: FeedId
   /** False if the peer may know an incarnation between the previous one and this one. It never becomes true again. */
   readonly confirmsSuccession: boolean
   readonly vectorFeeds: readonly FeedId[]
@@ -27,30 +27,20 @@ interface PeerReport {
 }
 
 export class Succession {
-  readonly #store: Pick<RecordStore, 'actor' | 'lineage' | 'recovered'>
-  readonly #clock: Clock
-  readonly #peers: ReadonlyMap<string, unknown>
+  readonly #context: ReplicaContext
   readonly #reports = new Map<string, PeerReport>()
   /** The feeds of this store, and those that the last incarnation knew. */
   readonly #knownFeeds: ReadonlySet<FeedId>
 
-  constructor(
-    store: Pick<RecordStore, 'actor' | 'lineage' | 'recovered'>,
-    clock: Clock,
-    peers: ReadonlyMap<string, unknown>,
-  ) {
-    this.#store = store
-    this.#clock = clock
-    this.#peers = peers
-    const { actor, lineage, recovered } = store
+  constructor(context: ReplicaContext) {
+    this.#context = context
+    const { actor, lineage, recovered } = context.store
     this.#knownFeeds = new Set([actor, ...[...lineage, ...recovered.progress.vector].map(({ feed }) => feed)])
   }
 
   recordHello(region: string, { feed, lineage, vector }: Pick<Hello, 'feed' | 'lineage' | 'vector'>): void {
-    const {
-      actor,
-      lineage: [previousIncarnation],
-    } = this.#store
+    const { actor } = this.#context.store
+    const [previousIncarnation] = this.#context.store.lineage
     const earlierReport = this.#reports.get(region)
     const previousFeedEntry = vector.find((entry) => entry.feed === previousIncarnation?.feed)
     // If the peer already met this incarnation over an earlier connection, it has removed our previous feed, so the
@@ -75,11 +65,11 @@ export class Succession {
   recordResponse(region: string): void {
     const report = this.#reports.get(region)
     if (report && report.answeredAt === undefined)
-      this.#reports.set(region, { ...report, answeredAt: this.#clock.monotonic() })
+      this.#reports.set(region, { ...report, answeredAt: this.#context.clock.monotonic() })
   }
 
   get isAlone(): boolean {
-    return this.#peers.size === 0
+    return this.#context.settings.peers.size === 0
   }
 
   /**
@@ -88,14 +78,11 @@ export class Succession {
    */
   get isConfirmed(): boolean {
     if (this.isAlone) return false
-    const persistedIfBefore = this.#clock.monotonic() - PEER_PERSIST_MS
-    for (const region of this.#peers.keys()) {
-      const {
-        confirmsSuccession,
-        answeredAt = Number.POSITIVE_INFINITY,
-        vectorFeeds,
-      } = this.#reports.get(region) ?? NO_REPORT
-      if (!confirmsSuccession || answeredAt > persistedIfBefore || !vectorFeeds.every((feed) => this.#isKnown(feed)))
+    const persistedIfBefore = this.#context.clock.monotonic() - PEER_PERSIST_MS
+    for (const region of this.#context.settings.peers.keys()) {
+      const report = this.#reports.get(region)
+      if (!report?.confirmsSuccession || report.answeredAt === undefined) return false
+      if (report.answeredAt > persistedIfBefore || !report.vectorFeeds.every((feed) => this.#isKnown(feed)))
         return false
     }
     return true
@@ -107,12 +94,4 @@ export class Succession {
     for (const { ownFeeds } of this.#reports.values()) if (ownFeeds.has(feed)) return true
     return false
   }
-}
-
-const NO_REPORT: PeerReport = {
-  feed: undefined,
-  confirmsSuccession: false,
-  vectorFeeds: [],
-  ownFeeds: new Set(),
-  answeredAt: undefined,
 }

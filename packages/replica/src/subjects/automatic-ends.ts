@@ -4,25 +4,19 @@
  */
 import type { EndReason, SessionKey } from '@sojourn/core/internal'
 import { endSession, NO_SESSION } from '@sojourn/core/internal'
-import type { RecordStore } from '@sojourn/store'
-import type { Events } from '../events.js'
-import type { ReplicaSettings } from '../options.js'
+import type { ReplicaContext } from '../context.js'
 import type { Outbox } from '../outbox/outbox.js'
 
-export interface AutomaticEndsOptions {
-  readonly store: RecordStore
-  readonly settings: Pick<ReplicaSettings, 'reuse' | 'maxLifetimeMs' | 'ports'>
-  readonly events: Events
+interface AutomaticEndsContext extends ReplicaContext {
   readonly outbox: Pick<Outbox, 'recordReuse'>
-  readonly onError: (error: unknown) => void
 }
 
 export class AutomaticEnds {
-  readonly #options: AutomaticEndsOptions
+  readonly #context: AutomaticEndsContext
   #reuseCount = 0
 
-  constructor(options: AutomaticEndsOptions) {
-    this.#options = options
+  constructor(context: AutomaticEndsContext) {
+    this.#context = context
   }
 
   get reuseCount(): number {
@@ -31,21 +25,21 @@ export class AutomaticEnds {
 
   /** Reports that a superseded secret was used after its grace period, or that two parties keep rotating one id. */
   reportReuse(key: SessionKey): void {
-    const { settings, events, outbox, onError } = this.#options
+    const { settings, clock, events, outbox, reportFault } = this.#context
     this.#reuseCount++
-    outbox.recordReuse(key).catch(onError)
+    outbox.recordReuse(key).catch(reportFault)
     events.emit('reused', { key, origin: 'local' })
-    if (settings.reuse === 'end') settings.ports.clock.soon(() => this.end(key, 'reused').catch(onError))
+    if (settings.reuse === 'end') clock.soon(() => this.end(key, 'reused').catch(reportFault))
   }
 
   /** Ends a session that is stored here. Resolves when the end is in the journal. */
   async end(key: SessionKey, reason: EndReason): Promise<void> {
-    const { store, settings } = this.#options
-    const { maxLifetimeMs, ports } = settings
+    const { store, clock, settings } = this.#context
+    const { maxLifetimeMs } = settings
     const committed = await store.transact(key, (reading) => {
       const isLive = reading.state === 'held' && reading.record.kind === 'live'
       if (!isLive) return NO_SESSION
-      return endSession(reading.record, ports.clock.now(), { key, reason, stamps: store.actor, maxLifetimeMs })
+      return endSession(reading.record, clock.now(), { key, reason, stamps: store.actor, maxLifetimeMs })
     })
     await committed.done
   }

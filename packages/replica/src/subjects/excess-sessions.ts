@@ -8,13 +8,11 @@ import type { Clock, SessionKey, SubjectSession, Task } from '@sojourn/core/inte
 
 const GRACE_MS = 1_000
 
-export type AtLimit = 'endOldest' | 'refuse'
-
 type Login = Pick<SubjectSession, 'handle' | 'loggedInAt'>
 
 export interface ExcessOptions {
   readonly maxPerSubject: number
-  readonly atLimit: AtLimit
+  readonly atLimit: 'endOldest' | 'refuse'
   readonly clock: Clock
   readonly maxClockSkewMs: number
   readonly task: Task

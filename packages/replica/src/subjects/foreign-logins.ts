@@ -3,15 +3,9 @@
  * finds them. They follow a restore or a restart with the wrong key, or come from a peer of an earlier version. The
  * encrypted subject of each login proves its key, so this also works for data that has no fingerprint (ADR 76).
  */
-import {
-  type Clock,
-  encryptedSubjectIn,
-  isVisible,
-  type SessionKey,
-  type SessionRecord,
-  warnOnce,
-} from '@sojourn/core/internal'
-import type { Commit, RecordStore } from '@sojourn/store'
+import { encryptedSubjectIn, isVisible, type SessionKey, type SessionRecord, warnOnce } from '@sojourn/core/internal'
+import type { Commit } from '@sojourn/store'
+import type { ReplicaContext } from '../context.js'
 import type { SubjectKeys } from './subject-keys.js'
 
 /** Just after a change of the key, every login is foreign. After a change back, only the latest are. */
@@ -23,17 +17,15 @@ export const FOREIGN_LOGINS_TEXT =
   'which is the previous secret if it was not set. If that key is lost, log everybody out with `sojourn end --all`'
 
 export class ForeignLogins {
-  readonly #store: RecordStore
+  readonly #context: ReplicaContext
   readonly #keys: SubjectKeys | undefined
-  readonly #clock: Pick<Clock, 'now'>
   /** The session of the last foreign login that was found. */
   #found: SessionKey | undefined
   #hasSampledAtLogout = false
 
-  constructor(store: RecordStore, keys: SubjectKeys | undefined, clock: Pick<Clock, 'now'>) {
-    this.#store = store
+  constructor(context: ReplicaContext, keys: SubjectKeys | undefined) {
+    this.#context = context
     this.#keys = keys
-    this.#clock = clock
   }
 
   /** Warns if the key has just changed. */
@@ -53,12 +45,13 @@ export class ForeignLogins {
   async #search(sampleSize: number, latestCount: number): Promise<void> {
     if (this.#keys === undefined) return
     const previous = this.#found
-    const { index: sessions } = this.#store
+    const { store } = this.#context
+    const { index: sessions } = store
     const latest = sessions.latestLive(Number.POSITIVE_INFINITY, latestCount).map(({ key }) => key)
     const keys = [...new Set([...(previous ? [previous] : []), ...sessions.keysWithSubject(sampleSize), ...latest])]
     for (const [index, key] of keys.entries()) {
-      this.#store.readAhead(keys, index)
-      const reading = await this.#store.read(key, 'scan')
+      store.readAhead(keys, index)
+      const reading = await store.read(key, 'scan')
       if (reading.state === 'held' && this.#check(key, reading.record)) return
     }
     if (this.#found === previous) this.#found = undefined
@@ -72,7 +65,7 @@ export class ForeignLogins {
   }
 
   #check(key: SessionKey, record: SessionRecord): boolean {
-    const details = isVisible(record, this.#clock.now()) && record.identity?.authentication?.details
+    const details = isVisible(record, this.#context.clock.now()) && record.identity?.authentication?.details
     const encrypted = details && encryptedSubjectIn(details)
     if (!encrypted || encrypted.length === 0 || !this.#keys || this.#keys.decrypt(encrypted) !== undefined) return false
     this.#found = key

@@ -74,8 +74,7 @@ export class LoginCalls {
   }
 
   create<T extends object>(data: T, options: CreateOptions): MaybePromise<Session<T>> {
-    const { settings, store, logins, subjects, actors } = this.#runtime
-    const { clock } = settings.ports
+    const { settings, clock, store, logins, subjects, actors } = this.#runtime
     const id = options.id ?? settings.newId()
     const resolved = hashId(id)
     const { key, secret } = resolved
@@ -314,9 +313,9 @@ export class LoginCalls {
     login: NewLogin | undefined,
     writeId: WriteId | undefined,
   ): MaybePromise<CommitResult> {
-    const { store, settings } = this.#runtime
+    const { store, clock } = this.#runtime
     return store.load([id.key, newId.key], ([before, successor]) => {
-      const now = settings.ports.clock.now()
+      const now = clock.now()
       if (writeId && store.writeIds.has(writeId)) {
         const retry = this.#commits.decideRetry(newId, writeId, successor!)
         if ('refusal' in retry) throw retry.refusal

@@ -4,7 +4,6 @@
  * earlier logins in its *scope*: a subject, or a session at an identity provider.
  */
 import type {
-  ActorId,
   Authentication,
   LiveRecord,
   LoginInfo,
@@ -34,7 +33,7 @@ import {
   sessionKey,
   withTruncatedLabels,
 } from '@sojourn/core/internal'
-import type { ReplicaSettings } from '../options.js'
+import type { ReplicaContext } from '../context.js'
 import { SubjectKeys } from './subject-keys.js'
 import type { SubjectEntry, Subjects } from './subjects.js'
 
@@ -64,33 +63,22 @@ const timeInSecondsError = (time: number): SojournError =>
 
 const timeOf = ({ time }: Stamp): number => time
 
+interface LoginsContext extends ReplicaContext {
+  readonly subjects: Subjects
+}
+
 export class Logins {
   /** Undefined without a configured key. */
   readonly keys: SubjectKeys | undefined
-  readonly #region: string
-  readonly #subjects: Subjects
-  readonly #actor: ActorId
-  readonly #maxClockSkewMs: number
+  readonly #context: LoginsContext
   /** The stamp of the last login in this region. */
   #lastStamp: Stamp | undefined
   readonly #decodedLogins = new WeakMap<Uint8Array, LoginInfo>()
 
-  /** @param actor the actor for the stamps of logins */
-  constructor(
-    {
-      region,
-      subjectKey,
-      maxClockSkewMs,
-      ports,
-    }: Pick<ReplicaSettings, 'region' | 'subjectKey' | 'maxClockSkewMs' | 'ports'>,
-    actor: ActorId,
-    subjects: Subjects,
-  ) {
-    this.#region = region
-    this.#actor = actor
-    this.#maxClockSkewMs = maxClockSkewMs
+  constructor(context: LoginsContext) {
+    const { subjectKey, ports } = context.settings
+    this.#context = context
     this.keys = subjectKey === undefined ? undefined : new SubjectKeys(subjectKey, ports.random)
-    this.#subjects = subjects
   }
 
   get #requiredKeys(): SubjectKeys {
@@ -121,12 +109,13 @@ export class Logins {
    * @throws INVALID_OPTION
    */
   createIdentity(secret: SecretHash | undefined, login: Login, now: number, current?: LiveRecord): NewIdentity {
+    const { region, maxClockSkewMs } = this.#context.settings
     const { subject, device, auth, loggedInAt } = withTruncatedLabels(login)
     // An imported session keeps `loggedInAt` even without a subject, for the day on which it is bound to its user.
     if (subject === undefined && device === undefined && auth === undefined && loggedInAt === undefined)
       return { secret, authentication: undefined }
     // The identity provider's clock may be a little ahead of ours.
-    if (auth?.time !== undefined && auth.time > now + this.#maxClockSkewMs)
+    if (auth?.time !== undefined && auth.time > now + maxClockSkewMs)
       refuseOption('auth.time', `is ${auth.time}, and now is ${now}. Give the time at which the user was authenticated`)
     if (auth?.time !== undefined && auth.time < MIN_PLAUSIBLE_TIME_MS && now >= MIN_PLAUSIBLE_TIME_MS)
       throw timeInSecondsError(auth.time)
@@ -152,7 +141,7 @@ export class Logins {
     const stamp =
       loggedInAt === undefined
         ? this.#nextLoginStamp(previous, [...cutoffs, ...providerCutoffs], now)
-        : nextStamp(undefined, Math.min(loggedInAt, now), this.#actor)
+        : nextStamp(undefined, Math.min(loggedInAt, now), this.#context.store.actor)
     const givenTime = auth?.time ?? loggedInAt
     // A provider's logout ends all logins with an earlier time, even if the clock of its region is ahead of ours.
     const time = Math.max(
@@ -160,7 +149,7 @@ export class Logins {
       ...(loggedInAt === undefined ? providerCutoffs : []).map(timeOf),
     )
     const encryptedSubject = this.#encryptSubject(subject)
-    const details = encodeDetails({ encryptedSubject, device, time, acr: auth?.acr, amr, region: this.#region })
+    const details = encodeDetails({ encryptedSubject, device, time, acr: auth?.acr, amr, region })
     return { secret, authentication: { stamp, subject: hash, details }, providerLink }
   }
 
@@ -171,7 +160,7 @@ export class Logins {
    */
   reboundIdentity(current: LiveRecord, login: Login & { readonly subject: string }): NewIdentity {
     const previous = current.identity?.authentication
-    const stamp = nextStamp(previous?.stamp, previous?.stamp.time ?? current.limit.createdAt, this.#actor)
+    const stamp = nextStamp(previous?.stamp, previous?.stamp.time ?? current.limit.createdAt, this.#context.store.actor)
     const { device, auth } = withTruncatedLabels(login)
     const stored = previous && decodeDetails(previous.details)
     const details = encodeDetails({
@@ -180,7 +169,7 @@ export class Logins {
       time: stored?.time ?? stamp.time,
       acr: stored?.acr ?? auth?.acr,
       amr: stored?.amr.length ? stored.amr : (auth?.amr ?? []).slice(0, MAX_AMR),
-      region: stored?.region ?? this.#region,
+      region: stored?.region ?? this.#context.settings.region,
     })
     const authentication = { stamp, subject: this.hashOf(login.subject), details }
     return { secret: undefined, authentication, providerLink: this.#providerLinkOf(login) ?? providerLinkOf(current) }
@@ -199,7 +188,8 @@ export class Logins {
 
   /** Returns the stamps of the cutoffs in some scopes. */
   #cutoffsIn(...scopes: readonly (SubjectHash | undefined)[]): Stamp[] {
-    return scopes.flatMap((scope) => (scope && this.#subjects.cutoffOf(scope)?.entries.map(({ stamp }) => stamp)) || [])
+    const { subjects } = this.#context
+    return scopes.flatMap((scope) => (scope && subjects.cutoffOf(scope)?.entries.map(({ stamp }) => stamp)) || [])
   }
 
   /**
@@ -208,12 +198,13 @@ export class Logins {
    * on their keys.
    */
   #nextLoginStamp(previous: Authentication | undefined, cutoffs: readonly Stamp[], now: number): Stamp {
+    const { store, settings } = this.#context
     // Ignore logins from a wrong clock, because other regions refuse later stamps. A cutoff from one would end the login.
     const regionStamp =
-      this.#lastStamp && this.#lastStamp.time <= now + this.#maxClockSkewMs ? this.#lastStamp : undefined
+      this.#lastStamp && this.#lastStamp.time <= now + settings.maxClockSkewMs ? this.#lastStamp : undefined
     const sessionStamp = previous && !isFarAhead(previous, now) ? previous.stamp : undefined
     const candidates = [regionStamp, sessionStamp, ...cutoffs].filter((stamp) => stamp !== undefined)
-    this.#lastStamp = nextStamp(candidates.sort(compareStamps).at(-1), now, this.#actor)
+    this.#lastStamp = nextStamp(candidates.sort(compareStamps).at(-1), now, store.actor)
     return this.#lastStamp
   }
 

@@ -100,7 +100,7 @@ export class SubjectCalls {
   async #endOthers(id: string, options: EndHandleOptions): Promise<EndReceipt> {
     const resolved = resolveId(id)
     const entry = await this.#commits.readHealed(resolved.key)
-    const now = this.#runtime.settings.ports.clock.now()
+    const now = this.#runtime.clock.now()
     if (!entry || !isVisible(entry.record, now) || !this.#commits.idOpensSession(resolved, entry, now))
       throw notFound().refusal
     const subject = entry.record.identity?.authentication?.subject
@@ -132,8 +132,7 @@ export class SubjectCalls {
 
   /** Returns true if a login in any region gave this `sid`. Just after a start, it waits for the links. */
   async #isKnown(providerSession: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
-    const { subjects, reads, links, settings } = this.#runtime
-    const { clock } = settings.ports
+    const { subjects, reads, links, settings, clock } = this.#runtime
     if (await subjects.knowsProviderSession(providerSession, subject)) return true
     const deadline = clock.monotonic() + settings.timeoutMs
     await links.firstLinks.waitForLinks(settings.members - 1, deadline)
@@ -215,13 +214,13 @@ export class SubjectCalls {
     except: readonly SessionKey[],
     reason: EndReason,
   ): { readonly entry: CutoffEntry; readonly ended: number } {
-    const { settings, store, subjects } = this.#runtime
-    const now = settings.ports.clock.now()
+    const { settings, clock, store, subjects } = this.#runtime
+    const now = clock.now()
     const stamps: Stamp[] = [
       ...liveSessions.map(({ authentication }) => authentication.stamp),
       ...(subjects.cutoffOf(subject)?.entries ?? []).map(({ stamp }) => stamp),
       // Either clock may be the wrong one, and the cutoff must cover that peer's logins.
-      ...settings.ports.clock.timesAhead.map((time) => nextStamp(undefined, time, store.actor)),
+      ...clock.timesAhead.map((time) => nextStamp(undefined, time, store.actor)),
     ]
     const latest = stamps
       .filter((stamp) => !isFarAhead({ stamp }, now))

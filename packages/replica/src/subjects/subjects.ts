@@ -7,7 +7,6 @@
  */
 import type {
   Authentication,
-  Clock,
   Cutoff,
   CutoffEntry,
   IdleDeadline,
@@ -38,26 +37,15 @@ import {
   Task,
   yieldToLoop,
 } from '@sojourn/core/internal'
-import type { Commit, RecordRead, RecordStore } from '@sojourn/store'
+import type { Commit, RecordRead } from '@sojourn/store'
 import { readIfSync } from '../calls/call-order.js'
-import { type AtLimit, ExcessSessions } from './excess-sessions.js'
+import type { ReplicaContext } from '../context.js'
+import { ExcessSessions } from './excess-sessions.js'
 
 /** How many sessions are checked before yielding to the event loop. */
 const SESSIONS_PER_TICK = 64
 /** The delay before a failed end is retried. */
 const RETRY_MS = 1_000
-
-export interface SubjectsOptions {
-  readonly store: RecordStore
-  readonly clock: Clock
-  readonly maxClockSkewMs: number
-  /** Undefined for no limit. */
-  readonly maxPerSubject: number | undefined
-  readonly atLimit: AtLimit
-  /** Ends a session that exceeds the limit. */
-  readonly displace: (key: SessionKey) => Promise<void>
-  readonly onError: (error: unknown) => void
-}
 
 /** A live session of a subject, without its data, because the data of all its sessions may not fit into memory. */
 export interface SubjectEntry {
@@ -77,7 +65,8 @@ interface ProviderLogin {
 
 /** Keeps all cutoffs in memory, finds the sessions in a scope, and runs the background task. */
 export class Subjects {
-  readonly #options: SubjectsOptions
+  readonly #context: ReplicaContext
+  readonly #displace: (key: SessionKey) => Promise<void>
   /** The cutoffs, by subject or provider session. */
   readonly #cutoffs = new Map<SubjectHash, Cutoff>()
   /** The subject of each cutoff record, by key, so that its purge can be noticed. */
@@ -92,18 +81,21 @@ export class Subjects {
   /** Undefined without a limit. */
   readonly #excess: ExcessSessions | undefined
 
-  constructor(options: SubjectsOptions) {
-    this.#options = options
-    this.#task = new Task(options.clock)
-    const { maxPerSubject } = options
+  /** @param displace ends a session that exceeds the limit */
+  constructor(context: ReplicaContext, displace: (key: SessionKey) => Promise<void>) {
+    const { settings, clock } = context
+    this.#context = context
+    this.#displace = displace
+    this.#task = new Task(clock)
+    const { maxPerSubject } = settings
     const recheck = (subject: SubjectHash) => this.scheduleCheck(subject)
     if (maxPerSubject !== undefined)
-      this.#excess = new ExcessSessions({ ...options, maxPerSubject, task: this.#task, recheck })
+      this.#excess = new ExcessSessions({ ...settings, clock, maxPerSubject, task: this.#task, recheck })
   }
 
   /** Loads all cutoffs, and resumes applying them, in case the previous process did not finish. */
   async start(): Promise<void> {
-    const { store } = this.#options
+    const { store } = this.#context
     const keys = [...store.index.cutoffKeys()]
     for (const [index, key] of keys.entries()) {
       store.readAhead(keys, index)
@@ -146,7 +138,7 @@ export class Subjects {
     if (providerSession && isLogin)
       this.#providerLogins.set(providerSession, { subject: subject, stamp, horizon: record.limit.deadline })
     const isCutOff = this.cutoffFor(key, record) !== undefined
-    if (isCutOff || this.#options.maxPerSubject !== undefined) this.scheduleCheck(subject)
+    if (isCutOff || this.#context.settings.maxPerSubject !== undefined) this.scheduleCheck(subject)
     if (providerSession && (isCutOff || isLogin)) this.scheduleCheck(providerSession)
   }
 
@@ -163,7 +155,7 @@ export class Subjects {
       if (cutoff === undefined) continue
       const owningSubject =
         this.#providerLogins.get(cutoff.subject)?.subject ?? providerSubjectOf(entry.record) ?? cutoff.subject
-      for (const sessionKey of this.#options.store.index.keysOfSubject(owningSubject)) keys.push(sessionKey)
+      for (const sessionKey of this.#context.store.index.keysOfSubject(owningSubject)) keys.push(sessionKey)
     }
     return keys
   }
@@ -227,7 +219,7 @@ export class Subjects {
 
   /** Returns the keys that may belong to a scope, as far as they are known without waiting for the disk. */
   candidateKeysSync(scope: SubjectHash): readonly SessionKey[] {
-    const { store } = this.#options
+    const { store } = this.#context
     const owningSubject =
       this.#providerLogins.get(scope)?.subject ?? providerSubjectIn(readIfSync(store, cutoffKey(scope)))
     return store.index.keysOfSubject(owningSubject ?? scope)
@@ -236,18 +228,18 @@ export class Subjects {
   async #subjectOfProviderSession(scope: SubjectHash): Promise<SubjectHash | undefined> {
     return (
       this.#providerLogins.get(scope)?.subject ??
-      providerSubjectIn(await this.#options.store.read(cutoffKey(scope), 'scan'))
+      providerSubjectIn(await this.#context.store.read(cutoffKey(scope), 'scan'))
     )
   }
 
   /** Returns the keys that may belong to a scope. The index is by subject, so a provider session is resolved first. */
   async #candidateKeys(scope: SubjectHash): Promise<readonly SessionKey[]> {
-    return this.#options.store.index.keysOfSubject((await this.#subjectOfProviderSession(scope)) ?? scope)
+    return this.#context.store.index.keysOfSubject((await this.#subjectOfProviderSession(scope)) ?? scope)
   }
 
   /** Returns the live sessions of a subject or provider session, oldest login first. */
   async liveSessionsOf(scope: SubjectHash): Promise<SubjectEntry[]> {
-    const { store, clock } = this.#options
+    const { store, clock } = this.#context
     const liveSessions: SubjectEntry[] = []
     const keys = await this.#candidateKeys(scope)
     for (const [index, key] of keys.entries()) {
@@ -274,7 +266,7 @@ export class Subjects {
 
   async #checkScheduledScopes(): Promise<void> {
     this.#task.enter()
-    await yieldToLoop(this.#options.clock)
+    await yieldToLoop(this.#context.clock)
     for (const scope of this.#scopesToCheck) {
       if (this.#task.isClosed) break
       // Delete it first, so that a change during the work schedules it again.
@@ -285,7 +277,7 @@ export class Subjects {
         if (this.#scopesOfPeers.has(scope)) await this.#endFutureLogins(scope)
         await this.#enforceLimit(scope)
       } catch (error) {
-        this.#options.onError(error)
+        this.#context.reportFault(error)
         this.#scopesToCheck.add(scope)
         this.#task.after(RETRY_MS, () => this.scheduleCheck(scope))
         break
@@ -298,7 +290,7 @@ export class Subjects {
   async #recordProviderSession(session: ProviderSession): Promise<void> {
     const login = this.#providerLogins.get(session)
     if (login === undefined) return
-    const committed = await this.#options.store.transact(cutoffKey(session), (reading) => {
+    const committed = await this.#context.store.transact(cutoffKey(session), (reading) => {
       const current = reading.state === 'held' ? reading.record : undefined
       const subjectRecord = providerSubjectRecord(login.subject, login.stamp, login.horizon)
       const next = current ? joinRecords(current, subjectRecord) : subjectRecord
@@ -310,7 +302,7 @@ export class Subjects {
 
   /** Ends the sessions to which a cutoff applies, so that their data is removed. */
   async #applyCutoff(scope: SubjectHash): Promise<void> {
-    const { store, clock } = this.#options
+    const { store, clock } = this.#context
     if (!this.#cutoffs.has(scope)) return
     for (const [index, key] of (await this.#candidateKeys(scope)).entries()) {
       if (index % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
@@ -325,7 +317,7 @@ export class Subjects {
 
   /** A login that a wrong clock has stamped is later than a peer's cutoff, and that peer has refused to store it. */
   async #endFutureLogins(scope: SubjectHash): Promise<void> {
-    const { store, clock } = this.#options
+    const { store, clock } = this.#context
     const entry = this.#cutoffs.get(scope)?.entries.at(-1)
     for (const { key, authentication } of await this.liveSessionsOf(scope)) {
       if (!entry || !isFarAhead(authentication, clock.now()) || entry.except.some((each) => each.key === key)) continue
@@ -342,16 +334,16 @@ export class Subjects {
   /** Ends the sessions above the limit, chosen by login stamp and key, so that all regions end the same ones. */
   async #enforceLimit(subject: SubjectHash): Promise<void> {
     if (!this.#excess) return
-    const { store, maxPerSubject, displace } = this.#options
+    const { store, settings } = this.#context
     // Fast path: the index usually shows that there are not too many, and no record is read.
     const list = async () =>
-      store.index.keysOfSubject(subject).length <= maxPerSubject!
+      store.index.keysOfSubject(subject).length <= settings.maxPerSubject!
         ? []
         : (await this.liveSessionsOf(subject)).map(({ key, authentication }) => ({
             handle: key,
             loggedInAt: authentication.stamp.time,
           }))
-    for (const key of await this.#excess.select(subject, list)) await displace(key)
+    for (const key of await this.#excess.select(subject, list)) await this.#displace(key)
   }
 
   async close(): Promise<void> {

@@ -1,7 +1,7 @@
 /** Checks that digests repair records that differ, except those that are in flight or about to expire. */
 import type { SessionKey } from '@sojourn/core/internal'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { Digests, type DigestsOptions } from '../../src/agreement/digests.js'
+import { Digests } from '../../src/agreement/digests.js'
 
 const NOW = 1_800_000_000_000
 const HOUR = 3_600_000
@@ -31,14 +31,16 @@ const digests = () =>
       journaled: () => (isHere ? recordHere() : { state: 'absent' }),
     },
     clock: { now: () => NOW, monotonic: () => 0, after: (_: number, run: () => void) => void later.push(run) },
-    region: 'eu',
-    intervalMs: 1_000,
-    ackedBy: () => ours.held,
-    repair: (keys: readonly SessionKey[]) => {
-      repaired = keys
-      return []
+    settings: { region: 'eu', digestIntervalMs: 1_000 },
+    links: { get: () => (ours.held === undefined ? undefined : { peer: PEER }) },
+    progress: { ackedBy: () => ours.held },
+    repair: {
+      exchangeRecords: (keys: readonly SessionKey[]) => {
+        repaired = keys
+        return []
+      },
     },
-  } as unknown as DigestsOptions)
+  } as never)
 
 beforeEach(() => {
   Object.assign(ours, { high: 1, sequence: 10, deadline: NOW + HOUR, isDue: false, held: 10 })

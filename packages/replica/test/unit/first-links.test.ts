@@ -11,7 +11,8 @@ it('[QUO-1] a read that has stopped waiting for links makes room for the next on
     return { hold() {}, release() {}, cancel() {} }
   }
   const clock = { monotonic: () => now, after }
-  const firstLinks = new FirstLinks({ clock, linkCount: () => 0, maxWaiting: 1, linkTimeoutMs: 5_000 })
+  const settings = { limits: { maxPendingQuorums: 1 }, linkTimeoutMs: 5_000 }
+  const firstLinks = new FirstLinks({ clock, settings, links: new Map() } as never)
   for (const deadline of [100, 200]) {
     const waiting = firstLinks.waitForLinks(1, deadline)
     await expect(firstLinks.waitForLinks(1, deadline)).rejects.toThrow('OVERLOADED')

@@ -14,7 +14,7 @@ import { RecordStore } from '@sojourn/store'
 import { expect, it } from 'vitest'
 import { StoreMachine } from '../../../../test/support/stores/store-machine.js'
 import { keyOf } from '../../../../test/support/stores/store-world.js'
-import { Intake, type IntakeOptions } from '../../src/peering/intake.js'
+import { Intake } from '../../src/peering/intake.js'
 
 const key = keyOf(1)
 const HOUR_MS = 3_600_000
@@ -36,8 +36,17 @@ class Receiver extends StoreMachine {
         RecordStore.open({ ...options, engine, clock, random, handover: () => undefined, vector: () => [] }),
       undefined,
     )
-    const listeners = { actors: { retireActorIn: nothing }, conflicts: { reportLostEdits: nothing }, onError: nothing }
-    return new Intake({ ...listeners, store: this.store, limits, now: () => this.now } as unknown as IntakeOptions)
+    const listeners = {
+      actors: { retireActorIn: nothing },
+      conflicts: { reportLostEdits: nothing },
+      reportFault: nothing,
+    }
+    return new Intake({
+      ...listeners,
+      store: this.store,
+      settings: { limits },
+      clock: { now: () => this.now },
+    } as never)
   }
 }
 

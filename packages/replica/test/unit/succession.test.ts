@@ -20,7 +20,8 @@ const open = (regions: readonly string[], restored: readonly VectorEntry[] = [])
   let now = 0
   const peers = new Map(regions.map((region) => [region, null]))
   const store = { actor: OWN, lineage: held(LAST), recovered: { progress: { vector: restored } } }
-  const succession = new Succession(store as never, { ...systemClock, monotonic: () => now }, peers)
+  const clock = { ...systemClock, monotonic: () => now }
+  const succession = new Succession({ store, clock, settings: { peers } } as never)
   return {
     peers,
     succession,

@@ -85,9 +85,9 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
   mutation(
     'answer-regions-as-a-former-owner',
     'a majority read counts the answer of a process whose lease has expired',
-    'replica/dist/runtime.js',
-    'isOwner: settings.isOwner',
-    'isOwner: () => true',
+    'replica/dist/options.js',
+    '...{ isOwner,',
+    '...{ isOwner: () => true,',
     20,
   ),
   mutation(

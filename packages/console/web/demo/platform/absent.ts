@@ -40,6 +40,7 @@ export class CertificateWatch {
 }
 
 export class HeldStates {}
+export class SessionLocks {}
 export class SubjectCalls {}
 
 /** The demo has only one key for subjects. */
@@ -52,7 +53,6 @@ export class ForeignLogins {
 }
 
 export const eventSettings = () => ({ isOn: false, sinks: [] })
-export const SessionLocks = { of: () => ({}) }
 export const reportUnsafeLinks = (): void => {}
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
