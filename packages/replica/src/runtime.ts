@@ -199,7 +199,7 @@ export class Runtime implements ReplicaContext {
   }
 
   #pumpLinks(): void {
-    for (const link of this.links) link.pump()
+    for (const link of this.links) link.outbound.pump()
   }
 
   /** Stops answering at once, because another process owns the store. The replica must then be closed. */

@@ -53,7 +53,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'is
   const { settings, clock, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
-    const history = { bytes: links.trafficWith(region), ...links.failuresOf(region) }
+    const history = links.historyOf(region)
     if (link === undefined) {
       const backlog = unackedBy(runtime, region)
       return { ...DOWN_LINK, ...backlog, behind: backlog.unacked, ...history }

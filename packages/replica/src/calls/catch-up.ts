@@ -86,7 +86,7 @@ export class CatchUp {
       if (pendingRegions.includes(link.peer.region)) this.#latestLinks.set(link.peer.region, link)
     const hasOtherSource = pendingRegions.length < settings.peers.size && store.index.size > 0
     const isDown = (region: string) =>
-      this.#ageMs >= settings.linkTimeoutMs && (hasOtherSource || !isRefusal(links.failuresOf(region).lastError))
+      this.#ageMs >= settings.linkTimeoutMs && (hasOtherSource || !isRefusal(links.historyOf(region).lastError))
     this.#isComplete = pendingRegions.every((region) => links.get(region)?.hasCaughtUp ?? isDown(region))
     if (this.#isComplete) this.#latestLinks.clear()
     return this.#isComplete

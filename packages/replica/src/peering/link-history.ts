@@ -16,21 +16,11 @@ export interface LinkChange {
   readonly whole?: boolean
 }
 
-export interface LinkFailures {
-  readonly lastError: LinkFailure | undefined
-  /** Failed and lost connections, by reason. */
-  readonly failures: { readonly [reason in LinkReason]?: number }
-}
-
-/** The bytes of all frames in each direction. */
-export interface Traffic {
-  readonly sent: number
-  readonly received: number
-}
-
 interface PeerHistory {
   lastError: LinkFailure | undefined
+  /** Failed and lost connections, by reason. */
   readonly failures: { [reason in LinkReason]?: number }
+  /** The bytes of all frames in each direction. */
   readonly traffic: { sent: number; received: number }
   /** True if the peer refused us because another process runs under our region name. */
   isOurNameTaken: boolean
@@ -55,12 +45,12 @@ export class LinkHistory {
     if (failure.code === 'LINK_REGION_TAKEN') history.isOurNameTaken = true
   }
 
-  failuresOf(region: string): LinkFailures {
+  failuresOf(region: string): Pick<PeerHistory, 'lastError' | 'failures'> {
     const { lastError, failures } = this.#historyOf(region)
     return { lastError, failures: { ...failures } }
   }
 
-  trafficWith(region: string): { sent: number; received: number } {
+  trafficWith(region: string): PeerHistory['traffic'] {
     return this.#historyOf(region).traffic
   }
 

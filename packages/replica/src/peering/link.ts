@@ -44,7 +44,7 @@ export class Link {
   readonly #context: LinkContext
   readonly #host: LinkHost<Link>
   readonly #connection: Connection
-  readonly #outbound: Outbound
+  readonly outbound: Outbound
   readonly inbound: Inbound
   /** The sequence through which the peer had our feed, according to its hello. */
   readonly #peerResumeSequence: number
@@ -83,21 +83,8 @@ export class Link {
     const from = resumeFrom(progress.vector, hello.feed, hello.lineage)
     progress.advance(hello.feed, from)
     progress.retireFeeds(peer.region, hello.feed, hello.lineage)
-    this.#acks = new AckReporter({
-      peer: this.peer,
-      progress,
-      directFeeds: () => host.directFeeds,
-      clock,
-      maxRemembered: 8 * limits.maxVectorFeeds,
-      send: (acks) => this.send(acks),
-    })
-    const { maxBufferedBytes } = limits
-    this.#capacity = new SocketCapacity({
-      connection,
-      clock,
-      maxBufferedBytes,
-      onOverload: (error) => this.close(error),
-    })
+    this.#acks = new AckReporter(context, this, () => host.directFeeds)
+    this.#capacity = new SocketCapacity(context, connection, (error) => this.close(error))
     this.inbound = new Inbound({
       peer: this.peer,
       progress,
@@ -117,7 +104,7 @@ export class Link {
       onError: (error) => this.#fail(error),
     })
     this.#peerResumeSequence = this.#compareWithOwnFeed(hello.vector)
-    this.#outbound = new Outbound({
+    this.outbound = new Outbound({
       frameCache: host.frameCache,
       connection,
       peer: this.peer,
@@ -144,11 +131,11 @@ export class Link {
 
   get status() {
     const { store, progress, clock } = this.#context
-    const unacked = this.#outbound.unacked
+    const unacked = this.outbound.unacked
     const oldestUnackedAt =
       unacked > 0 ? store.tail.firstCommitTimeAfter(progress.ackedBy(this.peer.feed, store.actor)) : undefined
     return {
-      state: this.#outbound.state,
+      state: this.outbound.state,
       unacked,
       lagMs: oldestUnackedAt === undefined ? 0 : Math.max(0, clock.monotonic() - oldestUnackedAt),
       rttMs: this.heartbeat.rttMs,
@@ -172,17 +159,12 @@ export class Link {
   }
 
   get isLive(): boolean {
-    return this.#outbound.state === 'live'
+    return this.outbound.state === 'live'
   }
 
   /** True if this replica has everything that the peer had when the link opened. */
   get hasCaughtUp(): boolean {
     return this.#context.progress.through(this.peer.feed) >= this.#catchUpTarget
-  }
-
-  /** Our feed was sent, or left out, up to this sequence. */
-  get position(): number {
-    return this.#outbound.position
   }
 
   /** Starts to send. Call it after the link was registered with the host. */
@@ -201,13 +183,8 @@ export class Link {
     this.#host.sharedOptions.sendHashes(this)
     this.#context.outbox.greet(this)
     this.#host.split.sendState(this)
-    this.#outbound.pump()
+    this.outbound.pump()
     this.#heartbeatTick()
-  }
-
-  /** Sends as much of our feed as the link can take now. */
-  pump(): void {
-    this.#outbound.pump()
   }
 
   /** Sends a response or notification. A peer that requests more than it reads is disconnected. */
@@ -247,11 +224,11 @@ export class Link {
         this.#handleHeartbeat(message)
         break
       case 'received':
-        this.#outbound.handleReceipt(message.through, message.epoch)
+        this.outbound.handleReceipt(message.through, message.epoch)
         break
       case 'resume':
         this.#setDirectFeeds(message.linked)
-        this.#outbound.resume(Math.min(message.from, store.committed), message.epoch)
+        this.outbound.resume(Math.min(message.from, store.committed), message.epoch)
         break
       case 'ask':
         // `ask` requests our copy of a record, and `tell` is the response. If we may have lost the shard, we stay
@@ -297,7 +274,7 @@ export class Link {
     const { progress } = this.#context
     const advanced = holdings.filter((report) => progress.recordProgress(report))
     if (advanced.length > 0) this.#host.onPeerProgress(this)
-    this.#outbound.handleAck(progress.ackedBy(this.peer.feed, this.#context.store.actor))
+    this.outbound.handleAck(progress.ackedBy(this.peer.feed, this.#context.store.actor))
   }
 
   #handleRecords(message: Records): void {
@@ -343,7 +320,7 @@ export class Link {
   /** Called when this replica has more of a feed, which the peer may need to know. */
   onFeedAdvanced(feed: FeedId): void {
     if (feed !== this.peer.feed) {
-      this.#outbound.onFeedAdvanced(feed)
+      this.outbound.onFeedAdvanced(feed)
       if (!this.peer.directFeeds.has(feed)) this.#acks.scheduleReport(false)
     }
   }
@@ -385,7 +362,7 @@ export class Link {
     const { store, progress } = this.#context
     // Do not add heartbeats to a full send buffer.
     if (!this.hasCapacity) return
-    this.#outbound.flushLeftOut()
+    this.outbound.flushLeftOut()
     this.send({
       type: 'heartbeat',
       ...this.heartbeat.timingFields(),
@@ -418,7 +395,7 @@ export class Link {
   }
 
   drained(): void {
-    this.#outbound.pump()
+    this.outbound.pump()
     this.#capacity.drained()
   }
 
@@ -437,7 +414,7 @@ export class Link {
   /** Called when the connection is closed or about to be. */
   stop(): void {
     this.#isClosed = true
-    this.#outbound.close()
+    this.outbound.close()
     this.inbound.close()
     this.#acks.close()
     this.#heartbeatTimer?.cancel()

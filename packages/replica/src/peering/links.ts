@@ -14,7 +14,7 @@ import { FirstLinks } from './first-links.js'
 import { FormatGate } from './format-gate.js'
 import { settleAcknowledgements } from './inbound.js'
 import { LEASE_LAPSED, Link } from './link.js'
-import { type LinkChange, type LinkFailures, LinkHistory, type Traffic } from './link-history.js'
+import { type LinkChange, LinkHistory } from './link-history.js'
 import type { LinkContext, LinkHost } from './link-host.js'
 import { type ConnectionEnd, PendingLink } from './pending-link.js'
 import { FrameCache } from './segments.js'
@@ -94,7 +94,7 @@ export class Links implements LinkHost<Link> {
 
   onStateChange(link: Link, state: 'live' | 'lagging'): void {
     if (this.#links.get(link.peer.region) !== link) return
-    const whole = state === 'lagging' && { whole: link.position === 0 }
+    const whole = state === 'lagging' && { whole: link.outbound.position === 0 }
     this.#onChange({ region: link.peer.region, state, ...whole })
   }
 
@@ -147,11 +147,6 @@ export class Links implements LinkHost<Link> {
     return this.#listener?.unauthenticated ?? { connections: this.#unauthenticatedIncoming.length, evicted: 0 }
   }
 
-  /** Returns the bytes exchanged with a region since the replica was opened. */
-  trafficWith(region: string): Traffic {
-    return { ...this.#history.trafficWith(region) }
-  }
-
   get isIsolated(): boolean {
     return this.#isIsolated
   }
@@ -171,11 +166,11 @@ export class Links implements LinkHost<Link> {
     return { maxFrameBytes, connectTimeoutMs: linkTimeoutMs, maxHandshakes, maxHandshakesPerAddress }
   }
 
-  /** Returns the connection failures of a region, and the time of the next dial in epoch milliseconds. */
-  failuresOf(region: string): LinkFailures & { readonly nextTryAt: number | undefined } {
+  /** Returns the traffic and the failures since the replica was opened, and the next dial in epoch milliseconds. */
+  historyOf(region: string) {
     // A planned dial is irrelevant if the other side has connected meanwhile.
     const nextTryAt = this.#links.has(region) ? undefined : this.#dialers.nextTryAt(region)
-    return { ...this.#history.failuresOf(region), nextTryAt }
+    return { bytes: { ...this.#history.trafficWith(region) }, ...this.#history.failuresOf(region), nextTryAt }
   }
 
   /** The peers that refuse us because they are linked with another process of this region. */

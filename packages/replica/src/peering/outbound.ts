@@ -24,8 +24,6 @@ export interface OutboundOptions extends SegmentSenderOptions {
   readonly store: RecordStore
   readonly limits: Limits
   readonly clock: Clock
-  /** The sequence through which the peer already has the feed. */
-  readonly from: number
   /** The sequence that an earlier, interrupted scan has reached. */
   readonly scannedThrough: number
   readonly writes: WriteQuorum

@@ -5,10 +5,11 @@
  * A *vector* maps feeds to the sequence through which a replica has them on disk. A *holder* is a replica whose vector
  * we know. It is identified by the id of its own feed, so a region that restarts becomes a new holder.
  */
-import type { Ancestor, Clock, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
+import type { Ancestor, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
 import { heldThrough, quoted, raiseEntry, SojournError } from '@sojourn/core/internal'
-import type { Acks, FeedProgress } from '@sojourn/wire'
-import type { Peer } from './peer.js'
+import type { FeedProgress } from '@sojourn/wire'
+import type { ReplicaContext } from '../context.js'
+import type { PeerLink } from './peer.js'
 
 interface HolderState {
   readonly region: string
@@ -28,6 +29,11 @@ export interface ReplicationProgressOptions {
   readonly onFeedAdvanced: (feed: FeedId) => void
   /** Called when a region has acknowledged more of this replica's own feed. */
   readonly onAcked: (region: string, through: number) => void
+}
+
+const deleteOldest = (byFeed: Map<FeedId, unknown>, except: ReadonlySet<FeedId>): void => {
+  const oldest = [...byFeed.keys()].find((feed) => !except.has(feed))
+  if (oldest !== undefined) byFeed.delete(oldest)
 }
 
 /** This replica's vector, and the known vectors of the others. */
@@ -139,22 +145,12 @@ export class ReplicationProgress {
   /** Evicts the feed that has been idle longest if the vector is too large, but never a current feed. */
   #trimVector(vector: Map<FeedId, number>): void {
     if (vector.size <= this.#options.maxFeeds) return
-    const currentFeeds = new Set([this.#options.feed, ...this.#currentFeeds.values()])
-    for (const feed of vector.keys())
-      if (!currentFeeds.has(feed)) {
-        vector.delete(feed)
-        return
-      }
+    deleteOldest(vector, new Set([this.#options.feed, ...this.#currentFeeds.values()]))
   }
 
   /** Forgets the oldest holder that is not the current run of any region. */
   #evictHolder(): void {
-    const currentFeeds = new Set(this.#currentFeeds.values())
-    for (const holder of this.#holders.keys())
-      if (!currentFeeds.has(holder)) {
-        this.#holders.delete(holder)
-        return
-      }
+    deleteOldest(this.#holders, new Set(this.#currentFeeds.values()))
   }
 
   /**
@@ -214,44 +210,44 @@ export class ReplicationProgress {
 /** The longest delay of an acknowledgement that no write is waiting for. */
 const ACK_DELAY_MS = 20
 
-export interface AckReporterOptions {
-  readonly peer: Peer
+interface AckContext extends ReplicaContext {
   readonly progress: ReplicationProgress
-  readonly directFeeds: () => readonly FeedId[]
-  readonly clock: Clock
-  readonly maxRemembered: number
-  readonly send: (acks: Acks) => void
 }
 
 /** Reports replication progress to one peer. It batches the reports, and omits values that it has already sent. */
 export class AckReporter {
-  readonly #options: AckReporterOptions
+  readonly #context: AckContext
+  readonly #link: PeerLink
+  readonly #ownDirectFeeds: () => readonly FeedId[]
   /** The last sequence that was reported, keyed by holder and feed. */
   readonly #reported = new Map<string, number>()
   #timer: Timer | undefined
 
-  constructor(options: AckReporterOptions) {
-    this.#options = options
+  constructor(context: AckContext, link: PeerLink, ownDirectFeeds: () => readonly FeedId[]) {
+    this.#context = context
+    this.#link = link
+    this.#ownDirectFeeds = ownDirectFeeds
   }
 
   /** Reports at once if the peer is waiting for it, and otherwise after a short delay. */
   scheduleReport(isUrgent: boolean): void {
     if (isUrgent) this.#report()
-    else this.#timer ??= this.#options.clock.after(ACK_DELAY_MS, () => this.#report())
+    else this.#timer ??= this.#context.clock.after(ACK_DELAY_MS, () => this.#report())
   }
 
   #report(): void {
     this.close()
-    const { peer, progress, directFeeds, maxRemembered, send } = this.#options
+    const { progress, settings } = this.#context
+    const { peer } = this.#link
     const holdings = []
-    for (const entry of progress.progressToReport(peer.feed, peer.directFeeds, directFeeds())) {
+    for (const entry of progress.progressToReport(peer.feed, peer.directFeeds, this.#ownDirectFeeds())) {
       const reportKey = `${entry.holder} ${entry.feed}`
       if ((this.#reported.get(reportKey) ?? 0) >= entry.through) continue
       this.#reported.set(reportKey, entry.through)
       holdings.push(entry)
     }
-    if (this.#reported.size > maxRemembered) this.#reported.clear()
-    if (holdings.length > 0) send({ type: 'acks', holdings })
+    if (this.#reported.size > 8 * settings.limits.maxVectorFeeds) this.#reported.clear()
+    if (holdings.length > 0) this.#link.send({ type: 'acks', holdings })
   }
 
   close(): void {

@@ -19,6 +19,7 @@ export interface SegmentSenderOptions {
   readonly peer: Peer
   readonly store: Pick<RecordStore, 'committed'>
   readonly progress: ReplicationProgress
+  /** The sequence through which the peer already has the feed. */
   readonly from: number
 }
 

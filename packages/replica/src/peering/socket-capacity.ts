@@ -1,29 +1,27 @@
 /** Backpressure for a link's responses: it makes them wait while the socket's send buffer is full. */
-import type { Clock, Connection } from '@sojourn/core/internal'
+import type { Connection } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
+import type { ReplicaContext } from '../context.js'
 
 const MAX_WAITING_RESPONSES = 64
 
-export interface SocketCapacityOptions {
-  readonly connection: Connection
-  readonly clock: Clock
-  readonly maxBufferedBytes: number
-  /** Called if the peer sends requests without reading the answers; the link must be closed. */
-  readonly onOverload: (error: SojournError) => void
-}
-
 export class SocketCapacity {
-  readonly #options: SocketCapacityOptions
+  readonly #context: ReplicaContext
+  readonly #connection: Connection
+  readonly #onOverload: (error: SojournError) => void
   readonly #waitingResponses: (() => void)[] = []
   #isClosed = false
 
-  constructor(options: SocketCapacityOptions) {
-    this.#options = options
+  /** @param onOverload called if the peer sends requests without reading the answers; the link must be closed */
+  constructor(context: ReplicaContext, connection: Connection, onOverload: (error: SojournError) => void) {
+    this.#context = context
+    this.#connection = connection
+    this.#onOverload = onOverload
   }
 
   /** True if the send buffer is below its limit, or the link is closed. */
   get hasCapacity(): boolean {
-    return this.#isClosed || this.#options.connection.bufferedBytes <= this.#options.maxBufferedBytes
+    return this.#isClosed || this.#connection.bufferedBytes <= this.#context.settings.limits.maxBufferedBytes
   }
 
   /** Resolves when the socket has capacity, or the link is closed. */
@@ -33,7 +31,7 @@ export class SocketCapacity {
         await new Promise<void>((resolve) => this.#waitingResponses.push(resolve))
       else {
         const problem = `${MAX_WAITING_RESPONSES} answers wait for a peer that does not read`
-        this.#options.onOverload(new SojournError('LINK_OVERLOADED', problem, { limit: MAX_WAITING_RESPONSES }))
+        this.#onOverload(new SojournError('LINK_OVERLOADED', problem, { limit: MAX_WAITING_RESPONSES }))
       }
     }
   }
@@ -45,7 +43,7 @@ export class SocketCapacity {
   drained(): void {
     if (!this.hasCapacity) return
     this.#waitingResponses.shift()?.()
-    if (this.#waitingResponses.length > 0) this.#options.clock.soon(() => this.drained())
+    if (this.#waitingResponses.length > 0) this.#context.clock.soon(() => this.drained())
   }
 
   close(): void {
