@@ -9,6 +9,7 @@ import {
   type SessionKey,
 } from '@sojourn/core/internal'
 import type { Inspection } from '@sojourn/wire'
+import { causeOfExpiry } from './outbox/facts.js'
 import type { Runtime } from './runtime.js'
 
 const describeEnd = ({ reason, stamp }: End) => ({ state: 'ended', cause: reason, endedAt: stamp.time }) as const
@@ -46,8 +47,7 @@ export const inspectSession = async (
   const cutoff = subjects.cutoffFor(key, record)
   if (cutoff) return { ...describeEnd(cutoff), ...details }
   const deadline = expiresAt(record)
-  if (deadline <= clock.now())
-    return { state: 'expired', cause: deadline === limit.deadline ? 'absolute' : 'idle', endedAt: deadline, ...details }
+  if (deadline <= clock.now()) return { state: 'expired', cause: causeOfExpiry(record), endedAt: deadline, ...details }
   const data = pointers.length > 0 ? valuesAt(dataToJson(store.viewOf(reading)!.data), pointers) : undefined
   return { state: 'live', expiresAt: deadline, ...details, data }
 }

@@ -24,7 +24,7 @@ import {
   throwFirstFault,
 } from '@sojourn/core/internal'
 import { TlsFiles } from '@sojourn/net'
-import { EncryptedEngine } from '@sojourn/store'
+import { EncryptedEngine, levelEngine } from '@sojourn/store'
 import { hostOfRegion, LINK_DIALECT, type LinkShard, ONLY_SHARD, protocolOfferOf } from '@sojourn/wire'
 import { TrustedClock } from './agreement/trusted-clock.js'
 import { optionFaults, withinLifetime } from './option-faults.js'
@@ -33,7 +33,7 @@ import { eventSettings } from './outbox/settings.js'
 import { hashSharedOptions } from './peering/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 import type { FormatHost, MoveHost, ShardHost } from './shard-host.js'
-import { resolveEngine } from './storage-check.js'
+import { withMethodCheck } from './storage-check.js'
 import { linkTlsFaults } from './tls-options.js'
 
 export type { EventOptions, Ports, ReplicaOptions } from './options.generated.js'
@@ -249,7 +249,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     ports: {
       clock: new TrustedClock({ clock, maxSkewMs: maxClockSkew, ...peerQueries }),
       random,
-      storage: new EncryptedEngine(resolveEngine(storage), encryptionOptions),
+      storage: new EncryptedEngine(storage ? withMethodCheck(storage) : levelEngine, encryptionOptions),
       transport: ports.transport ?? webSocketTransport(clock, certificates?.transport),
     },
   }

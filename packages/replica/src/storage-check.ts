@@ -1,6 +1,5 @@
 /** Validates a custom storage engine (`ports.storage`), so that a missing function gives a clear error at open. */
 import { refuseOption, type Storage, type StorageEngine } from '@sojourn/core/internal'
-import { levelEngine } from '@sojourn/store'
 
 const JOURNAL_METHODS = ['append', 'sync', 'read', 'drop']
 const ROWS_METHODS = ['get', 'write', 'scan']
@@ -8,11 +7,8 @@ const ROWS_METHODS = ['get', 'write', 'scan']
 const missingMethods = (part: unknown, names: readonly string[]): readonly string[] =>
   names.filter((name) => typeof (part as Record<string, unknown> | null | undefined)?.[name] !== 'function')
 
-/** Returns the default engine, or wraps a custom one so that opening it checks for the required functions. */
-export const resolveEngine = (customEngine: StorageEngine | undefined): StorageEngine =>
-  customEngine === undefined ? levelEngine : withMethodCheck(customEngine)
-
-const withMethodCheck = (engine: StorageEngine): StorageEngine => ({
+/** Wraps an engine, so that opening it checks for the required functions. */
+export const withMethodCheck = (engine: StorageEngine): StorageEngine => ({
   async open(location, region) {
     const storage = (await engine.open(location, region)) as Partial<Storage> | undefined
     const missingNames = [

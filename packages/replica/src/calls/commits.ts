@@ -33,6 +33,7 @@ import {
   opensUntil,
   type ResolvedId,
   regionsNeeded,
+  rejectOnThrow,
   resolveId,
   SojournError,
   UNCHANGED,
@@ -190,12 +191,7 @@ export class Commits {
 
   /** Runs a commit. If the record is corrupt, requests it from the peers and retries once. */
   #withHealing<T>(key: SessionKey, run: () => T | Promise<T>): T | Promise<T> {
-    let committed: T | Promise<T>
-    try {
-      committed = run()
-    } catch (error) {
-      committed = Promise.reject(error)
-    }
+    const committed = rejectOnThrow(run)
     return committed instanceof Promise ? this.#retryAfterHealing(committed, key, run) : committed
   }
 

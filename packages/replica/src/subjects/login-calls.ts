@@ -188,16 +188,14 @@ export class LoginCalls {
     const hasSuccessor = this.#commits.wasApplied(options)
       ? entry?.record.kind !== 'live'
       : needsSuccessor(resolved, entry, subject, clock.now(), lifetimeMs)
-    if (hasSuccessor)
-      return this.#withinSubjectLimit(subject, key, options, () =>
-        this.#moveToSuccessor<T>(id, options, onCreated, (newSecret) => ({
+    return this.#withinSubjectLimit(subject, key, options, () => {
+      if (hasSuccessor)
+        return this.#moveToSuccessor<T>(id, options, onCreated, (newSecret) => ({
           identity: newIdentity(newSecret),
           lifetimeMs,
           prolongedMs: settings.maxLifetimeMs,
           idleTimeoutMs,
-        })),
-      )
-    return this.#withinSubjectLimit(subject, key, options, () => {
+        }))
       const newId = withNewSecret(id, random, writeIdOf(options)?.newId ?? nextIdOf(options))
       const identity = newIdentity(resolveId(newId).secret)
       const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), stamps: store.actor }

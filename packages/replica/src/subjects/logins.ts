@@ -5,6 +5,7 @@
  */
 import type {
   Authentication,
+  CreateOptions,
   LiveRecord,
   LoginInfo,
   NewIdentity,
@@ -37,20 +38,8 @@ import type { ReplicaContext } from '../context.js'
 import { SubjectKeys } from './subject-keys.js'
 import type { SubjectEntry, Subjects } from './subjects.js'
 
-export interface Login {
-  readonly subject?: string | undefined
-  readonly device?: string | null | undefined
-  readonly auth?:
-    | {
-        readonly time?: number | undefined
-        readonly acr?: string | null | undefined
-        readonly amr?: readonly string[] | undefined
-        readonly sid?: string | undefined
-      }
-    | undefined
-  /** The time of the original login, for a session that is imported from another store. */
-  readonly loggedInAt?: number | undefined
-}
+/** The options of a login. Only a session that is imported from another store has `loggedInAt`. */
+type Login = Pick<CreateOptions, 'subject' | 'device' | 'auth' | 'loggedInAt'>
 
 /** A time in 1973, in milliseconds. No login is that old, so a lower value must be in seconds. */
 const MIN_PLAUSIBLE_TIME_MS = 1e11
