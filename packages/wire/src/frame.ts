@@ -23,10 +23,12 @@ export const pack = (value: unknown): Uint8Array => packr.pack(value, RESET_BUFF
  * Unpacks bytes that hold exactly one value. The result shares no memory with them.
  * @throws FRAME_INVALID
  */
-export const unpack = (source: Uint8Array, grammar: Grammar): unknown => {
+export const unpack = (source: Uint8Array, grammar: Grammar): unknown => unpackWhole(copyingPackr, source, grammar)
+
+const unpackWhole = (unpacker: Packr, source: Uint8Array, grammar: Grammar): unknown => {
   const end = endOfValue(source, 0, grammar)
   if (end !== source.length) refuse(`${source.length - end} bytes are left over`)
-  return unpackValidated(copyingPackr, source, 0, end)
+  return unpackValidated(unpacker, source, 0, end)
 }
 
 const unpackValidated = (unpacker: Packr, source: Uint8Array, start: number, end: number): unknown => {
@@ -94,21 +96,13 @@ export function* readMessages<T>(
  * Reads the only message of a frame.
  * @throws FRAME_TOO_LARGE or FRAME_INVALID only
  */
-export const readMessage = <T>(messages: Messages<T>, frame: Uint8Array, maxFrameBytes: number): T => {
-  const source = checkSize(frame, maxFrameBytes)
-  const end = endOfValue(source, 0, MESSAGE_GRAMMAR)
-  if (end !== source.length) refuse(`${source.length - end} bytes are left over`)
-  return messages.check(unpackValidated(packr, source, 0, end))
-}
+export const readMessage = <T>(messages: Messages<T>, frame: Uint8Array, maxFrameBytes: number): T =>
+  messages.check(unpackWhole(packr, checkSize(frame, maxFrameBytes), MESSAGE_GRAMMAR))
 
-const checkSize = (frame: Uint8Array, maxFrameBytes: number): Buffer => {
-  if (frame.length > maxFrameBytes)
-    throw new SojournError(
-      'FRAME_TOO_LARGE',
-      `a frame has ${frame.length} bytes, and maxFrameBytes is ${maxFrameBytes}`,
-      {
-        limit: maxFrameBytes,
-      },
-    )
+const checkSize = (frame: Uint8Array, limit: number): Buffer => {
+  if (frame.length > limit)
+    throw new SojournError('FRAME_TOO_LARGE', `a frame has ${frame.length} bytes, and maxFrameBytes is ${limit}`, {
+      limit,
+    })
   return Buffer.isBuffer(frame) ? frame : Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength)
 }

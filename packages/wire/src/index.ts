@@ -70,7 +70,6 @@ export {
   editsRequestOf,
   requestOf,
   UNNUMBERED,
-  type WireOptions,
   wireOptionsIn,
   wireOptionsOf,
 } from './client/calls.js'
@@ -84,13 +83,7 @@ export {
   type JsonSession,
   MAX_TOKEN_BYTES,
 } from './client/json-calls.js'
-export {
-  CALLS_BODY,
-  callFromJson,
-  errorToJson,
-  itemToJson,
-  resultToJson,
-} from './client/json-requests.js'
+export { CALLS_BODY, callFromJson, errorToJson, itemToJson, resultToJson } from './client/json-requests.js'
 export {
   type Answer,
   CLIENT_DIALECT,
@@ -113,11 +106,13 @@ export {
   GRANTS,
   type Join,
   MAX_GREETING_BYTES,
+  MAX_MESSAGE_BYTES,
   type PageAnswer,
   type PushedRevision,
   /** @deprecated Use `PushedRevision`. */
   type PushedRevision as Pushed,
   type ReceiptAnswer,
+  type Revision,
   ROUTING,
   readFromClient,
   readFromServer,
@@ -125,29 +120,14 @@ export {
   type SubjectPageAnswer,
   VERSION_STAMPS,
   type Welcome,
+  type WireLogin,
+  type WireReadOptions,
   withRegionCapabilities,
   writeFromClient,
   writeFromServer,
 } from './client/message.js'
 export { adaptToServer, dataBytes, needsCapability, withoutCapability } from './client/needs.js'
 export { applyRevision, revisionBetween } from './client/revision.js'
-export type { Revision } from './client/shapes.js'
-export {
-  MAX_ATOMIC,
-  MAX_COUNTERS,
-  MAX_MESSAGE_BYTES,
-  type WireCreateOptions,
-  type WireElevateOptions,
-  type WireEndOptions,
-  type WireLogin,
-  type WirePatchOptions,
-  type WireReadOptions,
-  type WireReplaceOptions,
-  type WireRotateOptions,
-  type WireSubjectEndOptions,
-  type WireUpdateOptions,
-  type WireWriteOptions,
-} from './client/shapes.js'
 export { FIRST_STAMP, GRANTED_FLAG, STAMP_FILE_LENGTH, stampIndexOf } from './client/stamp-layout.js'
 export { checkJson, type JsonOf, type JsonShape } from './json.js'
 export {
@@ -182,7 +162,6 @@ export {
   /** @deprecated Use `RecordRequest`. */
   type RecordRequest as Want,
   type Records,
-  type Resume,
   type Segment,
   type VersionQuery,
   /** @deprecated Use `VersionQuery`. */

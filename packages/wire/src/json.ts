@@ -82,7 +82,7 @@ export const list = <T>(item: JsonShape<T>, max = Number.MAX_SAFE_INTEGER): Json
       : { path: [], allowed: max === Number.MAX_SAFE_INTEGER ? 'a list' : `a list of at most ${max}` },
 })
 
-const isObject = (value: unknown): value is { readonly [name: string]: unknown } =>
+export const isObject = (value: unknown): value is { readonly [name: string]: unknown } =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /** An object with any names, and values of one shape. */

@@ -164,14 +164,7 @@ const messages = union({
    * Asks the peer to resend everything after `from`. Either segments were lost, or the peer left out entries that
    * should have come over another link, which has failed.
    */
-  resume: [
-    8,
-    {
-      epoch: uint,
-      from: uint,
-      linked,
-    },
-  ],
+  resume: [8, { epoch: uint, from: uint, linked }],
 
   /** Asks for the peer's version of a session. `version` is the sender's own, if it has one. */
   ask: [9, { request: uint, key, version: optional(version) }],
@@ -254,7 +247,6 @@ export type Hello = MessageOfType<'hello'>
 export type Segment = MessageOfType<'segment'>
 export type Acks = MessageOfType<'acks'>
 export type Heartbeat = MessageOfType<'heartbeat'>
-export type Resume = MessageOfType<'resume'>
 export type VersionQuery = MessageOfType<'ask'>
 export type VersionReply = MessageOfType<'tell'>
 export type RecordRequest = MessageOfType<'want'>

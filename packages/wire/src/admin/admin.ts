@@ -104,6 +104,8 @@ const receipt = struct({
   regions: endStateByRegion,
 })
 
+const LOGGED_ADMIN_POST = { method: 'POST', scope: 'admin', isLogged: true } as const
+
 export const ADMIN_ROUTES = {
   /** Answers as long as the process runs. */
   livez: { method: 'GET', path: '/livez', scope: 'open', request: EMPTY, answer: 'text' },
@@ -126,10 +128,8 @@ export const ADMIN_ROUTES = {
   live: { method: 'GET', path: '/live', scope: 'read', request: EMPTY, answer: 'events' },
   /** Describes a session by its handle (public name), and says why it has ended. Times are epoch milliseconds. */
   inspect: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/inspect',
-    scope: 'admin',
-    isLogged: true,
     request: strictStruct({ handle: shapeOfRule(HANDLE_RULE) }),
     answer: struct({
       state: oneOf('live', 'ended', 'expired', 'unknown', 'corrupt'),
@@ -148,10 +148,8 @@ export const ADMIN_ROUTES = {
   },
   /** Makes one call of the session API. The answer does not repeat the id. */
   session: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/session',
-    scope: 'admin',
-    isLogged: true,
     request: strictStruct({
       call: oneOf('get', 'touch', 'end'),
       id: text(1, MAX_ID_CHARS),
@@ -178,19 +176,15 @@ export const ADMIN_ROUTES = {
   },
   /** Lists the live sessions of a subject (a user) in this region, without ids, one per line. */
   sessions: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/sessions',
-    scope: 'admin',
-    isLogged: true,
     request: strictStruct({ subject: shapeOfRule(SUBJECT_RULE) }),
     answer: lines(struct(listedSession)),
   },
   /** Lists a page of this region's live sessions, most recently written first. `before` takes a page's `next`. */
   recent: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/recent',
-    scope: 'admin',
-    isLogged: true,
     request: strictStruct({
       before: maybe(text()),
       limit: maybe(shapeOfRule(wholeNumberRule(1, RECENT_SESSIONS.max))),
@@ -199,10 +193,8 @@ export const ADMIN_ROUTES = {
   },
   /** Ends the sessions of a subject in all regions, or the session with a handle. */
   end: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/end',
-    scope: 'admin',
-    isLogged: true,
     request: callUnion({
       subject: {
         subject: shapeOfRule(SUBJECT_RULE),
@@ -216,10 +208,8 @@ export const ADMIN_ROUTES = {
   },
   /** Ends all sessions in the region. Progress lines say how many are left, and the last line is the receipt. */
   endAll: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/end-all',
-    scope: 'admin',
-    isLogged: true,
     request: strictStruct(endOptions),
     answer: lines(either(receipt, struct({ left: wholeNumber() }), 'a receipt, or how many sessions are left')),
   },
@@ -233,10 +223,8 @@ export const ADMIN_ROUTES = {
   },
   /** Compares the records of all regions, asking them with the caller's token. Answers as `sojourn verify --json`. */
   verify: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/verify',
-    scope: 'admin',
-    isLogged: true,
     request: strictStruct({ repair: maybe(flag), waitMs: maybe(wholeNumber(60_000)) }),
     answer: struct({
       agree: flag,
@@ -280,10 +268,8 @@ export const ADMIN_ROUTES = {
   },
   /** Sends past events to the named sink, or without `sink` as lines of the answer. Other lines report progress. */
   replay: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/events/replay',
-    scope: 'admin',
-    isLogged: true,
     request: strictStruct({ from: text(), types: maybe(text()), sink: maybe(text()) }),
     answer: lines(
       either(
@@ -294,9 +280,9 @@ export const ADMIN_ROUTES = {
     ),
   },
   /** Compares all keys with the peers, and repairs differences. */
-  repair: { method: 'POST', path: '/repair', scope: 'admin', isLogged: true, request: EMPTY, answer: struct({}) },
+  repair: { ...LOGGED_ADMIN_POST, path: '/repair', request: EMPTY, answer: struct({}) },
   /** Reloads the key ring, and re-encrypts the store with its active key. `/status` shows the progress. */
-  rekey: { method: 'POST', path: '/rekey', scope: 'admin', isLogged: true, request: EMPTY, answer: struct({}) },
+  rekey: { ...LOGGED_ADMIN_POST, path: '/rekey', request: EMPTY, answer: struct({}) },
   /** Streams a backup of all records. */
   backup: {
     method: 'GET',
@@ -313,10 +299,8 @@ export const ADMIN_ROUTES = {
   },
   /** Adds or removes a region, in all regions. */
   members: {
-    method: 'POST',
+    ...LOGGED_ADMIN_POST,
     path: '/members',
-    scope: 'admin',
-    isLogged: true,
     request: callUnion({
       add: {
         region: text(),

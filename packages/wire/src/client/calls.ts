@@ -32,19 +32,8 @@ import {
 } from '@sojourn/core/internal'
 import { NO_FIELDS, refuse } from '../shape.js'
 import { decodeData, decodeEdit, encodeData, encodeEdit } from './data.js'
-import type { ClientRequest, EditsRequest } from './message.js'
-import {
-  MAX_ATOMIC,
-  MAX_COUNTERS,
-  type WireCreateOptions,
-  type WireElevateOptions,
-  type WireEndReadOptions,
-  type WireLockOptions,
-  type WireReadOptions,
-  type WireReplaceOptions,
-  type WireRotateOptions,
-  type WireSubjectEndOptions,
-} from './shapes.js'
+import { holdsData } from './json-calls.js'
+import { type ClientRequest, type EditsRequest, MAX_ATOMIC, MAX_COUNTERS, type WireOptions } from './message.js'
 import { fromTwoCopies, MAX_ASSIGNED } from './two-copies.js'
 
 type RequestType = ClientRequest['type']
@@ -70,16 +59,6 @@ export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaratio
 /** The placeholder number of a request that has not been sent yet. */
 export const UNNUMBERED = 0
 
-/** The wire options of all request types. */
-export type WireOptions = WireReadOptions &
-  WireCreateOptions &
-  WireElevateOptions &
-  WireReplaceOptions &
-  WireRotateOptions &
-  WireSubjectEndOptions &
-  WireLockOptions &
-  WireEndReadOptions
-
 export const wireOptionsIn = (request: ClientRequest): WireOptions =>
   'choices' in request ? request.choices : NO_FIELDS
 
@@ -97,7 +76,7 @@ const checkCount = <T>(option: string, max: number, noun: string, items: readonl
 const checkPointerCount = (option: string, max: number, pointers: readonly string[]): readonly string[] =>
   checkCount(option, max, 'pointers', pointers)
 
-const encodeAuth = (auth: WireCreateOptions['auth']) => {
+const encodeAuth = (auth: WireOptions['auth']) => {
   checkCount('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
   return withTruncatedLabels({ auth }).auth
 }
@@ -105,6 +84,12 @@ const encodeAuth = (auth: WireCreateOptions['auth']) => {
 const durationEncoding = (option: string): Encoding => ({
   wireName: `${option}Ms`,
   encode: (value) => parseDuration(value, option),
+})
+
+/** An empty list is omitted. */
+const pointersEncoding = (option: string, max: number): Encoding => ({
+  wireName: option,
+  encode: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount(option, max, paths)),
 })
 
 const ENCODINGS: { readonly [option: string]: Encoding } = {
@@ -121,14 +106,8 @@ const ENCODINGS: { readonly [option: string]: Encoding } = {
     encode: (except: string[]) => checkCount('except', MAX_EXCEPT, 'handles', [...new Set(except)]),
   },
   atomic: { wireName: 'atomic', encode: (paths: string[]) => checkPointerCount('atomic', MAX_ATOMIC, paths) },
-  merge: {
-    wireName: 'merge',
-    encode: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('merge', MAX_ATOMIC, paths)),
-  },
-  assigned: {
-    wireName: 'assigned',
-    encode: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('assigned', MAX_ASSIGNED, paths)),
-  },
+  merge: pointersEncoding('merge', MAX_ATOMIC),
+  assigned: pointersEncoding('assigned', MAX_ASSIGNED),
   // These are sent as fields of the request itself.
   base: { wireName: 'base', encode: () => undefined },
   counters: { wireName: 'counters', encode: () => undefined },
@@ -168,8 +147,6 @@ export const wireOptionsOf = (options: object | undefined): WireOptions => {
 
 /** A request or a set of options, indexed by field name. */
 type Fields = { [field: string | symbol]: unknown }
-
-const holdsData = (parameter: string): boolean => parameter === 'data' || parameter === 'patch' || parameter === 'next'
 
 /**
  * Builds the request for a call. Its arguments, and a few options, become fields of the same names.

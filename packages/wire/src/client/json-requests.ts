@@ -17,7 +17,7 @@ import {
   SojournError,
   tokensOf,
 } from '@sojourn/core/internal'
-import { anything, checkJson, list, maybe, strictStruct, struct, text, wholeNumber } from '../json.js'
+import { anything, checkJson, isObject, list, maybe, strictStruct, struct, text, wholeNumber } from '../json.js'
 import { holdsData, type JsonError, type JsonSession } from './json-calls.js'
 import { fromTwoCopies } from './two-copies.js'
 
@@ -41,9 +41,6 @@ type Fields = { readonly [name: string]: unknown }
 const WITHIN = list(struct({ path: text(), object: text() }))
 /** The option `lists`: the identities of the arrays that the caller has read, and each element's index back then. */
 const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text(), from: list(wholeNumber()) })) })
-
-const isObject = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /**
  * Parses a call. Its arguments are validated later, by the session API.

@@ -4,9 +4,9 @@
  */
 import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
 import { NO_FIELDS } from '../shape.js'
-import { baseIn, type PendingEdits, type WireOptions } from './calls.js'
+import { baseIn, type PendingEdits } from './calls.js'
 import { decodeEdit, encodeData } from './data.js'
-import type { ClientCapability, ClientRequest, FromClient } from './message.js'
+import type { ClientCapability, ClientRequest, FromClient, WireOptions } from './message.js'
 import { toTwoCopies } from './two-copies.js'
 
 const IDENTITY_REQUESTS: ReadonlySet<string> = new Set<ClientRequest['type']>([

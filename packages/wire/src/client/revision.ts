@@ -22,7 +22,7 @@ import {
   unsharedParts,
 } from '@sojourn/core/internal'
 import { decodeEdit, deepFreeze, encodeEdit } from './data.js'
-import type { Revision } from './shapes.js'
+import type { Revision } from './message.js'
 
 type RevisedData = Pick<Revision, 'edit' | 'objects'>
 
