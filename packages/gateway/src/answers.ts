@@ -1,5 +1,5 @@
 /** Builds answers: the messages of the client protocol that carry the result or the error of a call. */
-import type { Authenticated, Data, EndReceipt, ErrorCode, RecentEnds, Session } from '@sojourn/core/internal'
+import type { Authenticated, Data, EndReceipt, RecentEnds, Session } from '@sojourn/core/internal'
 import { fieldsOf, isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
 import {
   type Answer,
@@ -46,16 +46,13 @@ export const answerOf = (request: ClientRequest, result: unknown, options: Answe
   }
 }
 
-interface EncodedData {
-  readonly data: Uint8Array
-  /** The ids of the data's objects and arrays, by which a later write of the client says which ones it edited. */
-  readonly objects: readonly string[]
-}
-
 const NO_OBJECTS: readonly string[] = []
 
-/** Prefers the stored document, which has the ids in it. */
-const encodedDataOf = (session: Session<object>, detail: SessionDetail): EncodedData => {
+/**
+ * Returns the data, and the ids of its objects and arrays, by which a later write of the client says which ones it
+ * edited. Prefers the stored document, which has the ids in it.
+ */
+const encodedDataOf = (session: Session<object>, detail: SessionDetail) => {
   const document = detail === 'documents' && session instanceof LazySession ? session.document : undefined
   if (document && isDocument(document)) return { data: document, objects: NO_OBJECTS }
   const data = fieldsOf(session) as Data
@@ -138,11 +135,3 @@ const errorSessionOf = (session: Session<object>, detail: SessionDetail) => ({
   },
   ...(detail && { who: toWireLogin(session, detail) }),
 })
-
-/** Builds the answer for a call that the server refuses to run. */
-export const refusalAnswer = (
-  number: number,
-  code: ErrorCode,
-  message: string,
-  details: FailedAnswer['details'] = {},
-): FailedAnswer => ({ type: 'failed', number, code, message, details })

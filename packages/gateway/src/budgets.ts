@@ -1,11 +1,87 @@
 /**
- * The tree of memory budgets for one client listener. Each kind of memory has a budget for all clients, one for each
- * token within that, and one for each connection within its token's.
+ * The nested memory budgets of a client listener. Each kind of memory has a budget for all clients, one for each token
+ * within that, and one for each connection within its token's. So neither one connection nor one token can exhaust the
+ * server's memory.
  */
 import type { Limits } from '@sojourn/core/internal'
 import type { ClientsStatus } from '@sojourn/wire'
-import { Budget } from './budget.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
+
+/** A limit on bytes, or on a number of items. Usage also counts toward all enclosing budgets. */
+export class Budget {
+  /** The name of the limit in `clients.limits`, for error messages. */
+  readonly limitName: string
+  readonly max: number
+  readonly #parent: Budget | undefined
+  /** Closes the connection that owns this budget, to free memory in an enclosing one. */
+  readonly #evict: ((overflowed: Budget) => void) | undefined
+  readonly #children = new Set<Budget>()
+  #used = 0
+  /** A closed budget has already returned everything, so it ignores later changes. */
+  #isClosed = false
+
+  constructor(limitName: string, max: number, parent?: Budget, evict?: (overflowed: Budget) => void) {
+    this.limitName = limitName
+    this.max = max
+    this.#parent = parent
+    this.#evict = evict
+    if (parent) parent.#children.add(this)
+  }
+
+  get used(): number {
+    return this.#used
+  }
+
+  /** Reserves an amount here and in all enclosing budgets. If one lacks room, returns it and reserves nothing. */
+  reserve(amount: number): Budget | undefined {
+    for (let budget: Budget | undefined = this; budget; budget = budget.#parent)
+      if (budget.#used + amount > budget.max) return budget
+    this.#add(amount)
+    return undefined
+  }
+
+  release(amount: number): void {
+    this.#add(-amount)
+  }
+
+  /** Sets the amount in use. While that overflows an enclosing budget, evicts the largest consumer within it. */
+  setUsed(amount: number): void {
+    if (amount === this.#used) return
+    this.#add(amount - this.#used)
+    for (let ancestor = this.#parent; ancestor; ancestor = ancestor.#parent)
+      while (ancestor.#used > ancestor.max) {
+        const largest = ancestor.#largestConsumer()
+        if (largest.#evict === undefined || largest.#used === 0) break
+        largest.#evict(ancestor)
+        largest.setUsed(0)
+      }
+  }
+
+  /** Returns the leaf budget (one connection's) with the highest usage below this one. */
+  #largestConsumer(): Budget {
+    let largest: Budget = this
+    let highestUsage = -1
+    for (const child of this.#children) {
+      const candidate = child.#largestConsumer()
+      if (candidate.#used <= highestUsage) continue
+      highestUsage = candidate.#used
+      largest = candidate
+    }
+    return largest
+  }
+
+  #add(amount: number): void {
+    if (this.#isClosed) return
+    for (let budget: Budget | undefined = this; budget; budget = budget.#parent) budget.#used += amount
+  }
+
+  /** Returns all of this budget's usage to the enclosing ones. */
+  close(): void {
+    this.#add(-this.#used)
+    this.#isClosed = true
+    if (this.#parent) this.#parent.#children.delete(this)
+  }
+}
 
 /** A kind of memory. `quorums` counts the requests that wait for other regions, and all other kinds count bytes. */
 export type BudgetKind = keyof ClientsStatus['kept']
@@ -13,9 +89,7 @@ export type BudgetKind = keyof ClientsStatus['kept']
 type PerKind<T> = { readonly [kind in BudgetKind]: T }
 
 /** The name and size of each limit for a single connection. */
-const CONNECTION_LIMITS: {
-  readonly [kind in BudgetKind]: (limits: ListenerLimits) => readonly [name: string, max: number]
-} = {
+const CONNECTION_LIMITS: PerKind<(limits: ListenerLimits) => readonly [name: string, max: number]> = {
   // No limit is needed, because the socket is paused after one tick's worth of frames.
   frames: () => ['maxFrameBytes', Number.POSITIVE_INFINITY],
   requests: ({ maxInFlightBytes }) => ['maxInFlightBytes', maxInFlightBytes],
@@ -72,11 +146,8 @@ export class Budgets {
     const { maxTokenPercent } = this.#limits
     const budgets = perKind((kind) => {
       const total = this.#totalBudgets[kind]
-      return new Budget(
-        `${total.limitName}, of which a token has ${maxTokenPercent} %`,
-        (total.max * maxTokenPercent) / 100,
-        total,
-      )
+      const limitName = `${total.limitName}, of which a token has ${maxTokenPercent} %`
+      return new Budget(limitName, (total.max * maxTokenPercent) / 100, total)
     })
     this.#tokenBudgets.set(name, budgets)
     return budgets

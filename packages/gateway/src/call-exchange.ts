@@ -5,7 +5,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import type { Call, Clock, SessionApi } from '@sojourn/core/internal'
-import { CALLER, isSojournError, SojournError } from '@sojourn/core/internal'
+import { CALLER, SojournError } from '@sojourn/core/internal'
 import {
   type CALLS_BODY,
   callFromJson,
@@ -17,8 +17,9 @@ import {
   resultToJson,
 } from '@sojourn/wire'
 import { toClientError } from './answers.js'
-import type { ConnectionHost, TrackedConnection } from './connection-host.js'
+import type { ConnectionHost } from './connection-host.js'
 import { ConnectionQuota } from './connection-quota.js'
+import type { TrackedConnection } from './connections.js'
 import type { ClientReplies, ReplyTarget } from './reply-cache.js'
 import type { Bearer } from './tokens.js'
 
@@ -108,7 +109,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
 
   /** Runs one call, and sends its answer. @param bytes the call's share of the body, for memory accounting */
   async #runCall(json: unknown, callIndex: number, body: CallsBody, bytes: number): Promise<void> {
-    const { totals, onUnexpectedError } = this.#host
+    const { totals, reportIfBug } = this.#host
     let cachedReplies: ClientReplies | undefined
     let answer: Omit<JsonAnswer, 'call'>
     totals.requests++
@@ -129,7 +130,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
         throw connectionLostError(call, 'and another server may have received it')
       answer = { result: await this.#perform(call, callIndex, bytes, cachedReplies ?? this) }
     } catch (error) {
-      if (!isSojournError(error)) onUnexpectedError(error)
+      reportIfBug(error)
       answer = { error: errorToJson(toClientError(error)) }
     }
     const line = toJsonLine({ call: callIndex, ...answer })
@@ -217,8 +218,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
 
   refuse({ code }: SojournError): void {
     if (this.#isEnded) return
-    const { refused } = this.#host.totals
-    refused[code] = (refused[code] ?? 0) + 1
+    this.#host.countRefusal(code)
     this.destroy()
   }
 
@@ -230,10 +230,10 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     this.#isEnded = true
     this.#resumeLists()
     this.#quota.close()
-    const { requestReplies, clock, abandon, onEnded } = this.#host
+    const { requestReplies, clock, abandon, connections } = this.#host
     if (this.#replyCacheEntry) requestReplies.disconnect(this.#replyCacheEntry.key, clock.monotonic(), false)
     abandon(this)
-    onEnded(this)
+    connections.remove(this)
   }
 }
 

@@ -3,13 +3,13 @@
  * authenticates and validates a request, and then hands it to a `CallExchange`.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { httpStatusOf, isSojournError, SojournError } from '@sojourn/core/internal'
+import { httpStatusOf, SojournError } from '@sojourn/core/internal'
 import { parseJson, type RequestHandler, readBody } from '@sojourn/net'
 import { CALLS_BODY, CALLS_PATH, checkJson, errorToJson } from '@sojourn/wire'
 import { toClientError } from './answers.js'
 import { CallExchange } from './call-exchange.js'
 import type { ConnectionHost } from './connection-host.js'
-import type { Connections } from './connections.js'
+import { overloadedError } from './limits.js'
 
 /** 421 Misdirected Request (RFC 9110): the request is a retry that was meant for another server. */
 const MISDIRECTED = 421
@@ -18,73 +18,63 @@ const MISDIRECTED = 421
 const checkCallCount = (body: unknown, limit: number): void => {
   const { calls } = (body ?? {}) as { readonly calls?: unknown }
   if (!Array.isArray(calls) || calls.length <= limit) return
-  const message = `the request has ${calls.length} calls, and may have ${limit} (maxInFlight). None was made`
-  throw new SojournError('OVERLOADED', message, { limit })
+  throw overloadedError(
+    limit,
+    `the request has ${calls.length} calls, and may have ${limit} (maxInFlight). None was made`,
+  )
 }
 
-export class CallRequests implements RequestHandler {
-  readonly maxConnections: number
-  readonly #host: ConnectionHost
-  readonly #connections: Connections
-
-  constructor(host: ConnectionHost, connections: Connections) {
-    this.maxConnections = host.limits.maxConnections
-    this.#host = host
-    this.#connections = connections
-  }
-
-  answer(request: IncomingMessage, response: ServerResponse, onAuthenticated: () => void): boolean {
+export const callRequests = (host: ConnectionHost): RequestHandler => ({
+  maxConnections: host.limits.maxConnections,
+  answer(request, response, onAuthenticated) {
     if (request.url !== CALLS_PATH) return false
-    this.#serve(request, response, onAuthenticated).catch((error: unknown) => this.#refuse(response, error))
+    serve(host, request, response, onAuthenticated).catch((error: unknown) => refuse(host, response, error))
     return true
-  }
+  },
+})
 
-  async #serve(request: IncomingMessage, response: ServerResponse, onAuthenticated: () => void): Promise<void> {
-    const { headers, method } = request
-    // Only browsers send Origin, and a web page must never hold a server token.
-    if (headers.origin !== undefined)
-      throw new SojournError('SCOPE_REFUSED', 'web pages cannot call a server of sessions')
-    if (method !== 'POST') throw new SojournError('FRAME_INVALID', `${CALLS_PATH} takes POST requests`)
-    const { tokens, limits, isDraining, totals } = this.#host
-    const token = /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1] ?? ''
-    const principal = tokens.check(token)
-    if (principal === undefined)
-      throw new SojournError(
-        'TOKEN_REFUSED',
-        token === ''
-          ? 'send Authorization: Bearer and a token'
-          : 'the server does not know the token. Compare it with its tokens file',
-      )
-    if (isDraining()) throw new SojournError('UNAVAILABLE', 'the server is stopping')
-    onAuthenticated()
-    const exchange = this.#connections.add(new CallExchange(this.#host, response, principal, token))
-    this.#host.admit(exchange)
-    totals.accepted++
-    const { maxFrameBytes } = limits
-    // Charge the body to the memory budget before reading it.
-    exchange.setReceivedBytes(Math.min(Number(headers['content-length'] ?? maxFrameBytes), maxFrameBytes))
-    const text = await readBody(request, maxFrameBytes)
-    exchange.setReceivedBytes(0)
-    totals.bytesIn += text.length
-    const json = parseJson(text, 'the body')
-    checkCallCount(json, limits.maxInFlight)
-    const body = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
-    if (body.server === undefined || body.server === this.#host.serverId) exchange.serve(body, text.length)
-    else
-      this.#refuse(response, new SojournError('UNAVAILABLE', 'another server answers at this address now'), MISDIRECTED)
-  }
+const serve = async (
+  host: ConnectionHost,
+  request: IncomingMessage,
+  response: ServerResponse,
+  onAuthenticated: () => void,
+): Promise<void> => {
+  const { headers, method } = request
+  // Only browsers send Origin, and a web page must never hold a server token.
+  if (headers.origin !== undefined)
+    throw new SojournError('SCOPE_REFUSED', 'web pages cannot call a server of sessions')
+  if (method !== 'POST') throw new SojournError('FRAME_INVALID', `${CALLS_PATH} takes POST requests`)
+  const { limits, connections, totals } = host
+  const token = /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1] ?? ''
+  const principal = host.authenticate(token, 'send Authorization: Bearer and a token')
+  if (connections.isDraining) throw new SojournError('UNAVAILABLE', 'the server is stopping')
+  onAuthenticated()
+  const exchange = connections.add(new CallExchange(host, response, principal, token))
+  connections.admit(exchange)
+  totals.accepted++
+  const { maxFrameBytes } = limits
+  // Charge the body to the memory budget before reading it.
+  exchange.setReceivedBytes(Math.min(Number(headers['content-length'] ?? maxFrameBytes), maxFrameBytes))
+  const text = await readBody(request, maxFrameBytes)
+  exchange.setReceivedBytes(0)
+  totals.bytesIn += text.length
+  const json = parseJson(text, 'the body')
+  checkCallCount(json, limits.maxInFlight)
+  const body = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
+  if (body.server === undefined || body.server === host.serverId) exchange.serve(body, text.length)
+  else
+    refuse(host, response, new SojournError('UNAVAILABLE', 'another server answers at this address now'), MISDIRECTED)
+}
 
-  #refuse(response: ServerResponse, cause: unknown, status?: number): void {
-    const { totals, onUnexpectedError } = this.#host
-    if (!isSojournError(cause)) onUnexpectedError(cause)
-    const error = toClientError(cause)
-    totals.refused[error.code] = (totals.refused[error.code] ?? 0) + 1
-    if (response.headersSent) {
-      response.destroy()
-      return
-    }
-    response.removeHeader('keep-alive')
-    response.writeHead(status ?? httpStatusOf(error.code), { 'content-type': 'application/json', connection: 'close' })
-    response.end(`${JSON.stringify({ error: errorToJson(error) })}\n`)
+const refuse = (host: ConnectionHost, response: ServerResponse, cause: unknown, status?: number): void => {
+  host.reportIfBug(cause)
+  const error = toClientError(cause)
+  host.countRefusal(error.code)
+  if (response.headersSent) {
+    response.destroy()
+    return
   }
+  response.removeHeader('keep-alive')
+  response.writeHead(status ?? httpStatusOf(error.code), { 'content-type': 'application/json', connection: 'close' })
+  response.end(`${JSON.stringify({ error: errorToJson(error) })}\n`)
 }

@@ -1,69 +1,143 @@
-/** The interfaces between the client listener and its connections: what each side needs from the other. */
-import type { Clock, SessionApi, SessionKey, SojournError } from '@sojourn/core/internal'
-import type { HeldState } from '@sojourn/replica'
-import type { ProtocolOffer, ShardOwners } from '@sojourn/wire'
-import type { Budgets } from './budgets.js'
-import type { DefaultLevels } from './connection-quota.js'
-import type { ListenerLimits } from './limits.js'
-import type { ReplyCache } from './reply-cache.js'
+/**
+ * The options of a client listener, and the state that all its connections share: memory budgets, cached answers for
+ * retries, and cache invalidation.
+ */
+import type { Clock, ErrorCode, Random, SessionApi, SessionKey } from '@sojourn/core/internal'
+import { isSojournError, SojournError, systemClock, systemRandom } from '@sojourn/core/internal'
+import type { CreateServer, listenForWebSockets } from '@sojourn/net'
+import type { HeldState, Replica } from '@sojourn/replica'
+import {
+  CLIENT_DIALECT,
+  type ProtocolOffer,
+  protocolOfferOf,
+  VERSION_STAMPS,
+  withRegionCapabilities,
+} from '@sojourn/wire'
+import { Budgets } from './budgets.js'
+import { Connections } from './connections.js'
+import { DEFAULT_CLIENT_LIMITS, type ListenerLimits } from './limits.js'
+import { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
-import type { ClientTotals } from './totals.js'
 import type { VersionStamps } from './version-stamps.js'
-import type { Watches } from './watches.js'
+import { Watches } from './watches.js'
 
-/** A WebSocket connection or an HTTP request, as the listener sees it. */
-export interface TrackedConnection {
-  /** The monotonic time at which the latest frame arrived. */
-  readonly lastActiveAt: number
-  /** The number of unanswered requests. */
-  readonly inFlight: number
-  /** True for an extra connection straight to a shard's owner. The client can do without it, using its main one. */
-  readonly isDirect?: boolean
-  /** Sends the client the current owner of each shard. */
-  showOwners?(): void
-  /** Asks the client to disconnect, because the server is stopping. */
-  drain(): void
-  /** Checks the token again. Closes the connection if it is no longer valid, and applies its new scope otherwise. */
-  recheckToken(): void
-  /** Closes the connection, and sends the reason. */
-  refuse(error: SojournError): void
-  destroy(): void
+/** The function that accepts connections. The simulator substitutes its own. */
+export type ListenForSockets = typeof listenForWebSockets
+
+/** The sessions that a listener serves: one replica, or all replicas of a process. */
+export type ServedSessions = SessionApi &
+  Pick<Replica, 'region' | 'limits' | 'levels' | 'now' | 'abandon'> & {
+    /** `committed` reports changed sessions, and `refused` those whose write the disk rejected. */
+    on(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
+    off(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
+    /** Returns false if the events above do not cover this session. If absent, they cover all sessions. */
+    runs?(key: SessionKey): boolean
+    /** Lets the listener answer with differences. Without it, every answer contains the whole session. */
+    readonly states?: { latest(key: SessionKey): HeldState | undefined } | undefined
+  }
+
+/** Tracks the copies of sessions that other processes of the region have cached ("grants"). */
+export interface CacheGrantOptions {
+  readonly watches: Watches
+  readonly versionStamps: VersionStamps
+  /** Returns false while another process may change this one's sessions, so no copy may be cached. */
+  readonly mayGrant: () => boolean
 }
 
-/** The state and services that the listener shares among all its connections. */
-export interface ConnectionHost {
-  /** Returns the session API that serves a token's calls. */
-  readonly sessionsFor: (principal: Bearer) => SessionApi
-  readonly clock: Clock
-  /** The time on the clock by which sessions expire. */
-  readonly now: () => number
-  readonly limits: ListenerLimits
+export interface ListenForClientsOptions {
+  readonly replica: ServedSessions
+  /** Runs the calls. Default: the replica. */
+  readonly sessions?: SessionApi
+  /** Returns the session API that runs the calls of one token. Default: `sessions`. */
+  readonly sessionsFor?: (principal: Bearer) => SessionApi
+  /** Checks a token when a client connects, and again on `recheck`. */
   readonly tokens: TokenBook
-  readonly budgets: Budgets
-  readonly replyCache: ReplyCache
-  /** The reply cache for HTTP requests, each of which counts as a separate client. */
-  readonly requestReplies: ReplyCache
-  readonly watches: Watches
-  /** Returns false while another process may change this one's sessions, so clients must not cache them. */
-  readonly mayGrantCopies: () => boolean
-  /** The version stamps of cached copies. Set only on the listener for other processes of the region. */
-  readonly versionStamps: VersionStamps | undefined
-  /** Returns a session's latest state if it is in memory, and this process runs its shard. */
-  readonly latestStateOf: (key: SessionKey) => HeldState | undefined
-  readonly totals: ClientTotals
-  /** A random id that is new for each listener, by which clients recognize the server. */
-  readonly serverId: string
-  readonly region: string
-  /** Returns the protocol versions and capabilities that this server offers, given those of the client. */
-  readonly protocolOffer: (clientOffer: ProtocolOffer) => ProtocolOffer
-  readonly levels: DefaultLevels
-  readonly owners: () => ShardOwners
-  readonly isDraining: () => boolean
-  /** Registers a client that has authenticated. @throws OVERLOADED if there are too many */
-  readonly admit: (connection: TrackedConnection) => void
-  readonly onEnded: (connection: TrackedConnection) => void
-  /** Makes the calls of a client that has disconnected stop waiting for other regions. */
-  readonly abandon: (caller: object) => void
-  /** Reports an unexpected error, which means a bug. */
-  readonly onUnexpectedError: (error: unknown) => void
+  /** Default host: 127.0.0.1. Port 0 selects a free one. */
+  readonly listen: { readonly host?: string; readonly port: number }
+  /** Replaces `http.createServer`. */
+  readonly createServer?: CreateServer
+  /** Origins of web pages that may connect (`https://app.example.net`). Default: none. */
+  readonly allowedOrigins?: readonly string[]
+  readonly limits?: Partial<ListenerLimits>
+  /** @internal Set if the clients are other processes of the region, whose cached copies must never be stale. */
+  readonly grants?: CacheGrantOptions | undefined
+  /** The latest version of the client protocol to use. Default: the latest of this build. */
+  readonly maxVersion?: number
+  readonly clock?: Clock
+  readonly random?: Random
+  /** Default: WebSockets. */
+  readonly listenForSockets?: ListenForSockets
+  /** Reports an unexpected error, which means a bug. The error contains no session data. */
+  readonly failed?: (error: unknown) => void
+}
+
+/** The counters of a listener at its start. `ClientsStatus` describes them. */
+export const noTotals = () => ({
+  accepted: 0,
+  refused: {} as Record<string, number>,
+  requests: 0,
+  answeredFromMemory: 0,
+  invalidations: 0,
+  bytesIn: 0,
+  bytesOut: 0,
+})
+
+/** The state and services that a listener shares among all its connections. */
+export type ConnectionHost = Readonly<ReturnType<typeof createHost>>
+
+export const createHost = (options: ListenForClientsOptions) => {
+  const { replica, sessions = replica, tokens, grants, clock = systemClock, random = systemRandom, failed } = options
+  const limits: ListenerLimits = { ...DEFAULT_CLIENT_LIMITS, ...options.limits }
+  const budgets = new Budgets(limits, replica.limits)
+  const abandon = (caller: object) => replica.abandon(caller)
+  const requestLimits = { ...limits, maxAwayClients: limits.maxAwayRequests }
+  const offer = protocolOfferOf(CLIENT_DIALECT, options.maxVersion)
+  const totals = noTotals()
+  return {
+    replica,
+    region: replica.region,
+    /** The consistency levels for calls that specify none. */
+    levels: replica.levels,
+    sessionsFor: options.sessionsFor ?? (() => sessions),
+    clock,
+    /** The time on the clock by which sessions expire. */
+    now: (): number => replica.now?.() ?? clock.now(),
+    limits,
+    tokens,
+    budgets,
+    totals,
+    connections: new Connections(clock, limits),
+    replyCache: new ReplyCache({ limits, budgets, onClientForgotten: abandon }),
+    /** The reply cache for HTTP requests, each of which counts as a separate client. */
+    requestReplies: new ReplyCache({ limits: requestLimits, budgets, onClientForgotten: abandon }),
+    watches: grants?.watches ?? new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
+    /** Returns false while another process may change this one's sessions, so clients must not cache them. */
+    mayGrantCopies: () => grants === undefined || (grants.mayGrant() && grants.versionStamps.mayGrant()),
+    /** The version stamps of cached copies. Set only on the listener for other processes of the region. */
+    versionStamps: grants?.versionStamps,
+    /** Returns a session's latest state if it is in memory, and this process runs its shard. */
+    latestStateOf: (key: SessionKey) => replica.states?.latest(key),
+    /** A random id that is new for each listener, by which clients recognize the server. */
+    serverId: Buffer.from(random.bytes(16)).toString('hex'),
+    /** Returns the protocol versions and capabilities that this server offers, given those of the client. */
+    protocolOffer: ({ capabilities }: ProtocolOffer) =>
+      grants
+        ? withRegionCapabilities(offer, capabilities.includes(VERSION_STAMPS) && grants.versionStamps.prepare())
+        : offer,
+    /** @param advice the message for a client that has sent no token @throws TOKEN_REFUSED */
+    authenticate: (token: string, advice: string): Bearer => {
+      const principal = tokens.check(token)
+      if (principal !== undefined) return principal
+      const message = token === '' ? advice : 'the server does not know the token. Compare it with its tokens file'
+      throw new SojournError('TOKEN_REFUSED', message)
+    },
+    /** Makes the calls of a client that has disconnected stop waiting for other regions. */
+    abandon,
+    countRefusal: (code: ErrorCode): void => {
+      totals.refused[code] = (totals.refused[code] ?? 0) + 1
+    },
+    reportIfBug: (error: unknown): void => {
+      if (!isSojournError(error)) failed?.(error)
+    },
+  }
 }

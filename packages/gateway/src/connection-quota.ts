@@ -4,9 +4,9 @@
  */
 import type { CallDeclaration, CallOptions, Level } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import type { Budget } from './budget.js'
-import type { BudgetKind, Budgets } from './budgets.js'
-import { type ListenerLimits, WEIGHTS } from './limits.js'
+import type { Budget, BudgetKind } from './budgets.js'
+import type { ConnectionHost } from './connection-host.js'
+import { overloadedError, WEIGHTS } from './limits.js'
 import { allows, type Bearer } from './tokens.js'
 
 export interface RequestReservation {
@@ -15,24 +15,11 @@ export interface RequestReservation {
   readonly isQuorum: boolean
 }
 
-/** The consistency levels for calls that specify none. */
-export interface DefaultLevels {
-  readonly read: Level
-  readonly write: Level
-}
-
 /** The call options that decide whether a call waits for other regions. */
 type Levels = Pick<CallOptions, 'read' | 'write' | 'after'>
 
-interface QuotaHost {
-  readonly budgets: Budgets
-  readonly limits: ListenerLimits
-  readonly levels: DefaultLevels
-}
-
 export class ConnectionQuota {
-  readonly #host: QuotaHost
-  readonly #budgets: Budgets
+  readonly #host: ConnectionHost
   readonly #evict: (error: SojournError) => void
   #frames: Budget
   #answers: Budget
@@ -45,27 +32,18 @@ export class ConnectionQuota {
   #isClosed = false
 
   /** @param evict closes the connection when a shared budget overflows and this connection uses the most of it */
-  constructor(host: QuotaHost, evict: (error: SojournError) => void) {
+  constructor(host: ConnectionHost, evict: (error: SojournError) => void) {
     this.#host = host
-    this.#budgets = host.budgets
     this.#evict = evict
     this.#frames = this.#openEvictingBudget('frames', undefined)
     this.#answers = this.#openEvictingBudget('answers', undefined)
   }
 
   #openEvictingBudget(kind: 'frames' | 'answers', token: string | undefined): Budget {
-    return this.#budgets.open(kind, token, (overflowed) => {
-      this.#budgets.countExceeded(kind)
+    return this.#host.budgets.open(kind, token, ({ max, limitName }) => {
+      this.#host.budgets.countExceeded(kind)
       const description = kind === 'frames' ? 'frames are incomplete or unread' : 'answers are unread'
-      this.#evict(
-        new SojournError(
-          'OVERLOADED',
-          `${overflowed.max} bytes of ${description}, and most are of this client (${overflowed.limitName})`,
-          {
-            limit: overflowed.max,
-          },
-        ),
-      )
+      this.#evict(overloadedError(max, `${max} bytes of ${description}, and most are of this client (${limitName})`))
     })
   }
 
@@ -81,10 +59,10 @@ export class ConnectionQuota {
     this.#answers.close()
     this.#frames = this.#openEvictingBudget('frames', token)
     this.#answers = this.#openEvictingBudget('answers', token)
-    this.#requests = this.#budgets.open('requests', token)
-    this.#quorums = this.#budgets.open('quorums', token)
-    this.#watches = this.#budgets.open('watches', token)
-    this.#scans = this.#budgets.open('scans', token)
+    this.#requests = this.#host.budgets.open('requests', token)
+    this.#quorums = this.#host.budgets.open('quorums', token)
+    this.#watches = this.#host.budgets.open('watches', token)
+    this.#scans = this.#host.budgets.open('scans', token)
     this.#frames.setUsed(used)
   }
 
@@ -111,12 +89,9 @@ export class ConnectionQuota {
       )
     const { maxInFlight } = this.#host.limits
     if (this.#inFlight >= maxInFlight)
-      throw new SojournError(
-        'OVERLOADED',
+      throw overloadedError(
+        maxInFlight,
         `${maxInFlight} requests of this client are unanswered (maxInFlight). Make fewer calls at once, or raise it in the server's clients.limits`,
-        {
-          limit: maxInFlight,
-        },
       )
     const reservation = {
       bytes: WEIGHTS.request + 2 * dataBytes,
@@ -136,15 +111,9 @@ export class ConnectionQuota {
   #reserveOrThrow(kind: BudgetKind, budget: Budget, amount: number, description: string): void {
     const exhausted = budget.reserve(amount)
     if (exhausted === undefined) return
-    this.#budgets.countExceeded(kind)
+    this.#host.budgets.countExceeded(kind)
     const max = Math.floor(exhausted.max)
-    throw new SojournError(
-      'OVERLOADED',
-      `${max} ${description} (clients.limits: ${exhausted.limitName}); try again later`,
-      {
-        limit: max,
-      },
-    )
+    throw overloadedError(max, `${max} ${description} (clients.limits: ${exhausted.limitName}); try again later`)
   }
 
   releaseRequest({ bytes, isQuorum }: RequestReservation): void {
@@ -157,7 +126,7 @@ export class ConnectionQuota {
   /** Reserves the memory for watching one more session. Returns false if there is none left. */
   reserveWatch(): boolean {
     const exhausted = this.#watches!.reserve(WEIGHTS.watch)
-    if (exhausted) this.#budgets.countExceeded('watches')
+    if (exhausted) this.#host.budgets.countExceeded('watches')
     return exhausted === undefined
   }
 
@@ -169,11 +138,9 @@ export class ConnectionQuota {
   reserveScan(): void {
     const exhausted = this.#scans!.reserve(WEIGHTS.scan)
     if (exhausted === undefined) return
-    this.#budgets.countExceeded('scans')
+    this.#host.budgets.countExceeded('scans')
     const max = Math.floor(exhausted.max / WEIGHTS.scan)
-    throw new SojournError('OVERLOADED', `${max} scans are running (clients.limits: ${exhausted.limitName})`, {
-      limit: max,
-    })
+    throw overloadedError(max, `${max} scans are running (clients.limits: ${exhausted.limitName})`)
   }
 
   releaseScan(): void {
@@ -199,7 +166,7 @@ export class ConnectionQuota {
 const waitsForOtherRegions = (
   { waits }: CallDeclaration,
   { read, write, after }: Levels,
-  defaults: DefaultLevels,
+  defaults: ConnectionHost['levels'],
 ): boolean => {
   if (waits === 'none' || waits === 'any') return waits === 'any'
   return after !== undefined || isAboveLocal((waits === 'read' ? read : write) ?? defaults[waits])

@@ -29,16 +29,22 @@ import {
   withRegionCapabilities,
   writeFromServer,
 } from '@sojourn/wire'
-import { failedAnswer, refusalAnswer } from './answers.js'
+import { failedAnswer } from './answers.js'
 import { CacheTracker, type Subscriber } from './cache-tracker.js'
-import type { ConnectionHost, TrackedConnection } from './connection-host.js'
+import type { ConnectionHost } from './connection-host.js'
 import { ConnectionQuota, type RequestReservation } from './connection-quota.js'
+import type { TrackedConnection } from './connections.js'
 import { FrameReader } from './incoming.js'
 import type { ClientReplies, ReplyTarget } from './reply-cache.js'
 import { type ScanRequest, Scans } from './scans.js'
 import type { Bearer } from './tokens.js'
 
 const NO_TOKEN_MESSAGE = 'the client sent no token. Set the option token to one that the server knows'
+const FORGOTTEN_WRITE = new SojournError(
+  'CONNECTION_LOST',
+  'the server received this write before and no longer has its answer',
+  { mayHaveApplied: true },
+)
 
 const NEWEST_OFFER = withRegionCapabilities(protocolOfferOf(CLIENT_DIALECT), false)
 const CAPABILITIES = agreedCapabilities(CLIENT_DIALECT, {
@@ -119,7 +125,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   }
 
   #onFrameError(error: unknown): void {
-    this.#reportIfBug(error)
+    this.#host.reportIfBug(error)
     this.refuse(
       isSojournError(error) ? error : new SojournError('FRAME_INVALID', 'the server failed to handle the frame'),
     )
@@ -158,18 +164,13 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
 
   /** Authenticates a client by its first message. @throws FRAME_INVALID, LINK_VERSION, TOKEN_REFUSED, OVERLOADED */
   #onJoin({ magic, client, token, ...offer }: Join): void {
-    const { protocolOffer, tokens, replyCache, totals, sessionsFor } = this.#host
+    const { protocolOffer, authenticate, connections, replyCache, totals, sessionsFor } = this.#host
     if (magic !== CLIENT_MAGIC) throw new SojournError('FRAME_INVALID', 'this is not a Sojourn client')
     const agreement = negotiate(protocolOffer(offer), offer)
-    const principal = tokens.check(token)
-    if (principal === undefined)
-      throw new SojournError(
-        'TOKEN_REFUSED',
-        token === '' ? NO_TOKEN_MESSAGE : 'the server does not know the token. Compare it with its tokens file',
-      )
+    const principal = authenticate(token, NO_TOKEN_MESSAGE)
     this.#capabilities = agreedCapabilities(CLIENT_DIALECT, agreement)
     this.#missingCapabilities = CAPABILITIES.filter((capability) => !this.can(capability))
-    this.#host.admit(this)
+    connections.admit(this)
     this.#socket.authenticated()
     this.#authTimer.cancel()
     this.#principal = principal
@@ -184,7 +185,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     totals.accepted++
     this.#send(welcomeMessage(this.#host, agreement, sessions, isKnown ? replies.highestRequestNumber : undefined))
     this.showOwners()
-    if (this.#host.isDraining()) this.drain()
+    if (connections.isDraining) this.drain()
   }
 
   /** Returns true if both sides have agreed on this protocol capability. */
@@ -205,17 +206,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     if (isNew) replies.highestRequestNumber = number
     else if (!isRepeatable) {
       if (replies.answerRetry(number, this)) totals.answeredFromMemory++
-      else
-        this.#send(
-          refusalAnswer(
-            number,
-            'CONNECTION_LOST',
-            'the server received this write before and no longer has its answer',
-            {
-              mayHaveApplied: true,
-            },
-          ),
-        )
+      else this.#send(failedAnswer(number, FORGOTTEN_WRITE))
       return
     }
     let reservation: RequestReservation
@@ -225,29 +216,29 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
       this.#send(failedAnswer(number, error))
       return
     }
-    if (isRepeatable) this.#answerRepeatable(request, reservation)
-    else this.#answerWrite(request, replies, reservation)
+    this.#run(request, reservation, isRepeatable ? undefined : replies)
   }
 
-  /** Runs a call whose answer is not cached. */
-  #answerRepeatable(request: ClientRequest, reservation: RequestReservation): void {
-    this.#runRequest(request, reservation).then(
-      (answer) => {
-        this.#quota.releaseRequest(reservation)
-        this.#send(answer)
-      },
-      (error: unknown) => {
-        this.#quota.releaseRequest(reservation)
-        this.#reportIfBug(error)
-        this.#send(failedAnswer(request.number, error, this.#cacheTracker!.sessionDetail))
-      },
-    )
-  }
-
-  #runRequest(request: ClientRequest, { isQuorum }: RequestReservation): Promise<FromServer> {
-    if (callOf(request).returns === 'list') return this.#scans!.answer(request as ScanRequest)
-    // A client retries such a call from the start, so its wait for other regions can end with this connection.
-    return this.#cacheTracker!.answer(request, isQuorum ? this : undefined)
+  /** @param replies set for a write. Its answer goes through that cache, which sends it to the latest connection */
+  #run(request: ClientRequest, reservation: RequestReservation, replies: ClientReplies | undefined): void {
+    const { number } = request
+    replies?.beginWrite(number, this)
+    const finish = (answer: FromServer) => {
+      this.#quota.releaseRequest(reservation)
+      if (replies === undefined) return this.#send(answer)
+      writeFromServer(replyEncoder, answer)
+      replies.finishWrite(number, this, replyEncoder.finish())
+    }
+    // A client retries other calls from the start, so their wait for other regions can end with this connection.
+    const caller = reservation.isQuorum ? (replies ?? this) : undefined
+    const answered: Promise<FromServer> =
+      callOf(request).returns === 'list'
+        ? this.#scans!.answer(request as ScanRequest)
+        : this.#cacheTracker!.answer(request, caller)
+    answered.then(finish, (error: unknown) => {
+      this.#host.reportIfBug(error)
+      finish(failedAnswer(number, error, this.#cacheTracker!.sessionDetail))
+    })
   }
 
   reserveWatch(): boolean {
@@ -256,25 +247,6 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
 
   releaseWatch(): void {
     this.#quota.releaseWatch()
-  }
-
-  /** Runs a write. Its answer goes through the reply cache, which sends it to the client's latest connection. */
-  #answerWrite(request: ClientRequest, replies: ClientReplies, reservation: RequestReservation): void {
-    const { number } = request
-    replies.beginWrite(number, this)
-    const finish = (answer: FromServer) => {
-      this.#quota.releaseRequest(reservation)
-      writeFromServer(replyEncoder, answer)
-      replies.finishWrite(number, this, replyEncoder.finish())
-    }
-    this.#cacheTracker!.answer(request, reservation.isQuorum ? replies : undefined).then(finish, (error: unknown) => {
-      this.#reportIfBug(error)
-      finish(failedAnswer(number, error, this.#cacheTracker!.sessionDetail))
-    })
-  }
-
-  #reportIfBug(error: unknown): void {
-    if (!isSojournError(error)) this.#host.onUnexpectedError(error)
   }
 
   /** Sends an answer that the reply cache has already encoded. */
@@ -338,7 +310,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   }
 
   showOwners(): void {
-    if (this.can('shards')) this.#send({ type: 'shards', ...this.#host.owners() })
+    if (this.can('shards')) this.#send({ type: 'shards', ...this.#host.connections.owners })
   }
 
   /** Asks the client to disconnect, because the server is stopping or needs the slot. */
@@ -356,7 +328,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
 
   refuse(error: SojournError): void {
     if (this.#isEnded) return
-    this.#countRefusal(error.code)
+    this.#host.countRefusal(error.code)
     this.#end()
     this.#socket.close(error.message)
   }
@@ -374,14 +346,9 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
 
   /** @param reason the client's close reason, or a description of the connection's failure */
   closed(reason: string, code?: ErrorCode): void {
-    if (code && !this.#isEnded) this.#countRefusal(code)
+    if (code && !this.#isEnded) this.#host.countRefusal(code)
     this.#end(reason.startsWith('CLIENT_CLOSED'))
-    this.#host.onEnded(this)
-  }
-
-  #countRefusal(code: ErrorCode): void {
-    const { refused } = this.#host.totals
-    refused[code] = (refused[code] ?? 0) + 1
+    this.#host.connections.remove(this)
   }
 
   /** @param isFinal true if the client announced that it will not reconnect */

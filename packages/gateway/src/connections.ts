@@ -1,13 +1,30 @@
 /** A listener's connections. It enforces `maxConnections`, closes silent connections, and drains all at shutdown. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Clock } from '@sojourn/core/internal'
-import { type Pause, pause, SojournError } from '@sojourn/core/internal'
+import { type Clock, type Pause, pause, SojournError } from '@sojourn/core/internal'
 import type { ShardOwners } from '@sojourn/wire'
-import type { TrackedConnection } from './connection-host.js'
-import type { ListenerLimits } from './limits.js'
+import { type ListenerLimits, overloadedError } from './limits.js'
 
 /** How long a client has to close a direct connection whose slot another client needs. */
 const DISPLACE_GRACE_MS = 5_000
+
+/** A WebSocket connection or an HTTP request, as the listener sees it. */
+export interface TrackedConnection {
+  /** The monotonic time at which the latest frame arrived. */
+  readonly lastActiveAt: number
+  /** The number of unanswered requests. */
+  readonly inFlight: number
+  /** True for an extra connection straight to a shard's owner. The client can do without it, using its main one. */
+  readonly isDirect?: boolean
+  /** Sends the client the current owner of each shard. */
+  showOwners?(): void
+  /** Asks the client to disconnect, because the server is stopping. */
+  drain(): void
+  /** Checks the token again. Closes the connection if it is no longer valid, and applies its new scope otherwise. */
+  recheckToken(): void
+  /** Closes the connection, and sends the reason. */
+  refuse(error: SojournError): void
+  destroy(): void
+}
 
 export class Connections {
   readonly #clock: Clock
@@ -47,12 +64,9 @@ export class Connections {
     const { maxConnections } = this.#limits
     if (this.#authenticated.size >= maxConnections) {
       const displaced = connection.isDirect ? undefined : [...this.#authenticated].find(({ isDirect }) => isDirect)
-      const error = new SojournError(
-        'OVERLOADED',
+      const error = overloadedError(
+        maxConnections,
         `${maxConnections} clients are connected (maxConnections). Connect once in each process, or raise it in the server's clients.limits`,
-        {
-          limit: maxConnections,
-        },
       )
       if (displaced === undefined) throw error
       this.#authenticated.delete(displaced)

@@ -4,25 +4,24 @@
  */
 export { KINDS } from './budgets.js'
 export {
+  type CacheGrantOptions,
+  /** @deprecated Use `CacheGrantOptions`. */
+  type CacheGrantOptions as Granting,
+  type ListenForClientsOptions,
+  type ListenForSockets,
+  noTotals,
+  type ServedSessions,
+  /** @deprecated Use `ServedSessions`. */
+  type ServedSessions as Served,
+} from './connection-host.js'
+export {
   CLIENT_LIMITS,
   DEFAULT_CLIENT_LIMITS,
   type ListenerLimits,
   type ListenerLimits as ClientLimits,
   WEIGHTS,
 } from './limits.js'
-export {
-  type CacheGrantOptions,
-  /** @deprecated Use `CacheGrantOptions`. */
-  type CacheGrantOptions as Granting,
-  CLIENTS_NOTICE,
-  type ClientListener,
-  type ListenForClientsOptions,
-  type ListenForSockets,
-  listenForClients,
-  type ServedSessions,
-  /** @deprecated Use `ServedSessions`. */
-  type ServedSessions as Served,
-} from './listener.js'
+export { CLIENTS_NOTICE, type ClientListener, listenForClients } from './listener.js'
 export {
   allows,
   type Bearer,
@@ -34,6 +33,5 @@ export {
   type TokenScope as Scope,
   Tokens,
 } from './tokens.js'
-export { noTotals } from './totals.js'
 export { VersionStamps } from './version-stamps.js'
 export { Watches } from './watches.js'

@@ -1,5 +1,5 @@
 /** Declares the limits of the client listener (`clients.limits`), and the memory estimates that count against them. */
-import { budgeted, defaultsOf, limit, type SettingsOf } from '@sojourn/core/internal'
+import { budgeted, defaultsOf, limit, type SettingsOf, SojournError } from '@sojourn/core/internal'
 
 const MB = 1024 * 1024
 
@@ -70,3 +70,5 @@ export const CLIENT_LIMITS = {
 export type ListenerLimits = SettingsOf<typeof CLIENT_LIMITS>
 
 export const DEFAULT_CLIENT_LIMITS: ListenerLimits = defaultsOf(CLIENT_LIMITS)
+
+export const overloadedError = (limit: number, message: string) => new SojournError('OVERLOADED', message, { limit })

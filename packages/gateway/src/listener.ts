@@ -1,86 +1,20 @@
-/**
- * Serves the session API to clients over WebSockets and HTTP. This file wires up the state that all connections share
- * (memory budgets, cached answers for retries, and cache invalidation), and manages the listener's lifetime.
- */
-import type { Clock, Random, SessionApi, SessionKey } from '@sojourn/core/internal'
-import { systemClock, systemRandom, Task } from '@sojourn/core/internal'
-import { type CreateServer, listenForWebSockets } from '@sojourn/net'
-import type { HeldState, Replica } from '@sojourn/replica'
-import {
-  CLIENT_DIALECT,
-  CLIENT_PROTOCOL,
-  type ClientsStatus,
-  protocolOfferOf,
-  type ShardOwners,
-  VERSION_STAMPS,
-  withRegionCapabilities,
-} from '@sojourn/wire'
-import { Budgets } from './budgets.js'
-import { CallRequests } from './call-requests.js'
+/** Serves the session API to clients over WebSockets and HTTP, and manages the listener's lifetime. */
+import { type SessionKey, Task } from '@sojourn/core/internal'
+import { listenForWebSockets } from '@sojourn/net'
+import { CLIENT_PROTOCOL, type ClientsStatus, type ShardOwners } from '@sojourn/wire'
+import { callRequests } from './call-requests.js'
 import { ClientConnection } from './connection.js'
-import type { ConnectionHost } from './connection-host.js'
-import { Connections } from './connections.js'
-import { DEFAULT_CLIENT_LIMITS, type ListenerLimits } from './limits.js'
-import { ReplyCache } from './reply-cache.js'
-import type { Bearer, TokenBook } from './tokens.js'
-import { noTotals } from './totals.js'
-import type { VersionStamps } from './version-stamps.js'
-import { Watches } from './watches.js'
+import {
+  type ConnectionHost,
+  createHost,
+  type ListenForClientsOptions,
+  type ListenForSockets,
+} from './connection-host.js'
 
 /** How long the WebSocket handshake may take. */
 const UPGRADE_TIMEOUT_MS = 5_000
 /** The response to plain HTTP requests. */
 export const CLIENTS_NOTICE = 'This port takes Sojourn clients (WebSocket).\n'
-
-/** The function that accepts connections. The simulator substitutes its own. */
-export type ListenForSockets = typeof listenForWebSockets
-
-/** The sessions that a listener serves: one replica, or all replicas of a process. */
-export type ServedSessions = SessionApi &
-  Pick<Replica, 'region' | 'limits' | 'levels' | 'now' | 'abandon'> & {
-    /** `committed` reports changed sessions, and `refused` those whose write the disk rejected. */
-    on(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
-    off(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
-    /** Returns false if the events above do not cover this session. If absent, they cover all sessions. */
-    runs?(key: SessionKey): boolean
-    /** Lets the listener answer with differences. Without it, every answer contains the whole session. */
-    readonly states?: { latest(key: SessionKey): HeldState | undefined } | undefined
-  }
-
-/** Tracks the copies of sessions that other processes of the region have cached ("grants"). */
-export interface CacheGrantOptions {
-  readonly watches: Watches
-  readonly versionStamps: VersionStamps
-  /** Returns false while another process may change this one's sessions, so no copy may be cached. */
-  readonly mayGrant: () => boolean
-}
-
-export interface ListenForClientsOptions {
-  readonly replica: ServedSessions
-  /** Runs the calls. Default: the replica. */
-  readonly sessions?: SessionApi
-  /** Returns the session API that runs the calls of one token. Default: `sessions`. */
-  readonly sessionsFor?: (principal: Bearer) => SessionApi
-  /** Checks a token when a client connects, and again on `recheck`. */
-  readonly tokens: TokenBook
-  /** Default host: 127.0.0.1. Port 0 selects a free one. */
-  readonly listen: { readonly host?: string; readonly port: number }
-  /** Replaces `http.createServer`. */
-  readonly createServer?: CreateServer
-  /** Origins of web pages that may connect (`https://app.example.net`). Default: none. */
-  readonly allowedOrigins?: readonly string[]
-  readonly limits?: Partial<ListenerLimits>
-  /** @internal Set if the clients are other processes of the region, whose cached copies must never be stale. */
-  readonly grants?: CacheGrantOptions | undefined
-  /** The latest version of the client protocol to use. Default: the latest of this build. */
-  readonly maxVersion?: number
-  readonly clock?: Clock
-  readonly random?: Random
-  /** Default: WebSockets. */
-  readonly listenForSockets?: ListenForSockets
-  /** Reports an unexpected error, which means a bug. The error contains no session data. */
-  readonly failed?: (error: unknown) => void
-}
 
 export interface ClientListener {
   readonly address: { readonly host: string; readonly port: number }
@@ -102,67 +36,18 @@ export interface ClientListener {
  * await clients.close({ drainMs: 5_000 })
  * @throws INVALID_OPTION if listening on the address fails
  */
-export const listenForClients = async ({
-  replica,
-  sessions = replica,
-  sessionsFor = () => sessions,
-  tokens,
-  listen,
-  createServer,
-  allowedOrigins = [],
-  limits: limitOverrides = {},
-  grants,
-  maxVersion,
-  clock = systemClock,
-  random = systemRandom,
-  listenForSockets: openSockets = listenForWebSockets,
-  failed = () => {},
-}: ListenForClientsOptions): Promise<ClientListener> => {
-  const limits: ListenerLimits = { ...DEFAULT_CLIENT_LIMITS, ...limitOverrides }
-  const connections = new Connections(clock, limits)
-  const budgets = new Budgets(limits, replica.limits)
-  const abandon = (caller: object) => replica.abandon(caller)
-  const replyCache = new ReplyCache({ limits, budgets, onClientForgotten: abandon })
-  const requestLimits = { ...limits, maxAwayClients: limits.maxAwayRequests }
-  const requestReplies = new ReplyCache({ limits: requestLimits, budgets, onClientForgotten: abandon })
-  const protocolOffer = protocolOfferOf(CLIENT_DIALECT, maxVersion)
-  const totals = noTotals()
-  const host: ConnectionHost = {
-    sessionsFor,
-    clock,
-    now: () => replica.now?.() ?? clock.now(),
-    limits,
-    tokens,
-    budgets,
-    replyCache,
-    requestReplies,
-    watches: grants?.watches ?? new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
-    mayGrantCopies: () => grants === undefined || (grants.mayGrant() && grants.versionStamps.mayGrant()),
-    versionStamps: grants?.versionStamps,
-    latestStateOf: (key) => replica.states?.latest(key),
-    totals,
-    serverId: Buffer.from(random.bytes(16)).toString('hex'),
-    region: replica.region,
-    protocolOffer: ({ capabilities }) =>
-      grants
-        ? withRegionCapabilities(protocolOffer, capabilities.includes(VERSION_STAMPS) && grants.versionStamps.prepare())
-        : protocolOffer,
-    levels: replica.levels,
-    owners: () => connections.owners,
-    abandon,
-    isDraining: () => connections.isDraining,
-    admit: (connection) => connections.admit(connection),
-    onEnded: (connection) => connections.remove(connection),
-    onUnexpectedError: failed,
-  }
-  const sockets = await openSockets(
+export const listenForClients = async (options: ListenForClientsOptions): Promise<ClientListener> => {
+  const { listen, createServer, allowedOrigins = [], grants, listenForSockets = listenForWebSockets } = options
+  const host = createHost(options)
+  const { clock, limits, connections } = host
+  const sockets = await listenForSockets(
     {
       host: listen.host ?? '127.0.0.1',
       port: listen.port,
       protocol: CLIENT_PROTOCOL,
       notice: CLIENTS_NOTICE,
       // The processes of a region only use WebSockets, so their listener has no HTTP endpoint.
-      requests: grants ? undefined : new CallRequests(host, connections),
+      requests: grants ? undefined : callRequests(host),
       name: 'clients',
       option: 'clients.port',
       maxFrameBytes: limits.maxFrameBytes,
@@ -174,16 +59,12 @@ export const listenForClients = async ({
     },
     (socket) => connections.add(new ClientConnection(host, socket)),
   )
-  return runListener(host, replica, sockets, connections)
+  return runListener(host, sockets)
 }
 
 /** Invalidates cached copies on each commit, and periodically closes silent connections, until it is closed. */
-const runListener = (
-  { clock, limits, budgets, replyCache, requestReplies, watches, versionStamps, totals }: ConnectionHost,
-  replica: ServedSessions,
-  sockets: Awaited<ReturnType<ListenForSockets>>,
-  connections: Connections,
-): ClientListener => {
+const runListener = (host: ConnectionHost, sockets: Awaited<ReturnType<ListenForSockets>>): ClientListener => {
+  const { replica, clock, limits, connections, budgets, replyCache, requestReplies, watches, versionStamps } = host
   const sweepTask = new Task(clock)
   sweepTask.every(limits.maxSilenceMs / 4, () => {
     const now = clock.monotonic()
@@ -219,7 +100,7 @@ const runListener = (
       watched: watches.count,
       kept: budgets.used,
       exceeded: budgets.exceeded,
-      totals: structuredClone(totals),
+      totals: structuredClone(host.totals),
     }),
     recheck: () => connections.recheckTokens(),
     takeCopiesBack: () => watches.changedAll(),

@@ -2,9 +2,7 @@
  * The lease under which another process of the region serves reads from its cache (ADR 26). Each ping renews it. An
  * answer about a changed session waits until that process confirms the invalidation, or until the lease expires.
  */
-
-import type { Clock } from '@sojourn/core/internal'
-import { type Pause, pause } from '@sojourn/core/internal'
+import { type Clock, type Pause, pause } from '@sojourn/core/internal'
 import { GRANT_MS } from '@sojourn/wire'
 import type { ConnectionHost } from './connection-host.js'
 import type { Watches } from './watches.js'
@@ -27,7 +25,7 @@ export class ReadLease {
   #unconfirmed: (Pause | undefined)[] = []
   #confirmedCount = 0
 
-  constructor({ clock, watches, mayGrantCopies }: Pick<ConnectionHost, 'clock' | 'watches' | 'mayGrantCopies'>) {
+  constructor({ clock, watches, mayGrantCopies }: ConnectionHost) {
     this.#clock = clock
     this.#watches = watches
     this.#mayGrant = mayGrantCopies

@@ -3,8 +3,7 @@
  * the write is not applied twice. The cache is bounded at three levels: per client (`ClientReplies`), per token
  * (`TokenReplies`) and in total (`ReplyCache`).
  */
-import type { Budget } from './budget.js'
-import type { Budgets } from './budgets.js'
+import type { Budget, Budgets } from './budgets.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
 
 /** The connection that receives the answer to a write, which is the latest one that sent the write. */
@@ -30,28 +29,24 @@ interface CachedWrite {
  */
 class TokenReplies {
   readonly budget: Budget
-  #oldest: CachedWrite | undefined
+  oldest: CachedWrite | undefined
   #newest: CachedWrite | undefined
 
   constructor(budget: Budget) {
     this.budget = budget
   }
 
-  get oldest(): CachedWrite | undefined {
-    return this.#oldest
-  }
-
   add(entry: CachedWrite): void {
     entry.older = this.#newest
     if (this.#newest) this.#newest.newer = entry
-    else this.#oldest = entry
+    else this.oldest = entry
     this.#newest = entry
   }
 
   remove(entry: CachedWrite): void {
     const { older, newer } = entry
     if (older) older.newer = newer
-    else if (this.#oldest === entry) this.#oldest = newer
+    else if (this.oldest === entry) this.oldest = newer
     if (newer) newer.older = older
     else if (this.#newest === entry) this.#newest = older
     entry.older = undefined

@@ -12,6 +12,7 @@ const SUBJECT_ROW_BYTES = 256
 
 export type ScanRequest = Extract<ClientRequest, { type: 'scan' | 'step' | 'sessionsOf' | 'stepOf' }>
 
+type Page = PageAnswer | SubjectPageAnswer
 type Row = PageAnswer['sessions'][number]
 type SubjectRow = SubjectPageAnswer['sessions'][number]
 
@@ -45,23 +46,19 @@ async function* subjectRows(sessions: SessionApi, subject: string, hasLoginTimes
 /** The open scans of one connection. Each advances only when the client requests its next page. */
 export class Scans {
   readonly #sessions: SessionApi
-  readonly #quota: Pick<ConnectionQuota, 'reserveScan' | 'releaseScan'>
+  readonly #quota: ConnectionQuota
   readonly #hasLoginTimes: boolean
   readonly #scans = new Map<number, Scan>()
 
   /** @param hasLoginTimes true if the client has the capability `loginTimes` */
-  constructor(
-    sessions: SessionApi,
-    quota: Pick<ConnectionQuota, 'reserveScan' | 'releaseScan'>,
-    hasLoginTimes: boolean,
-  ) {
+  constructor(sessions: SessionApi, quota: ConnectionQuota, hasLoginTimes: boolean) {
     this.#sessions = sessions
     this.#hasLoginTimes = hasLoginTimes
     this.#quota = quota
   }
 
   /** Starts or continues a scan. @throws OVERLOADED, FRAME_UNEXPECTED, and the errors of the session API */
-  answer(request: ScanRequest): Promise<PageAnswer | SubjectPageAnswer> {
+  answer(request: ScanRequest): Promise<Page> {
     const { type, number } = request
     switch (type) {
       case 'scan':
@@ -80,11 +77,7 @@ export class Scans {
     return this.#readPage(scanId, stepType, scanId)
   }
 
-  async #readPage(
-    scanId: number,
-    stepType: Scan['stepType'],
-    requestNumber: number,
-  ): Promise<PageAnswer | SubjectPageAnswer> {
+  async #readPage(scanId: number, stepType: Scan['stepType'], requestNumber: number): Promise<Page> {
     const scan = this.#scans.get(scanId)
     if (scan === undefined || scan.isBusy || scan.stepType !== stepType)
       throw new SojournError(
@@ -104,10 +97,8 @@ export class Scans {
         bytes += 'data' in next.value ? next.value.data.length : SUBJECT_ROW_BYTES
         page.push(next.value)
       }
-      const answer = { number: requestNumber, sessions: page, isLast: scan.isEnding }
-      return stepType === 'step'
-        ? ({ type: 'page', ...answer } as PageAnswer)
-        : ({ type: 'pageOf', ...answer } as SubjectPageAnswer)
+      const type = stepType === 'step' ? 'page' : 'pageOf'
+      return { type, number: requestNumber, sessions: page, isLast: scan.isEnding } as Page
     } catch (error) {
       scan.isEnding = true
       throw error

@@ -53,7 +53,7 @@ export class Watches {
     const keys = this.#byWatcher.get(watcher) ?? new Set()
     if (keys.size >= this.#maxPerWatcher) {
       const [oldest] = keys
-      this.#drop(oldest!, watcher)
+      this.release(oldest!, watcher)
       this.#notify(oldest!, watcher)
     }
     if (!watcher.reserveWatch()) return undefined
@@ -79,7 +79,7 @@ export class Watches {
 
   /** Removes a watch after a read, unless this read or a concurrent one has allowed the client to cache the session. */
   unwatch(key: SessionKey, watch: Watch): void {
-    if (!watch.isUsed && this.#find(key, watch.watcher) === watch) this.#drop(key, watch.watcher)
+    if (!watch.isUsed && this.#find(key, watch.watcher) === watch) this.release(key, watch.watcher)
   }
 
   /** Notifies the watchers of these sessions, and removes their watches. */
@@ -90,7 +90,7 @@ export class Watches {
       if (watch === undefined) continue
       this.#byKey.delete(key)
       for (; watch !== undefined; watch = watch.next) {
-        this.#releaseWatch(key, watch.watcher)
+        this.#uncount(key, watch.watcher)
         this.#notify(key, watch.watcher)
       }
     }
@@ -106,18 +106,14 @@ export class Watches {
     this.changed([...this.#byKey.keys()])
   }
 
-  /** Removes a watch without a notification, because the client is changing the session and has dropped its copy. */
-  release(key: SessionKey, watcher: Watcher): void {
-    if (this.#find(key, watcher)) this.#drop(key, watcher)
-  }
-
   /** Removes all watches of a client that has disconnected. */
   forget(watcher: Watcher): void {
-    for (const key of [...(this.#byWatcher.get(watcher) ?? [])]) this.#drop(key, watcher)
+    for (const key of [...(this.#byWatcher.get(watcher) ?? [])]) this.release(key, watcher)
     this.#byWatcher.delete(watcher)
   }
 
-  #drop(key: SessionKey, watcher: Watcher): void {
+  /** Removes a watch without a notification, as for a client that changes the session and has dropped its copy. */
+  release(key: SessionKey, watcher: Watcher): void {
     let previous: Watch | undefined
     let watch = this.#byKey.get(key)
     while (watch !== undefined && watch.watcher !== watcher) {
@@ -128,10 +124,10 @@ export class Watches {
     if (previous) previous.next = watch.next
     else if (watch.next) this.#byKey.set(key, watch.next)
     else this.#byKey.delete(key)
-    this.#releaseWatch(key, watcher)
+    this.#uncount(key, watcher)
   }
 
-  #releaseWatch(key: SessionKey, watcher: Watcher): void {
+  #uncount(key: SessionKey, watcher: Watcher): void {
     this.#count--
     watcher.releaseWatch()
     this.#byWatcher.get(watcher)?.delete(key)
