@@ -1,7 +1,6 @@
 /** Converts a server's answers into the results of session calls. One of the wrong type fails with FRAME_UNEXPECTED. */
-import type { CallDeclaration, EndReceipt } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
-import type { PageAnswer, ReceiptAnswer, SubjectPageAnswer } from '@sojourn/wire'
+import { type CallDeclaration, type EndReceipt, SojournError } from '@sojourn/core/internal'
+import type { ReceiptAnswer } from '@sojourn/wire'
 import type { SuccessAnswer } from './calls.js'
 import { SessionSnapshot } from './session-snapshot.js'
 
@@ -45,18 +44,6 @@ export const resultIn = (
     case 'ends':
       if (returns === 'ends') return { positions: answer.positions, handles: answer.handles }
   }
-  throw unexpectedAnswerError(answer)
-}
-
-/** @throws FRAME_UNEXPECTED */
-export const pageIn = (answer: SuccessAnswer): PageAnswer => {
-  if (answer.type === 'page') return answer
-  throw unexpectedAnswerError(answer)
-}
-
-/** @throws FRAME_UNEXPECTED */
-export const subjectPageIn = (answer: SuccessAnswer): SubjectPageAnswer => {
-  if (answer.type === 'pageOf') return answer
   throw unexpectedAnswerError(answer)
 }
 

@@ -3,8 +3,10 @@
  * caller whether a retry is safe.
  */
 import { quoted, SojournError } from '@sojourn/core/internal'
-import { type ClientRequest, callOf, type FailedAnswer, type Welcome } from '@sojourn/wire'
+import { type ClientRequest, callOf, dataBytes, type FailedAnswer, needsCapability, ROUTING } from '@sojourn/wire'
+import type { Channel } from './channel.js'
 import { SessionSnapshot } from './session-snapshot.js'
+import { tooLargeError, unansweredError } from './shared-errors.js'
 
 interface FailedCall {
   readonly request: ClientRequest
@@ -22,20 +24,7 @@ export const isRead = (request: ClientRequest): boolean => !callOf(request).chan
 export const uncertaintyOf = (call: FailedCall) => (isRead(call.request) ? {} : { mayHaveApplied: true })
 
 export const connectionLostError = (call: FailedCall, reason: string): SojournError =>
-  new SojournError(
-    'CONNECTION_LOST',
-    `${callNameOf(call.request)}: the connection ended before the answer came, ${reason}`,
-    uncertaintyOf(call),
-  )
-
-export const tooLargeError = ({ request }: FailedCall, bytes: number, limit: number): SojournError =>
-  new SojournError(
-    'SESSION_TOO_LARGE',
-    `${callNameOf(request)}: the data has ${bytes} bytes, and the server takes at most ${limit}. Keep large values outside the session`,
-    {
-      limit,
-    },
-  )
+  unansweredError(callNameOf(call.request), reason, uncertaintyOf(call))
 
 const REQUIRED_FEATURES = {
   turn: { capability: 'turns', words: 'locks for the option `lock`' },
@@ -44,21 +33,41 @@ const REQUIRED_FEATURES = {
 } as const
 
 /** Returns the server capability that a request may depend on, and its description for the error message. */
-export const featureOf = (request: ClientRequest) =>
+const featureOf = (request: ClientRequest) =>
   request.type === 'elevate' && request.choices.rebind
     ? ({ capability: 'storedLogins', words: 'corrections of logins' } as const)
     : REQUIRED_FEATURES[request.type === 'turn' || request.type === 'recentEnds' ? request.type : 'other']
 
-/** The error for a call that needs a newer server. It is not sent, because an older server would misinterpret it. */
-export const unsupportedCallError = (call: FailedCall, welcome: Welcome): SojournError => {
-  const { type } = call.request
-  const reason = `the server in ${quoted(welcome.region)} speaks version ${welcome.version} of the client protocol`
-  return new SojournError(
-    'LINK_VERSION',
-    `${type}: ${reason}, which has no ${featureOf(call.request).words}. Upgrade the server to a version that has them`,
-    call.wasSentElsewhere ? uncertaintyOf(call) : {},
-  )
+/**
+ * Returns the error for a call that must not be sent on this connection.
+ * @param adapted the request as it would be sent
+ */
+export const unsendableError = (
+  call: FailedCall,
+  adapted: ClientRequest,
+  channel: Channel,
+): SojournError | undefined => {
+  const { request } = call
+  const bytes = dataBytes(adapted)
+  if (bytes > channel.maxDataBytes)
+    return tooLargeError(`${callNameOf(request)}: the data`, bytes, channel.maxDataBytes)
+  const { capability, words } = featureOf(request)
+  // An older server would misinterpret the call.
+  if (!channel.can(capability) && needsCapability(request, capability)) {
+    const { region, version } = channel.welcome
+    return new SojournError(
+      'LINK_VERSION',
+      `${request.type}: the server in ${quoted(region)} speaks version ${version} of the client protocol, which has no ${words}. Upgrade the server to a version that has them`,
+      call.wasSentElsewhere ? uncertaintyOf(call) : {},
+    )
+  }
+  if (isRetriedWrite(request) && !channel.can(ROUTING))
+    return connectionLostError(call, 'and the next owner of the shard runs a version without ids of writes')
+  return undefined
 }
+
+const isRetriedWrite = (request: ClientRequest): boolean =>
+  'choices' in request && 'writeId' in request.choices && request.choices.writeId?.isRepeated === true
 
 /**
  * Rebuilds the error from a server's answer.

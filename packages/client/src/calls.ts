@@ -6,31 +6,13 @@
  * - Otherwise, an idempotent call is sent to another server under a new number.
  * - Any other call fails with CONNECTION_LOST, because it may have been applied.
  */
-import type { Clock, SojournError as Failure, Timer } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
-import {
-  type Answer,
-  adaptToServer,
-  type ClientRequest,
-  callOf,
-  dataBytes,
-  type FailedAnswer,
-  needsCapability,
-  ROUTING,
-} from '@sojourn/wire'
+import { SojournError, type Timer } from '@sojourn/core/internal'
+import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
 import { NumberTable } from './by-number.js'
-import {
-  callNameOf,
-  connectionLostError,
-  errorOf,
-  featureOf,
-  isRead,
-  tooLargeError,
-  uncertaintyOf,
-  unsupportedCallError,
-} from './call-errors.js'
+import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
 import { CallQueues, type QueuedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
+import type { ClientSettings } from './options.js'
 import type { Route } from './route.js'
 import { TIMEOUT_TEXT } from './shared-options.js'
 
@@ -74,23 +56,20 @@ const MAX_FRAME_FAULTS = 3
 const TABLE_SLOTS = 1_024
 
 export interface CallsOptions {
-  readonly clock: Clock
-  /** The time limit of a call, milliseconds. */
-  readonly timeoutMs: number
-  readonly timeoutText?: string | undefined
+  readonly settings: ClientSettings
   /** Builds the error for a call that has no server. `detail` says how long the call has waited. */
-  readonly unavailableError: (detail: string) => Failure
+  readonly unavailableError: (detail: string) => SojournError
   /** Returns the connection to use, or undefined while there is none. */
   readonly channelFor: (call: PendingCall) => Channel | undefined
   /** Returns the route, which redials a connection's server. Undefined if the client no longer uses that route. */
   readonly routeOf: (channel: Channel) => Route | undefined
   /** Returns an error if a new call cannot be accepted for this connection now. */
-  readonly admissionError: (channel: Channel | undefined) => Failure | undefined
+  readonly admissionError: (channel: Channel | undefined) => SojournError | undefined
 }
 
 export class Calls {
   readonly #options: CallsOptions
-  readonly #clock: Clock
+  readonly #settings: ClientSettings
   readonly #calls = new NumberTable<PendingCall>(TABLE_SLOTS)
   readonly #queues = new CallQueues<PendingCall>()
   #lastNumber = 0
@@ -104,7 +83,7 @@ export class Calls {
 
   constructor(options: CallsOptions) {
     this.#options = options
-    this.#clock = options.clock
+    this.#settings = options.settings
   }
 
   get size(): number {
@@ -179,21 +158,9 @@ export class Calls {
   #send(call: PendingCall, channel: Channel, keepsNumber = false): void {
     if (!keepsNumber && call.number <= this.#highestSentNumber) this.#renumber(call)
     const request = adaptToServer(call.request, channel.can) as ClientRequest
-    const bytes = dataBytes(request)
-    if (bytes > channel.maxDataBytes) {
-      this.#fail(call, tooLargeError(call, bytes, channel.maxDataBytes))
-      return
-    }
-    const { capability } = featureOf(call.request)
-    if (!channel.can(capability) && needsCapability(call.request, capability)) {
-      this.#fail(call, unsupportedCallError(call, channel.welcome))
-      return
-    }
-    if (isRetriedWrite(call.request) && !channel.can(ROUTING)) {
-      this.#fail(
-        call,
-        connectionLostError(call, 'and the next owner of the shard runs a version without ids of writes'),
-      )
+    const refusal = unsendableError(call, request, channel)
+    if (refusal) {
+      this.#fail(call, refusal)
       return
     }
     call.channel = channel
@@ -290,10 +257,11 @@ export class Calls {
   onChannelLost(channel: Channel, why: string): void {
     // One side refused a frame. If a call is the cause, resending it would close every new connection, too.
     const isFrameFault = why.startsWith('FRAME_')
+    const { clock, timeoutMs } = this.#settings
     for (const call of this.#calls.all()) {
       if (call.channel !== channel) continue
       call.channel = undefined
-      if (callOf(call.request).ignoresTimeout) call.deadline = this.#clock.monotonic() + this.#options.timeoutMs
+      if (callOf(call.request).ignoresTimeout) call.deadline = clock.monotonic() + timeoutMs
       if (isFrameFault) call.frameFaults++
       if (callOf(call.request).repeat === 'never' || call.frameFaults === MAX_FRAME_FAULTS)
         this.#fail(call, connectionLostError(call, why))
@@ -304,26 +272,26 @@ export class Calls {
    * Fails the calls that were never sent, because no server can be reached.
    * @param includesReads true to also fail reads that are waiting for a retry
    */
-  failUnsent(error: Failure, includesReads: boolean): void {
+  failUnsent(error: SojournError, includesReads: boolean): void {
     for (const call of this.#calls.all()) {
       if (call.lastChannel === undefined || (includesReads && call.channel === undefined && isRead(call.request)))
         this.#fail(call, error)
     }
   }
 
-  close(error: Failure): void {
+  close(error: SojournError): void {
     this.#failAll(error, 'the client was closed')
     this.#timer?.cancel()
   }
 
   /** Fails reads and unsent calls with `error`, and writes that may have been applied with CONNECTION_LOST. */
-  #failAll(error: Failure, why: string): void {
+  #failAll(error: SojournError, why: string): void {
     this.#queues.clear()
     for (const call of this.#calls.all())
       this.#fail(call, call.lastChannel === undefined || isRead(call.request) ? error : connectionLostError(call, why))
   }
 
-  #fail(call: PendingCall, error: Failure): void {
+  #fail(call: PendingCall, error: SojournError): void {
     if (this.#calls.get(call.number) !== call) return
     this.#remove(call)
     call.reject(error)
@@ -339,18 +307,19 @@ export class Calls {
   #armTimer(firesAt: number): void {
     this.#timer?.cancel()
     this.#timerFiresAt = firesAt
-    this.#timer = this.#clock.after(Math.max(0, firesAt - this.#clock.monotonic()), () => this.#failOverdueCalls())
+    const { clock } = this.#settings
+    this.#timer = clock.after(Math.max(0, firesAt - clock.monotonic()), () => this.#failOverdueCalls())
     this.#timer.hold()
   }
 
   /** Fails the calls that are past their deadline. All calls share one timer, because few ever time out. */
   #failOverdueCalls(): void {
-    const now = this.#clock.monotonic()
+    const now = this.#settings.clock.monotonic()
     let nextDeadline = Number.POSITIVE_INFINITY
     for (const call of this.#calls.all()) {
       // A long-running call gets more time while it has a connection, which the heartbeat closes if the server dies.
       if (call.deadline <= now && call.channel && callOf(call.request).ignoresTimeout)
-        call.deadline = now + this.#options.timeoutMs
+        call.deadline = now + this.#settings.timeoutMs
       if (call.deadline <= now) this.#fail(call, this.#timeoutErrorOf(call))
       else nextDeadline = Math.min(nextDeadline, call.deadline)
     }
@@ -358,7 +327,7 @@ export class Calls {
     if (nextDeadline < Number.POSITIVE_INFINITY) this.#armTimer(nextDeadline)
   }
 
-  #timeoutErrorOf(call: PendingCall): Failure {
+  #timeoutErrorOf(call: PendingCall): SojournError {
     const callName = callNameOf(call.request)
     if (this.#queues.isWaiting(call))
       return new SojournError(
@@ -368,12 +337,13 @@ export class Calls {
     if (call.lastChannel === undefined || (call.channel === undefined && isRead(call.request)))
       return this.#options.unavailableError(` in time for ${callName}`)
     if (call.channel === undefined) return connectionLostError(call, 'and the client reached no server in time')
-    return new SojournError('TIMEOUT', `${callName}: ${this.#options.timeoutText ?? TIMEOUT_TEXT}`, uncertaintyOf(call))
+    return new SojournError(
+      'TIMEOUT',
+      `${callName}: ${this.#settings.timeoutText ?? TIMEOUT_TEXT}`,
+      uncertaintyOf(call),
+    )
   }
 }
-
-const isRetriedWrite = (request: ClientRequest): boolean =>
-  'choices' in request && 'writeId' in request.choices && request.choices.writeId?.isRepeated === true
 
 const mayRetryElsewhere = ({ request }: PendingCall): boolean => {
   const { repeat } = callOf(request)

@@ -45,8 +45,7 @@ import type {
   Update,
   UpdateOptions,
 } from '@sojourn/core/internal'
-import type { CallTiming, CallTransport, ReadSession } from './transport.js'
-import type { ClientStatus } from './uplink.js'
+import type { CallTiming, CallTransport, ClientStatus, ReadSession } from './transport.js'
 
 /** For each parameter, validates an argument and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
 const ARGUMENT_CHECKS: { readonly [name in Parameter]: (given: never, options: CallOptions | undefined) => unknown } = {

@@ -59,4 +59,4 @@ export {
 } from '@sojourn/core'
 export { Client } from './client.js'
 export type { FetchOptions } from './options.generated.js'
-export type { ClientStatus } from './uplink.js'
+export type { ClientStatus } from './transport.js'

@@ -115,17 +115,13 @@ export class NearCache {
   /** Invalidates a session, because this client writes to it or the server has reported a change. */
   invalidate(key: SessionKey): void {
     this.#changeCounts[slotOf(key)]!++
-    this.delete(key)
+    for (let entry = this.#byKey.get(key); entry; entry = entry.next) this.#entriesById.delete(entry.id)
   }
 
   /** Invalidates all sessions, because this client ends many at once. */
   invalidateAll(): void {
     this.#bulkChangeCount++
     this.clear()
-  }
-
-  delete(key: SessionKey): void {
-    for (let entry = this.#byKey.get(key); entry; entry = entry.next) this.#entriesById.delete(entry.id)
   }
 
   #unlink(entry: CachedSession): void {

@@ -15,11 +15,7 @@ const MAX_RECONNECT_DELAY_MS = 60_000
 /** An empty announcement, with which all calls go to the client's main server. */
 export const NO_OWNERS: ShardOwners = { urls: [], owners: [] }
 
-export interface OwnersHandler
-  extends Pick<RouteHandler, 'onAnswer' | 'onInvalidation' | 'onPush' | 'oldestPendingNumber' | 'onChannelLost'> {
-  /** Called when calls for some sessions go to a different server from now on. */
-  readonly onRoutingChange: () => void
-}
+export type OwnersHandler = Omit<RouteHandler, 'onOpen' | 'onOwners' | 'onOutage'>
 
 export interface DirectConnection {
   readonly url: string
@@ -29,6 +25,7 @@ export interface DirectConnection {
 export class OwnerConnections {
   readonly #settings: ClientSettings
   readonly #handler: OwnersHandler
+  readonly #onRoutingChange: () => void
   /** The address of each shard's owner. Undefined if its calls go to the main server. */
   #ownerUrls: readonly (string | undefined)[] = []
   /** The connection to the main server, which announced the owners. */
@@ -37,9 +34,11 @@ export class OwnerConnections {
   /** Routes that are no longer used. Some still wait for answers. */
   #retiredRoutes: Route[] = []
 
-  constructor(settings: ClientSettings, handler: OwnersHandler) {
+  /** @param onRoutingChange called when calls for some sessions go to a different server from now on */
+  constructor(settings: ClientSettings, handler: OwnersHandler, onRoutingChange: () => void) {
     this.#settings = settings
     this.#handler = handler
+    this.#onRoutingChange = onRoutingChange
   }
 
   /** Returns the connection to the owner of a call's session. If there is none yet, it starts to dial. */
@@ -59,7 +58,6 @@ export class OwnerConnections {
     const existing = this.#routes.get(url)
     if (existing || this.#routes.size >= this.#settings.limits.maxDirect) return existing
     const { protocolOffer, tls } = this.#settings
-    const { onRoutingChange, ...handler } = this.#handler
     const mainChannel = this.#mainChannel!
     const route = new Route(
       {
@@ -71,18 +69,18 @@ export class OwnerConnections {
         },
         tls: tlsOptionsFor(url, mainChannel.url, tls),
         maxReconnectDelayMs: MAX_RECONNECT_DELAY_MS,
-        linkChanged: onRoutingChange,
+        linkChanged: this.#onRoutingChange,
       },
       {
-        ...handler,
+        ...this.#handler,
         onOpen: (channel) => {
           const { capabilities } = channel.welcome
           // An older server, or one with older settings, would refuse calls that the main server accepts.
           if (mainChannel.welcome.capabilities.some((name) => name !== 'shards' && !capabilities.includes(name)))
             this.#retireRoute(url)
-          onRoutingChange()
+          this.#onRoutingChange()
         },
-        onOutage: onRoutingChange,
+        onOutage: this.#onRoutingChange,
         onOwners() {},
       },
     )
@@ -99,7 +97,7 @@ export class OwnerConnections {
     this.#ownerUrls = usableUrls.some(Boolean) ? owners.map((owner) => usableUrls[owner - 1]) : []
     this.#retiredRoutes = this.#retiredRoutes.filter((route) => route.hasDrainingChannels)
     for (const url of this.#routes.keys()) if (!this.#ownerUrls.includes(url)) this.#retireRoute(url)
-    this.#handler.onRoutingChange()
+    this.#onRoutingChange()
   }
 
   #retireRoute(url: string): void {

@@ -2,22 +2,14 @@
  * A route keeps a client connected to the nearest reachable server, with one current *channel* (a connection). It dials
  * the addresses in order, backs off if all fail, fails over on a loss, and periodically tries a nearer server again.
  */
-import type { ErrorCode, SessionKey } from '@sojourn/core/internal'
-import { parseError, SojournError, Task } from '@sojourn/core/internal'
+import { type ErrorCode, parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jitteredDelay } from '@sojourn/net'
-import type { Answer, PushedRevision, ShardOwners } from '@sojourn/wire'
 import { Channel, type ChannelHandler } from './channel.js'
 import type { ClientSettings, LinkChange } from './options.js'
 
-export interface RouteHandler {
+export interface RouteHandler extends Omit<ChannelHandler, 'onWelcome' | 'onFirstPong' | 'onDrain' | 'onClose'> {
   /** Calls use this channel from now on. */
   onOpen(channel: Channel): void
-  onAnswer(channel: Channel, answer: Answer): void
-  onInvalidation(channel: Channel, keys: readonly SessionKey[]): void
-  onPush(channel: Channel, pushed: PushedRevision): void
-  onOwners(owners: ShardOwners): void
-  /** Returns the number of the oldest pending call, so that the server can forget older answers. */
-  oldestPendingNumber(): number
   /** The channel has closed, so its pending calls will get no answer on it. */
   onChannelLost(channel: Channel, why: string): void
   /** Every address has failed, again. See {@link Route.outage}. */
@@ -153,17 +145,12 @@ export class Route {
       },
       onPush: (channel, pushed) => this.#handler.onPush(channel, pushed),
       onOwners: (channel, owners) => {
-        if (channel === this.#current) this.#handler.onOwners(owners)
+        if (channel === this.#current) this.#handler.onOwners(channel, owners)
       },
       onDrain: (channel) => {
         if (channel !== this.#current) return
         this.#retire(channel)
-        this.#reportLinkChange({
-          state: 'down',
-          url,
-          region: channel.welcome.region,
-          why: 'LINK_CLOSED: the server is stopping',
-        })
+        this.#reportDown(channel, 'LINK_CLOSED: the server is stopping')
         this.#reconnect([...this.#settings.urls.filter((otherUrl) => otherUrl !== url), url])
       },
       oldestPendingNumber: () => this.#handler.oldestPendingNumber(),
@@ -189,13 +176,11 @@ export class Route {
     this.#handler.onOpen(channel)
     this.#scheduleFailback()
     this.#reportLinkChange({ state: 'up', url: channel.url, region: channel.welcome.region })
-    if (previous)
-      this.#reportLinkChange({
-        state: 'down',
-        url: previous.url,
-        region: previous.welcome.region,
-        why: 'a nearer server is available again',
-      })
+    if (previous) this.#reportDown(previous, 'a nearer server is available again')
+  }
+
+  #reportDown({ url, welcome }: Channel, why: string): void {
+    this.#reportLinkChange({ state: 'down', url, region: welcome.region, why })
   }
 
   /** Calls the app's `linkChanged`. Its errors are rethrown later, so that they cannot break a channel or a search. */
@@ -243,7 +228,7 @@ export class Route {
       this.#refusals.set(channel.url, why || NO_REASON_GIVEN)
     }
     this.#handler.onChannelLost(channel, why)
-    if (isCurrent) this.#reportLinkChange({ state: 'down', url: channel.url, region: channel.welcome.region, why })
+    if (isCurrent) this.#reportDown(channel, why)
     if (!isCurrent || this.#task.isClosed) return
     // Try the same server first, because it remembers the pending calls.
     this.#reconnect([channel.url, ...this.#settings.urls.filter((otherUrl) => otherUrl !== channel.url)])

@@ -37,10 +37,10 @@ export class SessionSnapshot {
   readonly size: number
   readonly createdAt: number
   readonly expiresAt: number
+  readonly metadata: WireLogin | undefined
   /** A copy, so that it does not keep the whole frame in memory. Empty after a revision. */
   readonly #bytes: Uint8Array
   readonly #objects: readonly string[]
-  readonly #metadata: WireLogin | undefined
   #decoded: View | undefined
 
   constructor({ data, objects, createdAt, expiresAt, who: metadata }: AnsweredSession, size = data.length) {
@@ -49,7 +49,7 @@ export class SessionSnapshot {
     this.#objects = objects
     this.createdAt = createdAt
     this.expiresAt = expiresAt
-    this.#metadata = metadata
+    this.metadata = metadata
   }
 
   /** Returns a snapshot whose `data` this is. Undefined for a copy, which data with dates or bytes is. */
@@ -62,25 +62,11 @@ export class SessionSnapshot {
 
   /** Applies a *revision*, the server's difference from this state. @throws FRAME_INVALID if it does not fit */
   withRevision(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
-    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark: versionStamp, size } = revision
-    const { subject, device, auth, sid } = this.#metadata ?? {}
-    const metadata = {
-      lastUsedAt,
-      written,
-      subject,
-      device,
-      auth,
-      sid,
-      opensUntil,
-      idleTimeoutMs,
-      now,
-      mark: versionStamp,
-    }
+    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark, size } = revision
+    const { subject, device, auth, sid } = this.metadata ?? {}
+    const who = { lastUsedAt, written, subject, device, auth, sid, opensUntil, idleTimeoutMs, now, mark }
     const { createdAt } = this
-    const revised = new SessionSnapshot(
-      { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: metadata },
-      size,
-    )
+    const revised = new SessionSnapshot({ data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who }, size)
     revised.#decoded = new View(applyRevision(this.#view.fields, revision))
     return revised
   }
@@ -89,18 +75,18 @@ export class SessionSnapshot {
   #linked(data: Data): Data {
     if (headersByData.has(data)) return data
     const { size, createdAt, expiresAt } = this
-    headersByData.set(data, { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: this.#metadata, size })
+    headersByData.set(data, { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: this.metadata, size })
     return data
   }
 
   /** If set, a cached copy is valid while the owner's file of version stamps has this number for the session. */
   get versionStamp(): number | undefined {
-    return this.#metadata?.mark
+    return this.metadata?.mark
   }
 
   /** If a login or rotation has replaced the id: the time until which the old id still works. */
   get opensUntil(): number | undefined {
-    return this.#metadata?.opensUntil
+    return this.metadata?.opensUntil
   }
 
   /** When the session expires, or the id stops opening it. Milliseconds since the epoch. */
@@ -110,7 +96,7 @@ export class SessionSnapshot {
 
   /** The token that identifies the last write, as in `session.written`. */
   get written(): string | undefined {
-    return this.#metadata?.written
+    return this.metadata?.written
   }
 
   /** The stored document, if the server sent that. */
@@ -137,7 +123,7 @@ export class SessionSnapshot {
 
   /** Creates the session object for a caller. @param now returns the time of the server's clock, if it is known */
   toSession<T extends object>(id: string, now?: () => number | undefined): Session<T> {
-    return new LazySession<T>(new SnapshotSession(id, this, this.#metadata, now))
+    return new LazySession<T>(new SnapshotSession(id, this, now))
   }
 }
 
@@ -147,19 +133,12 @@ class SnapshotSession implements SessionSource {
   /** Computed when it is read. */
   readonly handle = undefined
   readonly #snapshot: SessionSnapshot
-  readonly #metadata: WireLogin | undefined
   readonly #now: (() => number | undefined) | undefined
 
-  constructor(
-    id: string,
-    snapshot: SessionSnapshot,
-    metadata: WireLogin | undefined,
-    now: (() => number | undefined) | undefined,
-  ) {
+  constructor(id: string, snapshot: SessionSnapshot, now: (() => number | undefined) | undefined) {
     this.#now = now
     this.id = id
     this.#snapshot = snapshot
-    this.#metadata = metadata
   }
 
   get createdAt(): number {
@@ -172,11 +151,11 @@ class SnapshotSession implements SessionSource {
 
   /** An older server does not send it, so the time of creation is used. */
   get lastUsedAt(): number {
-    return this.#metadata?.lastUsedAt ?? this.#snapshot.createdAt
+    return this.#snapshot.metadata?.lastUsedAt ?? this.#snapshot.createdAt
   }
 
   get isNamed(): boolean {
-    const { subject, device, auth } = this.#metadata ?? {}
+    const { subject, device, auth } = this.#snapshot.metadata ?? {}
     return subject !== undefined || device !== undefined || auth !== undefined
   }
 
@@ -193,7 +172,7 @@ class SnapshotSession implements SessionSource {
   }
 
   identity(): LoginInfo {
-    const { subject, device, auth, sid } = this.#metadata!
+    const { subject, device, auth, sid } = this.#snapshot.metadata!
     return { subject, device, auth: auth && authOf(auth), sid }
   }
 
@@ -204,14 +183,14 @@ class SnapshotSession implements SessionSource {
   /** No earlier than the time in the answer, because the server's clock may have been set since its last ping. */
   now(): number | undefined {
     const now = this.#now?.()
-    return now === undefined ? undefined : Math.max(now, this.#metadata?.now ?? now)
+    return now === undefined ? undefined : Math.max(now, this.#snapshot.metadata?.now ?? now)
   }
 
   opensUntil(): number | undefined {
-    return this.#metadata?.opensUntil
+    return this.#snapshot.opensUntil
   }
 
   idleTimeoutMs(): number | undefined {
-    return this.#metadata?.idleTimeoutMs
+    return this.#snapshot.metadata?.idleTimeoutMs
   }
 }

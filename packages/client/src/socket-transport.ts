@@ -1,25 +1,41 @@
 /**
  * The WebSocket transport of a client. It turns calls into requests of the binary client protocol, and answers into
- * results. `uplink.ts` handles connections, retries and caching.
+ * results. It ties together the pending calls (calls.ts), the connection to the main server (route.ts), the direct
+ * connections to shard owners (owners.ts) and the near cache. It decides which answers may be cached, and when a cached
+ * session may be used.
  */
-import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
-import { editsAnArray } from '@sojourn/core/internal'
+import type { CallDeclaration, Deferred, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
+import { cacheWeight, deferred, editsAnArray, includesWrite, SojournError } from '@sojourn/core/internal'
 import {
   type ClientRequest,
   callOf,
   editsRequestOf,
+  GRANT_MS,
+  ROUTING,
   requestOf,
   UNNUMBERED,
+  type WireReadOptions,
   wireOptionsIn,
   wireOptionsOf,
 } from '@sojourn/wire'
-import { pageIn, resultIn, subjectPageIn, unexpectedAnswerError } from './answers.js'
-import type { SuccessAnswer } from './calls.js'
+import { resultIn, snapshotIn, unexpectedAnswerError } from './answers.js'
+import { ALL_SESSIONS, sessionKeyOf } from './call-queues.js'
+import { type AnswerHandler, Calls, type SuccessAnswer } from './calls.js'
+import type { Channel } from './channel.js'
+import { NearCache } from './near-cache.js'
 import type { ClientSettings } from './options.js'
-import { scan } from './scan.js'
-import { authOf, SessionSnapshot } from './session-snapshot.js'
-import type { CallTiming, CallTransport, DataChange, ReadSession } from './transport.js'
-import { type ClientStatus, Uplink } from './uplink.js'
+import { NO_OWNERS, OwnerConnections, type OwnersHandler } from './owners.js'
+import { Route } from './route.js'
+import { type ScanLink, scanAll, scanSubject } from './scan.js'
+import { SessionSnapshot } from './session-snapshot.js'
+import { clientClosedError, tooManyCallsError } from './shared-errors.js'
+import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession } from './transport.js'
+
+/**
+ * A *grant* is a server's promise to invalidate a cached copy before it changes the session. The copy is used for less
+ * time than the grant lasts, because the server's clock may run slightly faster.
+ */
+const GRANT_USE_MS = 0.9 * GRANT_MS
 
 const NO_OPTIONS = {}
 const NO_TIMING: CallTiming = {}
@@ -28,49 +44,122 @@ const NO_TIMING: CallTiming = {}
 type SessionWrite = ClientRequest & { readonly id: string }
 
 export class SocketTransport implements CallTransport {
-  readonly #uplink: Uplink
-  readonly now: () => number | undefined
+  isRouting = false
+  lifetimes: Lifetimes = { idleTimeoutMs: 0, maxLifetimeMs: 0 }
+  readonly #settings: ClientSettings
+  readonly #calls: Calls
+  readonly #cache: NearCache | undefined
+  readonly #route: Route
+  readonly #owners: OwnerConnections
+  #connectionCount = 0
+  /** The region of the latest server. */
+  #region: string | undefined
+  /** Set while `ready` waits for the first connection. */
+  #opening: Deferred | undefined
+  #isClosed = false
 
   constructor(settings: ClientSettings) {
-    this.#uplink = new Uplink(settings)
-    this.now = this.#uplink.now
-  }
-
-  get lifetimes(): Lifetimes {
-    return this.#uplink.lifetimes
+    this.#settings = settings
+    this.#calls = new Calls({
+      settings,
+      unavailableError: (detail) => this.#route.unavailableError(detail),
+      channelFor: (call) => this.#owners.channelFor(call) ?? this.#route.current,
+      routeOf: (channel) => this.#routeOf(channel),
+      admissionError: (channel) => this.#admissionError(channel),
+    })
+    this.#cache = settings.nearCache && new NearCache(settings.cacheShare ?? settings.nearCache, settings.clock)
+    const handler: OwnersHandler = {
+      onAnswer: (channel, answer) => this.#calls.handleAnswer(channel, answer),
+      onInvalidation: (_channel, keys) => {
+        for (const key of keys) this.#cache?.invalidate(key)
+      },
+      onPush: (channel, pushed) => this.#cache?.revise(pushed, channel),
+      oldestPendingNumber: () => this.#calls.oldestPendingNumber,
+      onChannelLost: (channel, why) => {
+        this.#calls.onChannelLost(channel, why)
+        if (this.#route.current) this.#calls.sendWaiting()
+        else this.#cache?.clear()
+      },
+    }
+    this.#owners = new OwnerConnections(settings, handler, () => this.#calls.sendWaiting())
+    this.#route = new Route(settings, {
+      ...handler,
+      onOpen: (channel) => {
+        this.#connectionCount++
+        this.isRouting = channel.can(ROUTING)
+        const isOtherRegion = channel.welcome.region !== this.#region
+        this.#region = channel.welcome.region
+        this.lifetimes = lifetimesIn(channel.welcome)
+        // Forget the owners, unless this server is in the same region and will announce them soon.
+        if (isOtherRegion || !channel.can('shards')) this.#owners.setOwners(NO_OWNERS, channel)
+        else this.#calls.sendWaiting()
+        this.#opening?.resolve()
+      },
+      onOwners: (channel, owners) => this.#owners.setOwners(owners, channel),
+      onOutage: () => {
+        const { outage } = this.#route
+        if (outage === undefined) return
+        const { error, isFinal } = outage
+        const failsFast = this.#settings.whenUnavailable === 'fail'
+        if (isFinal || failsFast) this.#calls.failUnsent(error, failsFast)
+        if (isFinal) this.#opening?.reject(error)
+      },
+    })
   }
 
   get hasCacheGrants(): boolean {
-    return this.#uplink.channel?.hasCacheGrants === true
+    return this.#route.current?.hasCacheGrants === true
   }
 
-  get isRouting(): boolean {
-    return this.#uplink.isRouting
+  async ready(): Promise<void> {
+    if (this.#route.current) return
+    const { clock, connectTimeoutMs } = this.#settings
+    this.#opening = deferred()
+    const timer = clock.after(connectTimeoutMs, () =>
+      this.#opening?.reject(this.#route.unavailableError(` within ${connectTimeoutMs} ms`)),
+    )
+    timer.hold()
+    try {
+      await this.#opening.promise
+    } finally {
+      timer.cancel()
+      this.#opening = undefined
+    }
   }
 
-  get status(): ClientStatus {
-    return this.#uplink.status
+  deadline(timeoutMs = 0): number {
+    return this.#settings.clock.monotonic() + this.#settings.timeoutMs + timeoutMs
   }
 
-  ready(): Promise<void> {
-    return this.#uplink.ready()
-  }
-
-  deadline(timeoutMs?: number): number {
-    return this.#uplink.deadline(timeoutMs)
-  }
-
+  /** Rejects with the server's error, or with CLIENT_CLOSED, OVERLOADED, UNAVAILABLE, CONNECTION_LOST or TIMEOUT. */
   sendCall(
     call: CallDeclaration,
     args: readonly unknown[],
     options: object | undefined,
-    timing: CallTiming = NO_TIMING,
+    timing = NO_TIMING,
   ): Promise<unknown> {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
     if (call.returns === 'session' || call.returns === 'session?') return this.#write(request as SessionWrite, timing)
+    return this.#call(call, request, timing)
+  }
+
+  /** Sends a call whose result is never cached. */
+  #call(call: CallDeclaration, request: ClientRequest, timing: CallTiming): Promise<unknown> {
     const deadline = timing.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
-    return this.#uplink.call(request, deadline, (answer) => resultIn(call, answer, this.now), timing.step)
+    const cache = this.#cache
+    const key = cache && call.changes && request.type !== 'turn' ? sessionKeyOf(request) : undefined
+    // Evict the cached copy, and keep answers to earlier reads out of the cache, so that later reads see the write.
+    if (key === ALL_SESSIONS) cache?.invalidateAll()
+    else if (key !== undefined) cache?.invalidate(key)
+    const onAnswer: AnswerHandler<unknown> = (answer, channel) => {
+      // Clear the cache again: the sessions' owners report the changes on other connections, which may be slower.
+      if (key === ALL_SESSIONS) cache?.invalidateAll()
+      // A lock's new holder must see the previous holder's write, whose invalidation may come on another connection.
+      if (request.type === 'turn' && !channel.hasCacheGrants) cache?.invalidate(request.handle)
+      return resultIn(call, answer, this.now)
+    }
+    return this.#calls.begin(request, deadline, onAnswer, timing.step)
   }
 
   /** The base of an array's edit is as large as the array, so it is sent only if the server asks for it. */
@@ -84,72 +173,174 @@ export class SocketTransport implements CallTransport {
     return this.#write(request, { deadline, step: 'first' }, base, sendWithBase)
   }
 
+  /**
+   * Sends a write that returns its session. Between the processes of a region, the result may be cached.
+   * @param base the cached state that the request edits
+   */
   #write(
     request: SessionWrite,
-    { deadline, step }: CallTiming,
+    timing: CallTiming,
     base?: SessionSnapshot,
     sendWithBase?: () => Promise<unknown>,
   ): Promise<unknown> {
-    const finish = (snapshot: SessionSnapshot | undefined, answer: SuccessAnswer) => {
+    const deadline = timing.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
+    const [cache, channelAtStart] = [this.#cache, this.#route.current]
+    const key = cache?.keyOf(request.id) ?? ''
+    cache?.invalidate(key)
+    const changeCount = cache?.changeCountOf(key)
+    const onAnswer: AnswerHandler<unknown> = (answer, channel) => {
+      const snapshot = snapshotIn(answer, base)
+      // Cache the result only if nothing changed meanwhile. After a reconnect, the server would not invalidate it.
+      const isUpToDate =
+        channel === channelAtStart && channel === this.#route.current && changeCount === cache?.changeCountOf(key)
+      if (snapshot && isUpToDate && isWatched(answer)) cache?.set(request.id, snapshot, channel, true, key)
       if (answer.type === 'needsBase' && sendWithBase) return sendWithBase()
       if (snapshot === undefined && callOf(request).returns === 'session') throw unexpectedAnswerError(answer)
       return snapshot?.toSession(request.id, this.now)
     }
-    return this.#uplink.write(request, deadline ?? this.deadline(wireOptionsIn(request).timeoutMs), finish, step, base)
+    return this.#calls.begin(request, deadline, onAnswer, timing.step)
   }
 
   #get(id: string, options: ReadOptions | undefined): Promise<Session<object> | undefined> {
     const wireOptions = wireOptionsOf(options)
     const deadline = this.deadline(wireOptions.timeoutMs)
-    return this.#uplink.read(id, wireOptions, deadline, (snapshot) => snapshot?.toSession(id, this.now))
+    return this.#read(id, wireOptions, deadline, (snapshot) => snapshot?.toSession(id, this.now))
   }
 
   read<R>(id: string, { deadline, step, batch }: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R> {
     const options = { read: 'local', batch } as const
-    return this.#uplink.read(id, options, deadline ?? this.deadline(), finish, step === 'first' ? step : undefined)
+    return this.#read(id, options, deadline ?? this.deadline(), finish, step === 'first' ? step : undefined)
   }
 
   getCached(id: string, options: ReadOptions | undefined): Session<object> | undefined {
-    return this.#uplink.getCached(id, options ?? NO_OPTIONS)?.toSession(id, this.now)
+    return this.#cachedSnapshot(id, options ?? NO_OPTIONS)?.toSession(id, this.now)
+  }
+
+  /** Returns the cached session, if the read's options allow it and no earlier call for the session is pending. */
+  #cachedSnapshot(id: string, wireOptions: Pick<WireReadOptions, 'read' | 'after'>): SessionSnapshot | undefined {
+    const { read, after } = wireOptions
+    const cache = isLocal(wireOptions) ? this.#cache : undefined
+    if (cache === undefined || this.#calls.isBlocked(id)) return undefined
+    const cached = cache.get(id, read === undefined, this.#latestTimeOrInfinity)
+    return cached && (after === undefined || includesWrite(cached.written ?? '', after)) ? cached : undefined
+  }
+
+  /**
+   * Reads a session from the near cache if the level allows it, otherwise from the server, and caches the answer.
+   * @param finish builds the result for the caller
+   * @param step `first` if the caller will then write the session
+   */
+  #read<R>(
+    id: string,
+    wireOptions: WireReadOptions,
+    deadline: number,
+    finish: (snapshot: SessionSnapshot | undefined) => R,
+    step?: 'first',
+  ): Promise<R> {
+    const { read, after } = wireOptions
+    const cached = this.#cachedSnapshot(id, wireOptions)
+    if (cached) return Promise.resolve(finish(cached))
+    const cache = isLocal(wireOptions) ? this.#cache : undefined
+    const key = cache?.keyOf(id) ?? ''
+    const changeCount = cache?.changeCountOf(key)
+    // The server does not report changes for a read with `after`, so its answer must not be cached.
+    const targetCache = after === undefined ? cache : undefined
+    const watch = targetCache !== undefined
+    const request = { type: 'get', number: UNNUMBERED, id, watch, choices: wireOptions } as const
+    const onAnswer: AnswerHandler<R> = (answer, channel) => {
+      const snapshot = snapshotIn(answer)
+      const isUpToDate = this.#isCurrent(channel) && changeCount === cache?.changeCountOf(key)
+      if (snapshot && targetCache && isWatched(answer) && isUpToDate)
+        targetCache.set(id, snapshot, channel, read === undefined, key)
+      return finish(snapshot)
+    }
+    return this.#calls.begin(request, deadline, onAnswer, step)
   }
 
   list({ name }: CallDeclaration, [subject]: readonly unknown[]): AsyncIterable<unknown> {
-    return name === 'sessions' ? this.#sessions() : this.#sessionsOf(subject as string)
+    const link: ScanLink = {
+      route: this.#route,
+      call: (request, finish) => this.#calls.begin(request, this.deadline(), finish),
+    }
+    return name === 'sessions' ? scanAll(link) : scanSubject(link, subject as string)
   }
 
-  async *#sessionsOf(subject: string) {
-    const firstRequest = { type: 'sessionsOf', number: UNNUMBERED, subject } as const
-    const entries = scan(this.#uplink, {
-      name: 'sessionsOf',
-      firstRequest,
-      nextPageType: 'stepOf',
-      pageIn: subjectPageIn,
-    })
-    for await (const { handle, createdAt, lastUsedAt, expiresAt, more } of entries) {
-      const { device, auth, region, loggedInAt } = more
-      yield {
-        handle,
-        ...(device !== undefined && { device }),
-        createdAt,
-        lastUsedAt,
-        expiresAt,
-        ...(auth && { auth: authOf(auth) }),
-        ...(loggedInAt !== undefined && { loggedInAt }),
-        ...(region !== undefined && { region }),
-      }
+  readonly now = (): number | undefined => {
+    const time = this.#route.current?.latestServerTime
+    return time === undefined || time === Number.POSITIVE_INFINITY ? undefined : Math.round(time)
+  }
+
+  #routeOf(channel: Channel): Route | undefined {
+    return channel.clientId === this.#route.clientId ? this.#route : this.#owners.routeOf(channel)
+  }
+
+  /** False for a previous connection, on which the server no longer reports changes. */
+  #isCurrent(channel: Channel): boolean {
+    return this.#routeOf(channel)?.current === channel
+  }
+
+  /** An upper bound of the server's time. Infinity if its cached sessions may be stale, so that they look expired. */
+  readonly #latestTimeOrInfinity = (channel: Channel): number => {
+    const { clock, nearCache } = this.#settings
+    const maxStaleMs = channel.hasCacheGrants ? Math.min(nearCache!.maxStaleMs, GRANT_USE_MS) : nearCache!.maxStaleMs
+    const isFresh = this.#isCurrent(channel) && clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs
+    return isFresh ? channel.latestServerTime : Number.POSITIVE_INFINITY
+  }
+
+  /** Returns an error if a new call cannot be accepted now. */
+  #admissionError(channel: Channel | undefined): SojournError | undefined {
+    if (this.#isClosed) return clientClosedError()
+    if (channel === undefined) {
+      const { outage } = this.#route
+      if (outage && (outage.isFinal || this.#settings.whenUnavailable === 'fail')) return outage.error
+    }
+    const { maxInFlight, maxBufferedBytes } = this.#settings.limits
+    const limit = Math.min(maxInFlight, channel?.welcome.maxInFlight ?? maxInFlight)
+    if (this.#calls.size >= limit) return tooManyCallsError(limit)
+    if (channel && channel.bufferedBytes >= maxBufferedBytes)
+      return new SojournError(
+        'OVERLOADED',
+        `${maxBufferedBytes} bytes wait for the connection (limits.maxBufferedBytes). The server or the network is slow: try again later`,
+        { limit: maxBufferedBytes },
+      )
+    return undefined
+  }
+
+  get status(): ClientStatus {
+    const { current } = this.#route
+    return {
+      url: current?.url,
+      region: current?.welcome.region,
+      version: current?.welcome.version,
+      capabilities: current?.welcome.capabilities ?? [],
+      inFlight: this.#calls.size,
+      bufferedBytes: current?.bufferedBytes ?? 0,
+      nearCache: this.#cache?.status,
+      memory: { budgetBytes: this.#settings.memory, heldBytes: this.#cache ? cacheWeight(this.#cache.status) : 0 },
+      direct: this.#owners.status,
+      totals: { connections: this.#connectionCount, repeated: this.#calls.retryCount },
     }
   }
 
-  async *#sessions() {
-    const firstRequest = { type: 'scan', number: UNNUMBERED } as const
-    const entries = scan(this.#uplink, { name: 'sessions', firstRequest, nextPageType: 'step', pageIn })
-    for await (const { key, createdAt, expiresAt, data } of entries) {
-      const snapshot = new SessionSnapshot({ data, objects: [], createdAt, expiresAt })
-      yield { key, data: snapshot.data, createdAt, expiresAt }
-    }
-  }
-
+  /** Pending calls fail with CLIENT_CLOSED, or with CONNECTION_LOST if the server may have applied them. */
   close(): void {
-    this.#uplink.close()
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#calls.close(clientClosedError())
+    this.#route.close()
+    this.#owners.close()
+    this.#cache?.clear()
   }
 }
+
+const isLocal = ({ read }: Pick<WireReadOptions, 'read'>): boolean =>
+  read === undefined || read === 'local' || read === 1
+
+/** True if the server will report changes of the answer's session, so that it may be cached. */
+const isWatched = (answer: SuccessAnswer): boolean => 'watched' in answer && answer.watched
+
+const lifetimesIn = ({ idleTimeoutMs, maxLifetimeMs, atomic }: Lifetimes): Lifetimes => ({
+  idleTimeoutMs,
+  maxLifetimeMs,
+  ...(atomic && atomic.length > 0 && { atomic }),
+})

@@ -1,7 +1,33 @@
 /** The interface between `Client` and its two transports: a persistent WebSocket, and requests over `fetch`. */
 import type { CallDeclaration, DataEdit, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
 import type { UpdateStep } from './calls.js'
-import type { ClientStatus } from './uplink.js'
+import type { CacheStatus } from './near-cache.js'
+import type { DirectConnection } from './owners.js'
+
+export interface ClientStatus {
+  /** The connected server. Undefined while there is none. */
+  readonly url: string | undefined
+  readonly region: string | undefined
+  /** The version of the client protocol that both sides agreed on. Undefined while there is no server. */
+  readonly version: number | undefined
+  /** The capabilities that both sides agreed on. */
+  readonly capabilities: readonly string[]
+  /** Calls that wait for an answer or a connection. */
+  readonly inFlight: number
+  /** Bytes that wait to be sent. */
+  readonly bufferedBytes: number
+  readonly nearCache: CacheStatus | undefined
+  /** The option `memory`, and the estimated size of the near cache. Missing for a client that uses `fetch`. */
+  readonly memory?: { readonly budgetBytes: number; readonly heldBytes: number }
+  /** The other servers that run sessions. Calls to those that cannot be reached go through the connected one. */
+  readonly direct: readonly DirectConnection[]
+  readonly totals: {
+    /** Connections that a server accepted. */
+    readonly connections: number
+    /** Calls that were retried after a lost connection. */
+    readonly repeated: number
+  }
+}
 
 /** The part of a session from which an update starts. */
 export type ReadSession = Pick<Session, 'data' | 'written'>

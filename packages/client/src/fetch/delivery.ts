@@ -9,6 +9,7 @@ import { messageOf } from '@sojourn/core/edge'
 import type { CallDeclaration, Timer } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net/edge'
 import type { JsonAnswer, JsonServer } from '@sojourn/wire/edge'
+import { unansweredError } from '../shared-errors.js'
 import { outageAfterMs, TIMEOUT_TEXT } from '../shared-options.js'
 import type { FetchSettings } from './options.js'
 import { errorOf } from './results.js'
@@ -203,10 +204,7 @@ export class BatchSender {
     if (this.#isRequestInFlight && this.#roundErrors.length === 0)
       this.#fail(index, new SojournError('TIMEOUT', `${name}: ${TIMEOUT_TEXT}`, details))
     else if (!mayHaveApplied) this.#fail(index, this.#unavailableError(` in time for ${name}`))
-    else {
-      const why = `${name}: the connection ended before the answer came, and the client reached no server in time`
-      this.#fail(index, new SojournError('CONNECTION_LOST', why, details))
-    }
+    else this.#fail(index, unansweredError(name, 'and the client reached no server in time', details))
   }
 
   #fail(index: number, error: SojournError): void {
@@ -220,11 +218,10 @@ export class BatchSender {
   /** Fails all pending calls, because the client is closing. */
   close(error: SojournError): void {
     for (const [index, { call }] of this.#pending)
-      if (!call.changes) this.#fail(index, error)
-      else {
-        const why = `${call.name}: the connection ended before the answer came, the client was closed`
-        this.#fail(index, new SojournError('CONNECTION_LOST', why, { mayHaveApplied: true }))
-      }
+      this.#fail(
+        index,
+        call.changes ? unansweredError(call.name, 'the client was closed', { mayHaveApplied: true }) : error,
+      )
   }
 }
 

@@ -3,12 +3,11 @@
  * `fetch` request, and has no near cache.
  */
 
-import { SojournError } from '@sojourn/core'
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
 import type { CallDeclaration, Lifetimes, Session } from '@sojourn/core/internal'
 import { callToJson, type JsonServer, toTwoCopies } from '@sojourn/wire/edge'
-import type { CallTiming, CallTransport, DataChange, ReadSession } from '../transport.js'
-import type { ClientStatus } from '../uplink.js'
+import { clientClosedError, tooLargeError, tooManyCallsError } from '../shared-errors.js'
+import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession } from '../transport.js'
 import { BatchSender, type BatchSenderOptions, type PendingCall } from './delivery.js'
 import { listFrom } from './list.js'
 import type { FetchSettings } from './options.js'
@@ -98,7 +97,7 @@ export class FetchTransport implements CallTransport {
       this.#checkCanAccept()
       const json = JSON.stringify(callToJson(call, args, options))
       const bytes = utf8Length(json)
-      if (bytes > this.#maxBytes) throw tooLargeError(call, bytes, this.#maxBytes)
+      if (bytes > this.#maxBytes) throw tooLargeError(`${call.name}: the call`, bytes, this.#maxBytes)
       const { timeout } = (options ?? {}) as { readonly timeout?: unknown }
       const { deadline = this.deadline(optionalDuration(timeout, 'timeout')) } = timing
       if (this.#queued.length === 0) this.#settings.clock.endOfTurn(() => void this.#sendQueued())
@@ -121,18 +120,13 @@ export class FetchTransport implements CallTransport {
 
   /** @throws CLIENT_CLOSED, OVERLOADED */
   #checkCanAccept(): void {
-    if (this.#isClosed) throw new SojournError('CLIENT_CLOSED', 'the client was closed')
+    if (this.#isClosed) throw clientClosedError()
     const { limits, clock } = this.#settings
     const limit = limits.maxInFlight
     if (this.#inFlight < limit) return
     // Some runtimes silently end an app's request, with its timers and pending responses. Drop such stale batches.
     for (const sender of this.#senders) if (sender.isPastDeadline(clock.monotonic())) this.#senders.delete(sender)
-    if (this.#inFlight >= limit)
-      throw new SojournError(
-        'OVERLOADED',
-        `${limit} calls wait for an answer (limits.maxInFlight). Make fewer calls at once, or raise that limit`,
-        { limit },
-      )
+    if (this.#inFlight >= limit) throw tooManyCallsError(limit)
   }
 
   /** Sends the calls of this tick in order, in as few requests as the size limit allows. */
@@ -166,17 +160,8 @@ export class FetchTransport implements CallTransport {
 
   close(): void {
     this.#isClosed = true
-    const error = new SojournError('CLIENT_CLOSED', 'the client was closed')
+    const error = clientClosedError()
     for (const { reject } of this.#queued.splice(0)) reject(error)
     for (const sender of this.#senders) sender.close(error)
   }
 }
-
-const tooLargeError = ({ name }: CallDeclaration, bytes: number, limit: number): SojournError =>
-  new SojournError(
-    'SESSION_TOO_LARGE',
-    `${name}: the call has ${bytes} bytes, and the server takes at most ${limit}. Keep large values outside the session`,
-    {
-      limit,
-    },
-  )

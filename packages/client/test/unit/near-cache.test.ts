@@ -56,7 +56,7 @@ describe('the near cache', () => {
           } else if (kind === 'get') {
             expect(cache.get(id, true, at(0))).toBe(known)
           } else {
-            cache.delete(sessionKey(id))
+            cache.invalidate(sessionKey(id))
             for (const each of IDS) if (sessionKey(each) === sessionKey(id)) model.delete(each)
           }
           expect(cache.status).toMatchObject({ entries: model.size, bytes: bytes() })

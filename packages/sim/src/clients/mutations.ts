@@ -93,7 +93,7 @@ export const CLIENT_MUTATIONS: readonly SeededBug[] = [
   mutation(
     'miss-an-invalidation',
     'the near cache ignores the first of several changed sessions',
-    'client/dist/uplink.js',
+    'client/dist/socket-transport.js',
     'for (const key of keys)\n                    this.#cache?.invalidate(key);',
     'for (const key of keys.slice(1)) this.#cache?.invalidate(key);',
     50,
@@ -101,7 +101,7 @@ export const CLIENT_MUTATIONS: readonly SeededBug[] = [
   mutation(
     'keep-the-cache-of-another-connection',
     'the near cache keeps the sessions of the last server after a change of servers',
-    'client/dist/uplink.js',
+    'client/dist/socket-transport.js',
     'this.#isCurrent(channel) && clock.monotonic() - channel.invalidationsCurrentAt',
     'clock.monotonic() - (this.#route.current ?? channel).invalidationsCurrentAt',
     50,
@@ -109,7 +109,7 @@ export const CLIENT_MUTATIONS: readonly SeededBug[] = [
   mutation(
     'trust-an-old-ping',
     'the near cache answers however long the server has been silent',
-    'client/dist/uplink.js',
+    'client/dist/socket-transport.js',
     'this.#isCurrent(channel) && clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs',
     'this.#isCurrent(channel)',
     50,

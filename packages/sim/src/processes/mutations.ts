@@ -117,7 +117,7 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
   mutation(
     'keep-copies-without-the-owner',
     'a process shows its copy of a session although the owner no longer answers its pings',
-    'client/dist/uplink.js',
+    'client/dist/socket-transport.js',
     'channel.hasCacheGrants ? Math.min(nearCache.maxStaleMs, GRANT_USE_MS) : nearCache.maxStaleMs',
     'channel.hasCacheGrants ? Infinity : nearCache.maxStaleMs',
     60,

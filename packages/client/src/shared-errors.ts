@@ -1,0 +1,22 @@
+/** Builds the errors that clients have in common, over WebSockets and over `fetch`. */
+import { type ErrorDetails, SojournError } from '@sojourn/core'
+
+export const clientClosedError = (): SojournError => new SojournError('CLIENT_CLOSED', 'the client was closed')
+
+export const unansweredError = (callName: string, reason: string, details: ErrorDetails): SojournError =>
+  new SojournError('CONNECTION_LOST', `${callName}: the connection ended before the answer came, ${reason}`, details)
+
+export const tooManyCallsError = (limit: number): SojournError =>
+  new SojournError(
+    'OVERLOADED',
+    `${limit} calls wait for an answer (limits.maxInFlight). Make fewer calls at once, or raise that limit`,
+    { limit },
+  )
+
+/** @param subject names the call, and the part of it that was measured */
+export const tooLargeError = (subject: string, bytes: number, limit: number): SojournError =>
+  new SojournError(
+    'SESSION_TOO_LARGE',
+    `${subject} has ${bytes} bytes, and the server takes at most ${limit}. Keep large values outside the session`,
+    { limit },
+  )
