@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import * as A from '@automerge/automerge'
 import { expect } from 'vitest'
 import { decodeChange, encodeChange } from '../../../packages/core/src/document/automerge/change.js'
+import type { ChangeLimits } from '../../../packages/core/src/document/automerge/op.js'
 import { ByteWriter } from '../../../packages/core/src/encoding/bytes.js'
 import { isSojournError } from '../../../packages/core/src/errors/errors.js'
 import { isQuick } from '../cpu-time.js'
@@ -26,7 +27,7 @@ export const contentOf = (bytes: Uint8Array): Uint8Array => {
   return bytes.subarray(at + 1)
 }
 
-export const accepts = (bytes: Uint8Array, limits = LIMITS): boolean => {
+export const accepts = (bytes: Uint8Array, limits: ChangeLimits = LIMITS): boolean => {
   try {
     const { change, hash } = decodeChange(bytes, limits)
     const again = encodeChange(change)

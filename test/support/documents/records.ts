@@ -178,4 +178,9 @@ const decoded = (registers: Registers): unknown =>
   )
 
 /** Returns a document in a form that `toEqual` compares in full. */
-export const comparable = (fold: FoldedDocument) => ({ ...fold, registers: decoded(fold.registers) })
+export const comparable = (
+  fold: FoldedDocument,
+): Omit<FoldedDocument, 'registers'> & { registers: ReturnType<typeof decoded> } => ({
+  ...fold,
+  registers: decoded(fold.registers),
+})

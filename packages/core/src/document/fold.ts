@@ -50,7 +50,11 @@ export type ChangeContext = readonly { readonly actor: ActorId; readonly seq: nu
 export type ChangeReadiness = 'ready' | 'known' | 'missing'
 
 /** `ready`: the change can be applied. `known`: it is already included. `missing`: changes that it needs are absent. */
-export const readinessOf = (fold: FoldedDocument, change: Change, context: ChangeContext): ChangeReadiness => {
+export const readinessOf = (
+  fold: FoldedDocument,
+  change: Pick<Change, 'actor' | 'seq' | 'ops'>,
+  context: ChangeContext,
+): ChangeReadiness => {
   const seq = fold.seen.get(change.actor)?.seq ?? 0
   if (change.seq <= seq) return 'known'
   if (change.seq > seq + 1) return 'missing'

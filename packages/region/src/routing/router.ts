@@ -384,7 +384,8 @@ export class Router {
         `the process at ${owner.address} runs shard ${shard}, but did not answer within ${timeoutMs} ms. If that address cannot be reached from here, set its processes.host or processes.advertise`,
       )
     const cause = this.#shards.errorOf(shard)
-    const why = cause instanceof Error ? `: ${cause.message}` : ''
+    const why =
+      cause instanceof Error ? `: ${cause.message}` : '. If its owner is paused or blocked, continue or kill it'
     return new SojournError('UNAVAILABLE', `no process ran shard ${shard} within ${timeoutMs} ms${why}`, { cause })
   }
 }

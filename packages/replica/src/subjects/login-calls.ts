@@ -344,7 +344,7 @@ export class LoginCalls {
 }
 
 /**
- * Returns true if a login needs a new handle, for one of three reasons:
+ * Returns true if a login needs a new handle, for one of these reasons:
  * - The id has no secret that could be replaced.
  * - The new deadline is after the session's `horizon`, when other regions may forget that it has ended.
  * - The previous login is far ahead, so that the new one could not outrank it, whichever clock is wrong.
