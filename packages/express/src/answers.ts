@@ -9,6 +9,7 @@ import {
   type MaybePromise,
   rejectOnThrow,
   SojournError,
+  Task,
   type Timer,
 } from '@sojourn/core/internal'
 
@@ -144,19 +145,14 @@ export const pollForChange = (
   readValue: () => Promise<number>,
   onChange: () => void,
 ): (() => void) => {
-  let timer: Timer | undefined
-  let isStopped = false
+  const polling = new Task(clock)
   let lastValue: number | undefined
   const poll = async () => {
     const current = await readValue().catch(() => lastValue)
     if (lastValue !== undefined && current !== lastValue) onChange()
     lastValue = current
-    if (isStopped) return
-    timer = clock.after(intervalMs, () => void poll())
+    polling.after(intervalMs, poll)
   }
   void poll()
-  return () => {
-    isStopped = true
-    timer?.cancel()
-  }
+  return () => void polling.close()
 }

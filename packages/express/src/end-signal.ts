@@ -20,13 +20,10 @@ export const endSignal = (session: object, socket?: object): AbortSignal =>
 
 const toWatchable = (session: object): Watchable | undefined => {
   const requestSession = BaseSession.ownerOf(session) as RequestSession | undefined
-  if (requestSession)
-    return {
-      sessions: requestSession.sessions,
-      clock: requestSession.settings.clock,
-      handle: requestSession.handle,
-      request: requestSession.request,
-    }
+  if (requestSession) {
+    const { sessions, settings, handle, request } = requestSession
+    return { sessions, clock: settings.clock, handle, request }
+  }
   const sessionRead = attachedRead(session)
   // Fastify's request wraps that of Node.js.
   const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)

@@ -6,20 +6,12 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
-import {
-  type Clock,
-  type Data,
-  type MaybePromise,
-  refuseOption,
-  type Session,
-  systemRandom,
-} from '@sojourn/core/internal'
+import { type Data, type MaybePromise, refuseOption, type Session, systemRandom } from '@sojourn/core/internal'
 import {
   getSession,
   type Lockable,
   overwritesAChange,
   RequestLock,
-  type ResilientSessions,
   refreshFields,
   saveInOrder,
   sessionEnded,
@@ -29,7 +21,7 @@ import {
 } from '@sojourn/middleware'
 import { isSocket } from './handshake.js'
 import { withholdCookie } from './new-id.js'
-import { type LockOptions, readLockOptions } from './options.js'
+import { type LockOptions, readLockOptions, type StoreSettings } from './options.js'
 import type { RequestRead, RequestReads } from './reads.js'
 import { requestOf } from './subject.js'
 
@@ -57,32 +49,26 @@ const withoutCookie = ({ cookie: _, ...data }: Data): Data => data
 /** A session object of express-session or @fastify/session. */
 type SessionObject = Record<string, unknown> & { save(callback: (error: unknown) => void): void }
 
+/** @fastify/session, which is recognized by `encryptedSessionId`, has the id in `sessionId`. */
+const idOf = (session: SessionObject): string =>
+  String('encryptedSessionId' in session ? session.sessionId : session.id)
+
 const locksByStore = new WeakMap<object, StoreLocks>()
 
 export class StoreLocks {
-  readonly #openSessions: () => MaybePromise<ResilientSessions>
-  readonly #clock: Clock
+  readonly #settings: StoreSettings
   readonly #requestLocks = new WeakMap<object, RequestLock>()
   /** The lock of each request that is inside `withLock`. */
   readonly #sectionLocks = new WeakMap<object, RequestLock | undefined>()
   readonly #reads: RequestReads
-  readonly #atomic: readonly string[]
   #pendingRequest: PendingRequest | undefined
   /** The timeout for `withLock`, which is that of the last `store.lock` call. */
   #lockTimeout = readLockOptions({}).timeout
 
-  constructor(
-    store: object,
-    reads: RequestReads,
-    open: () => MaybePromise<ResilientSessions>,
-    clock: Clock,
-    atomic: readonly string[],
-  ) {
-    this.#atomic = atomic
+  constructor(store: object, reads: RequestReads, settings: StoreSettings) {
     locksByStore.set(store, this)
     this.#reads = reads
-    this.#openSessions = open
-    this.#clock = clock
+    this.#settings = settings
   }
 
   /** Wraps express-session's middleware, so that its read waits for the lock. @throws INVALID_OPTION */
@@ -148,14 +134,9 @@ export class StoreLocks {
   ) {
     const firstRead = await find()
     if (firstRead === undefined) return {}
-    const settings = { clock: this.#clock, random: systemRandom, lockTimeout }
-    const lock = new RequestLock(
-      await this.#openSessions(),
-      firstRead.handle,
-      settings,
-      request,
-      () => response.headersSent,
-    )
+    const settings = { clock: this.#settings.clock, random: systemRandom, lockTimeout }
+    const sessions = await this.#settings.open()
+    const lock = new RequestLock(sessions, firstRead.handle, settings, request, () => response.headersSent)
     this.#requestLocks.set(request, lock)
     const found = await lock.take(find)
     if (found) return { found }
@@ -177,26 +158,19 @@ export class StoreLocks {
   }
 
   #lockable(request: object, currentSession: () => SessionObject | undefined): Lockable {
-    // @fastify/session, which is recognized by `encryptedSessionId`, has the id in `sessionId`.
     const findRead = (sessionObject: SessionObject | undefined) =>
-      sessionObject
-        ? this.#reads.find(
-            String('encryptedSessionId' in sessionObject ? sessionObject.sessionId : sessionObject.id),
-            sessionObject,
-            undefined,
-          )
-        : undefined
-    const settings = { clock: this.#clock, random: systemRandom, lockTimeout: this.#lockTimeout }
+      sessionObject ? this.#reads.find(idOf(sessionObject), sessionObject) : undefined
+    const settings = { clock: this.#settings.clock, random: systemRandom, lockTimeout: this.#lockTimeout }
     return {
       request,
       settings,
       heldLock: this.#requestLocks.get(request),
       lastLock: () => this.#lastLockOf(request),
-      writesAllFields: async () => writesAllFields(await this.#openSessions(), this.#atomic),
+      writesAllFields: async () => writesAllFields(await this.#settings.open(), this.#settings.atomic),
       newLock: async () => {
         await findRead(currentSession())?.saving
         const found = findRead(currentSession())?.storedSession
-        return found && new RequestLock(await this.#openSessions(), found.handle, settings, {})
+        return found && new RequestLock(await this.#settings.open(), found.handle, settings, {})
       },
       saveIn: (lock) => void this.#sectionLocks.set(request, lock),
       // Use the middleware's `save`, as it compares later changes with its last save. Skip a new, empty session.
@@ -235,7 +209,7 @@ export class StoreLocks {
   }
 
   async #readAgain(request: object, { sid }: RequestRead): Promise<Session | undefined> {
-    const found = await getSession(await this.#openSessions(), sid)
+    const found = await getSession(await this.#settings.open(), sid)
     if (found === undefined) withholdCookie(request, sid)
     return found
   }
@@ -254,10 +228,11 @@ export class StoreLocks {
     const lock = this.#lastLockOf(requestOf(session)!)
     if (!lock || lock.handle !== read.storedSession?.handle) return save()
     const hasConflict = async () => {
-      const sessions = await this.#openSessions()
+      const sessions = await this.#settings.open()
       const found = await getSession(sessions, read.sid)
+      const writesAll = writesAllFields(sessions, this.#settings.atomic)
       const [base, stored] = [withoutCookie(read.base.data), found && withoutCookie(found.data)]
-      return stored !== undefined && overwritesAChange(base, next, stored, writesAllFields(sessions, this.#atomic))
+      return stored !== undefined && overwritesAChange(base, next, stored, writesAll)
     }
     return lock.write(hasConflict, save)
   }

@@ -26,8 +26,16 @@ export interface SessionRequest {
   readonly session?: Session | null
   readonly sessionID: string
   readonly sessionStore: { generate?(request: object): void }
+  readonly httpVersionMajor?: number
+  readonly secure?: boolean
   readonly res?: Response | undefined
   readonly next?: (error: unknown) => void
+}
+
+/** A session object, which has these fields if it comes from express-session. */
+export interface SessionWithRequest {
+  readonly cookie?: { readonly secure?: unknown }
+  readonly req?: SessionRequest
 }
 
 export interface RotatedSession {
@@ -50,7 +58,7 @@ export const withChangeableId = (req: SessionRequest): Session => {
  * @returns undefined for other middleware, or if the headers have been sent
  */
 export const rotateSessionId = (session: object): RotatedSession | undefined => {
-  const { req } = session as { readonly req?: SessionRequest }
+  const { req } = session as SessionWithRequest
   if (req?.session !== session || !req.res || hasSentHeaders(req.res) !== false || !req.sessionStore.generate)
     return undefined
   // No cookie follows the handshake of a socket, although its response looks unsent.

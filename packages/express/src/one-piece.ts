@@ -1,16 +1,6 @@
 /** Corks the socket of an Express response while its session is saved, so that the response goes out in one packet. */
 import type { Clock } from '@sojourn/core/internal'
-
-/** The fields that express-session adds to a session, Express to a request, and Node.js to a response. */
-interface SessionWithRequest {
-  readonly req?: {
-    readonly httpVersionMajor?: number
-    readonly res?: {
-      readonly headersSent?: boolean
-      readonly socket?: { cork(): void; uncork(): void } | null
-    }
-  }
-}
+import type { SessionWithRequest } from './new-id.js'
 
 /**
  * express-session sends the last byte of a response only after the save, which costs a second packet and system call.

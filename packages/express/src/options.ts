@@ -1,14 +1,12 @@
 /** Declares and validates the options of `SojournStore` and `store.lock`, with hints for options of other stores. */
 import {
   type AnyData,
-  type Clock,
   DURATION_RULE,
   FUNCTION_RULE,
   type InputOf,
   isThenable,
   option,
   optional,
-  portRule,
   required,
   type SessionApi,
   SojournError,
@@ -21,6 +19,7 @@ import {
   DATA_OPTIONS,
   LEGACY_STORE_RULE,
   LOCK_TIMEOUT,
+  MIDDLEWARE_OPTIONS,
   openOnce,
   SESSIONS_RULE,
 } from '@sojourn/middleware'
@@ -58,11 +57,7 @@ export const STORE_OPTIONS = {
     'A call that takes longer fails with `TIMEOUT`',
     `${MIN_TIMEOUT_MS / 1_000}s, or a second more than \`sessions.answersWithinMs\``,
   ),
-  clock: optional(
-    typedOption<Clock>('Clock', { ...portRule('now', 'after'), allowed: 'a Clock of @sojourn/core' }),
-    'Time and timers',
-    "the system's",
-  ),
+  clock: { ...MIDDLEWARE_OPTIONS.clock, about: 'Time and timers' },
 }
 
 export const LOCK_OPTIONS = {
@@ -114,3 +109,5 @@ export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
     clock,
   }
 }
+
+export type StoreSettings = ReturnType<typeof checkOptions>

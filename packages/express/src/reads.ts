@@ -127,14 +127,14 @@ export class RequestReads {
   }
 
   /** Links a result of `get`, or a session object, to its read. Its copies and proxies are found by its cookie. */
-  linkResult(data: object, read: RequestRead, context: object | undefined): void {
+  linkResult(data: object, read: RequestRead, context?: object): void {
     this.#linkWithContext(data, read, context)
     const { cookie } = data as { cookie?: unknown }
     if (typeof cookie === 'object' && cookie !== null) this.link(cookie, read)
   }
 
   /** Returns the request's read, or starts an empty one if the request has not read the session. */
-  findOrCreate(sid: string, data: object, context: object | undefined): RequestRead {
+  findOrCreate(sid: string, data: object, context?: object): RequestRead {
     const existing = this.find(sid, data, context)
     if (existing) return existing
     const created = new RequestRead(this, sid)
@@ -142,7 +142,7 @@ export class RequestReads {
     return created
   }
 
-  find(sid: string, data: object, context: object | undefined): RequestRead | undefined {
+  find(sid: string, data: object, context?: object): RequestRead | undefined {
     const attached = this.#readOf(data)
     if (attached?.sid === sid) return attached
     const byContext = context && this.#byContext.get(context)?.get(sid)
@@ -160,7 +160,7 @@ export class RequestReads {
     const read = this.#readOf(result)
     if (!read) return
     const own = new RequestRead(this, read.sid, restrictTo(read.base, sessionObject), read.storedSession)
-    this.linkResult(sessionObject, own, undefined)
+    this.linkResult(sessionObject, own)
   }
 
   /** Links an object to a read, on which its next save will build. */
@@ -175,7 +175,7 @@ export class RequestReads {
     return attached?.owner === this ? attached : this.#byObject.get(object)
   }
 
-  #linkWithContext(data: object, read: RequestRead, context: object | undefined): void {
+  #linkWithContext(data: object, read: RequestRead, context?: object): void {
     this.link(data, read)
     if (context === undefined) return
     const reads = this.#byContext.get(context) ?? new Map<string, RequestRead>()

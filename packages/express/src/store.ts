@@ -4,31 +4,26 @@
  */
 
 import { promisify } from 'node:util'
-import type {
-  Clock,
-  CreateOptions,
-  Data,
-  DataOptions,
-  MaybePromise,
-  Session as StoredSession,
-} from '@sojourn/core/internal'
 import {
   andThen,
+  type CreateOptions,
   callAsPromise,
+  type Data,
+  type DataOptions,
   fieldsOf,
   isPlainObject,
   isSojournError,
+  type MaybePromise,
   rejectOnThrow,
   SojournError,
+  type Session as StoredSession,
   sameValue,
 } from '@sojourn/core/internal'
 import {
-  type Adopter,
   Adoption,
   boundToUser,
   changeTracked,
   createTracked,
-  type DropReason,
   endTracked,
   getSession,
   loginIn,
@@ -38,7 +33,6 @@ import {
   reportDrop,
   type Snapshot,
   Sources,
-  type SubjectOf,
   saveInOrder,
   subjectIn,
   successorOf,
@@ -61,9 +55,9 @@ import {
   withholdCookie,
 } from './new-id.js'
 import { corkForTick } from './one-piece.js'
-import { checkOptions, type LockOptions, type SojournStoreOptions } from './options.js'
+import { checkOptions, type LockOptions, type SojournStoreOptions, type StoreSettings } from './options.js'
 import { isRenewed, newResultObject, RequestRead, RequestReads } from './reads.js'
-import { createErrorReporter, type SaveFailure } from './save-failure.js'
+import { createErrorReporter } from './save-failure.js'
 import { fillSession, hasOnlyCookie, snapshotOf } from './snapshot.js'
 import {
   foundSessionOf,
@@ -95,24 +89,18 @@ type GenerateSession = (request: Request) => void
  * @example app.use(session({ store: new SojournStore({ sessions: await openReplica({ region: 'eu', location: './data/eu' }) }), … }))
  */
 export class SojournStore extends session.Store {
-  readonly #openSessions: () => MaybePromise<ResilientSessions>
+  readonly #settings: StoreSettings
   /** The region or client. Undefined until it has been opened, which `#runAndDeliver` waits for. */
   #sessions!: ResilientSessions
   readonly #delivery: ResultDelivery
   readonly #atomicOption: DataOptions
   readonly #dataOptions: DataOptions & { readonly counters: readonly string[] }
-  readonly #timeoutMs: () => number
-  readonly #clock: Clock
   readonly #reads: RequestReads
   readonly #locks: StoreLocks
   readonly #lifetimes: CookieLifetimes
-  readonly #subjectOf: SubjectOf | undefined
-  readonly #onSaveError: ((failure: SaveFailure) => void) | undefined
-  readonly #onDropped: ((reason: DropReason) => void) | undefined
   readonly #warnings = new Warnings()
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
-  readonly #adopter: Omit<Adopter, 'sessions'>
   /** The changes of id that are being saved, by the new id. Each resolves to the id that holds afterwards. */
   readonly #rotations = new Map<string, Promise<string>>()
   #generate: GenerateSession | undefined
@@ -120,24 +108,16 @@ export class SojournStore extends session.Store {
   /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
   constructor(options: SojournStoreOptions) {
     super()
-    const { open, opened, counters, atomic, merge, subject, onSaveError, timeoutMs, clock, ...settings } =
-      checkOptions(options)
-    this.#openSessions = open
+    this.#settings = checkOptions(options)
+    const { open, opened, counters, atomic, merge, subject, timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
     this.#reads = new RequestReads({ sessions: open, clock })
     if (opened) this.#sessions = opened
     this.#atomicOption = atomic.length > 0 ? { atomic } : {}
     this.#dataOptions = { ...this.#atomicOption, counters, ...(merge.length > 0 && { merge }) }
-    this.#subjectOf = subject
-    this.#onSaveError = onSaveError
-    this.#onDropped = settings.onDropped
-    this.#timeoutMs = () => timeoutMs(this.#sessions)
-    this.#clock = clock
     this.#lifetimes = new CookieLifetimes(() => this.#sessions?.lifetimes?.(), clock, this.#warnings)
-    this.#locks = new StoreLocks(this, this.#reads, open, clock, atomic)
-    this.#delivery = new ResultDelivery(clock, this.#timeoutMs)
-    this.adoption = new Adoption(settings.adoptFrom, settings.adoptTimeout)
-    const dataOf = (legacy: object) => snapshotOf(legacy as SessionData).data
-    this.#adopter = { clock, subject, auth: settings.auth, dataOf }
+    this.#locks = new StoreLocks(this, this.#reads, this.#settings)
+    this.#delivery = new ResultDelivery(clock, () => timeoutMs(this.#sessions))
+    this.adoption = new Adoption(adoptFrom, adoptTimeout)
     // express-session assigns `generate`, and calls it for each new session. That is the store's only chance to see
     // such a session before its cookie is sent.
     Object.defineProperty(this, 'generate', {
@@ -176,9 +156,10 @@ export class SojournStore extends session.Store {
   #findOrAdopt(sid: string): MaybePromise<StoredSession | undefined> {
     const rotation = this.#rotations.get(sid)
     if (rotation) return rotation.then(() => this.#findOrAdopt(sid))
-    const adopt = () => this.adoption.take(sid, { ...this.#adopter, sessions: this.#sessions })
+    const { clock, subject, auth } = this.#settings
+    const adopt = () => this.adoption.take(sid, { clock, subject, auth, dataOf, sessions: this.#sessions })
     return andThen(getSession(this.#sessions, sid), (found) =>
-      found ? boundToUser(found, this.#sessions, this.#adopter) : adopt(),
+      found ? boundToUser(found, this.#sessions, this.#settings) : adopt(),
     )
   }
 
@@ -206,7 +187,7 @@ export class SojournStore extends session.Store {
     context: object | undefined,
     data = found && fieldsOf(found),
   ): SessionData | null {
-    const now = this.#clock.now()
+    const now = this.#settings.clock.now()
     if (!found || !data || isCookieExpired(data, now)) return null
     if (context) this.#renewAtRequestStart(found)
     const sources = new Sources()
@@ -224,34 +205,34 @@ export class SojournStore extends session.Store {
     // A call from `load` or `reload` does not start a request.
     const startsRequest = 'headers' in request && !request.session
     const created = super.createSession(request, data)
-    const sessionObject = (this.#subjectOf ? withChangeableId(request as SessionRequest) : created) as Session &
+    const sessionObject = (this.#settings.subject ? withChangeableId(request as SessionRequest) : created) as Session &
       SessionData
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
       Object.defineProperty(sessionObject, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
     this.#reads.transferRead(data, sessionObject)
-    const found = this.#reads.find(sessionObject.id, sessionObject, undefined)?.storedSession
+    const found = this.#reads.find(sessionObject.id, sessionObject)?.storedSession
     if (startsRequest) this.#renewAtRequestStart(found)
-    rememberFound(request, found, this.#adopter)
+    rememberFound(request, found, this.#settings)
     this.#lifetimes.capCookieExpiry(sessionObject, found?.createdAt)
     this.#checkBeforeCookie(request)
     return sessionObject
   }
 
   #checkBeforeCookie(request: Request): void {
-    if (this.#subjectOf) holdCookie(request as SessionRequest, () => this.#settleId(request))
+    if (this.#settings.subject) holdCookie(request as SessionRequest, () => this.#settleId(request))
   }
 
   /** Makes sure that the response's cookie names a live session, although a login or logout changes the id. */
   #settleId(request: Request): MaybePromise<void> {
     const { session } = request
-    const read = session && this.#reads.find(session.id, session, undefined)
+    const read = session && this.#reads.find(session.id, session)
     const rotation = read && this.#rotations.get(read.sid)
     if (rotation) return rotation.then(() => this.#settleId(request))
     if (!read?.data) return
     // If the app has tried this save itself, its response deals with the error.
     const isDue =
-      mayNeedNewId(session, read.data, this.#adopter, read.storedSession) &&
+      mayNeedNewId(session, read.data, this.#settings, read.storedSession) &&
       !sameValue(read.latestSaveData ?? read.data, snapshotOf(session).data)
     if (isDue)
       return promisify(session.save)
@@ -271,10 +252,12 @@ export class SojournStore extends session.Store {
   override set(sid: string, data: SessionData, callback?: SecondArgument<void>, call?: KoaCall): Promise<void> {
     const set = () =>
       andThen(this.#set(sid, data, callback, findKoaContext(callback, call)), () => this.#locks.releaseAfterSave(data))
-    return this.#runAndDeliver(callback, set, {
-      waits: () => corkForTick(data, this.#clock),
-      failed: createErrorReporter(sid, this.#onSaveError),
-    })
+    return this.#runAndDeliver(callback, set, this.#saveOptions(sid, data))
+  }
+
+  #saveOptions(sid: string, data: SessionData): CallbackOptions {
+    const { clock, onSaveError } = this.#settings
+    return { waits: () => corkForTick(data, clock), failed: createErrorReporter(sid, onSaveError) }
   }
 
   #set(sid: string, data: SessionData, secondArgument: unknown, context: object | undefined): MaybePromise<void> {
@@ -284,18 +267,20 @@ export class SojournStore extends session.Store {
     const idleTimeoutMs = this.#lifetimes.idleTimeoutFor(data, secondArgument, base)
     if (base === undefined) warnIfCookieNotSent(sid, data, this.#warnings)
     this.#lifetimes.capCookieExpiry(data, read.storedSession?.createdAt)
-    if (context) capKoaCookie(context, this.#lifetimes.maxExpiryOf(read.storedSession?.createdAt) - this.#clock.now())
+    if (context)
+      capKoaCookie(context, this.#lifetimes.maxExpiryOf(read.storedSession?.createdAt) - this.#settings.clock.now())
     const next = snapshotOf(data, read.base)
     const previous = (read.saving && read.latestSaveData) ?? read.data
     // A session's user cannot change, so a login without `regenerate` or a logout without `destroy` needs a new one.
     const rotated =
-      previous && needsNewId(next.data, previous, this.#adopter, read.storedSession) && rotateSessionId(data)
+      previous && needsNewId(next.data, previous, this.#settings, read.storedSession) && rotateSessionId(data)
     read.latestSaveData = next.data
     if (rotated) return this.#saveRotated(rotated, read)
     const { replaced } = read
     const device = base ? undefined : userAgentOf(data, context)
     // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
-    if (this.#subjectOf && 'encryptedSessionId' in data && !base && !read.saving && hasOnlyCookie(next.data)) return
+    if (this.#settings.subject && 'encryptedSessionId' in data && !base && !read.saving && hasOnlyCookie(next.data))
+      return
     const write = () =>
       andThen(this.#save(read, next, idleTimeoutMs, device, foundSessionOf(data)), () => {
         if (read.hasEnded) withholdCookie(requestOf(data as object), sid)
@@ -306,7 +291,7 @@ export class SojournStore extends session.Store {
     const end = (reason: 'logout' | 'rotated') =>
       saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason))
     // End the old session first, because a logout must hold even if the remaining data cannot be stored.
-    if (subjectIn(next.data, this.#subjectOf) === undefined)
+    if (subjectIn(next.data, this.#settings.subject) === undefined)
       return saveInOrder(read, () => andThen(end('logout'), save))
     return callAsPromise(() => saveInOrder(read, save)).then(
       () => end('rotated'),
@@ -320,7 +305,7 @@ export class SojournStore extends session.Store {
 
   /** Saves the request's new session. If it cannot be created, the request gets its previous session back. */
   #saveRotated({ session, undo }: RotatedSession, previous: RequestRead): Promise<void> {
-    const read = this.#reads.findOrCreate(session.id, session, undefined)
+    const read = this.#reads.findOrCreate(session.id, session)
     read.replaced = previous
     const save = () => this.#set(read.sid, session as unknown as SessionData, undefined, undefined)
     let lastingId = read.sid
@@ -350,10 +335,10 @@ export class SojournStore extends session.Store {
     if (idleTimeoutMs !== undefined && idleTimeoutMs <= 0) return this.#end(read.sid)
     const lifetime = idleTimeoutMs === undefined ? {} : { idleTimeout: idleTimeoutMs }
     if (read.data) {
-      rejectLoginWithoutNewId(next.data, read.data, this.#subjectOf)
+      rejectLoginWithoutNewId(next.data, read.data, this.#settings.subject)
       return this.#writeChanges(read, next, lifetime)
     }
-    const login = loginIn(next.data, this.#adopter, found)
+    const login = loginIn(next.data, this.#settings, found)
     return this.#create(read, next, lifetime, login ? { ...login, device } : {})
   }
 
@@ -363,13 +348,12 @@ export class SojournStore extends session.Store {
    */
   async #create(read: RequestRead, next: Snapshot, lifetime: IdleTimeoutOption, login: CreateOptions): Promise<void> {
     const [sessions, { sid: id, replaced }] = [this.#sessions, read]
-    const rules = { subject: this.#subjectOf, ...this.#atomicOption }
     const first =
       replaced?.data && login.subject !== undefined
-        ? await successorOf(sessions, replaced.sid, [replaced.base, next], rules)
+        ? await successorOf(sessions, replaced.sid, [replaced.base, next], this.#settings)
         : ownSuccessor(next)
     read.hasEnded = first === undefined
-    if (first === undefined) return reportDrop('ended', this.#onDropped)
+    if (first === undefined) return reportDrop('ended', this.#settings.onDropped)
     try {
       await createTracked(sessions, read, first, { id, ...lifetime, ...login, ...this.#atomicOption })
       return await (first.written === next ? undefined : this.#writeChanges(read, next, lifetime))
@@ -381,7 +365,7 @@ export class SojournStore extends session.Store {
       if (state !== 'live') throw new SojournError('SESSION_EXISTS', message, { state, cause: error })
     }
     if (login.subject !== undefined)
-      rejectLoginWithoutNewId(next.data, (await getSession(sessions, id))?.data ?? {}, this.#subjectOf)
+      rejectLoginWithoutNewId(next.data, (await getSession(sessions, id))?.data ?? {}, this.#settings.subject)
     this.#warnings.emitOnce('SOJOURN_UNREAD_SAVE')
     await writeTracked(read, next, () => sessions.replace(id, next.data, { ...lifetime, ...this.#dataOptions }))
   }
@@ -391,7 +375,7 @@ export class SojournStore extends session.Store {
     const options = Object.assign({}, lifetime, this.#dataOptions)
     return andThen(changeTracked(this.#sessions, read, read.sid, next, options, '/cookie'), (isWritten) => {
       if (isWritten) return this.#restoreIdleTimeout(read.storedSession, next.data.cookie)
-      if (!sameValue(next.data, read.data)) reportDrop('ended', this.#onDropped)
+      if (!sameValue(next.data, read.data)) reportDrop('ended', this.#settings.onDropped)
       read.base = next
       read.hasEnded = true
     })
@@ -399,18 +383,14 @@ export class SojournStore extends session.Store {
 
   /** Renews the session, and also writes its `cookie` object if the request has changed it. */
   override touch(sid: string, data: SessionData, callback?: SecondArgument<void>): Promise<void> {
-    return this.#runAndDeliver(
-      callback,
-      () => {
-        const read = this.#reads.find(sid, data, undefined)
-        const idleTimeoutMs = this.#lifetimes.idleTimeoutFor(data, callback, read?.data)
-        if (idleTimeoutMs !== undefined && idleTimeoutMs <= 0) return this.#end(sid)
-        return andThen(read?.saving, () =>
-          this.#renew(sid, data, read, idleTimeoutMs === undefined ? {} : { idleTimeout: idleTimeoutMs }),
-        )
-      },
-      { waits: () => corkForTick(data, this.#clock), failed: createErrorReporter(sid, this.#onSaveError) },
-    )
+    const touch = () => {
+      const read = this.#reads.find(sid, data)
+      const idleTimeoutMs = this.#lifetimes.idleTimeoutFor(data, callback, read?.data)
+      if (idleTimeoutMs !== undefined && idleTimeoutMs <= 0) return this.#end(sid)
+      const lifetime = idleTimeoutMs === undefined ? {} : { idleTimeout: idleTimeoutMs }
+      return andThen(read?.saving, () => this.#renew(sid, data, read, lifetime))
+    }
+    return this.#runAndDeliver(callback, touch, this.#saveOptions(sid, data))
   }
 
   #renew(
@@ -461,7 +441,7 @@ export class SojournStore extends session.Store {
       const allSessions: SessionData[] = []
       for await (const { data, expiresAt } of this.#sessions.sessions()) {
         onProgress()
-        const now = this.#clock.now()
+        const now = this.#settings.clock.now()
         if (!isCookieExpired(data, now)) allSessions.push(fillSession(data, expiresAt, now))
       }
       return allSessions
@@ -476,7 +456,8 @@ export class SojournStore extends session.Store {
   override clear(callback?: SecondArgument<void>): Promise<void> {
     return this.#runAndDeliver(callback, async (onProgress) => {
       if (this.adoption.from) this.#warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
-      const stop = pollForChange(this.#clock, this.#timeoutMs() / 2, () => this.#sessions.count(), onProgress)
+      const { clock, timeoutMs } = this.#settings
+      const stop = pollForChange(clock, timeoutMs(this.#sessions) / 2, () => this.#sessions.count(), onProgress)
       await this.#sessions.endAll({ reason: 'revoked' }).finally(stop)
     })
   }
@@ -488,7 +469,7 @@ export class SojournStore extends session.Store {
     options?: CallbackOptions,
   ): Promise<T> {
     const whenOpen = (onProgress: () => void) =>
-      andThen(this.#openSessions(), (sessions) => {
+      andThen(this.#settings.open(), (sessions) => {
         this.#sessions = sessions
         return work(onProgress)
       })
@@ -497,6 +478,8 @@ export class SojournStore extends session.Store {
 }
 
 const noop = () => {}
+
+const dataOf = (legacy: object): Data => snapshotOf(legacy as SessionData).data
 
 /** The argument that koa-session passes in place of a callback: options with the request's context. */
 interface KoaCall {

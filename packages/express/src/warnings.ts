@@ -1,4 +1,5 @@
 /** The process warnings with which `SojournStore` points out likely mistakes. Each is emitted once per store. */
+import type { SessionWithRequest } from './new-id.js'
 
 const MESSAGES = {
   SOJOURN_COOKIE_CUT: (requestedMs: number, maxLifetimeMs: number) =>
@@ -20,18 +21,6 @@ export class Warnings {
     this.#emitted.add(code)
     const formatMessage = MESSAGES[code] as (...args: readonly unknown[]) => string
     process.emitWarning(formatMessage(...args), { type: 'SojournWarning', code })
-  }
-}
-
-/** The fields that express-session adds to a session, and Express to a request. */
-interface SessionWithRequest {
-  readonly cookie?: { readonly secure?: unknown }
-  readonly req?: {
-    readonly secure?: boolean
-    readonly res?: {
-      once(event: 'finish', listener: () => void): void
-      getHeader(name: string): number | string | readonly string[] | undefined
-    }
   }
 }
 
