@@ -1,17 +1,10 @@
 /** Validates the combination of a session cookie's options, and warns about settings that are unsafe in production. */
 import { refuseOption, reportUnsafe, warnOnce } from '@sojourn/core/internal'
+import type { CookieAttributes } from './cookie-header.js'
 
 const PREFIX = /^__(?:Host|Secure)-/
-const RENAMING = 'A new name logs all users out'
 
-interface CookieSettings {
-  readonly name: string
-  readonly domain: string | undefined
-  readonly path: string
-  readonly sameSite: string
-  readonly partitioned: boolean
-  readonly url: string | undefined
-}
+type CookieSettings = Omit<CookieAttributes, 'isSecure'> & { readonly name: string; readonly url: string | undefined }
 
 /** Rejects combinations of attributes that are unsafe, or that browsers refuse. @throws INVALID_OPTION */
 export const checkAttributeCombination = (
@@ -21,16 +14,9 @@ export const checkAttributeCombination = (
   const isHostOnly = name.startsWith('__Host-')
   if (domain !== undefined && isLocalhost)
     refuseOption('domain', 'localhost has no domain; leave it out in development')
-  if (domain !== undefined && isHostOnly)
-    refuseOption(
-      'domain',
-      `a __Host- cookie has no domain; leave it out, or name the cookie __Secure-${withoutPrefix(name)}. ${RENAMING}`,
-    )
-  if (path !== '/' && isHostOnly)
-    refuseOption(
-      'path',
-      `a __Host- cookie has the path /; leave it out, or name the cookie __Secure-${withoutPrefix(name)}. ${RENAMING}`,
-    )
+  const advice = `leave it out, or name the cookie __Secure-${withoutPrefix(name)}. A new name logs all users out`
+  if (domain !== undefined && isHostOnly) refuseOption('domain', `a __Host- cookie has no domain; ${advice}`)
+  if (path !== '/' && isHostOnly) refuseOption('path', `a __Host- cookie has the path /; ${advice}`)
   if (domain !== undefined && url !== undefined) warnIfOutside(domain.toLowerCase(), new URL(url).hostname)
   if (sameSite === 'none' && isLocalhost)
     refuseOption(
@@ -42,12 +28,11 @@ export const checkAttributeCombination = (
       'partitioned',
       'browsers accept a partitioned cookie with Secure only; leave it out on http://localhost',
     )
-  if (url === undefined || isLocalhost === isHttpLocalhost(url)) {
-    if (url !== undefined && !isLocalhost && new URL(url).protocol !== 'https:')
-      refuseOption('url', 'browsers accept the cookie over HTTPS only; give an https:// address, or http://localhost')
-    return
-  }
-  refuseOption('insecureLocalhost', 'it contradicts url; leave one of them out. It is for http://localhost only')
+  if (url === undefined) return
+  if (isLocalhost !== isHttpLocalhost(url))
+    refuseOption('insecureLocalhost', 'it contradicts url; leave one of them out. It is for http://localhost only')
+  if (!isLocalhost && new URL(url).protocol !== 'https:')
+    refuseOption('url', 'browsers accept the cookie over HTTPS only; give an https:// address, or http://localhost')
 }
 
 /** Only warns, because the pages at `url` may call an API in the cookie's domain. */

@@ -4,6 +4,7 @@
  */
 import { MAX_ID_CHARS, oldKeyCookies, SojournError } from '@sojourn/core/internal'
 import { MAC_BYTES, type SecretKeys, sign, signerOf } from './hmac.js'
+import type { SerializeOptions } from './options.generated.js'
 import { isPosition } from './options.js'
 
 /** The content of a request's session cookie. */
@@ -64,17 +65,11 @@ const TIME = /^[\da-z]{1,10}$/
  */
 export const encodeCookieValue = (
   name: string,
-  {
-    id,
-    after = '',
-    issuedAt,
-  }: { readonly id: string; readonly after: string | undefined; readonly issuedAt: number | undefined },
+  { id, after = '', issuedAt }: Pick<CookieValue, 'id'> & Pick<SerializeOptions, 'after' | 'issuedAt'>,
   keys: SecretKeys | undefined,
 ): string => {
   if (!id.isWellFormed())
-    throw new SojournError('INVALID_OPTION', 'the id has a lone surrogate; give valid Unicode', {
-      option: 'id',
-    })
+    throw new SojournError('INVALID_OPTION', 'the id has a lone surrogate; give valid Unicode', { option: 'id' })
   const encodedId = PLAIN_ID.test(id) ? id : BASE64_PREFIX + Buffer.from(id).toString('base64url')
   if (issuedAt === undefined) return after === '' ? encodedId : encodedId + SEPARATOR + after
   const time = Math.floor(issuedAt).toString(36)

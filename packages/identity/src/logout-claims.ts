@@ -51,18 +51,14 @@ export const logoutTokenError = (reason: LogoutReason): SojournError =>
 const isText = (value: unknown): value is string =>
   typeof value === 'string' && value !== '' && value.length <= MAX_TEXT_CHARS
 const isTime = (value: unknown): value is number => typeof value === 'number' && Number.isFinite(value) && value >= 0
-const isObject = (value: unknown): value is object =>
+const isObject = (value: unknown): value is { readonly [name: string]: unknown } =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /** Validates a payload whose signature, issuer, audience and times were already checked. @throws TOKEN_INVALID */
 export const readLogoutClaims = (payload: { readonly [claim: string]: unknown }): LogoutClaims => {
   const { iss, jti, iat, exp, sid, sub, events, nonce } = payload
   if (nonce !== undefined) throw logoutTokenError('nonce')
-  if (
-    !isObject(events) ||
-    !Object.hasOwn(events, LOGOUT_EVENT) ||
-    !isObject((events as Record<string, unknown>)[LOGOUT_EVENT])
-  )
+  if (!isObject(events) || !Object.hasOwn(events, LOGOUT_EVENT) || !isObject(events[LOGOUT_EVENT]))
     throw logoutTokenError('events')
   const isValid =
     isText(iss) &&

@@ -15,10 +15,8 @@ import {
 import type { LogoutKeys } from './issuer-keys.js'
 import type { LogoutSubject } from './logout-claims.js'
 import { CLOCK } from './options.js'
-import { isSameAlgorithm, KEY_REQUIREMENTS, type TokenAlgorithm } from './token-algorithms.js'
+import { ALGORITHMS, isSameAlgorithm, type TokenAlgorithm } from './token-algorithms.js'
 import { AUDIENCE, TEXT } from './token-options.js'
-
-const ALGORITHMS = Object.keys(KEY_REQUIREMENTS) as TokenAlgorithm[]
 
 const LOGOUT_KEYS = typedOption<LogoutKeys>('LogoutKeys', {
   isSecret: true,

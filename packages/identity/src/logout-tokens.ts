@@ -19,7 +19,7 @@ import { type LogoutClaims, logoutTokenError, readLogoutClaims } from './logout-
 import { LOGOUT_OPTIONS } from './logout-options.js'
 import type { LogoutTokensOptions } from './options.generated.js'
 import { SeenTokens } from './seen-tokens.js'
-import { KEY_REQUIREMENTS, type TokenAlgorithm } from './token-algorithms.js'
+import { ALGORITHMS, type TokenAlgorithm } from './token-algorithms.js'
 
 const COMPACT_JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/
 /** Providers need not set `typ`, but tokens of another type, such as access tokens, are rejected. */
@@ -103,6 +103,7 @@ export class LogoutTokens {
     if (jwt.length > limits.maxTokenBytes) throw logoutTokenError('too-long')
     const header = this.#checkHeader(jwt)
     const key = await this.#findKey(header)
+    if (key === undefined) throw logoutTokenError('key')
     const { payload } = await jwtVerify(jwt, key, {
       algorithms: [header.alg],
       issuer,
@@ -112,7 +113,7 @@ export class LogoutTokens {
       maxTokenAge: maxAge / 1_000,
       requiredClaims: ['iat', 'jti'],
     }).catch((error: unknown) => {
-      throw safeErrorOf(error)
+      throw sanitizeJoseError(error, logoutTokenError, claimError)
     })
     // The first edition of the standard had no `exp`, and some providers still send none.
     const claims = readLogoutClaims({ exp: payload.iat! + maxAge / 1_000, ...payload })
@@ -144,17 +145,16 @@ export class LogoutTokens {
     if (FORBIDDEN_HEADERS.some((name) => Object.hasOwn(otherParameters, name))) throw logoutTokenError('header')
     const type = typeof typ === 'string' ? typ.toLowerCase().replace(/^application\//, '') : typ
     if (!ACCEPTED_TYPES.includes(type)) throw logoutTokenError('type')
-    const { algorithms = Object.keys(KEY_REQUIREMENTS) as TokenAlgorithm[] } = this.#settings
+    const { algorithms = ALGORITHMS } = this.#settings
     if (!algorithms.includes(alg as TokenAlgorithm)) throw logoutTokenError('algorithm')
     return { alg: alg as TokenAlgorithm, kid }
   }
 
-  /** @throws TOKEN_INVALID */
   async #findKey({ alg, kid }: Header) {
     const { keys } = this.#settings
-    if (typeof keys !== 'function') return this.#parseKeySet(keys).find(kid, alg) ?? throwUnknownKey()
+    if (typeof keys !== 'function') return this.#parseKeySet(keys).find(kid, alg)
     const found = this.#parseKeySet(await keys({ fresh: false })).find(kid, alg)
-    return found ?? this.#parseKeySet(await keys({ fresh: true })).find(kid, alg) ?? throwUnknownKey()
+    return found ?? this.#parseKeySet(await keys({ fresh: true })).find(kid, alg)
   }
 
   #parseKeySet(jwks: Jwks): IssuerKeys {
@@ -174,15 +174,9 @@ export class LogoutTokens {
  */
 export const logoutTokens = (options: LogoutTokensOptions): LogoutTokens => new LogoutTokens(options)
 
-const throwUnknownKey = (): never => {
-  throw logoutTokenError('key')
-}
-
-const safeErrorOf = (error: unknown): unknown =>
-  sanitizeJoseError(error, logoutTokenError, (claimError) => logoutTokenError(reasonOfClaim(claimError)))
-
-const reasonOfClaim = ({ claim, reason }: errors.JWTClaimValidationFailed) => {
-  if (claim === 'iss') return 'issuer'
-  if (claim === 'aud') return 'audience'
-  return reason === 'check_failed' && (claim === 'iat' || claim === 'nbf') ? 'not-yet-valid' : 'claims'
+const claimError = ({ claim, reason }: errors.JWTClaimValidationFailed): Error => {
+  if (claim === 'iss') return logoutTokenError('issuer')
+  if (claim === 'aud') return logoutTokenError('audience')
+  const isEarly = reason === 'check_failed' && (claim === 'iat' || claim === 'nbf')
+  return logoutTokenError(isEarly ? 'not-yet-valid' : 'claims')
 }

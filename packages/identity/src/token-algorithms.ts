@@ -51,6 +51,8 @@ export const KEY_REQUIREMENTS: { readonly [alg in TokenAlgorithm]: KeyRequiremen
   PS512: RSA,
 }
 
+export const ALGORITHMS = Object.keys(KEY_REQUIREMENTS) as TokenAlgorithm[]
+
 const canonicalName = (alg: unknown): unknown => (alg === 'Ed25519' ? 'EdDSA' : alg)
 
 /** Returns true if both names denote the same algorithm. */

@@ -77,23 +77,10 @@ export const readClaims = (payload: { readonly [claim: string]: unknown }): Toke
     isOptional(acr, isText) &&
     isOptional(amr, isTextList)
   if (!isValid) throw tokenError('claims')
-  const claims = {
-    iss,
-    aud: freezeIfArray(aud),
-    sub,
-    client_id,
-    sid,
-    iat,
-    exp,
-    jti,
-    auth_time,
-    acr,
-    amr: freezeIfArray(amr),
-  }
-  return Object.freeze(withoutUndefined(claims)) as unknown as TokenClaims
+  const claims = withoutUndefined({ iss, aud, sub, client_id, sid, iat, exp, jti, auth_time, acr, amr })
+  for (const list of [aud, amr]) Object.freeze(list)
+  return Object.freeze(claims) as unknown as TokenClaims
 }
-
-const freezeIfArray = (value: unknown): unknown => (Array.isArray(value) ? Object.freeze([...value]) : value)
 
 /** Removes undefined fields, as JSON would. */
 export const withoutUndefined = <T extends object>(object: T): T =>

@@ -4,7 +4,7 @@
  */
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import { type KeyHalf, readKeyHalf } from './key-half.js'
-import { KEY_REQUIREMENTS, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
+import { ALGORITHMS, KEY_REQUIREMENTS, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
 
 /** A key for tokens. Give `privateKey`, or only `publicKey` for a key that never signs. */
 export interface TokenKey {
@@ -97,7 +97,7 @@ const readKey = (input: TokenKey, path: string): VerifyingKey | SigningKey => {
   if (typeof kid !== 'string' || !KID.test(kid))
     refuse(`${path}.kid`, 'is not a valid name; give 1 to 64 letters, digits, . _ -')
   if (!Object.hasOwn(KEY_REQUIREMENTS, alg))
-    refuse(`${path}.alg`, `is not a supported algorithm; give ${Object.keys(KEY_REQUIREMENTS).join(', ')}`)
+    refuse(`${path}.alg`, `is not a supported algorithm; give ${ALGORITHMS.join(', ')}`)
   if ((privateKey === undefined) === (publicKey === undefined))
     refuse(path, 'has both halves or neither; give privateKey, or publicKey for a key that only verifies')
   const name = privateKey === undefined ? 'publicKey' : 'privateKey'
