@@ -16,7 +16,7 @@ import { withOutageStatus } from './error-status.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import type { Lockable } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
-import { ordinaryField, setOrigin, unreadField } from './unread-fields.js'
+import { type Fields, ordinaryField, setOrigin, unreadField } from './unread-fields.js'
 
 /** An error-first callback. Without one, a method returns a promise. */
 export type Callback = (error?: unknown) => void
@@ -85,8 +85,6 @@ export const answer = (operation: Promise<void>, callback: Callback | undefined)
   if (typeof callback === 'function') return operation.then(() => callback(), callback)
   return operation
 }
-
-type Fields = Record<string, unknown>
 
 /** Not a private field, which a proxy of the session would hide. It holds a function, which no deep copy enters. */
 const OWNER = Symbol('sojourn.owner')

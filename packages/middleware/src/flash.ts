@@ -4,14 +4,12 @@
  */
 import { format } from 'node:util'
 import { isPlainObject, type Random } from '@sojourn/core/internal'
-import { ordinaryField } from './unread-fields.js'
+import { type Fields, ordinaryField } from './unread-fields.js'
 
 const FLASH_FIELD = '_flash'
 /** A message's key is its time in base 36 plus a random suffix, so keys sort by time. */
 const TIME_CHARS = 9
 const RANDOM_BYTES = 6
-
-type Fields = Record<string, unknown>
 
 /** Messages by kind, in the format of connect-flash. */
 export type FlashMessages = Record<string, unknown[]>

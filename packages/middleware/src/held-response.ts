@@ -38,7 +38,10 @@ const interceptorsOf = (holdOf: (response: HeldResponse) => ResponseHold) =>
 /** All responses share these functions. Closures would give each response its own V8 hidden class, which is slow. */
 const INTERCEPTORS = interceptorsOf((response) => response[HOLD]!)
 
-type QueuedCall = [name: keyof SendingMethods | 'flush', args: unknown[]]
+type Method = keyof SendingMethods | 'flush'
+type QueuedCall = [name: Method, args: unknown[]]
+/** The values of `Set-Cookie` headers. */
+type Cookies = readonly string[]
 
 /** Mimics Node.js's own error, which apps recognize by its code. */
 class HeadersSentError extends Error {
@@ -98,15 +101,15 @@ const delayDestroy = ({ socket, req }: ServerResponse): (() => void) | undefined
 
 /** See the parameters of {@link holdResponse}. */
 interface HoldOptions {
-  readonly save: (isLate: boolean) => MaybePromise<readonly string[]>
+  readonly save: (isLate: boolean) => MaybePromise<Cookies>
   readonly failed: (error: unknown) => void
-  readonly cookies: () => readonly string[]
+  readonly cookies: () => Cookies
   readonly report: (error: unknown) => void
 }
 
 type State =
   /** The app has sent nothing yet. `saved` holds the cookies from `saveEarly`, if that was called. */
-  | { readonly name: 'open'; readonly saved?: MaybePromise<readonly string[]> }
+  | { readonly name: 'open'; readonly saved?: MaybePromise<Cookies> }
   /** The app's calls are queued until a save finishes. `bytes` counts the queued body, for backpressure. */
   | {
       readonly name: 'held'
@@ -154,7 +157,7 @@ class ResponseHold {
   }
 
   /** Handles an intercepted call of the app according to the current state. */
-  intercept(name: QueuedCall[0], args: unknown[]): unknown {
+  intercept(name: Method, args: unknown[]): unknown {
     const response = this.#response
     // Trigger the implicit writeHead as Node.js would, because middleware such as compression sets itself up in it.
     if (this.#state.name === 'open' && (name === 'write' || name === 'flushHeaders') && !response.headersSent)
@@ -191,21 +194,16 @@ class ResponseHold {
     }
   }
 
-  #callOriginal(name: QueuedCall[0], args: unknown[]): unknown {
+  #callOriginal(name: Method, args: unknown[]): unknown {
     return (name === 'flush' ? this.#response.flush! : this.#original[name]).apply(this.#response, args)
   }
 
-  #save(isLate: boolean): MaybePromise<readonly string[]> {
+  #save(isLate: boolean): MaybePromise<Cookies> {
     return rejectOnThrow(() => this.#options.save(isLate))
   }
 
   /** Makes the call at once if the save has finished. Otherwise, queues it and all later calls until then. */
-  #callAfterSave(
-    cookies: MaybePromise<readonly string[]>,
-    nextState: State,
-    name: QueuedCall[0],
-    args: unknown[],
-  ): unknown {
+  #callAfterSave(cookies: MaybePromise<Cookies>, nextState: State, name: Method, args: unknown[]): unknown {
     if (!types.isPromise(cookies)) return this.#release(nextState, cookies, name, args)
     if (name === 'writeHead') this.#response.statusCode = args[0] as number
     const heldState: State = { name: 'held', status: this.#response.statusCode, calls: [], bytes: 0 }
@@ -216,7 +214,7 @@ class ResponseHold {
   }
 
   /** Enters the next state, adds the cookies if the headers have not been sent, and makes the call. */
-  #release(state: State, cookies: readonly string[], name: QueuedCall[0], args: unknown[]): unknown {
+  #release(state: State, cookies: Cookies, name: Method, args: unknown[]): unknown {
     this.#state = state
     const response = this.#response
     if (state === STREAMING && name !== 'end') this.#saveIfAborted()
@@ -236,14 +234,14 @@ class ResponseHold {
 
   /** Waits for the save, and then replays the queued calls. */
   async #replayAfterSave(
-    saving: Promise<readonly string[]>,
+    saving: Promise<Cookies>,
     heldState: State & { name: 'held' },
     nextState: State,
   ): Promise<void> {
     const response = this.#response
     const restore = simulateHeadersSent(response, (...args) => void this.intercept('flush', args))
     const endDelay = delayDestroy(response)
-    let cookies: readonly string[]
+    let cookies: Cookies
     try {
       cookies = await saving
     } catch (error) {
@@ -284,7 +282,7 @@ class ResponseHold {
   }
 
   /** Discards a call, as a response with a closed connection would. */
-  #discardCall(name: QueuedCall[0], args: unknown[]): unknown {
+  #discardCall(name: Method, args: unknown[]): unknown {
     const callback = args.at(-1)
     if (typeof callback === 'function') systemClock.endOfTurn(() => callback(this.#failure))
     return name === 'write' ? false : this.#response

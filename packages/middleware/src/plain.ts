@@ -56,8 +56,8 @@ export const toPlain = (
     return new Uint8Array(value)
   }
   const ancestorsAndSelf = isObject(value) ? [...ancestors, value] : ancestors
-  const toJSON = (value as { toJSON?: unknown } | null | undefined)?.toJSON
-  if (typeof toJSON === 'function' && (isObject(value) || typeof value === 'bigint'))
+  const toJSON = (value as { toJSON?: unknown }).toJSON
+  if (typeof toJSON === 'function')
     // As in JSON, the result's own `toJSON` is not called.
     return copyIgnoringToJson(toJSON.call(value, String(key)), ancestorsAndSelf, onCopy)
   return copyIgnoringToJson(value, ancestorsAndSelf, onCopy)

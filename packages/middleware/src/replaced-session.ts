@@ -8,9 +8,7 @@
 import { types } from 'node:util'
 import { type Data, mutableCopy, sameValue } from '@sojourn/core/internal'
 import { snapshotOf } from './snapshot.js'
-import { ordinaryField } from './unread-fields.js'
-
-type Fields = Record<string, unknown>
+import { type Fields, ordinaryField } from './unread-fields.js'
 
 export interface NextSession {
   /** Returns the session that receives the writes. Undefined after a logout, which no write may undo. */

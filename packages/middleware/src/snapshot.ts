@@ -24,9 +24,7 @@ import {
   tokenFor,
 } from '@sojourn/core/internal'
 import { plainFields, toPlain } from './plain.js'
-import { isUnread } from './unread-fields.js'
-
-type Fields = Record<string, unknown>
+import { type Fields, isUnread } from './unread-fields.js'
 
 /** Maps each object and array of a snapshot to the corresponding one in the app's session object. */
 export class Sources {

@@ -7,6 +7,8 @@
  */
 import { type Data, mutableCopy, type OnCopy, SojournError, slotsOf } from '@sojourn/core/internal'
 
+export type Fields = Record<string, unknown>
+
 /** Where the getters of one session object find their values. */
 interface Origin {
   readonly session: object
