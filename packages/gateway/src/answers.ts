@@ -1,6 +1,7 @@
 /** Builds answers: the messages of the client protocol that carry the result or the error of a call. */
 import type { Authenticated, Data, EndReceipt, RecentEnds, Session } from '@sojourn/core/internal'
 import { fieldsOf, isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
+import type { HeldState } from '@sojourn/replica'
 import {
   type Answer,
   type ClientRequest,
@@ -9,6 +10,8 @@ import {
   type FailedAnswer,
   isDocument,
   MAX_MESSAGE_BYTES,
+  type Revision,
+  revisionBetween,
   type WireLogin,
 } from '@sojourn/wire'
 
@@ -95,6 +98,18 @@ const sessionAnswer = (
   const who = detail ? toWireLogin(session, detail, versionStamp) : undefined
   const type = isNew ? (who ? 'madeWho' : 'made') : who ? 'foundWho' : 'found'
   return { type, number, id, watched, createdAt, expiresAt, data, objects, who } as Answer
+}
+
+/**
+ * Builds a revision: the difference between two states of a session, for a client that has the first (ADR 69).
+ * Returns undefined if the change cannot be sent as one, so the client needs the whole session.
+ */
+export const revisionOf = (before: HeldState, after: HeldState, mark: number | undefined): Revision | undefined => {
+  const data = after.continues(before) ? revisionBetween(before.data, after.data) : undefined
+  const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, size } = after
+  return (
+    data && { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark, size, edit: data.edit, objects: data.objects }
+  )
 }
 
 const receiptAnswer = (number: number, { ended, regions }: EndReceipt): Answer => ({

@@ -17,10 +17,9 @@ import {
   STAMP_FILE_LENGTH,
   VERSION_STAMPS,
 } from '@sojourn/wire'
-import { answerOf, SESSION_DETAILS, type SessionDetail } from './answers.js'
+import { answerOf, revisionOf, SESSION_DETAILS, type SessionDetail } from './answers.js'
 import type { ConnectionHost } from './connection-host.js'
 import { ReadLease } from './read-lease.js'
-import { revisionOf } from './revision.js'
 import type { StampReader } from './version-stamps.js'
 import type { Watcher } from './watches.js'
 

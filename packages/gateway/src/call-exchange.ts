@@ -20,18 +20,10 @@ import { toClientError } from './answers.js'
 import type { ConnectionHost } from './connection-host.js'
 import { ConnectionQuota } from './connection-quota.js'
 import type { TrackedConnection } from './connections.js'
-import type { ClientReplies, ReplyTarget } from './reply-cache.js'
+import type { ClientReplies, ReplyCache, ReplyTarget } from './reply-cache.js'
 import type { Bearer } from './tokens.js'
 
 export type CallsBody = JsonOf<typeof CALLS_BODY>
-
-interface ReplyCacheEntry {
-  readonly key: string
-  /** The reply cache's answers to this request's writes. */
-  readonly memory: ClientReplies
-  /** True if the server has received this request before, so it is a retry. */
-  readonly isKnown: boolean
-}
 
 const toJsonLine = (value: JsonServer | JsonAnswer): Buffer => Buffer.from(`${JSON.stringify(value)}\n`)
 
@@ -43,7 +35,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
   /** Set if the request has writes and an id (`body.name`), which the client sends again with each retry. */
-  #replyCacheEntry: ReplyCacheEntry | undefined
+  #replyCacheEntry: ({ readonly key: string } & ReturnType<ReplyCache['connect']>) | undefined
   #inFlight = 0
   /** The monotonic time at which the client last read output, or at which unread output began to wait. */
   #lastReadAt = 0
@@ -93,7 +85,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   }
 
   /** Opens the request's entry in the reply cache, which stores the answers to its writes for a retry. */
-  #openReplyCacheEntry(requestId: string | undefined): ReplyCacheEntry | undefined {
+  #openReplyCacheEntry(requestId: string | undefined) {
     if (this.#replyCacheEntry || requestId === undefined) return this.#replyCacheEntry
     const key = `${requestId} ${this.#principal.name}`
     this.#replyCacheEntry = { key, ...this.#host.requestReplies.connect(key, this.#principal.name) }
@@ -119,6 +111,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       const { repeat: retryPolicy } = call.declaration
       if (retryPolicy === 'same server' || retryPolicy === 'anywhere')
         cachedReplies = this.#openReplyCacheEntry(body.name)?.memory
+      // The server has received this request before, so it is a retry.
       if (cachedReplies && this.#replyCacheEntry?.isKnown) {
         if (!cachedReplies.answerRetry(callIndex, this))
           throw connectionLostError(call, 'and the server no longer has its answer')

@@ -90,7 +90,6 @@ export const createHost = (options: ListenForClientsOptions) => {
   const limits: ListenerLimits = { ...DEFAULT_CLIENT_LIMITS, ...options.limits }
   const budgets = new Budgets(limits, replica.limits)
   const abandon = (caller: object) => replica.abandon(caller)
-  const requestLimits = { ...limits, maxAwayClients: limits.maxAwayRequests }
   const offer = protocolOfferOf(CLIENT_DIALECT, options.maxVersion)
   const totals = noTotals()
   return {
@@ -107,9 +106,9 @@ export const createHost = (options: ListenForClientsOptions) => {
     budgets,
     totals,
     connections: new Connections(clock, limits),
-    replyCache: new ReplyCache({ limits, budgets, onClientForgotten: abandon }),
+    replyCache: new ReplyCache(limits, budgets, abandon),
     /** The reply cache for HTTP requests, each of which counts as a separate client. */
-    requestReplies: new ReplyCache({ limits: requestLimits, budgets, onClientForgotten: abandon }),
+    requestReplies: new ReplyCache({ ...limits, maxAwayClients: limits.maxAwayRequests }, budgets, abandon),
     watches: grants?.watches ?? new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
     /** Returns false while another process may change this one's sessions, so clients must not cache them. */
     mayGrantCopies: () => grants === undefined || (grants.mayGrant() && grants.versionStamps.mayGrant()),

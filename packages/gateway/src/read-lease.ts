@@ -2,10 +2,9 @@
  * The lease under which another process of the region serves reads from its cache (ADR 26). Each ping renews it. An
  * answer about a changed session waits until that process confirms the invalidation, or until the lease expires.
  */
-import { type Clock, type Pause, pause } from '@sojourn/core/internal'
+import { type Pause, pause } from '@sojourn/core/internal'
 import { GRANT_MS } from '@sojourn/wire'
 import type { ConnectionHost } from './connection-host.js'
-import type { Watches } from './watches.js'
 
 /**
  * The other process trusts its copies for {@link GRANT_MS} after it sent its last answered ping. This side counts from
@@ -13,9 +12,7 @@ import type { Watches } from './watches.js'
  * process receives the invalidation before their answers.
  */
 export class ReadLease {
-  readonly #clock: Clock
-  readonly #watches: Watches
-  readonly #mayGrant: () => boolean
+  readonly #host: ConnectionHost
   #pingedAt = Number.NEGATIVE_INFINITY
   /** False if, at the last ping, this process could have lost its shards before the read lease expires. */
   #mayCache = false
@@ -25,17 +22,15 @@ export class ReadLease {
   #unconfirmed: (Pause | undefined)[] = []
   #confirmedCount = 0
 
-  constructor({ clock, watches, mayGrantCopies }: ConnectionHost) {
-    this.#clock = clock
-    this.#watches = watches
-    this.#mayGrant = mayGrantCopies
+  constructor(host: ConnectionHost) {
+    this.#host = host
   }
 
   /** Renews the lease. If this process cannot promise that copies stay valid, invalidates all of them. */
   onPing(): void {
-    this.#pingedAt = this.#clock.monotonic()
-    this.#mayCache = this.#mayGrant()
-    if (!this.#mayCache) this.#watches.changedAll()
+    this.#pingedAt = this.#host.clock.monotonic()
+    this.#mayCache = this.#host.mayGrantCopies()
+    if (!this.#mayCache) this.#host.watches.changedAll()
   }
 
   /** True if the other process may cache sessions until its next ping. */
@@ -45,7 +40,7 @@ export class ReadLease {
 
   /** How long the other process may still use its copies without another ping. */
   get #remainingMs(): number {
-    return Math.max(0, this.#pingedAt + GRANT_MS - this.#clock.monotonic())
+    return Math.max(0, this.#pingedAt + GRANT_MS - this.#host.clock.monotonic())
   }
 
   /** Resolves when the next invalidation is confirmed, or the lease expires. Undefined if it has already expired. */
@@ -53,7 +48,7 @@ export class ReadLease {
     if (this.#nextWait) return this.#nextWait.over
     const remainingMs = this.#remainingMs
     if (remainingMs === 0) return undefined
-    this.#nextWait = pause(this.#clock, remainingMs)
+    this.#nextWait = pause(this.#host.clock, remainingMs)
     // An answer is waiting for this timer, so it must keep the process alive.
     this.#nextWait.timer.hold()
     return this.#nextWait.over
@@ -79,7 +74,7 @@ export class ReadLease {
    */
   onConnectionEnded(isFinal: boolean, onCopiesExpired: () => void): void {
     if (isFinal) this.#endLease()
-    if (this.#remainingMs > 0) this.#clock.after(this.#remainingMs, onCopiesExpired)
+    if (this.#remainingMs > 0) this.#host.clock.after(this.#remainingMs, onCopiesExpired)
     else onCopiesExpired()
   }
 

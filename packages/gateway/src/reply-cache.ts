@@ -60,25 +60,17 @@ class TokenReplies {
  */
 export class ClientReplies {
   highestRequestNumber = 0
-  readonly #limits: ListenerLimits
+  readonly #cache: ReplyCache
   readonly #budget: Budget
   readonly #tokenReplies: TokenReplies
-  readonly #evict: (exhausted: Budget) => boolean
   /** The writes by request number, in ascending order. */
   readonly #writes = new Map<number, CachedWrite>()
   #isClosed = false
 
-  /** @param evictOthers drops an answer of any client when a shared budget is exhausted */
-  constructor(
-    limits: ListenerLimits,
-    budget: Budget,
-    tokenReplies: TokenReplies,
-    evictOthers: (exhausted: Budget) => boolean,
-  ) {
-    this.#limits = limits
+  constructor(cache: ReplyCache, budget: Budget, tokenReplies: TokenReplies) {
+    this.#cache = cache
     this.#budget = budget
     this.#tokenReplies = tokenReplies
-    this.#evict = evictOthers
   }
 
   get size(): number {
@@ -89,7 +81,7 @@ export class ClientReplies {
   beginWrite(number: number, target: ReplyTarget): void {
     const entry = { number, memory: this, answer: undefined, target, older: undefined, newer: undefined }
     this.#writes.set(number, entry)
-    if (this.#writes.size > this.#limits.maxRemembered) this.#dropOldest()
+    if (this.#writes.size > this.#cache.limits.maxRemembered) this.#dropOldest()
   }
 
   /** Stores the answer of a finished write, and sends it to the latest connection that sent the write. */
@@ -120,7 +112,7 @@ export class ClientReplies {
       if (exhausted === undefined) return true
       const isClientBudget = exhausted === this.#budget
       // Evict from the budget that is full, but not for an answer that could never fit.
-      if (bytes > exhausted.max || (isClientBudget ? !this.#dropOldest() : !this.#evict(exhausted))) return false
+      if (bytes > exhausted.max || (isClientBudget ? !this.#dropOldest() : !this.#cache.evict(exhausted))) return false
     }
   }
 
@@ -169,16 +161,11 @@ export class ClientReplies {
 
 const memoryBytesOf = (answer: Uint8Array): number => WEIGHTS.reply + answer.length
 
-export interface ReplyCacheOptions {
-  readonly limits: ListenerLimits
-  readonly budgets: Budgets
-  /** Called when a client is forgotten, so that its calls can stop waiting for other regions. */
-  readonly onClientForgotten: (replies: ClientReplies) => void
-}
-
 /** Keeps each client's answers while it is connected, and for `maxAwayMs` afterwards. */
 export class ReplyCache {
-  readonly #options: ReplyCacheOptions
+  readonly limits: ListenerLimits
+  readonly #budgets: Budgets
+  readonly #onClientForgotten: (replies: ClientReplies) => void
   readonly #byClient = new Map<string, { memory: ClientReplies; connections: number }>()
   /** When each disconnected client's last connection ended, oldest first. */
   readonly #disconnectedAt = new Map<string, number>()
@@ -187,8 +174,11 @@ export class ReplyCache {
   /** The latest disconnect of any client whose answers have been dropped, in monotonic time. */
   #lastForgottenDisconnectAt = Number.NEGATIVE_INFINITY
 
-  constructor(options: ReplyCacheOptions) {
-    this.#options = options
+  /** @param onClientForgotten lets the calls of a forgotten client stop waiting for other regions */
+  constructor(limits: ListenerLimits, budgets: Budgets, onClientForgotten: (replies: ClientReplies) => void) {
+    this.limits = limits
+    this.#budgets = budgets
+    this.#onClientForgotten = onClientForgotten
   }
 
   /** The number of cached writes. */
@@ -206,9 +196,7 @@ export class ReplyCache {
       existing.connections++
       return { memory: existing.memory, isKnown: true }
     }
-    const { limits, budgets } = this.#options
-    const budget = budgets.open('replies', token)
-    const memory = new ClientReplies(limits, budget, this.#repliesOfToken(token), (exhausted) => this.#evict(exhausted))
+    const memory = new ClientReplies(this, this.#budgets.open('replies', token), this.#repliesOfToken(token))
     this.#byClient.set(name, { memory, connections: 1 })
     return { memory, isKnown: false }
   }
@@ -216,14 +204,14 @@ export class ReplyCache {
   #repliesOfToken(token: string): TokenReplies {
     const existing = this.#tokenReplies.get(token)
     if (existing) return existing
-    const replies = new TokenReplies(this.#options.budgets.forToken(token).replies)
+    const replies = new TokenReplies(this.#budgets.forToken(token).replies)
     this.#tokenReplies.set(token, replies)
     return replies
   }
 
   /** Evicts the oldest answer of the token whose budget is full or, if the total is full, of the fullest token. */
-  #evict(exhausted: Budget): boolean {
-    this.#options.budgets.countExceeded('replies')
+  evict(exhausted: Budget): boolean {
+    this.#budgets.countExceeded('replies')
     let victim: TokenReplies | undefined
     for (const candidate of this.#tokenReplies.values()) {
       if (candidate.budget === exhausted) victim = candidate
@@ -249,7 +237,7 @@ export class ReplyCache {
       return
     }
     this.#disconnectedAt.set(name, now)
-    if (this.#disconnectedAt.size > this.#options.limits.maxAwayClients) {
+    if (this.#disconnectedAt.size > this.limits.maxAwayClients) {
       const [longestDisconnected] = this.#disconnectedAt.keys()
       this.#forget(longestDisconnected!)
     }
@@ -258,21 +246,20 @@ export class ReplyCache {
   /** Drops the answers of clients that have been disconnected for too long. */
   sweep(now: number): void {
     for (const [name, since] of this.#disconnectedAt) {
-      if (now - since < this.#options.limits.maxAwayMs) return
+      if (now - since < this.limits.maxAwayMs) return
       this.#forget(name)
     }
   }
 
   #forget(name: string): void {
-    const memory = this.#byClient.get(name)?.memory
+    const { memory } = this.#byClient.get(name)!
     this.#lastForgottenDisconnectAt = Math.max(
       this.#lastForgottenDisconnectAt,
       this.#disconnectedAt.get(name) ?? Number.NEGATIVE_INFINITY,
     )
     this.#disconnectedAt.delete(name)
     this.#byClient.delete(name)
-    if (memory === undefined) return
     memory.close()
-    this.#options.onClientForgotten(memory)
+    this.#onClientForgotten(memory)
   }
 }

@@ -11,7 +11,7 @@
 import type { MarkFile, MarkFiles, SessionKey } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import { FIRST_STAMP, GRANTED_FLAG, type PushedRevision, STAMP_FILE_LENGTH, stampIndexOf } from '@sojourn/wire'
-import { revisionOf } from './revision.js'
+import { revisionOf } from './answers.js'
 
 /** How many changes of a session are pushed to a reader after its last call, as its cache hits are not seen here. */
 const PUSHES_PER_CALL = 3

@@ -134,7 +134,7 @@ export const CLIENT_MUTATIONS: readonly SeededBug[] = [
     'remember-who-is-gone',
     'the answers for a client that died are kept for ever',
     'gateway/dist/reply-cache.js',
-    'if (now - since < this.#options.limits.maxAwayMs)',
+    'if (now - since < this.limits.maxAwayMs)',
     'if (true)',
     50,
   ),

@@ -182,7 +182,7 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
     'renew-copies-without-a-lease',
     'a process whose lease has expired lets others keep their copies',
     'gateway/dist/read-lease.js',
-    'this.#mayCache = this.#mayGrant();',
+    'this.#mayCache = this.#host.mayGrantCopies();',
     'this.#mayCache = true;',
     20,
   ),
