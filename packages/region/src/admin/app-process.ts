@@ -15,12 +15,10 @@ const appProcesses = new WeakMap<Region, AppProcess>()
 export class AppProcess {
   readonly wholeRegion: WholeRegion<ProcessCalls>
   readonly meter: Meter
-  readonly #region: Region
   readonly #role: Role
 
   /** Starts timing the app's calls. */
   private constructor(region: Region, role: Role) {
-    this.#region = region
     this.#role = role
     this.meter = new Meter(region, () => this.#status())
     const recorder = new ActivityRecorder(this.meter, { isOnDemand: true })
@@ -52,16 +50,13 @@ export class AppProcess {
   }
 
   #status(): AdminStatus {
-    const { ownShards, totals } = this.meter
-    const { region, address, peers, move } = this.#region
-    const regionStatus = this.#region.status()
+    const { region, ownShards, totals } = this.meter
+    const { address, peers, move } = region
+    const { memory, unauthenticated, certificateExpiresAt } = region.status()
     const replica = ownShards.status()
-    const reasons = [
-      ...(this.#role === 'command' ? ['no app or server is running'] : []),
-      ...this.#region.unhealthyReasons(),
-    ]
+    const reasons = [...(this.#role === 'command' ? ['no app or server is running'] : []), ...region.unhealthyReasons()]
     return {
-      region,
+      region: region.region,
       role: this.#role,
       version: VERSION,
       ready: reasons.length === 0,
@@ -70,11 +65,11 @@ export class AppProcess {
       calls: { ...totals },
       members: Object.entries(peers).map(([name, url]) => ({ region: name, url, from: 'settings' })),
       replica,
-      memory: regionStatus.memory,
+      memory,
       move,
-      unauthenticated: address ? { links: regionStatus.unauthenticated } : {},
+      unauthenticated: address ? { links: unauthenticated } : {},
       listeners: { links: address },
-      certificates: regionStatus.certificateExpiresAt === undefined ? {} : { links: regionStatus.certificateExpiresAt },
+      certificates: certificateExpiresAt === undefined ? {} : { links: certificateExpiresAt },
     }
   }
 }

@@ -58,14 +58,10 @@ export const keepLeases = (storage: SharedStorage, clock: Clock): Task => {
 }
 
 /** Keeps a storage's leases while `use` runs, and closes it afterwards. */
-export const useAndClose = async <T>(
-  storage: SharedStorage,
-  clock: Clock,
-  use: (storage: SharedStorage) => Promise<T>,
-) => {
+export const useAndClose = async <T>(storage: SharedStorage, clock: Clock, use: () => Promise<T>) => {
   const renewal = keepLeases(storage, clock)
   try {
-    return await use(storage)
+    return await use()
   } finally {
     await renewal.close()
     await storage.close()
@@ -87,7 +83,7 @@ export const withStorage = async <T>(
   const member = withFingerprints(temporaryMember, { role: 'command' }, maxFormat, { shards: 0, isLeaving: true })
   const { pathOrUrl, engine, currentLocation } = storageLocation
   const storage = await engine.connect(String(pathOrUrl), { ...settings, member, shards, currentLocation })
-  return useAndClose(storage, settings.clock, use)
+  return useAndClose(storage, settings.clock, () => use(storage))
 }
 
 /** Like {@link withStorage}, for work on the notes alone. */

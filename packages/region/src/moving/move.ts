@@ -171,7 +171,7 @@ export class Move {
     if (this.#target === undefined && !this.#joinFailures.isBackingOff)
       await this.#joinTarget(this.#destination).catch((error: unknown) => this.#joinFailures.recordFailure(error))
     if (this.#target === undefined) return
-    const mayBegin = readMoveIntents(this.#options.current).disagreements.length === 0
+    const mayBegin = readMoveIntents(current).disagreements.length === 0
     if (mayBegin && !this.#copies!.mayBegin) this.#copies!.wake()
     this.#copies!.mayBegin = mayBegin
     const firstShard = current.shards.own(0)

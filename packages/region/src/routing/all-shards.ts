@@ -189,5 +189,5 @@ const mergeReceipts = (receipts: readonly EndReceipt[]): EndReceipt => {
 }
 
 const hasAny = (results: readonly unknown[]): boolean => results.length > 0
-const sumOf = (shardNumbers: readonly number[]): number => shardNumbers.reduce((sum, number) => sum + number, 0)
+const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, number) => sum + number, 0)
 const loginTimeOf = ({ loggedInAt, createdAt }: SubjectSession): number => loggedInAt ?? createdAt

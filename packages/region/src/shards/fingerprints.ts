@@ -82,23 +82,18 @@ export const withFingerprints = (
 })
 
 /** A process of the roster, with the settings that it has published. Those that its version lacks are undefined. */
-export interface ListedProcess {
-  /** The process, without the settings in its address. */
-  readonly member: Member
-  readonly fingerprints: Fingerprints | undefined
-  readonly isCommand: boolean
-  /** The latest data format that it allows. Undefined if its version predates format 5. */
-  readonly format: number | undefined
-  readonly layout: DesiredLayout | undefined
-}
+export type ListedProcess = Readonly<ReturnType<typeof parseMember>>
 
-export const parseMember = ({ id, address: published }: Member): ListedProcess => {
+export const parseMember = ({ id, address: published }: Member) => {
   const [address = '', query, format, layout] = published.split(SEPARATOR)
-  const fingerprints = query === undefined ? undefined : Object.fromEntries(new URLSearchParams(query))
+  const fingerprints: Fingerprints | undefined =
+    query === undefined ? undefined : Object.fromEntries(new URLSearchParams(query))
   return {
+    /** The process, without the settings in its address. */
     member: { id, address },
     fingerprints,
     isCommand: fingerprints?.role === 'command',
+    /** The latest data format that it allows. Undefined if its version predates format 5. */
     format: Number(format) || undefined,
     layout: layout ? { shards: Number.parseInt(layout, 10), isLeaving: layout.endsWith(LEAVING_FLAG) } : undefined,
   }
