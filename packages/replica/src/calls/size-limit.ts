@@ -93,7 +93,7 @@ const scalarBytes = (value: Scalar): number => {
 }
 
 const tooLargeError = (liveRecord: LiveRecord, bytes: number, limit: number): SojournError => {
-  const fields = largestFields(materialize(liveRecord.document).data, MAX_FIELDS_IN_ERROR)
+  const fields = fieldsOf(materialize(liveRecord.document).data, '').slice(0, MAX_FIELDS_IN_ERROR).map(dominantField)
   const fieldList = fields.map((field) => `${formatValue(field.path)} (${field.bytes} bytes)`).join(', ')
   return new SojournError(
     'SESSION_TOO_LARGE',
@@ -104,27 +104,21 @@ const tooLargeError = (liveRecord: LiveRecord, bytes: number, limit: number): So
 
 interface FieldSize {
   readonly path: Pointer
+  readonly value: unknown
   /** Bytes of keys and values, without the overhead of the encoding. */
   readonly bytes: number
 }
 
-/**
- * Returns the largest fields, largest first. If one nested field makes up most of a field, it is named instead.
- * @example largestFields({ user: 'ada', profile: { name: 'Ada', avatar: bytes } }, 1) // [{ path: '/profile/avatar', bytes: 40_000 }]
- */
-const largestFields = (data: object, count: number): FieldSize[] =>
-  fieldsOf(data, '')
-    .slice(0, count)
-    .map((field) => dominantField(field))
-
-const fieldsOf = (object: object, path: Pointer): (FieldSize & { readonly value: unknown })[] =>
+/** Returns the fields of an object, largest first. */
+const fieldsOf = (object: object, path: Pointer): FieldSize[] =>
   Object.entries(object)
     .map(([key, value]) => ({ path: childOf(path, key), value, bytes: Buffer.byteLength(key) + valueBytes(value) }))
     .sort((a, b) => b.bytes - a.bytes)
 
-const dominantField = ({ path, bytes, value }: FieldSize & { readonly value: unknown }): FieldSize => {
-  const largest = isPlainObject(value) ? fieldsOf(value, path)[0] : undefined
-  return largest !== undefined && largest.bytes > bytes / 2 ? dominantField(largest) : { path, bytes }
+/** If one nested field makes up most of a field, returns that instead: `/profile/avatar` rather than `/profile`. */
+const dominantField = (field: FieldSize): FieldSize => {
+  const largest = isPlainObject(field.value) ? fieldsOf(field.value, field.path)[0] : undefined
+  return largest !== undefined && largest.bytes > field.bytes / 2 ? dominantField(largest) : field
 }
 
 const valueBytes = (value: unknown): number => {

@@ -79,7 +79,7 @@ export class EnvelopeBuilder {
   #decryptedSubject({ hash, encrypted }: NonNullable<Fact['subject']>): string | undefined {
     const cached = this.#subjects.get(hash)
     if (cached !== undefined) return cached
-    const subject = this.#context.logins.decryptSubject(encrypted)
+    const subject = this.#context.logins.keys?.decrypt(encrypted)
     if (this.#subjects.size >= this.#context.settings.limits.maxCacheEntries) this.#subjects.clear()
     if (subject !== undefined) this.#subjects.set(hash, subject)
     return subject

@@ -20,10 +20,9 @@ interface Dialer {
   readonly region: string
   readonly url: string
   readonly backoff: Backoff
-  timer: Timer | undefined
-  /** The time of the next attempt, milliseconds since the epoch; undefined while dialing or linked. */
-  nextTryAt: number | undefined
-  connection: Connection | undefined
+  /** The next attempt, with its time in milliseconds since the epoch; undefined while dialing or linked. */
+  nextTry?: { readonly at: number; readonly timer: Timer } | undefined
+  connection?: Connection | undefined
 }
 
 export class Dialers {
@@ -39,14 +38,8 @@ export class Dialers {
   add(region: string, url: string | null): void {
     if (url === null) return
     const { ports, maxReconnectDelayMs: maxMs } = this.#options.settings
-    this.#dialers.set(region, {
-      region,
-      url,
-      backoff: new Backoff({ random: ports.random, minMs: MIN_RECONNECT_DELAY_MS, maxMs }),
-      timer: undefined,
-      nextTryAt: undefined,
-      connection: undefined,
-    })
+    const backoff = new Backoff({ random: ports.random, minMs: MIN_RECONNECT_DELAY_MS, maxMs })
+    this.#dialers.set(region, { region, url, backoff })
   }
 
   has(region: string): boolean {
@@ -54,14 +47,14 @@ export class Dialers {
   }
 
   nextTryAt(region: string): number | undefined {
-    return this.#dialers.get(region)?.nextTryAt
+    return this.#dialers.get(region)?.nextTry?.at
   }
 
   /** Removes a region. Returns the connection to it, if there is one. */
   remove(region: string): Connection | undefined {
     const dialer = this.#dialers.get(region)
     this.#dialers.delete(region)
-    dialer?.timer?.cancel()
+    dialer?.nextTry?.timer.cancel()
     return dialer?.connection
   }
 
@@ -77,9 +70,8 @@ export class Dialers {
   /** Cancels the planned attempts and resets the backoff, so that the next {@link dialAll} starts at once. */
   reset(): void {
     for (const dialer of this.#dialers.values()) {
-      dialer.timer?.cancel()
-      dialer.timer = undefined
-      dialer.nextTryAt = undefined
+      dialer.nextTry?.timer.cancel()
+      dialer.nextTry = undefined
       dialer.backoff.reset()
     }
   }
@@ -97,7 +89,7 @@ export class Dialers {
 
   #dial(dialer: Dialer): void {
     const { settings, shouldDial, handleConnection, transportOptions } = this.#options
-    if (dialer.connection || dialer.timer || !shouldDial(dialer.region)) return
+    if (dialer.connection || dialer.nextTry || !shouldDial(dialer.region)) return
     // Peers would keep a link from a former owner whose lease has lapsed, and refuse the shard's next owner.
     if (!settings.isOwner()) {
       this.#scheduleDial(dialer, LEASE_POLL_MS)
@@ -129,18 +121,18 @@ export class Dialers {
   #redial(dialer: Dialer): void {
     const { settings, shouldDial } = this.#options
     const { region } = dialer
-    if (dialer.timer || this.#dialers.get(region) !== dialer || !shouldDial(region)) return
+    if (dialer.nextTry || this.#dialers.get(region) !== dialer || !shouldDial(region)) return
     // The backoff has full jitter, so that two regions that lost each other do not keep dialing simultaneously.
     this.#scheduleDial(dialer, settings.isOwner() ? 1 + dialer.backoff.next() : LEASE_POLL_MS)
   }
 
   #scheduleDial(dialer: Dialer, delayMs: number): void {
     const { clock } = this.#options.settings.ports
-    dialer.nextTryAt = clock.now() + Math.ceil(delayMs)
-    dialer.timer = clock.after(delayMs, () => {
-      dialer.timer = undefined
-      dialer.nextTryAt = undefined
+    const at = clock.now() + Math.ceil(delayMs)
+    const timer = clock.after(delayMs, () => {
+      dialer.nextTry = undefined
       this.#dial(dialer)
     })
+    dialer.nextTry = { at, timer }
   }
 }

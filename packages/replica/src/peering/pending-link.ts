@@ -30,14 +30,12 @@ export interface PendingLinkOptions extends Omit<HandshakeOptions, 'onReady'> {
   readonly onError: (error: unknown) => void
 }
 
-/** `connecting` → `greeting` → `linked`. Each state can change to `refused`. */
-type ConnectionState = 'connecting' | 'greeting' | 'linked' | 'refused'
-
 export class PendingLink implements ConnectionHandler {
   readonly #options: PendingLinkOptions
   readonly #handshake: Handshake
   readonly #handshakeTimer: Timer
-  #state: ConnectionState
+  /** True until a connection that we dialed has opened. */
+  #isConnecting: boolean
   #link: Link | undefined
   #refusal: SojournError | undefined
 
@@ -45,19 +43,17 @@ export class PendingLink implements ConnectionHandler {
     const { dialedRegion, settings } = options
     const { clock } = settings.ports
     this.#options = options
-    this.#state = dialedRegion === undefined ? 'greeting' : 'connecting'
+    this.#isConnecting = dialedRegion !== undefined
     const startedAt = clock.monotonic()
     const onReady = (peer: AuthenticatedPeer) => {
       this.#finishHandshake()
       this.#link = options.createLink(peer, clock.monotonic() - startedAt)
-      this.#state = 'linked'
     }
     this.#handshake = new Handshake({ ...options, onReady })
     this.#handshakeTimer = clock.after(settings.linkTimeoutMs, () => {
-      const [code, stage] =
-        this.#state === 'connecting'
-          ? (['LINK_UNREACHABLE', 'connection'] as const)
-          : (['LINK_TIMEOUT', 'handshake'] as const)
+      const [code, stage] = this.#isConnecting
+        ? (['LINK_UNREACHABLE', 'connection'] as const)
+        : (['LINK_TIMEOUT', 'handshake'] as const)
       this.refuse(new SojournError(code, `no ${stage} within ${settings.linkTimeoutMs} ms`))
     })
   }
@@ -76,13 +72,13 @@ export class PendingLink implements ConnectionHandler {
   }
 
   opened(): void {
-    if (this.#state === 'connecting') this.#state = 'greeting'
+    this.#isConnecting = false
     this.#handshake.opened()
   }
 
   received(frame: Uint8Array): void {
     // A socket keeps delivering frames while it closes.
-    if (this.#state === 'refused' || this.#link?.isClosed) return
+    if (this.#refusal || this.#link?.isClosed) return
     try {
       if (this.#link) {
         this.#options.onFrame(this.#link.peer.region, frame.length)
@@ -101,7 +97,6 @@ export class PendingLink implements ConnectionHandler {
   refuse(error: unknown): void {
     const isExpected = isSojournError(error)
     this.#refusal = isExpected ? error : new SojournError('FRAME_INVALID', String(error), { cause: error })
-    this.#state = 'refused'
     // Free the handshake slot at once, without waiting for the other side to disconnect.
     this.#finishHandshake()
     if (!isExpected) this.#options.onError(error)

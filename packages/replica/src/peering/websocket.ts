@@ -73,51 +73,40 @@ const OPTION_TABLE = optionTable<WebSocketOptions>({
 export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {}): Transport => {
   checkOption(clock, 'clock', CLOCK_RULE)
   checkOptions(options, OPTION_TABLE, 'webSocketTransport')
-  return createTransport(clock, options)
-}
-
-const createTransport = (
-  clock: Clock,
-  {
-    tls,
-    createServer = tls?.createServer,
-    name = 'listen',
-    option = 'listen',
-    allowedOrigins = [],
-    dialOptions = tls && (() => tls.credentials),
-    hostOf,
-  }: WebSocketOptions,
-): Transport => ({
-  dial: (url, handler, { maxFrameBytes, connectTimeoutMs }) => {
-    const connection = dialWebSocket(url, withTlsErrorCode(handler, tls), {
-      protocol: LINK_PROTOCOL,
-      maxFrameBytes,
-      connectTimeoutMs,
-      isGuarded: true,
-      tls: dialOptions?.(),
-      clock,
-    })
-    return withRegionCheck(connection, hostOf)
-  },
-
-  listen: (address, accept, { maxFrameBytes, connectTimeoutMs, maxHandshakes, maxHandshakesPerAddress }) =>
-    listenForWebSockets(
-      {
-        ...address,
+  const { tls, hostOf, name = 'listen', option = 'listen', allowedOrigins = [] } = options
+  const { createServer = tls?.createServer, dialOptions = tls && (() => tls.credentials) } = options
+  return {
+    dial: (url, handler, { maxFrameBytes, connectTimeoutMs }) => {
+      const connection = dialWebSocket(url, withTlsErrorCode(handler, tls), {
         protocol: LINK_PROTOCOL,
-        notice: 'This port takes links from Sojourn replicas (WebSocket).\n',
-        name,
-        option,
         maxFrameBytes,
-        upgradeTimeoutMs: connectTimeoutMs,
-        unauthenticated: { max: maxHandshakes, maxPerAddress: maxHandshakesPerAddress },
-        allowedOrigins,
+        connectTimeoutMs,
+        isGuarded: true,
+        tls: dialOptions?.(),
         clock,
-        createServer,
-      },
-      (connection) => withTlsErrorCode(accept(withRegionCheck(connection, hostOf))),
-    ),
-})
+      })
+      return withRegionCheck(connection, hostOf)
+    },
+
+    listen: (address, accept, { maxFrameBytes, connectTimeoutMs, maxHandshakes, maxHandshakesPerAddress }) =>
+      listenForWebSockets(
+        {
+          ...address,
+          protocol: LINK_PROTOCOL,
+          notice: 'This port takes links from Sojourn replicas (WebSocket).\n',
+          name,
+          option,
+          maxFrameBytes,
+          upgradeTimeoutMs: connectTimeoutMs,
+          unauthenticated: { max: maxHandshakes, maxPerAddress: maxHandshakesPerAddress },
+          allowedOrigins,
+          clock,
+          createServer,
+        },
+        (connection) => withTlsErrorCode(accept(withRegionCheck(connection, hostOf))),
+      ),
+  }
+}
 
 /** Makes the connection accept only the region that the other side's certificate names. */
 const withRegionCheck = (connection: SocketConnection, hostOf: HostOf | undefined): Connection =>

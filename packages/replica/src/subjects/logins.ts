@@ -209,16 +209,11 @@ export class Logins {
     return decoded
   }
 
-  /** Decrypts a subject. Returns undefined if it was encrypted with a different key. */
-  decryptSubject(encrypted: Uint8Array): string | undefined {
-    return this.keys?.decrypt(encrypted)
-  }
-
   /** Like {@link loginOf}, without the `sid`, which operators and other devices must not see. */
   decodeLogin({ details }: Authentication): LoginInfo {
     const { encryptedSubject, device, time, acr, amr } = decodeDetails(details)
     return {
-      subject: encryptedSubject && this.decryptSubject(encryptedSubject),
+      subject: encryptedSubject && this.keys?.decrypt(encryptedSubject),
       device,
       // Frozen, because all readers of the record share this object.
       auth: Object.freeze({
