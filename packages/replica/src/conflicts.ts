@@ -45,16 +45,11 @@ export class Conflicts {
   readonly #context: ReplicaContext
   /** Lost edits by pointer. A new pointer replaces the rarest one, so counts are lower bounds. */
   readonly #counts = new Map<string, number>()
-  #total = 0
   /** The latest `merge` option of a call. It is remembered because changes from peers do not carry one. */
   #lastCallMerge: readonly string[] = []
 
   constructor(context: ReplicaContext) {
     this.#context = context
-  }
-
-  get total(): number {
-    return this.#total
   }
 
   get byPointer(): { readonly [pointer: string]: number } {
@@ -89,14 +84,14 @@ export class Conflicts {
   }
 
   #report(key: SessionKey, { pointer, kind }: Conflict, origin: string): void {
-    const { store, events, settings } = this.#context
+    const { store, events, settings, totals } = this.#context
     const conflict = { pointer: redactPointer(pointer), kind }
     const counts = this.#counts
     const count = counts.get(conflict.pointer) ?? 0
     if (count === 0 && counts.size >= settings.limits.maxConflictPointers)
       counts.delete([...counts].reduce((rarest, candidate) => (candidate[1] < rarest[1] ? candidate : rarest))[0])
     counts.set(conflict.pointer, count + 1)
-    this.#total++
+    totals.conflicts++
     warnAboutField(conflict, store.format.current, () => this.#isMerged(pointer))
     events.emit('conflict', { key, origin, ...conflict })
   }

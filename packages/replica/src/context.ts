@@ -28,4 +28,8 @@ export const newTotals = () => ({
   catchUps: 0,
   fullCatchUps: 0,
   corrupt: 0,
+  conflicts: 0,
+  reused: 0,
+  /** The sessions that expired at an age of less than twice their idle timeout. */
+  expiredYoung: 0,
 })

@@ -35,17 +35,11 @@ export class Reaper {
   readonly #expiryWrites = new Set<Promise<void>>()
   /** Sessions that expired while a CLI command ran the shard. The app must report them later. */
   readonly #unreportedExpiries: SessionKey[] = []
-  #expiredYoungCount = 0
 
   constructor(context: ReaperContext) {
     this.#context = context
     this.#task = new Task(context.clock)
     this.#isCliCommand = context.settings.host?.visit !== undefined
-  }
-
-  /** The number of sessions that expired at an age of less than twice their idle timeout. */
-  get expiredYoung(): number {
-    return this.#expiredYoungCount
   }
 
   start(): void {
@@ -129,13 +123,13 @@ export class Reaper {
   }
 
   #reportExpiry(key: SessionKey, entry: Entry, record: LiveRecord): void {
-    const { store, outbox, events } = this.#context
+    const { store, outbox, events, totals } = this.#context
     if (this.#isCliCommand) return void this.#unreportedExpiries.push(key)
     const expiryWrite = outbox.recordExpiry(key, entry)
     if (expiryWrite) this.#expiryWrites.add(expiryWrite)
     // If the journal refuses the event, mark the expiry as unreported again.
     expiryWrite?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
-    if (expiresAt(record) - record.limit.createdAt < 2 * record.idle.idleTimeoutMs) this.#expiredYoungCount++
+    if (expiresAt(record) - record.limit.createdAt < 2 * record.idle.idleTimeoutMs) totals.expiredYoung++
     events.emit('expired', { key, origin: 'local', cause: causeOfExpiry(record) })
   }
 

@@ -25,7 +25,7 @@ import { Links } from './peering/links.js'
 import { ReplicationProgress } from './peering/replication-progress.js'
 import { Succession } from './peering/succession.js'
 import { Reaper } from './reaper.js'
-import { AutomaticEnds } from './subjects/automatic-ends.js'
+import { endAutomatically } from './subjects/automatic-ends.js'
 import { ForeignLogins } from './subjects/foreign-logins.js'
 import { Logins } from './subjects/logins.js'
 import { Subjects } from './subjects/subjects.js'
@@ -52,8 +52,6 @@ export class Runtime implements ReplicaContext {
   readonly digests: Digests
   /** Replaces corrupt records with copies from peers. */
   readonly healing: Healing
-  /** Ends sessions on the replica's own initiative: after a reused secret, or above a subject's limit. */
-  readonly automaticEnds: AutomaticEnds
   readonly subjects: Subjects
   readonly logins: Logins
   readonly foreignLogins: ForeignLogins
@@ -88,8 +86,7 @@ export class Runtime implements ReplicaContext {
     this.outbox = new Outbox(this)
     this.reaper = new Reaper(this)
     this.healing = new Healing(this)
-    this.automaticEnds = new AutomaticEnds(this)
-    this.subjects = new Subjects(this, (key) => this.automaticEnds.end(key, 'displaced'))
+    this.subjects = new Subjects(this, (key) => endAutomatically(this, key, 'displaced'))
     this.logins = new Logins(this)
     this.foreignLogins = new ForeignLogins(this, this.logins.keys)
     this.links = new Links(this, (change) => this.#onLinkChange(change))

@@ -46,7 +46,7 @@ export const emptyStatus = (region: string): ReplicaStatus => ({
   certificateExpiresAt: undefined,
   pending: { commits: 0, writes: 0, reads: 0 },
   turns: { held: 0, waiting: 0, refused: 0, expired: 0 },
-  totals: { ...newTotals(), rotten: 0, conflicts: 0, reused: 0, expiredYoung: 0 },
+  totals: { ...newTotals(), rotten: 0 },
 })
 
 export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCaughtUp'> => {
@@ -84,15 +84,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'is
     unauthenticated: { ...links.unauthenticated },
     certificateExpiresAt: settings.certificates?.files.expiresAt,
     pending: { commits: store.pendingCommits, writes: writes.pending, reads: reads.pending },
-    totals: {
-      ...totals,
-      refused: { ...totals.refused },
-      repaired: { ...totals.repaired },
-      conflicts: runtime.conflicts.total,
-      rotten: totals.corrupt,
-      reused: runtime.automaticEnds.reuseCount,
-      expiredYoung: runtime.reaper.expiredYoung,
-    },
+    totals: { ...totals, refused: { ...totals.refused }, repaired: { ...totals.repaired }, rotten: totals.corrupt },
   }
 }
 

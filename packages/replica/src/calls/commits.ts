@@ -43,6 +43,7 @@ import {
 import type { CommitResult, Entry, RecordRead, TransactOptions } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
+import { reportReuse } from '../subjects/automatic-ends.js'
 import { CallOrder, commitHookOf } from './call-order.js'
 import { CatchUp } from './catch-up.js'
 import { type HashedId, IdCache } from './id-cache.js'
@@ -167,7 +168,7 @@ export class Commits {
     const secretMatch = matchSecret(credentials, secret, now)
     // Cache the result: a secret that has not been superseded does not expire.
     if (secretMatch === 'open' && opensUntil(credentials, () => secret) === undefined) entry.verifiedId = id
-    if (secretMatch === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reportReuse(key)
+    if (secretMatch === 'reused' && isVisible(record, now)) reportReuse(this.#runtime, key)
     return secretMatch === 'open'
   }
 

@@ -11,36 +11,23 @@ interface AutomaticEndsContext extends ReplicaContext {
   readonly outbox: Pick<Outbox, 'recordReuse'>
 }
 
-export class AutomaticEnds {
-  readonly #context: AutomaticEndsContext
-  #reuseCount = 0
+/** Reports that a superseded secret was used after its grace period, or that two parties keep rotating one id. */
+export const reportReuse = (context: AutomaticEndsContext, key: SessionKey): void => {
+  const { settings, clock, events, outbox, totals, reportFault } = context
+  totals.reused++
+  outbox.recordReuse(key).catch(reportFault)
+  events.emit('reused', { key, origin: 'local' })
+  if (settings.reuse === 'end') clock.soon(() => endAutomatically(context, key, 'reused').catch(reportFault))
+}
 
-  constructor(context: AutomaticEndsContext) {
-    this.#context = context
-  }
-
-  get reuseCount(): number {
-    return this.#reuseCount
-  }
-
-  /** Reports that a superseded secret was used after its grace period, or that two parties keep rotating one id. */
-  reportReuse(key: SessionKey): void {
-    const { settings, clock, events, outbox, reportFault } = this.#context
-    this.#reuseCount++
-    outbox.recordReuse(key).catch(reportFault)
-    events.emit('reused', { key, origin: 'local' })
-    if (settings.reuse === 'end') clock.soon(() => this.end(key, 'reused').catch(reportFault))
-  }
-
-  /** Ends a session that is stored here. Resolves when the end is in the journal. */
-  async end(key: SessionKey, reason: EndReason): Promise<void> {
-    const { store, clock, settings } = this.#context
-    const { maxLifetimeMs } = settings
-    const committed = await store.transact(key, (reading) => {
-      const isLive = reading.state === 'held' && reading.record.kind === 'live'
-      if (!isLive) return NO_SESSION
-      return endSession(reading.record, clock.now(), { key, reason, stamps: store.actor, maxLifetimeMs })
-    })
-    await committed.done
-  }
+/** Ends a session that is stored here. Resolves when the end is in the journal. */
+export const endAutomatically = async (context: ReplicaContext, key: SessionKey, reason: EndReason): Promise<void> => {
+  const { store, clock, settings } = context
+  const { maxLifetimeMs } = settings
+  const committed = await store.transact(key, (reading) => {
+    const isLive = reading.state === 'held' && reading.record.kind === 'live'
+    if (!isLive) return NO_SESSION
+    return endSession(reading.record, clock.now(), { key, reason, stamps: store.actor, maxLifetimeMs })
+  })
+  await committed.done
 }

@@ -45,6 +45,7 @@ import { type Commits, UNREADABLE } from '../calls/commits.js'
 import { type HashedId, hashId } from '../calls/id-cache.js'
 import { lifetimeMsOf } from '../options.js'
 import type { Runtime } from '../runtime.js'
+import { reportReuse } from './automatic-ends.js'
 
 const LOGGED_OUT_REFUSAL: Refusal = {
   refusal: new SojournError('SESSION_EXISTS', 'the user has logged out everywhere since `loggedInAt`', {
@@ -223,7 +224,7 @@ export class LoginCalls {
     }
     const newId = withNewSecret(id, this.#runtime.settings.ports.random, writeIdOf(options)?.newId)
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
-    const { store, automaticEnds } = this.#runtime
+    const { store } = this.#runtime
     const renewal = this.#changes.renewal(undefined)
     const request = { shown: secret, next: resolveId(newId).secret!, graceMs, renewal, stamps: store.actor }
     return order.runInOrder(key, () =>
@@ -232,7 +233,7 @@ export class LoginCalls {
         options,
         (record, now) => {
           const decided = rotateSecret(record, now, request)
-          if (decided.isForked) automaticEnds.reportReuse(key)
+          if (decided.isForked) reportReuse(this.#runtime, key)
           return decided
         },
         (committed) => this.#commits.toSession<T>(newId, key, committed.entry!),
