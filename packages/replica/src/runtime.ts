@@ -9,12 +9,10 @@ import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
 import { describeLosses, Healing } from './agreement/healing.js'
 import { QuorumReads } from './agreement/quorum-reads.js'
-import { RecordRepair } from './agreement/record-repair.js'
 import type { TrustedClock } from './agreement/trusted-clock.js'
 import { WriteQuorum } from './agreement/write-quorum.js'
 import { Conflicts } from './conflicts.js'
 import { newTotals, type ReplicaContext } from './context.js'
-import { flushToPeers } from './drain.js'
 import { Events } from './events.js'
 import type { ReplicaSettings } from './options.js'
 import { Outbox } from './outbox/outbox.js'
@@ -43,7 +41,6 @@ export class Runtime implements ReplicaContext {
   readonly writes: WriteQuorum
   /** Merges the writes of peers into the store. */
   readonly intake: Intake
-  readonly repair: RecordRepair
   readonly reads: QuorumReads
   readonly links: Links
   readonly outbox: Outbox
@@ -78,9 +75,8 @@ export class Runtime implements ReplicaContext {
     this.events = new Events(clock)
     this.conflicts = new Conflicts(this)
     this.writes = new WriteQuorum(this, () => this.#pumpLinks())
-    this.progress = this.#createProgress()
+    this.progress = new ReplicationProgress(this)
     this.intake = new Intake(this)
-    this.repair = new RecordRepair(this)
     this.reads = new QuorumReads(this)
     this.digests = new Digests(this)
     this.outbox = new Outbox(this)
@@ -93,25 +89,6 @@ export class Runtime implements ReplicaContext {
     const { certificates } = settings
     this.#certificateWatch = new CertificateWatch({ certificates, clock, onError: this.reportFault })
     clock.watch(() => this.#onClockChange())
-  }
-
-  #createProgress(): ReplicationProgress {
-    const { settings, store } = this
-    const { limits, region, peers } = settings
-    return new ReplicationProgress({
-      region,
-      feed: store.actor,
-      restored: store.recovered.progress.vector,
-      maxFeeds: limits.maxVectorFeeds,
-      committed: () => store.committed,
-      onFeedAdvanced: (feed) => {
-        store.scheduleProgressEntry()
-        for (const link of this.links) link.onFeedAdvanced(feed)
-      },
-      onAcked: (peer, through) => {
-        if (peers.has(peer)) this.writes.recordAck(peer, through)
-      },
-    })
   }
 
   /** Opens the store, then the links. @throws the errors of `openReplica` */
@@ -279,7 +256,7 @@ export class Runtime implements ReplicaContext {
     this.#certificateWatch.close()
     await this.reaper.close()
     this.reads.close()
-    await flushToPeers(this)
+    await this.links.flush()
     await this.outbox.close()
     await this.links.close()
     this.writes.close()

@@ -12,12 +12,11 @@ import { createHash } from 'node:crypto'
 import type { SessionKey } from '@sojourn/core/internal'
 import { invisibleEverywhereAt, recordVersion, SojournError, sleep, Task } from '@sojourn/core/internal'
 import { RANGE_BITS } from '@sojourn/store'
-import { DIGEST_SLICES, type Digest, type RecordRequest, type Records, type Versions } from '@sojourn/wire'
+import { DIGEST_SLICES, type Digest, type Versions } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Peer } from '../peering/peer.js'
 import type { ReplicationProgress } from '../peering/replication-progress.js'
 import { scanRecords } from '../record-scan.js'
-import type { RecordRepair } from './record-repair.js'
 
 /** Each step splits a differing range into eight. Larger steps would send more sums, and longer lists at the end. */
 const STEP_BITS = 3
@@ -40,7 +39,6 @@ const MAX_REMEMBERED_REPAIRS = 4_096
 
 interface DigestsContext extends ReplicaContext {
   readonly progress: ReplicationProgress
-  readonly repair: RecordRepair
 }
 
 type KeyVersion = { readonly key: SessionKey; readonly version: string }
@@ -193,14 +191,11 @@ export class Digests {
   }
 
   /**
-   * Compares a peer's list of versions with ours, and exchanges the records that still differ after a delay.
+   * Compares a peer's list of versions with ours, and returns the keys of the records that still differ after a delay.
    * @throws FRAME_INVALID
    */
-  async compareVersions(
-    peer: Peer,
-    { bits, ranges, versions }: Versions,
-  ): Promise<AsyncIterable<RecordRequest | Records> | undefined> {
-    const { store, clock, repair } = this.#context
+  async compareVersions(peer: Peer, { bits, ranges, versions }: Versions): Promise<SessionKey[] | undefined> {
+    const { store, clock } = this.#context
     checkRanges(bits, ranges)
     const theirs = new Map(versions.map(({ key, version }) => [key, version]))
     const ours = this.#versionsOf(ranges, bits)
@@ -219,7 +214,7 @@ export class Digests {
       if (oursAfterDelay.get(key) !== ours.get(key) || (await this.#isTransient(key, ackedBefore, ackedAfter))) continue
       if (this.#tryClaimRepair(peer, key)) keysToRepair.push(key)
     }
-    return keysToRepair.length > 0 ? repair.exchangeRecords(keysToRepair) : undefined
+    return keysToRepair.length > 0 ? keysToRepair : undefined
   }
 
   /** Returns the sequence through which a peer has acknowledged our feed, or undefined if it is not linked. */

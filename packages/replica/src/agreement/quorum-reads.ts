@@ -9,10 +9,9 @@
 import type { QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
 import { startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
 import type { Records, VersionReply } from '@sojourn/wire'
-import type { ReplicaContext } from '../context.js'
 import { tooManyWaiting } from '../options.js'
 import type { Peer } from '../peering/peer.js'
-import { type RecordRepair, versionOf } from './record-repair.js'
+import { mergeAnswer, type RepairContext, versionOf } from './record-repair.js'
 
 /** How a response changes the tally, by the state of the peer's record. An `unsure` (unverified) one counts later. */
 const TALLY_UPDATES = { sure: withAnswer, unsure: (tally: QuorumTally) => tally, unreadable: withFailure }
@@ -37,16 +36,12 @@ interface Question {
   readonly settle: (tally: QuorumTally) => void
 }
 
-interface QuorumReadsContext extends ReplicaContext {
-  readonly repair: RecordRepair
-}
-
 export class QuorumReads {
-  readonly #context: QuorumReadsContext
+  readonly #context: RepairContext
   readonly #questions = new Map<number, Question>()
   #lastRequestId = 0
 
-  constructor(context: QuorumReadsContext) {
+  constructor(context: RepairContext) {
     this.#context = context
   }
 
@@ -92,10 +87,7 @@ export class QuorumReads {
     if (verdictOf(tally) !== 'open') return Promise.resolve(tally)
     const request = ++this.#lastRequestId
     return new Promise((resolve) => {
-      const timer = clock.after(timeoutMs, () => {
-        this.#questions.delete(request)
-        resolve(question.tally)
-      })
+      const timer = clock.after(timeoutMs, () => this.#finish(request, question))
       timer.hold()
       const settle = (result: QuorumTally) => {
         timer.release()
@@ -142,7 +134,7 @@ export class QuorumReads {
       // A peer that answers `corrupt` and still sends a record has an unverified copy.
       const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const recordsForPeer =
-        state === 'unreadable' ? undefined : await this.#context.repair.mergeAnswer(region, question.key, reply)
+        state === 'unreadable' ? undefined : await mergeAnswer(this.#context, region, question.key, reply)
       question.responses.set(region, state)
       updateTally = TALLY_UPDATES[state]
       return recordsForPeer

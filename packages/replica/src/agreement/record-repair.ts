@@ -10,7 +10,7 @@ import type { RecordRequest, Records, VersionQuery, VersionReply } from '@sojour
 import type { ReplicaContext } from '../context.js'
 import type { Intake } from '../peering/intake.js'
 
-interface RepairContext extends ReplicaContext {
+export interface RepairContext extends ReplicaContext {
   readonly intake: Intake
 }
 
@@ -21,77 +21,78 @@ const REQUESTED_KEY_BYTES = 20
 export const versionOf = (stored: JournaledRead): string | undefined =>
   stored.state === 'held' ? recordVersion(stored.record) : undefined
 
-export class RecordRepair {
-  readonly #context: RepairContext
+/** Answers a peer's question, with our record if it differs from the peer's version. */
+export const answerQuestion = async ({ store }: ReplicaContext, query: VersionQuery): Promise<VersionReply> => {
+  const { request, key, version } = query
+  const stored = await store.journaled(key)
+  const reply = (what: VersionReply['what'], record?: Uint8Array): VersionReply => ({
+    type: 'tell',
+    request,
+    what,
+    record,
+  })
+  // An unverified record must not count toward a quorum, but it may have writes that the peer lacks.
+  if (store.unverified.findingOf(key) !== undefined)
+    return reply('corrupt', stored.state === 'held' ? stored.encoded : undefined)
+  if (stored.state !== 'held') return reply(stored.state === 'corrupt' ? 'corrupt' : 'none')
+  return versionOf(stored) === version ? reply('same') : reply('record', stored.encoded)
+}
 
-  constructor(context: RepairContext) {
-    this.#context = context
+/** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's copy lacks anything. */
+export const mergeAnswer = async (
+  { store, settings, intake, totals }: RepairContext,
+  region: string,
+  key: SessionKey,
+  reply: VersionReply,
+): Promise<Records | undefined> => {
+  if (reply.what === 'same') return undefined
+  let theirVersion: string | undefined
+  if (reply.record) {
+    theirVersion = recordVersion(decodeRecord(reply.record, settings.limits))
+    const versionBefore = versionOf(await store.journaled(key))
+    await intake.mergeRecords([{ key, record: reply.record }], region)
+    if (versionOf(await store.journaled(key)) !== versionBefore) totals.repaired.read++
   }
+  const stored = await store.journaled(key)
+  if (stored.state !== 'held' || versionOf(stored) === theirVersion) return undefined
+  totals.repaired.read++
+  return { type: 'records', records: [{ key, record: stored.encoded }], absent: [] }
+}
 
-  /** Answers a peer's question, with our record if it differs from the peer's version. */
-  async answer({ request, key, version }: VersionQuery): Promise<VersionReply> {
-    const { store } = this.#context
+/** Yields the records of `keys` in frame-sized messages. Each is read only after the previous one was sent. */
+export async function* supplyRecords(
+  { settings, store }: ReplicaContext,
+  keys: readonly SessionKey[],
+): AsyncIterable<Records> {
+  let records: { key: SessionKey; record: Uint8Array }[] = []
+  let absent: SessionKey[] = []
+  let bytes = 0
+  for (const [index, key] of keys.entries()) {
+    store.readAhead(keys, index)
     const stored = await store.journaled(key)
-    const reply = (what: VersionReply['what'], record?: Uint8Array): VersionReply => ({
-      type: 'tell',
-      request,
-      what,
-      record,
-    })
-    // An unverified record must not count toward a quorum, but it may have writes that the peer lacks.
-    if (store.unverified.findingOf(key) !== undefined)
-      return reply('corrupt', stored.state === 'held' ? stored.encoded : undefined)
-    if (stored.state !== 'held') return reply(stored.state === 'corrupt' ? 'corrupt' : 'none')
-    return versionOf(stored) === version ? reply('same') : reply('record', stored.encoded)
+    if (stored.state === 'held') {
+      records.push({ key, record: stored.encoded })
+      bytes += stored.encoded.length
+    } else absent.push(key)
+    if (bytes < settings.limits.targetFrameBytes) continue
+    yield { type: 'records', records, absent }
+    records = []
+    absent = []
+    bytes = 0
   }
+  if (records.length + absent.length > 0) yield { type: 'records', records, absent }
+}
 
-  /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's copy lacks anything. */
-  async mergeAnswer(region: string, key: SessionKey, reply: VersionReply): Promise<Records | undefined> {
-    const { store, settings, intake, totals } = this.#context
-    if (reply.what === 'same') return undefined
-    let theirVersion: string | undefined
-    if (reply.record) {
-      theirVersion = recordVersion(decodeRecord(reply.record, settings.limits))
-      const versionBefore = versionOf(await store.journaled(key))
-      await intake.mergeRecords([{ key, record: reply.record }], region)
-      if (versionOf(await store.journaled(key)) !== versionBefore) totals.repaired.read++
-    }
-    const stored = await store.journaled(key)
-    if (stored.state !== 'held' || versionOf(stored) === theirVersion) return undefined
-    totals.repaired.read++
-    return { type: 'records', records: [{ key, record: stored.encoded }], absent: [] }
-  }
-
-  /** Yields the records of `keys` in frame-sized messages. Each is read only after the previous one was sent. */
-  async *supplyRecords(keys: readonly SessionKey[]): AsyncIterable<Records> {
-    const { settings, store } = this.#context
-    let records: { key: SessionKey; record: Uint8Array }[] = []
-    let absent: SessionKey[] = []
-    let bytes = 0
-    for (const [index, key] of keys.entries()) {
-      store.readAhead(keys, index)
-      const stored = await store.journaled(key)
-      if (stored.state === 'held') {
-        records.push({ key, record: stored.encoded })
-        bytes += stored.encoded.length
-      } else absent.push(key)
-      if (bytes < settings.limits.targetFrameBytes) continue
-      yield { type: 'records', records, absent }
-      records = []
-      absent = []
-      bytes = 0
-    }
-    if (records.length + absent.length > 0) yield { type: 'records', records, absent }
-  }
-
-  /** Exchanges the records of keys that differ from those of a peer. */
-  async *exchangeRecords(keys: readonly SessionKey[]): AsyncIterable<RecordRequest | Records> {
-    this.#context.totals.repaired.digest += keys.length
-    const keysPerFrame = Math.max(1, Math.floor(this.#context.settings.limits.targetFrameBytes / REQUESTED_KEY_BYTES))
-    for (let start = 0; start < keys.length; start += keysPerFrame)
-      yield { type: 'want', keys: keys.slice(start, start + keysPerFrame) }
-    // The peer did not ask, so missing records are not reported.
-    for await (const message of this.supplyRecords(keys))
-      if (message.records.length > 0) yield { ...message, absent: [] }
-  }
+/** Exchanges the records of keys that differ from those of a peer. */
+export async function* exchangeRecords(
+  context: ReplicaContext,
+  keys: readonly SessionKey[],
+): AsyncIterable<RecordRequest | Records> {
+  context.totals.repaired.digest += keys.length
+  const keysPerFrame = Math.max(1, Math.floor(context.settings.limits.targetFrameBytes / REQUESTED_KEY_BYTES))
+  for (let start = 0; start < keys.length; start += keysPerFrame)
+    yield { type: 'want', keys: keys.slice(start, start + keysPerFrame) }
+  // The peer did not ask, so missing records are not reported.
+  for await (const message of supplyRecords(context, keys))
+    if (message.records.length > 0) yield { ...message, absent: [] }
 }

@@ -6,7 +6,6 @@
  */
 import { type SessionKey, SojournError, type Storage } from '@sojourn/core/internal'
 import { type Encryption, StoreCopy, Successor } from '@sojourn/store'
-import { flushToPeers } from '../drain.js'
 import type { Runtime } from '../runtime.js'
 import { EventCopy } from './event-copy.js'
 
@@ -99,7 +98,7 @@ export class ShardCopy {
 
   /** Gives linked regions and working sinks a moment to receive the last commits. */
   async drain(): Promise<void> {
-    await Promise.all([flushToPeers(this.#runtime), this.#runtime.outbox.flush()])
+    await Promise.all([this.#runtime.links.flush(), this.#runtime.outbox.flush()])
   }
 
   /**

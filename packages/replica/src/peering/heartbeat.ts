@@ -5,20 +5,12 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import type { Heartbeat } from '@sojourn/wire'
-import type { ClockReport, TrustedClock } from '../agreement/trusted-clock.js'
-
-export interface LinkHeartbeatOptions {
-  readonly region: string
-  readonly clock: TrustedClock
-  readonly heartbeatMs: number
-  readonly linkTimeoutMs: number
-  readonly maxClockSkewMs: number
-  /** The maximum age of the peer's first message, which may have been delayed by a pause of this process. */
-  readonly helloAgeMs: number
-}
+import type { ClockReport } from '../agreement/trusted-clock.js'
+import type { ReplicaContext } from '../context.js'
 
 export class LinkHeartbeat {
-  readonly #options: LinkHeartbeatOptions
+  readonly #context: ReplicaContext
+  readonly #region: string
   readonly #openedAt: number
   readonly #helloSentAt: number
   #lastFrameAt: number
@@ -30,10 +22,12 @@ export class LinkHeartbeat {
   #rttMs: number | undefined
   #skewMs = 0
 
-  constructor(options: LinkHeartbeatOptions) {
-    this.#options = options
-    this.#openedAt = this.#lastFrameAt = this.#lastCheckAt = options.clock.monotonic()
-    this.#helloSentAt = this.#openedAt - options.helloAgeMs
+  /** @param helloAgeMs the maximum age of the peer's first message, which a pause of this process may have delayed */
+  constructor(context: ReplicaContext, region: string, helloAgeMs: number) {
+    this.#context = context
+    this.#region = region
+    this.#openedAt = this.#lastFrameAt = this.#lastCheckAt = context.clock.monotonic()
+    this.#helloSentAt = this.#openedAt - helloAgeMs
   }
 
   /** The round-trip time in milliseconds; undefined before the first answer. */
@@ -47,17 +41,17 @@ export class LinkHeartbeat {
   }
 
   get ageMs(): number {
-    return this.#options.clock.monotonic() - this.#openedAt
+    return this.#context.clock.monotonic() - this.#openedAt
   }
 
   frameReceived(): void {
-    this.#lastFrameAt = this.#options.clock.monotonic()
+    this.#lastFrameAt = this.#context.clock.monotonic()
   }
 
   /** Returns true if the peer has been silent for too long. Call it once per heartbeat interval. */
   isSilent(): boolean {
-    const { clock, heartbeatMs, linkTimeoutMs } = this.#options
-    const now = clock.monotonic()
+    const { heartbeatMs, linkTimeoutMs } = this.#context.settings
+    const now = this.#context.clock.monotonic()
     // If this timer fired late, the process was paused or busy, and the peer's frames may still be unread.
     const wasLate = now - this.#lastCheckAt > heartbeatMs + linkTimeoutMs / 2
     this.#lastCheckAt = now
@@ -66,7 +60,7 @@ export class LinkHeartbeat {
 
   /** Returns the timing fields for our next heartbeat. */
   timingFields(): Pick<Heartbeat, 'sentAt' | 'echo' | 'echoAge' | 'clock' | 'isClockSure'> {
-    const { clock } = this.#options
+    const { clock } = this.#context
     const now = clock.monotonic()
     return {
       sentAt: Math.round(now * 1_000),
@@ -78,7 +72,7 @@ export class LinkHeartbeat {
 
   /** Handles the timing fields of the peer's heartbeat. @throws LINK_SKEW */
   received({ sentAt, echo, echoAge, ...clockReport }: Heartbeat): void {
-    const now = this.#options.clock.monotonic()
+    const now = this.#context.clock.monotonic()
     // The peer wrote this heartbeat after it received the one that it echoes, which bounds its age.
     const ageMs = echo > 0 ? Math.max(0, now - (echo + echoAge) / 1_000) : now - this.#helloSentAt
     if (echo > 0) this.#rttMs = ageMs
@@ -98,14 +92,15 @@ export class LinkHeartbeat {
    * @throws LINK_SKEW if the skew exceeds the limit whatever the true age of the reading
    */
   checkSkew(peerReport: ClockReport, ageMs: number): void {
-    const { region, clock, maxClockSkewMs } = this.#options
-    clock.recordPeerClock(region, peerReport, ageMs)
+    const { clock } = this.#context
+    const { maxClockSkewMs } = this.#context.settings
+    clock.recordPeerClock(this.#region, peerReport, ageMs)
     const aheadMs = peerReport.clock - clock.wall()
     this.#skewMs = aheadMs + ageMs / 2
     if (aheadMs > maxClockSkewMs || aheadMs + ageMs < -maxClockSkewMs)
       throw new SojournError(
         'LINK_SKEW',
-        `the clock of ${region} is off by ${Math.round(this.#skewMs)} ms. The limit maxClockSkew is ${maxClockSkewMs} ms. Run NTP on both machines`,
+        `the clock of ${this.#region} is off by ${Math.round(this.#skewMs)} ms. The limit maxClockSkew is ${maxClockSkewMs} ms. Run NTP on both machines`,
       )
   }
 }

@@ -8,11 +8,12 @@
  *    says instead that we need the feed of `ap` through sequence 17.
  * 3. For each delta of a record that we lacked, the peer has supplied the whole record.
  */
-import type { FeedId, MaybePromise, SessionKey, VectorEntry } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import type { FeedId, SessionKey, VectorEntry } from '@sojourn/core/internal'
+import { andThen, SojournError } from '@sojourn/core/internal'
 import type { Segment } from '@sojourn/wire'
-import type { AppliedItems, ReceivedItems } from './intake.js'
-import type { Peer } from './peer.js'
+import type { AppliedItems } from './intake.js'
+import type { LinkContext, LinkHost } from './link-host.js'
+import type { PeerLink } from './peer.js'
 import type { ReplicationProgress } from './replication-progress.js'
 
 /** An acknowledgement of the feed through `through`, which waits for the conditions below. */
@@ -37,22 +38,10 @@ const MAX_MISSING_RECORDS_PER_FRAME = 16
 const SEGMENT_BYTES = 1_024
 
 export interface InboundOptions {
-  readonly peer: Peer
-  readonly progress: ReplicationProgress
+  readonly link: PeerLink
+  readonly host: Pick<LinkHost<unknown>, 'directFeeds' | 'settleAcks'>
   /** The sequence through which we already have the peer's feed. */
   readonly from: number
-  readonly maxPending: number
-  /** The size limit of the segments that wait while the records of an earlier one are loaded. */
-  readonly maxPendingBytes: number
-  /** Commits the items of a segment, all or none. */
-  readonly apply: (items: ReceivedItems) => MaybePromise<AppliedItems>
-  readonly requestRecords: (keys: readonly SessionKey[]) => void
-  /** Asks the peer to send its feed again after `from`, under a new epoch. */
-  readonly requestResend: (from: number, epoch: number) => void
-  /** Called when a segment is on disk but cannot be acknowledged yet, so that the peer can keep sending. */
-  readonly sendReceipt: (through: number, epoch: number) => void
-  /** Called when acks may have become possible on any link. See {@link settleAcknowledgements}. */
-  readonly settleAcks: () => void
   /** Called after an acknowledgement. `coversWholeFeed` is false if it only records the progress of a scan. */
   readonly onAcknowledged: (isUrgent: boolean, coversWholeFeed: boolean) => void
   /** Called when a commit has failed. Later segments can then never be acknowledged. */
@@ -61,6 +50,7 @@ export interface InboundOptions {
 
 /** Commits the segments of one peer's feed, and acknowledges them when they are complete and on disk. */
 export class Inbound {
+  readonly #context: LinkContext
   readonly #options: InboundOptions
   /** The end of the last segment that was received without a gap before it. */
   #receivedThrough: number
@@ -72,9 +62,10 @@ export class Inbound {
   #queuedBytes = 0
   #isLoadingRecords = false
 
-  constructor(options: InboundOptions) {
+  constructor(context: LinkContext, options: InboundOptions) {
+    this.#context = context
     this.#options = options
-    this.#receivedThrough = Math.max(options.from, options.progress.scannedThrough(options.peer.feed))
+    this.#receivedThrough = Math.max(options.from, context.progress.scannedThrough(this.feed))
   }
 
   /** Handles a segment. @throws FRAME_INVALID and other codes for malformed items; the link must then be closed */
@@ -92,20 +83,21 @@ export class Inbound {
   #queueSegment(segment: Segment): void {
     this.#queuedSegments.push(segment)
     this.#queuedBytes += bytesOf(segment)
-    if (this.#queuedBytes <= this.#options.maxPendingBytes) return
+    if (this.#queuedBytes <= this.#context.settings.limits.maxPendingBytes) return
     const problem = `${this.#queuedSegments.length} frames with ${this.#queuedBytes} bytes wait for records to be read`
     throw new SojournError('LINK_OVERLOADED', `${problem} (limits.maxPendingBytes)`)
   }
 
   #apply(segment: Segment): void {
-    const { peer, onError, apply } = this.#options
-    const { region, feed } = peer
-    const applied = apply({
+    const { link, onError } = this.#options
+    const { region, feed } = link.peer
+    const committed = this.#context.intake.applyItems({
       region,
       items: segment.items,
       origin: { feed, sequence: segment.through },
       isCatchUp: segment.mode === 'catchup' || segment.mode === 'caughtup',
     })
+    const applied = andThen(committed, (result) => this.#afterCacheInvalidation(result))
     if (!(applied instanceof Promise)) {
       this.#afterApply(segment, applied)
       return
@@ -120,6 +112,16 @@ export class Inbound {
       .catch(onError)
   }
 
+  /** Delays the ack until no process of this region caches an older copy, because the write may be a logout. */
+  #afterCacheInvalidation(applied: AppliedItems): AppliedItems {
+    const { copiesEnded } = this.#context.settings
+    if (copiesEnded === undefined) return applied
+    const written = Promise.all(applied.writes).then(copiesEnded) as Promise<void>
+    // Avoid an unhandled rejection: nobody awaits a segment that the peer has to resend.
+    written.catch(() => {})
+    return { missingRecords: applied.missingRecords, writes: [written] }
+  }
+
   #applyNext(): void {
     const next = this.#queuedSegments.shift()!
     this.#queuedBytes -= bytesOf(next)
@@ -127,8 +129,8 @@ export class Inbound {
   }
 
   #afterApply(segment: Segment, { writes, missingRecords }: AppliedItems): void {
-    const { onError, settleAcks } = this.#options
-    if (missingRecords.length > 0) this.#options.requestRecords(missingRecords)
+    const { link, host, onError } = this.#options
+    if (missingRecords.length > 0) link.send({ type: 'want', keys: missingRecords })
     if (segment.epoch !== this.#epoch) return
     // A gap means that a segment was lost.
     if (segment.from > this.#receivedThrough) {
@@ -139,10 +141,10 @@ export class Inbound {
     const acks = this.#queueAcks(segment, missingRecords)
     const onWritten = () => {
       for (const ack of acks) ack.unwrittenSegments--
-      settleAcks()
+      host.settleAcks()
       // If no ack goes out for this segment yet, send a receipt, so that the peer's send window opens again.
       if (this.#pendingAcks.includes(acks.at(-1)!) || segment.mode === 'catchup')
-        this.#options.sendReceipt(segment.through, segment.epoch)
+        link.send({ type: 'received', through: segment.through, epoch: segment.epoch })
     }
     if (writes.length === 0) onWritten()
     else Promise.all(writes).then(onWritten, onError)
@@ -155,7 +157,6 @@ export class Inbound {
 
   /** Queues an ack for the end of a segment. For a live segment, it also queues one before each left-out entry. */
   #queueAcks(segment: Segment, missingKeys: readonly SessionKey[]): PendingAck[] {
-    const { maxPending } = this.#options
     const isLive = segment.mode === 'live' || segment.mode === 'prompt'
     const segmentAck = pendingAckOf(segment.through, segment, {
       needs: raiseVector(new Map(), segment.needs),
@@ -164,7 +165,7 @@ export class Inbound {
       coversWholeFeed: segment.mode !== 'catchup',
     })
     const lastAck = this.#pendingAcks.at(-1)
-    const halfOfLimit = maxPending / 2
+    const halfOfLimit = this.#context.settings.limits.maxPendingFrames / 2
     // Long scans and unmet needs could overflow the queue, so merge into the last ack once the queue is half full.
     if (this.#pendingAcks.length > halfOfLimit && lastAck && (segmentAck.coversWholeFeed || !lastAck.coversWholeFeed)) {
       mergeAcks(lastAck, segmentAck)
@@ -181,7 +182,7 @@ export class Inbound {
 
   /** Limits the records that were requested and are still missing. A correct peer supplies them promptly. */
   #checkMissingRecords({ missingRecords }: PendingAck): void {
-    const limit = this.#options.maxPending * MAX_MISSING_RECORDS_PER_FRAME
+    const limit = this.#context.settings.limits.maxPendingFrames * MAX_MISSING_RECORDS_PER_FRAME
     if (missingRecords.size > limit)
       throw new SojournError('LINK_OVERLOADED', `${limit} requested records have not arrived`, { limit })
   }
@@ -195,7 +196,7 @@ export class Inbound {
   /** The feed that the next acknowledgement waits for, if it waits for nothing else. */
   get awaitedFeed(): FeedId | undefined {
     const { nextAck } = this
-    return nextAck && isWritten(nextAck) ? findUnmetNeed(nextAck, this.progress) : undefined
+    return nextAck && isWritten(nextAck) ? findUnmetNeed(nextAck, this.#context.progress) : undefined
   }
 
   /** The next pending acknowledgement. It stays the same object until it completes. */
@@ -214,23 +215,19 @@ export class Inbound {
   }
 
   get feed(): FeedId {
-    return this.#options.peer.feed
-  }
-
-  get progress(): ReplicationProgress {
-    return this.#options.progress
+    return this.#options.link.peer.feed
   }
 
   /** Completes the first `count` pending acknowledgements. */
   acknowledge(count: number): void {
-    const { progress, onAcknowledged } = this.#options
+    const { progress } = this.#context
     const completedAcks = this.#pendingAcks.splice(0, count)
     for (const { through, coversWholeFeed } of completedAcks) {
       if (coversWholeFeed) progress.advance(this.feed, through)
       else progress.recordScan(this.feed, through)
     }
     for (const { holds } of completedAcks) for (const [feed, through] of holds) progress.advance(feed, through)
-    onAcknowledged(
+    this.#options.onAcknowledged(
       completedAcks.some(({ isUrgent }) => isUrgent),
       completedAcks.at(-1)?.coversWholeFeed === true,
     )
@@ -239,26 +236,27 @@ export class Inbound {
   /** Called when requested records are on disk, or the sender has reported that it lacks them. */
   onRecordsSupplied(keys: ReadonlySet<SessionKey>): void {
     for (const { missingRecords } of this.#pendingAcks) for (const key of keys) missingRecords.delete(key)
-    this.#options.settleAcks()
+    this.#options.host.settleAcks()
   }
 
   /** Handles a heartbeat. If we have the peer's feed up to its `head`, we also have all that its `vector` covers. */
   receivedHead(head: number, vector: readonly VectorEntry[]): void {
-    const { progress } = this.#options
+    const { progress } = this.#context
     if (this.#pendingAcks.length === 0 && this.#receivedThrough >= head) {
       for (const { feed, through } of vector) progress.advance(feed, through)
       progress.advance(this.feed, head)
     }
-    this.#options.settleAcks()
+    this.#options.host.settleAcks()
   }
 
   /** Asks the peer to resend from the last acknowledgement, after a frame or a link with needed entries was lost. */
   restart(): void {
-    const { progress, from, requestResend } = this.#options
+    const { progress } = this.#context
+    const { link, host, from } = this.#options
     this.#pendingAcks = []
     progress.forgetScan(this.feed)
     this.#receivedThrough = Math.max(from, progress.through(this.feed))
-    requestResend(this.#receivedThrough, ++this.#epoch)
+    link.send({ type: 'resume', epoch: ++this.#epoch, from: this.#receivedThrough, linked: host.directFeeds })
   }
 }
 
@@ -329,7 +327,7 @@ const findUnmetNeed = (
  * are unmet even then, and repeats until nothing changes. It does not assume an ack's `holds`, which derive from the
  * same segment and so cannot meet its needs.
  */
-export const settleAcknowledgements = (inbounds: readonly Inbound[]): void => {
+export const settleAcknowledgements = (inbounds: readonly Inbound[], progress: ReplicationProgress): void => {
   const links = inbounds.map((inbound) => ({ inbound, ready: inbound.writtenAcks, count: 0 }))
   for (const link of links) link.count = link.ready.length
   for (let isStable = false; !isStable; ) {
@@ -340,7 +338,6 @@ export const settleAcknowledgements = (inbounds: readonly Inbound[]): void => {
       for (const { through, coversWholeFeed } of ready.slice(0, count))
         if (coversWholeFeed) assume(inbound.feed, through)
     for (const link of links) {
-      const { progress } = link.inbound
       const firstUnmet = link.ready
         .slice(0, link.count)
         .findIndex((ack) => findUnmetNeed(ack, progress, assumed) !== undefined)

@@ -29,7 +29,7 @@ interface PeerHistory {
 export class LinkHistory {
   readonly #regions = new Map<string, PeerHistory>()
 
-  #historyOf(region: string): PeerHistory {
+  of(region: string): PeerHistory {
     let history = this.#regions.get(region)
     if (history === undefined) {
       history = { lastError: undefined, failures: {}, traffic: { sent: 0, received: 0 }, isOurNameTaken: false }
@@ -39,19 +39,10 @@ export class LinkHistory {
   }
 
   recordFailure(region: string, failure: LinkFailure): void {
-    const history = this.#historyOf(region)
+    const history = this.of(region)
     history.lastError = failure
     history.failures[failure.reason] = (history.failures[failure.reason] ?? 0) + 1
     if (failure.code === 'LINK_REGION_TAKEN') history.isOurNameTaken = true
-  }
-
-  failuresOf(region: string): Pick<PeerHistory, 'lastError' | 'failures'> {
-    const { lastError, failures } = this.#historyOf(region)
-    return { lastError, failures: { ...failures } }
-  }
-
-  trafficWith(region: string): PeerHistory['traffic'] {
-    return this.#historyOf(region).traffic
   }
 
   /**

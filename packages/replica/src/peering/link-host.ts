@@ -5,7 +5,6 @@
 import type { FeedId } from '@sojourn/core/internal'
 import type { Digests } from '../agreement/digests.js'
 import type { QuorumReads } from '../agreement/quorum-reads.js'
-import type { RecordRepair } from '../agreement/record-repair.js'
 import type { WriteQuorum } from '../agreement/write-quorum.js'
 import type { ReplicaContext } from '../context.js'
 import type { SplitGate } from '../moving/split-gate.js'
@@ -14,13 +13,11 @@ import type { FormatGate } from './format-gate.js'
 import type { Intake } from './intake.js'
 import type { ReplicationProgress } from './replication-progress.js'
 import type { FrameCache } from './segments.js'
-import type { SharedOptions } from './shared-options.js'
 
 export interface LinkContext extends ReplicaContext {
   readonly progress: ReplicationProgress
   readonly writes: WriteQuorum
   readonly intake: Intake
-  readonly repair: RecordRepair
   readonly reads: QuorumReads
   readonly digests: Digests
   readonly outbox: Pick<Outbox, 'greet' | 'received'>
@@ -29,7 +26,6 @@ export interface LinkContext extends ReplicaContext {
 /** The state that all links share, and their notifications to each other. `Links` implements it. */
 export interface LinkHost<Link> {
   readonly frameCache: FrameCache
-  readonly sharedOptions: SharedOptions
   readonly format: FormatGate
   readonly split: SplitGate
   /** The feeds that we receive over our own links, except those of stalled peers. Other peers need not relay them. */

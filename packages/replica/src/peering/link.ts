@@ -8,6 +8,7 @@ import {
   andThen,
   heldThrough,
   isSojournError,
+  quoted,
   resumeFrom,
   SojournError,
   type VectorEntry,
@@ -22,15 +23,17 @@ import {
   type Message,
   NEEDED_CAPABILITIES,
   type Records,
+  type Versions,
 } from '@sojourn/wire'
+import { answerQuestion, exchangeRecords, supplyRecords } from '../agreement/record-repair.js'
 import type { AuthenticatedPeer } from './handshake.js'
 import { LinkHeartbeat } from './heartbeat.js'
 import { Inbound } from './inbound.js'
-import type { AppliedItems } from './intake.js'
 import type { LinkContext, LinkHost } from './link-host.js'
 import { Outbound } from './outbound.js'
 import type { Peer } from './peer.js'
 import { AckReporter } from './replication-progress.js'
+import { differingOptions, type OptionHashes } from './shared-options.js'
 import { SocketCapacity } from './socket-capacity.js'
 
 /** The reason for closing the links of a replica that may have lost its shard. */
@@ -56,6 +59,8 @@ export class Link {
   #peerHead: number | undefined
   /** The head in the peer's first heartbeat. The latest head would never be reached while the peer keeps writing. */
   #catchUpTarget = Number.POSITIVE_INFINITY
+  /** The shared options that differ at the peer. Undefined until it has sent its hashes. */
+  #differingOptions: readonly string[] | undefined
   #isClosed = false
   #closeError: SojournError | undefined
 
@@ -68,15 +73,14 @@ export class Link {
     helloAgeMs: number,
   ) {
     const { hello } = peer
-    const { settings, store, progress, clock, intake } = context
-    const { limits } = settings
+    const { store, progress } = context
     this.#context = context
     this.#host = host
     this.#connection = connection
     this.dialed = peer.dialed
     this.#agreement = peer.agreement
     this.peer = { region: peer.region, feed: hello.feed, directFeeds: new Set([hello.feed, ...hello.linked]) }
-    this.heartbeat = new LinkHeartbeat({ ...settings, clock, region: peer.region, helloAgeMs })
+    this.heartbeat = new LinkHeartbeat(context, peer.region, helloAgeMs)
     this.heartbeat.checkSkew(hello, helloAgeMs)
     progress.recordHello(peer.region, hello.feed, hello.vector)
     // If the peer has restarted, its new feed continues its earlier ones (`lineage`), so our progress carries over.
@@ -85,18 +89,10 @@ export class Link {
     progress.retireFeeds(peer.region, hello.feed, hello.lineage)
     this.#acks = new AckReporter(context, this, () => host.directFeeds)
     this.#capacity = new SocketCapacity(context, connection, (error) => this.close(error))
-    this.inbound = new Inbound({
-      peer: this.peer,
-      progress,
+    this.inbound = new Inbound(context, {
+      link: this,
+      host,
       from,
-      maxPending: limits.maxPendingFrames,
-      maxPendingBytes: limits.maxPendingBytes,
-      apply: (items) => andThen(intake.applyItems(items), (applied) => this.#afterCacheInvalidation(applied)),
-      requestRecords: (keys) => this.send({ type: 'want', keys }),
-      requestResend: (position, epoch) =>
-        this.send({ type: 'resume', epoch, from: position, linked: host.directFeeds }),
-      sendReceipt: (through, epoch) => this.send({ type: 'received', through, epoch }),
-      settleAcks: () => host.settleAcks(),
       onAcknowledged: (isUrgent, coversWholeFeed) => {
         this.#acks.scheduleReport(isUrgent)
         if (coversWholeFeed) host.onFullyReceived(this)
@@ -104,19 +100,13 @@ export class Link {
       onError: (error) => this.#fail(error),
     })
     this.#peerResumeSequence = this.#compareWithOwnFeed(hello.vector)
-    this.outbound = new Outbound({
+    this.outbound = new Outbound(context, {
       frameCache: host.frameCache,
       connection,
       peer: this.peer,
-      store,
-      progress,
-      limits,
-      clock,
       from: this.#peerResumeSequence,
       scannedThrough: Math.min(hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0, store.committed),
-      writes: context.writes,
       onStateChange: (state) => host.onStateChange(this, state),
-      onError: context.reportFault,
     })
   }
 
@@ -144,7 +134,7 @@ export class Link {
       toReceive:
         this.#peerHead === undefined ? undefined : Math.max(0, this.#peerHead - progress.through(this.peer.feed)),
       held: progress.through(this.peer.feed),
-      differingOptions: this.#host.sharedOptions.differingOptionsOf(this.peer),
+      differingOptions: this.#differingOptions,
       ...this.#agreement,
     }
   }
@@ -180,7 +170,7 @@ export class Link {
     })
     // Pass on the peer's progress on other feeds, which the constructor recorded.
     this.#host.onPeerProgress(this)
-    this.#host.sharedOptions.sendHashes(this)
+    if (this.can('options')) this.send({ type: 'options', hashes: this.#context.settings.sharedOptions })
     this.#context.outbox.greet(this)
     this.#host.split.sendState(this)
     this.outbound.pump()
@@ -209,7 +199,7 @@ export class Link {
 
   #dispatch(message: Message): void {
     const host = this.#host
-    const { settings, store, repair, reads, digests, outbox } = this.#context
+    const { settings, store, reads, digests, outbox } = this.#context
     const needed = NEEDED_CAPABILITIES[message.type]
     if (needed && !this.can(needed))
       throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame without an agreed capability ${needed}`)
@@ -233,13 +223,15 @@ export class Link {
       case 'ask':
         // `ask` requests our copy of a record, and `tell` is the response. If we may have lost the shard, we stay
         // silent, and the peer asks again when the next owner has linked.
-        this.#sendWhenReady(repair.answer(message).then((reply) => (settings.isOwner() ? reply : undefined)))
+        this.#sendWhenReady(
+          answerQuestion(this.#context, message).then((reply) => (settings.isOwner() ? reply : undefined)),
+        )
         break
       case 'tell':
         this.#sendWhenReady(reads.handleResponse(this.peer, message))
         break
       case 'want':
-        this.#closeOnFailure(this.#sendAll(repair.supplyRecords(message.keys)))
+        this.#closeOnFailure(this.#sendAll(supplyRecords(this.#context, message.keys)))
         break
       case 'records':
         this.#handleRecords(message)
@@ -249,12 +241,10 @@ export class Link {
         if (this.hasCapacity) this.#sendIfAny(digests.compareDigest(this.peer, message))
         break
       case 'versions':
-        this.#closeOnFailure(
-          digests.compareVersions(this.peer, message).then((messages) => messages && this.#sendAll(messages)),
-        )
+        this.#handleVersions(message)
         break
       case 'options':
-        host.sharedOptions.received(this.peer, message.hashes)
+        this.#compareOptions(message.hashes)
         break
       case 'format':
         host.format.received(this, message)
@@ -277,6 +267,11 @@ export class Link {
     this.outbound.handleAck(progress.ackedBy(this.peer.feed, this.#context.store.actor))
   }
 
+  #handleVersions(message: Versions): void {
+    const comparing = this.#context.digests.compareVersions(this.peer, message)
+    this.#closeOnFailure(comparing.then((keys) => keys && this.#sendAll(exchangeRecords(this.#context, keys))))
+  }
+
   #handleRecords(message: Records): void {
     const keys = new Set([...message.records.map(({ key }) => key), ...message.absent])
     const merging = this.#context.intake.mergeRecords(message.records, this.peer.region)
@@ -285,14 +280,12 @@ export class Link {
     )
   }
 
-  /** Delays the ack until no process of this region caches an older copy, because the write may be a logout. */
-  #afterCacheInvalidation(applied: AppliedItems): AppliedItems {
-    const { copiesEnded } = this.#context.settings
-    if (copiesEnded === undefined) return applied
-    const written = Promise.all(applied.writes).then(copiesEnded) as Promise<void>
-    // Avoid an unhandled rejection: nobody awaits a segment that the peer has to resend.
-    written.catch(() => {})
-    return { missingRecords: applied.missingRecords, writes: [written] }
+  #compareOptions(peerHashes: OptionHashes): void {
+    const differing = differingOptions(this.#context.settings.sharedOptions, peerHashes)
+    this.#differingOptions = differing
+    if (differing.length === 0) return
+    const text = `${quoted(this.peer.region)} has other values for ${differing.join(', ')}. Set the same in all regions`
+    this.#context.reportFault(new SojournError('OPTIONS_DIFFER', text))
   }
 
   #sendIfAny(message: Message | undefined): void {

@@ -3,7 +3,7 @@
  * the handshake, and then registers the resulting `Link`. It keeps at most one link per region, whichever side dialed.
  */
 import type { Connection, ConnectionHandler, FeedId, Listener } from '@sojourn/core/internal'
-import { messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
+import { messageOf, parseError, quoted, SojournError, sleep } from '@sojourn/core/internal'
 import type { Hello, LinkFailure } from '@sojourn/wire'
 import type { Healing } from '../agreement/healing.js'
 import { SplitGate } from '../moving/split-gate.js'
@@ -18,7 +18,6 @@ import { type LinkChange, LinkHistory } from './link-history.js'
 import type { LinkContext, LinkHost } from './link-host.js'
 import { type ConnectionEnd, PendingLink } from './pending-link.js'
 import { FrameCache } from './segments.js'
-import { SharedOptions } from './shared-options.js'
 import { StallDetector } from './stalls.js'
 import type { Succession } from './succession.js'
 
@@ -42,6 +41,9 @@ const STEADY_LINK_MS = 100
  */
 const ACCEPTED_LINK_MS = 2_000
 
+const MAX_FLUSH_MS = 1_000
+const FLUSH_POLL_MS = 5
+
 export class Links implements LinkHost<Link> {
   readonly #context: LinksContext
   readonly #onChange: (change: LinkChange) => void
@@ -53,7 +55,6 @@ export class Links implements LinkHost<Link> {
   readonly firstLinks: FirstLinks
   readonly format: FormatGate
   readonly split: SplitGate
-  readonly sharedOptions: SharedOptions
   readonly frameCache = new FrameCache()
   /** Unauthenticated connections, oldest first. */
   readonly #pendingLinks = new Set<PendingLink>()
@@ -67,7 +68,6 @@ export class Links implements LinkHost<Link> {
     this.#onChange = onChange
     this.format = new FormatGate(context)
     this.split = new SplitGate(context)
-    this.sharedOptions = new SharedOptions(settings.sharedOptions, context.reportFault)
     this.#stalls = new StallDetector({ settings, clock, links: this })
     this.firstLinks = new FirstLinks(context)
     this.#duplicates = new DuplicateRegionDetector(context)
@@ -80,7 +80,8 @@ export class Links implements LinkHost<Link> {
   }
 
   settleAcks(): void {
-    settleAcknowledgements([...this.#links.values()].map((link) => link.inbound))
+    const inbounds = [...this.#links.values()].map((link) => link.inbound)
+    settleAcknowledgements(inbounds, this.#context.progress)
     this.#stalls.watchBlockedAcks()
   }
 
@@ -170,7 +171,8 @@ export class Links implements LinkHost<Link> {
   historyOf(region: string) {
     // A planned dial is irrelevant if the other side has connected meanwhile.
     const nextTryAt = this.#links.has(region) ? undefined : this.#dialers.nextTryAt(region)
-    return { bytes: { ...this.#history.trafficWith(region) }, ...this.#history.failuresOf(region), nextTryAt }
+    const { traffic, lastError, failures } = this.#history.of(region)
+    return { bytes: { ...traffic }, lastError, failures: { ...failures }, nextTryAt }
   }
 
   /** The peers that refuse us because they are linked with another process of this region. */
@@ -201,6 +203,22 @@ export class Links implements LinkHost<Link> {
     for (const link of [...this.#links.values()]) link.close(error)
   }
 
+  /**
+   * Before a close or a move, waits briefly until the commits made so far are on disk, and acknowledged by every peer
+   * that is not catching up. Later ones do not count: they come from the peers, which may never stop writing.
+   */
+  async flush(): Promise<void> {
+    const { store, clock } = this.#context
+    const deadline = clock.monotonic() + MAX_FLUSH_MS
+    const last = store.committed + store.pendingCommits
+    const isFlushed = () => {
+      const laterCommits = store.committed - last
+      if (laterCommits < 0 && store.pendingCommits > 0) return false
+      return [...this].every((link) => !link.isLive || link.status.unacked <= Math.max(0, laterCommits))
+    }
+    while (!isFlushed() && clock.monotonic() < deadline) await sleep(clock, FLUSH_POLL_MS, true)
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     this.#stalls.close()
@@ -226,7 +244,7 @@ export class Links implements LinkHost<Link> {
         return this.#register(new Link(this.#context, this, counted, peer, helloAgeMs))
       },
       onFrame: (region, bytes) => {
-        this.#history.trafficWith(region).received += bytes
+        this.#history.of(region).traffic.received += bytes
         succession.recordResponse(region)
       },
       onHandshakeOver: (finished) => this.#pendingLinks.delete(finished),
@@ -275,7 +293,7 @@ export class Links implements LinkHost<Link> {
     const failureCode = code ?? (isDialed ? 'LINK_UNREACHABLE' : undefined)
     if (failureCode === undefined || (failureCode === 'LINK_CLOSED' && !isDialed)) return
     // Emit a fault for differing options only once, because every further dial fails in the same way.
-    const isRepeated = this.#history.failuresOf(region).lastError?.code === failureCode
+    const isRepeated = this.#history.of(region).lastError?.code === failureCode
     if (failureCode === 'OPTIONS_DIFFER' && this.split.shouldReportRefusal(region, isRepeated))
       this.#context.reportFault(
         new SojournError(failureCode, `no link with ${quoted(region)}, because ${withoutErrorCode(why)}`),
@@ -295,7 +313,7 @@ export class Links implements LinkHost<Link> {
   #withTrafficCount(connection: Connection, region: string): Connection {
     return {
       send: (frame) => {
-        this.#history.trafficWith(region).sent += frame.length
+        this.#history.of(region).traffic.sent += frame.length
         connection.send(frame)
       },
       get bufferedBytes() {

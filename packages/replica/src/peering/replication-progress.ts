@@ -8,6 +8,7 @@
 import type { Ancestor, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
 import { heldThrough, quoted, raiseEntry, SojournError } from '@sojourn/core/internal'
 import type { FeedProgress } from '@sojourn/wire'
+import type { WriteQuorum } from '../agreement/write-quorum.js'
 import type { ReplicaContext } from '../context.js'
 import type { PeerLink } from './peer.js'
 
@@ -16,19 +17,9 @@ interface HolderState {
   readonly vector: Map<FeedId, number>
 }
 
-export interface ReplicationProgressOptions {
-  readonly region: string
-  /** This replica's own feed. */
-  readonly feed: FeedId
-  /** The vector that the store had saved. */
-  readonly restored: readonly VectorEntry[]
-  readonly maxFeeds: number
-  /** Returns the last sequence of this replica's own feed that is on disk. */
-  readonly committed: () => number
-  /** Called when this replica has more of a feed. */
-  readonly onFeedAdvanced: (feed: FeedId) => void
-  /** Called when a region has acknowledged more of this replica's own feed. */
-  readonly onAcked: (region: string, through: number) => void
+interface ProgressContext extends Pick<ReplicaContext, 'settings' | 'store'> {
+  readonly links: Iterable<{ onFeedAdvanced(feed: FeedId): void }>
+  readonly writes: WriteQuorum
 }
 
 const deleteOldest = (byFeed: Map<FeedId, unknown>, except: ReadonlySet<FeedId>): void => {
@@ -38,7 +29,9 @@ const deleteOldest = (byFeed: Map<FeedId, unknown>, except: ReadonlySet<FeedId>)
 
 /** This replica's vector, and the known vectors of the others. */
 export class ReplicationProgress {
-  readonly #options: ReplicationProgressOptions
+  readonly #context: ProgressContext
+  readonly #ownFeed: FeedId
+  readonly #maxFeeds: number
   /** Our progress on other feeds. It is raised only when the commits are on disk. */
   readonly #vector = new Map<FeedId, number>()
   /** How far unfinished catch-up scans of peers have come. It is not stored, so they begin anew after a restart. */
@@ -49,9 +42,11 @@ export class ReplicationProgress {
   /** For each region, the feeds of its earlier runs, which will never grow again. */
   readonly #retiredFeeds = new Map<string, Set<FeedId>>()
 
-  constructor(options: ReplicationProgressOptions) {
-    this.#options = options
-    for (const { feed, through } of options.restored) this.#vector.set(feed, through)
+  constructor(context: ProgressContext) {
+    this.#context = context
+    this.#ownFeed = context.store.actor
+    this.#maxFeeds = context.settings.limits.maxVectorFeeds
+    for (const { feed, through } of context.store.recovered.progress.vector) this.#vector.set(feed, through)
   }
 
   get vector(): Vector {
@@ -71,10 +66,11 @@ export class ReplicationProgress {
 
   /** Records that everything of `feed` through a sequence is on disk here. */
   advance(feed: FeedId, through: number): void {
-    if (feed === this.#options.feed || this.#isRetired(feed) || !raiseEntry(this.#vector, feed, through)) return
+    if (feed === this.#ownFeed || this.#isRetired(feed) || !raiseEntry(this.#vector, feed, through)) return
     this.#trimVector(this.#vector)
     if ((this.#scanProgress.get(feed) ?? 0) <= through) this.#scanProgress.delete(feed)
-    this.#options.onFeedAdvanced(feed)
+    this.#context.store.scheduleProgressEntry()
+    for (const link of this.#context.links) link.onFeedAdvanced(feed)
   }
 
   scanEntries(): VectorEntry[] {
@@ -100,14 +96,14 @@ export class ReplicationProgress {
    * @throws LINK_REGION if it presents another region's feed as its own
    */
   recordHello(region: string, holder: FeedId, vector: readonly VectorEntry[]): void {
-    const owner = holder === this.#options.feed ? this.#options.region : this.#holders.get(holder)?.region
+    const owner = holder === this.#ownFeed ? this.#context.settings.region : this.#holders.get(holder)?.region
     if (owner !== undefined && owner !== region)
       throw new SojournError('LINK_REGION', `${quoted(region)} claims the feed of ${quoted(owner)} as its own`)
     // A copy of the peer's directory, running under another region name, may have listed this feed as its ancestor. The
     // feed is evidently in use, so it is not retired.
     for (const feeds of this.#retiredFeeds.values()) feeds.delete(holder)
     for (const [feed, holderState] of this.#holders) if (holderState.region === region) this.#holders.delete(feed)
-    if (this.#holders.size >= this.#options.maxFeeds) this.#evictHolder()
+    if (this.#holders.size >= this.#maxFeeds) this.#evictHolder()
     this.#holders.set(holder, { region, vector: new Map() })
     for (const { feed, through } of vector) this.recordProgress({ region, holder, feed, through })
   }
@@ -122,10 +118,10 @@ export class ReplicationProgress {
     const retired = new Set(lineage.map(({ feed }) => feed))
     if (previousFeed !== undefined && previousFeed !== current) retired.add(previousFeed)
     for (const feed of this.#retiredFeeds.get(region) ?? [])
-      if (feed !== current && retired.size < this.#options.maxFeeds) retired.add(feed)
+      if (feed !== current && retired.size < this.#maxFeeds) retired.add(feed)
     // A region cannot retire the current feed of another one.
     for (const [other, feed] of this.#currentFeeds) if (other !== region) retired.delete(feed)
-    retired.delete(this.#options.feed)
+    retired.delete(this.#ownFeed)
     retired.delete(current)
     this.#currentFeeds.set(region, current)
     this.#retiredFeeds.set(region, retired)
@@ -144,8 +140,8 @@ export class ReplicationProgress {
 
   /** Evicts the feed that has been idle longest if the vector is too large, but never a current feed. */
   #trimVector(vector: Map<FeedId, number>): void {
-    if (vector.size <= this.#options.maxFeeds) return
-    deleteOldest(vector, new Set([this.#options.feed, ...this.#currentFeeds.values()]))
+    if (vector.size <= this.#maxFeeds) return
+    deleteOldest(vector, new Set([this.#ownFeed, ...this.#currentFeeds.values()]))
   }
 
   /** Forgets the oldest holder that is not the current run of any region. */
@@ -158,19 +154,20 @@ export class ReplicationProgress {
    * @throws FRAME_INVALID for an acknowledgement of commits that were never sent, because quorums rely on it
    */
   recordProgress({ region, holder, feed, through }: FeedProgress): boolean {
-    if (holder === this.#options.feed || this.#isRetired(holder) || this.#isRetired(feed)) return false
-    if (feed === this.#options.feed && through > this.#options.committed())
+    if (holder === this.#ownFeed || this.#isRetired(holder) || this.#isRetired(feed)) return false
+    if (feed === this.#ownFeed && through > this.#context.store.committed)
       throw new SojournError('FRAME_INVALID', `sequence ${through} was acknowledged but never sent`)
     let holderState = this.#holders.get(holder)
     if (holderState === undefined) {
-      if (this.#holders.size >= this.#options.maxFeeds) this.#evictHolder()
-      if (this.#holders.size >= this.#options.maxFeeds) return false
+      if (this.#holders.size >= this.#maxFeeds) this.#evictHolder()
+      if (this.#holders.size >= this.#maxFeeds) return false
       holderState = { region, vector: new Map() }
       this.#holders.set(holder, holderState)
     }
     if (!raiseEntry(holderState.vector, feed, through)) return false
     this.#trimVector(holderState.vector)
-    if (feed === this.#options.feed) this.#options.onAcked(region, through)
+    if (feed === this.#ownFeed && this.#context.settings.peers.has(region))
+      this.#context.writes.recordAck(region, through)
     return true
   }
 
@@ -195,10 +192,10 @@ export class ReplicationProgress {
     peerDirectFeeds: ReadonlySet<FeedId>,
     ownDirectFeeds: readonly FeedId[],
   ): Iterable<FeedProgress> {
-    const { region, feed: holder } = this.#options
+    const { region } = this.#context.settings
     for (const [feed, through] of this.#vector)
       if (feed === peer || !peerDirectFeeds.has(feed) || !ownDirectFeeds.includes(feed))
-        yield { region, holder, feed, through }
+        yield { region, holder: this.#ownFeed, feed, through }
     for (const [other, holderState] of this.#holders) {
       if (other === peer || peerDirectFeeds.has(other)) continue
       for (const [feed, through] of holderState.vector)

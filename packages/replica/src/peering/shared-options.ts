@@ -3,11 +3,10 @@
  * report a fault for any difference; the link stays open.
  */
 import { createHash } from 'node:crypto'
-import { type Options, optionsOfGroup, quoted, SojournError } from '@sojourn/core/internal'
-import type { Peer, PeerLink } from './peer.js'
+import { type Options, optionsOfGroup } from '@sojourn/core/internal'
 
 /** The hash of each shared option with its path, as in the `options` message. */
-type OptionHashes = readonly { readonly option: string; readonly hash: string }[]
+export type OptionHashes = readonly { readonly option: string; readonly hash: string }[]
 
 const HASH_DIGITS = 16
 
@@ -32,33 +31,8 @@ const hashOf = (value: unknown): string =>
     .digest('hex')
     .slice(0, HASH_DIGITS)
 
-export class SharedOptions {
-  readonly #hashes: OptionHashes
-  readonly #onError: (error: SojournError) => void
-  readonly #differing = new WeakMap<Peer, readonly string[]>()
-
-  constructor(hashes: OptionHashes, onError: (error: SojournError) => void) {
-    this.#hashes = hashes
-    this.#onError = onError
-  }
-
-  sendHashes(link: PeerLink): void {
-    if (link.can('options')) link.send({ type: 'options', hashes: this.#hashes })
-  }
-
-  /** Reports a difference. Options that only one side has are ignored. */
-  received(peer: Peer, peerHashes: OptionHashes): void {
-    const differing = this.#hashes
-      .filter(({ option, hash }) => peerHashes.some((other) => other.option === option && other.hash !== hash))
-      .map(({ option }) => option)
-    this.#differing.set(peer, differing)
-    if (differing.length === 0) return
-    const text = `${quoted(peer.region)} has other values for ${differing.join(', ')}. Set the same in all regions`
-    this.#onError(new SojournError('OPTIONS_DIFFER', text))
-  }
-
-  /** Returns the names of the options that differ, or undefined until the peer has sent its hashes. */
-  differingOptionsOf(peer: Peer): readonly string[] | undefined {
-    return this.#differing.get(peer)
-  }
-}
+/** Returns the paths of the options whose hashes differ. Options that only one side has are ignored. */
+export const differingOptions = (ownHashes: OptionHashes, peerHashes: OptionHashes): string[] =>
+  ownHashes
+    .filter(({ option, hash }) => peerHashes.some((other) => other.option === option && other.hash !== hash))
+    .map(({ option }) => option)

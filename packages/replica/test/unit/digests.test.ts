@@ -11,7 +11,6 @@ const PEER = { region: 'us', feed: 'f'.repeat(32), directFeeds: new Set() } as n
 /** Our copy of the record, and the peer's progress on our feed. */
 const ours: { high: number; sequence: number; deadline: number; isDue: boolean; held: number } = {} as never
 let isHere = true
-let repaired: readonly SessionKey[]
 let later: (() => void)[]
 
 const recordHere = () => {
@@ -34,29 +33,21 @@ const digests = () =>
     settings: { region: 'eu', digestIntervalMs: 1_000 },
     links: { get: () => (ours.held === undefined ? undefined : { peer: PEER }) },
     progress: { ackedBy: () => ours.held },
-    repair: {
-      exchangeRecords: (keys: readonly SessionKey[]) => {
-        repaired = keys
-        return []
-      },
-    },
   } as never)
 
 beforeEach(() => {
   Object.assign(ours, { high: 1, sequence: 10, deadline: NOW + HOUR, isDue: false, held: 10 })
   isHere = true
-  repaired = []
   later = []
 })
 
-/** Receives the peer's version, runs `meanwhile` during the recheck delay, and returns the repaired keys. */
+/** Receives the peer's version, runs `meanwhile` during the recheck delay, and returns the keys to repair. */
 const compare = async (theirs: number | undefined, meanwhile = () => {}) => {
   const versions = theirs === undefined ? [] : [{ key: KEY, version: `0000000${theirs}00000000` }]
   const work = digests().compareVersions(PEER, { type: 'versions', bits: 10, ranges: [3], versions })
   meanwhile()
   for (const run of later) run()
-  await work
-  return repaired
+  return (await work) ?? []
 }
 
 describe('[ROT-2] anti-entropy', () => {

@@ -17,8 +17,8 @@ const clockAfterDelay = (waitedMs: number) => {
     endOfTurn: () => {},
   }
   const clock = new TrustedClock({ clock: raw, maxSkewMs: SKEW, isPeer: () => true, peerCount: () => 1 })
-  const options = { heartbeatMs: 1_000, linkTimeoutMs: 5_000, maxClockSkewMs: SKEW }
-  const pulse = new LinkHeartbeat({ ...options, region: 'us', clock, helloAgeMs: waitedMs })
+  const settings = { heartbeatMs: 1_000, linkTimeoutMs: 5_000, maxClockSkewMs: SKEW }
+  const pulse = new LinkHeartbeat({ settings, clock } as never, 'us', waitedMs)
   const first = { type: 'heartbeat', sentAt: 1, echo: 0, echoAge: 0, head: 0, sum: '', vector: [], linked: [] } as const
   pulse.received({ ...first, clock: START, isClockSure: true })
   return clock

@@ -1,5 +1,5 @@
 /** Checks that a link applies segments in order while the engine reads their records asynchronously. */
-import type { Segment } from '@sojourn/wire'
+import type { Message, Segment } from '@sojourn/wire'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { Inbound, type InboundOptions } from '../../src/peering/inbound.js'
 import type { AppliedItems, ReceivedItems } from '../../src/peering/intake.js'
@@ -29,18 +29,25 @@ let received: number[]
 let failures: unknown[]
 
 const open = (maxPendingBytes = 1_000_000) =>
-  new Inbound({
-    peer: { region: 'us', feed: 'f'.repeat(32), directFeeds: new Set() },
-    progress: { scannedThrough: () => 0, through: () => 0 },
-    from: 0,
-    maxPending: MAX_PENDING,
-    maxPendingBytes,
-    apply: ({ origin }: ReceivedItems) =>
-      new Promise<AppliedItems>((done, fail) => reading.push({ through: origin.sequence, done, fail })),
-    sendReceipt: (through: number) => received.push(through),
-    settleAcks: () => {},
-    onError: (error: unknown) => failures.push(error),
-  } as unknown as InboundOptions)
+  new Inbound(
+    {
+      settings: { limits: { maxPendingFrames: MAX_PENDING, maxPendingBytes } },
+      progress: { scannedThrough: () => 0, through: () => 0 },
+      intake: {
+        applyItems: ({ origin }: ReceivedItems) =>
+          new Promise<AppliedItems>((done, fail) => reading.push({ through: origin.sequence, done, fail })),
+      },
+    } as never,
+    {
+      link: {
+        peer: { region: 'us', feed: 'f'.repeat(32), directFeeds: new Set() },
+        send: (message: Message) => message.type === 'received' && received.push(message.through),
+      },
+      host: { settleAcks: () => {} },
+      from: 0,
+      onError: (error: unknown) => failures.push(error),
+    } as unknown as InboundOptions,
+  )
 
 const nextTick = () => new Promise((resolve) => setImmediate(resolve))
 

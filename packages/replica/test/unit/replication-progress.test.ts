@@ -8,14 +8,10 @@ const OWN = feedOf(0xffff)
 
 const open = (maxFeeds: number, restored: readonly VectorEntry[] = []) =>
   new ReplicationProgress({
-    region: 'a',
-    feed: OWN,
-    restored,
-    maxFeeds,
-    committed: () => 1_000,
-    onFeedAdvanced: () => {},
-    onAcked: () => {},
-  })
+    settings: { region: 'a', peers: new Map(), limits: { maxVectorFeeds: maxFeeds } },
+    store: { actor: OWN, committed: 1_000, recovered: { progress: { vector: restored } }, scheduleProgressEntry() {} },
+    links: [],
+  } as never)
 
 /** Simulates the handshake with a region. */
 const link = (progress: ReplicationProgress, region: string, feed: string, lineage: readonly string[] = []) => {

@@ -176,7 +176,7 @@ export const MUTATIONS: readonly SeededBug[] = [
   mutation(
     'forget-to-relay',
     'commits are not passed on to regions that have no link to their author',
-    'replica/dist/peering/segments.js',
+    'replica/dist/peering/outbound.js',
     'if (!peer.directFeeds.has(origin.feed))',
     'if (false)',
     200,
