@@ -2,7 +2,7 @@
  * Batches the requests of many callers into one database round trip, because a round trip costs more than its content.
  * The engines use it for appends, row reads, heartbeats and compactions.
  */
-import { type Clock, SojournError } from '@sojourn/core/internal'
+import { type Clock, type Deferred, SojournError } from '@sojourn/core/internal'
 import { PAGE_BYTES } from './pages.js'
 
 export interface BatcherOptions<Item, Result> {
@@ -18,11 +18,7 @@ export interface BatcherOptions<Item, Result> {
   readonly sizeOf?: (item: Item) => number
 }
 
-interface QueuedItem<Item, Result> {
-  readonly item: Item
-  readonly resolve: (result: Result) => void
-  readonly reject: (error: unknown) => void
-}
+type QueuedItem<Item, Result> = Omit<Deferred<Result>, 'promise'> & { readonly item: Item }
 
 export class Batcher<Item, Result> {
   readonly #options: BatcherOptions<Item, Result>

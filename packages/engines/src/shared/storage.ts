@@ -2,15 +2,7 @@
  * Implements the storage ports of one shard, its journal and its rows, on top of a `Database`. Appends and row reads of
  * all shards in a process are batched into common requests.
  */
-import type {
-  Journal,
-  JournalEntry,
-  OpenedStorage,
-  Row,
-  Rows,
-  RowWrite,
-  SharedStorageOptions,
-} from '@sojourn/core/internal'
+import type { Journal, JournalEntry, OpenedStorage, Rows, RowWrite, SharedStorageOptions } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
 import { toHex } from './bytes.js'
@@ -50,20 +42,42 @@ export const createSharedRequests = (database: Database, region: SharedStorageOp
 
 export class ShardStorage implements OpenedStorage {
   readonly journal: Journal
-  readonly rows: ShardRows
+  readonly rows: Rows
   /** The id of the physical database, which differs in a copy of it. */
   readonly place: string | undefined
   readonly #opening: OpenedShard
   readonly #requests: SharedRequests
+  /** The number of the last confirmed write of rows. */
+  #written: number
+  /** The last queued write. Writes go one at a time, so that a retry can tell by its id whether it was applied. */
+  #lastWrite: Promise<unknown> = Promise.resolve()
   #isOpen = true
   #isLossReported = false
 
   constructor(opening: OpenedShard, requests: SharedRequests) {
     this.#opening = opening
     this.#requests = requests
+    this.#written = opening.written
     this.place = opening.storageId
     this.journal = new ShardJournal(opening, requests, () => this.confirmed)
-    this.rows = new ShardRows(opening, requests)
+    this.rows = {
+      get: (key) => requests.reads.add({ opening, key }),
+      write: (writes) => {
+        const result = this.#lastWrite.then(() => this.#writeRows(writes))
+        this.#lastWrite = result.catch(() => {})
+        return result
+      },
+      compact: async () => await requests.database.compact?.(),
+      scan: () => requests.database.scanRows(opening),
+    }
+  }
+
+  async #writeRows(writes: readonly RowWrite[]): Promise<void> {
+    if (writes.length === 0) return
+    const { database, newId } = this.#requests
+    const latestPerKey = [...new Map(writes.map((write) => [toHex(write.key), write])).values()]
+    await database.writeRows({ opening: this.#opening, after: this.#written, id: newId() }, latestPerKey)
+    this.#written++
   }
 
   get isOpen(): boolean {
@@ -72,7 +86,7 @@ export class ShardStorage implements OpenedStorage {
 
   get confirmed(): ConfirmedShard {
     const { shard, run } = this.#opening
-    return { opening: this.#opening, shard, run, head: this.journal.head, written: this.rows.lastWriteNumber }
+    return { opening: this.#opening, shard, run, head: this.journal.head, written: this.#written }
   }
 
   /** Returns true if the database has lost writes: its logs end at `end`, before writes that it had confirmed. */
@@ -148,49 +162,5 @@ class ShardJournal implements Journal {
       this.bytes -= bytes
       this.#firstEntry = last + 1
     }
-  }
-}
-
-class ShardRows implements Rows {
-  readonly #opening: OpenedShard
-  readonly #requests: SharedRequests
-  #lastWriteNumber: number
-  /** The last queued write. Writes go one at a time, so that a retry can tell by its id whether it was applied. */
-  #lastWrite: Promise<unknown> = Promise.resolve()
-
-  constructor(opening: OpenedShard, requests: SharedRequests) {
-    this.#opening = opening
-    this.#requests = requests
-    this.#lastWriteNumber = opening.written
-  }
-
-  get lastWriteNumber(): number {
-    return this.#lastWriteNumber
-  }
-
-  get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#requests.reads.add({ opening: this.#opening, key })
-  }
-
-  write(writes: readonly RowWrite[]): Promise<void> {
-    const result = this.#lastWrite.then(() => this.#write(writes))
-    this.#lastWrite = result.catch(() => {})
-    return result
-  }
-
-  async #write(writes: readonly RowWrite[]): Promise<void> {
-    if (writes.length === 0) return
-    const { database, newId } = this.#requests
-    const latestPerKey = [...new Map(writes.map((write) => [toHex(write.key), write])).values()]
-    await database.writeRows({ opening: this.#opening, after: this.#lastWriteNumber, id: newId() }, latestPerKey)
-    this.#lastWriteNumber++
-  }
-
-  async compact(): Promise<void> {
-    await this.#requests.database.compact?.()
-  }
-
-  scan(): AsyncIterable<readonly Row[]> {
-    return this.#requests.database.scanRows(this.#opening)
   }
 }
