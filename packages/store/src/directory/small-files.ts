@@ -95,10 +95,6 @@ const renameWithRetries = (draft: string, path: string): void => {
  * Syncs a directory, so that new names in it survive a power failure. Ignored where it is not supported.
  * @example syncDirectory('./data')
  */
-export const syncDirectory = (path: string): void => {
-  const directory = tryOrUndefined(() => openSync(path, 'r'))
+export const syncDirectory = (path: string): void =>
   // Windows cannot open directories.
-  if (directory === undefined) return
-  tryOrUndefined(() => fsyncSync(directory))
-  closeSync(directory)
-}
+  tryOrUndefined(() => withDescriptor(openSync(path, 'r'), fsyncSync))
