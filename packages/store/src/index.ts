@@ -4,6 +4,7 @@
  */
 /// <reference types="node" preserve="true" />
 
+export type { Fsync, RecordStoreOptions } from './context.js'
 export { copyOfRecords, type EncodedRecord, recordsIn } from './copies/record-copy.js'
 export { copiesIn, endsCopy, type FillOptions, fillStore } from './copies/snapshot.js'
 export { holdsSessions, refuseServerDirectory, shardsAt, shardsFileOf } from './directory/layout.js'
@@ -32,21 +33,22 @@ export type {
 export type { NotedEntry } from './journal/notes.js'
 export type { JournalPart, JournalReader, ReaderPositions } from './journal/readers.js'
 export type { JournalTail } from './journal/tail.js'
-export type { Fsync } from './journal/writer.js'
 export type { Migration } from './migration/flat-directory.js'
 export type { MoveMarker, StoreMove } from './moving/move-marker.js'
 export { reshard } from './moving/reshard.js'
 export { StoreCopy } from './moving/store-copy.js'
 export { Successor } from './moving/successor.js'
 export { wipe } from './moving/wipe.js'
-export { RecordStore, type RecordStoreOptions } from './record-store.js'
-export type { Entry } from './records/entry.js'
+export { RecordStore } from './record-store.js'
 export type {
-  JournaledRead,
-  /** @deprecated Use `JournaledRead`. */
-  JournaledRead as Journaled,
+  Entry,
   RecordBookmark,
   RecordRead,
   /** @deprecated Use `RecordRead`. */
   RecordRead as Reading,
+} from './records/entry.js'
+export type {
+  JournaledRead,
+  /** @deprecated Use `JournaledRead`. */
+  JournaledRead as Journaled,
 } from './records/reader.js'

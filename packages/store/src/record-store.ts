@@ -25,6 +25,7 @@ import {
   readView,
   SojournError,
 } from '@sojourn/core/internal'
+import type { RecordStoreOptions } from './context.js'
 import { snapshotRows } from './copies/snapshot.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
@@ -40,20 +41,12 @@ import {
 } from './journal/commit.js'
 import type { JournalReaders } from './journal/readers.js'
 import { JournalTail } from './journal/tail.js'
-import { closeParts, openParts, type RecordStoreOptions, type StoreParts } from './opening/parts.js'
+import { closeParts, openParts, type StoreParts } from './opening/parts.js'
 import type { RecoveryResult } from './opening/recovery.js'
 import type { StoreState } from './opening/state.js'
-import type { Entry } from './records/entry.js'
-import {
-  type JournaledRead,
-  type ReadPurpose,
-  type RecordBookmark,
-  type RecordRead,
-  RecordReader,
-} from './records/reader.js'
+import type { Entry, RecordBookmark, RecordRead } from './records/entry.js'
+import { type JournaledRead, type ReadPurpose, RecordReader } from './records/reader.js'
 import { indexChangeOf, rowOf } from './records/row.js'
-
-export type { RecordStoreOptions } from './opening/parts.js'
 
 /**
  * The records of one replica. All reads and changes go through it.
@@ -70,7 +63,7 @@ export class RecordStore {
   readonly inherited: Uint8Array | undefined
   /** The latest commits, for links to peers. */
   readonly tail: JournalTail
-  readonly notes: StoreParts['notes']
+  readonly notes: StoreParts['writer']['notes']
   readonly writeIds: Pick<StoreParts['writeIds'], 'has' | 'markIncomplete'>
   readonly unverified: StoreParts['unverified']
   readonly format: StoreParts['format']
@@ -78,7 +71,7 @@ export class RecordStore {
   readonly #options: RecordStoreOptions
   readonly #parts: StoreParts
   readonly #index: SessionIndex
-  readonly #reader: RecordReader<PendingCommit>
+  readonly #reader: RecordReader
   readonly #itemEncoder: ItemEncoder
   #head: number
   #journaledThrough: number
@@ -86,28 +79,21 @@ export class RecordStore {
   #isClosed = false
 
   private constructor(options: RecordStoreOptions, parts: StoreParts) {
-    const { storage, index, checkpoint, recovered, incarnation } = parts
+    const { index, recovered, incarnation } = parts
     this.#options = options
     this.#parts = parts
     this.#index = index
     this.recovered = recovered
     this.inherited = parts.inherited
-    ;({ notes: this.notes, writeIds: this.writeIds, readers: this.readers } = parts)
+    this.notes = parts.writer.notes
+    ;({ writeIds: this.writeIds, readers: this.readers } = parts)
     ;({ unverified: this.unverified, format: this.format } = parts)
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
     this.#head = this.#journaledThrough = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
     this.tail = new JournalTail(options.limits, recovered.head, options.hasPeers)
     this.#itemEncoder = new ItemEncoder(options.limits)
-    this.#reader = new RecordReader({
-      rows: storage.rows,
-      index,
-      checkpoint,
-      limits: options.limits,
-      clock: options.clock,
-      writer: parts.writer,
-      onCorrupt: (key) => this.markCorrupt(key),
-    })
+    this.#reader = new RecordReader(parts, (key) => this.markCorrupt(key))
   }
 
   /** @throws STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED */
@@ -115,7 +101,7 @@ export class RecordStore {
     // The parts call back as soon as they are open, before the store exists.
     let store: RecordStore | undefined
     const parts = await openParts(options, {
-      progress: () => store?.progress,
+      progress: () => store!.progress,
       stateAt: (checkpoint) => store!.stateAt(checkpoint),
       onAppended: (commits) => store?.onAppended(commits),
       onRefused: (commits, error) => store?.onRefused(commits, error),
@@ -447,6 +433,6 @@ export class RecordStore {
   /** Writes pending commits, makes a checkpoint, and closes the storage. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await closeParts(this.#parts, (checkpoint) => this.stateAt(checkpoint), this.#options.handover)
+    await closeParts(this.#parts)
   }
 }

@@ -361,7 +361,7 @@ export const MUTATIONS: readonly SeededBug[] = [
     'the journal is dropped when a checkpoint begins, not when its rows are written',
     'store/dist/journal/checkpoint.js',
     'const keys = [...this.#dirty.keys()];',
-    'const keys = [...this.#dirty.keys()]; await savedIndex.finish(through, [{ type: "put", key: STATE_KEY, value: encodeState(state(through)) }]); await journal.drop(through);',
+    'const keys = [...this.#dirty.keys()]; await savedIndex.finish(through, [{ type: "put", key: STATE_KEY, value: encodeState(stateAt(through)) }]); await journal.drop(through);',
     30,
   ),
   mutation(

@@ -93,8 +93,8 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'keep-notes-of-refused-commits',
     'a commit that the disk refuses still has an event',
     'store/dist/journal/writer.js',
-    'this.#options.notes.out.clear();',
-    'this.#options.notes.out.raw(batch.notes.bytes);',
+    'this.notes.out.clear();',
+    'this.notes.out.raw(batch.notes.bytes);',
     60,
   ),
 ]

@@ -198,7 +198,7 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
     'forget-the-ids-of-writes',
     'the next owner of a shard makes a repeated write again',
     'store/dist/opening/recovery.js',
-    'this.#options.writeIds.add(id, true);',
+    'this.#context.writeIds.add(id, true);',
     ';',
     60,
   ),

@@ -5,14 +5,11 @@
  * 2. Write the state row, which names the last journal entry that the rows cover.
  * 3. Drop the journal through that entry.
  */
-import type { Clock, Journal, Limits, RowWrite, SessionKey } from '@sojourn/core/internal'
+import type { RowWrite, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, Task, yieldToLoop } from '@sojourn/core/internal'
-import type { SavedIndex } from '../index/saved-index.js'
-import type { SessionIndex } from '../index/session-index.js'
-import { encodeState, type StoreState } from '../opening/state.js'
+import type { StoreContext } from '../context.js'
+import { encodeState } from '../opening/state.js'
 import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
-import type { UnverifiedRecords } from '../records/unverified.js'
-import type { JournalCommit } from './entry.js'
 import type { JournalReaders } from './readers.js'
 import type { JournalWriter } from './writer.js'
 
@@ -33,21 +30,7 @@ const MAX_RETRY_MS = 10_000
 /** The memory that a dirty row needs in addition to its record. */
 const ROW_OVERHEAD_BYTES = 256
 
-export interface CheckpointOptions {
-  readonly journal: Journal
-  readonly index: Pick<SessionIndex, 'pack' | 'packUnsaved'>
-  readonly savedIndex: SavedIndex
-  readonly clock: Clock
-  readonly limits: Pick<Limits, 'checkpointBytes' | 'checkpointRows' | 'maxUncheckpointedBytes'>
-  readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenceError' | 'fence'>
-  readonly readers: Pick<JournalReaders, 'isRetaining' | 'checkpointWrites' | 'drop'>
-  readonly unverified: Pick<UnverifiedRecords, 'save'>
-  /** Returns the state to store once the rows contain everything through a journal entry. */
-  readonly state: (checkpoint: number) => StoreState
-  /** Returns further writes to store atomically with that state. */
-  readonly extraWrites?: ((checkpoint: number) => readonly RowWrite[]) | undefined
-  readonly onError: (error: unknown) => void
-}
+export type CheckpointContext = StoreContext & { readonly writer: JournalWriter; readonly readers: JournalReaders }
 
 /** The new row of a key, or `undefined` to delete it. */
 interface DirtyRow {
@@ -56,7 +39,7 @@ interface DirtyRow {
 }
 
 export class Checkpoint {
-  readonly #options: CheckpointOptions
+  readonly #context: CheckpointContext
   readonly #dirty = new Map<SessionKey, DirtyRow>()
   #dirtyBytes = 0
   #running: Promise<void> | undefined
@@ -73,11 +56,11 @@ export class Checkpoint {
   readonly totals = { checkpoints: 0, rows: 0, failed: 0 }
 
   /** @param through the last entry whose records are all in the rows */
-  constructor(options: CheckpointOptions, through: number) {
-    this.#options = options
-    this.#task = new Task(options.clock)
+  constructor(context: CheckpointContext, through: number) {
+    this.#context = context
+    this.#task = new Task(context.clock)
     this.#checkpointedThrough = through
-    this.#baselineBytes = options.journal.bytes
+    this.#baselineBytes = context.journal.bytes
   }
 
   /** The size of the dirty records. */
@@ -105,7 +88,7 @@ export class Checkpoint {
 
   /** Checks that another change fits. @throws OVERLOADED, before anything is changed */
   admit(): void {
-    const { maxUncheckpointedBytes } = this.#options.limits
+    const { maxUncheckpointedBytes } = this.#context.limits
     if (this.#hasCapacity) return
     throw new SojournError(
       'OVERLOADED',
@@ -115,7 +98,7 @@ export class Checkpoint {
   }
 
   get #hasCapacity(): boolean {
-    return this.#dirtyBytes < this.#options.limits.maxUncheckpointedBytes
+    return this.#dirtyBytes < this.#context.limits.maxUncheckpointedBytes
   }
 
   /** Resolves when more changes fit, or after closing. Returns undefined if they fit now. */
@@ -143,7 +126,7 @@ export class Checkpoint {
 
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
-    const { journal, limits } = this.#options
+    const { journal, limits } = this.#context
     if (this.#running || this.#isBackingOff || this.#task.isClosed) return
     const journalGrowth = journal.bytes - this.#baselineBytes
     const isCheap = journalGrowth >= EARLY_BYTES && this.#dirtyBytes <= journalGrowth * EARLY_SHARE
@@ -192,7 +175,7 @@ export class Checkpoint {
     // Wait for a running checkpoint, which does not include the changes since its start.
     while (this.#running) await this.#running
     if (this.#task.isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
-    this.#options.savedIndex.requestRewrite()
+    this.#context.savedIndex.requestRewrite()
     const run = this.run()
     this.#track(run.catch(() => {}))
     await run
@@ -200,7 +183,7 @@ export class Checkpoint {
 
   #scheduleRetry(error: unknown): void {
     this.totals.failed++
-    this.#options.onError(error)
+    this.#context.failed(error)
     this.#isBackingOff = true
     if (isSojournError(error, 'STORE_FENCED')) return
     this.#startIn(this.#retryMs)
@@ -212,24 +195,24 @@ export class Checkpoint {
    * @throws STORE_FENCED if another owner has taken the store, and replayed the journal; STORE_FAILED, STORE_CORRUPT
    */
   async run(): Promise<void> {
-    const { writer } = this.#options
+    const { writer } = this.#context
     if (writer.fenceError) throw writer.fenceError
     try {
       await this.#run()
     } catch (error) {
       // The entries of the failed batch count as saved.
-      this.#options.savedIndex.requestRewrite()
+      this.#context.savedIndex.requestRewrite()
       if (isSojournError(error, 'STORE_FENCED')) writer.fence(error)
       throw error
     }
   }
 
   async #run(): Promise<void> {
-    const { journal, index, savedIndex, clock, writer, readers, state } = this.#options
+    const { journal, index, savedIndex, clock, writer, readers, stateAt } = this.#context
     const through = writer.head
     // Capture the state before writing, because a later one could claim changes that the rows lack.
-    const capturedState = state(through)
-    const extraWrites = this.#options.extraWrites?.(through) ?? []
+    const capturedState = stateAt(through)
+    const extraWrites = this.#context.extraWrites(through)
     this.#baselineBytes = journal.bytes
     savedIndex.begin(this.#dirty.size)
     // The entry of a dirty record is saved only with its row. Some rows join each chunk, because a rewrite takes long.
@@ -260,15 +243,15 @@ export class Checkpoint {
 
   /** Syncs only if there are new entries. A closing store has none, and calls wait for its last checkpoint. */
   async #syncJournal(): Promise<void> {
-    const { head } = this.#options.writer
+    const { head } = this.#context.writer
     if (head === this.#syncedThrough) return
-    await this.#options.journal.sync()
+    await this.#context.journal.sync()
     this.#syncedThrough = head
   }
 
   /** Grows with the backlog, to 8 times `checkpointRows`, because a busy process gets to run a batch less often. */
   get #rowsPerBatch(): number {
-    const { checkpointRows, maxUncheckpointedBytes } = this.#options.limits
+    const { checkpointRows, maxUncheckpointedBytes } = this.#context.limits
     return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#dirtyBytes) / maxUncheckpointedBytes)))
   }
 
@@ -281,7 +264,7 @@ export class Checkpoint {
 
   /** Writes dirty records with their index entries, and the entries of other records. */
   async #writeBatch(keys: readonly SessionKey[], ...otherEntries: Uint8Array[]): Promise<void> {
-    const { index, savedIndex, unverified } = this.#options
+    const { index, savedIndex, unverified } = this.#context
     const dirtyRows = keys.map((key) => [key, this.#dirty.get(key)!] as const)
     const entries = Buffer.concat([...otherEntries, index.pack(keys)])
     const writes = dirtyRows.map(([key, { row }]): RowWrite => {

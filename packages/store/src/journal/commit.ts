@@ -19,13 +19,17 @@ import {
   writeItem,
 } from '@sojourn/core/internal'
 import type { Origin } from '../index/session-index.js'
-import { Entry } from '../records/entry.js'
-import type { PendingRecord, RecordBookmark, RecordRead } from '../records/reader.js'
+import { Entry, type RecordBookmark, type RecordRead } from '../records/entry.js'
 import type { RecordRow } from '../records/row.js'
 import type { JournalCommit } from './entry.js'
 
 /** A commit, as reported to listeners when it is in the journal. */
-export interface Commit extends JournalCommit, PendingRecord {
+export interface Commit extends JournalCommit {
+  /** Undefined for a purge. */
+  readonly entry: Entry | undefined
+  /** True for a commit that a peer sends while this region catches up. It must not displace cached records. */
+  readonly isCatchUp: boolean
+  readonly bookmark: RecordBookmark | undefined
   /** The encoded row, built early while the record is still in the CPU cache. Undefined for a purge. */
   readonly row: RecordRow | undefined
   /** The change in the session's lifecycle, if there is one. */
@@ -36,7 +40,7 @@ export interface Commit extends JournalCommit, PendingRecord {
   done: Promise<void> | undefined
 }
 
-/** A commit that has been passed to the writer. */
+/** A commit that has been passed to the writer. Its `done` rejects if the journal refuses it. */
 export type PendingCommit = Commit & { done: Promise<void> }
 
 /** Creates the commit that removes a record. A purge gets no sequence, so `sequence` is the previous commit's. */

@@ -2,8 +2,9 @@
  * *Notes* are opaque bytes that are stored in a journal entry, atomically with its commits. The replica's outbox keeps
  * its events in them. This file collects the notes of the next entry, and caches recent ones for readers.
  */
-import type { Clock, Journal } from '@sojourn/core/internal'
 import { ByteWriter } from '@sojourn/core/internal'
+import type { StoreContext } from '../context.js'
+import type { Annotator } from './commit.js'
 import { decodeNotes, type JournalCommit, type Notes } from './entry.js'
 import { entriesBetween } from './readers.js'
 
@@ -17,18 +18,17 @@ export interface NotedEntry {
   readonly notes: Notes | undefined
 }
 
-export interface JournalNotesOptions {
-  readonly journal: Journal
-  readonly clock: Clock
-  /** The size limit of the recent notes that are kept in memory. */
-  readonly maxBytes: number
-  readonly writer: () => { readonly head: number; write(): Promise<void> }
+/** The part of `JournalWriter` that the notes need. */
+interface EntryWriter {
+  readonly head: number
+  write(): Promise<void>
 }
 
 const memoryBytesOf = ({ notes }: NotedEntry): number => ENTRY_OVERHEAD_BYTES + notes!.bytes.length
 
-export class JournalNotes<Annotator = unknown> {
-  readonly #options: JournalNotesOptions
+export class JournalNotes {
+  readonly #context: StoreContext
+  readonly #writer: EntryWriter
   /** Writes the notes of each commit to {@link out}. Without one, entries have no notes. */
   annotator: Annotator | undefined
   /** Collects the notes of the next entry. */
@@ -39,25 +39,26 @@ export class JournalNotes<Annotator = unknown> {
   #slab = new Uint8Array(0)
   #slabOffset = 0
 
-  constructor(options: JournalNotesOptions) {
-    this.#options = options
+  constructor(context: StoreContext, writer: EntryWriter) {
+    this.#context = context
+    this.#writer = writer
   }
 
   /** The number of the journal's last entry. */
   get head(): number {
-    return this.#options.writer().head
+    return this.#writer.head
   }
 
   /** Writes {@link out} even if no commit follows. Resolves when it is in the journal. */
   write(): Promise<void> {
-    return this.#options.writer().write()
+    return this.#writer.write()
   }
 
   /** @internal Takes the notes for an entry with these commits. */
   take(commits: readonly JournalCommit[]): Notes | undefined {
     if (this.annotator === undefined && this.out.length === 0) return undefined
     return {
-      time: this.#options.clock.now(),
+      time: this.#context.clock.now(),
       sequence: commits.at(-1)?.sequence ?? 0,
       bytes: this.#moveToSlab(),
     }
@@ -80,7 +81,7 @@ export class JournalNotes<Annotator = unknown> {
       const entry = { number, notes }
       this.#recent.push(entry)
       this.#bytes += memoryBytesOf(entry)
-      if (this.#bytes > this.#options.maxBytes) this.#evictOldest(Math.ceil(this.#recent.length / 4))
+      if (this.#bytes > this.#context.limits.maxRecentBytes) this.#evictOldest(Math.ceil(this.#recent.length / 4))
     } else if (this.#bytes > 0) this.#evictOldest(this.#recent.length)
   }
 
@@ -94,7 +95,7 @@ export class JournalNotes<Annotator = unknown> {
     const first = this.#recent[0]?.number ?? Number.POSITIVE_INFINITY
     if (after + 1 >= first) yield this.#recent.slice(after + 1 - first, through + 1 - first)
     else
-      for await (const entries of entriesBetween(this.#options.journal, after, through))
+      for await (const entries of entriesBetween(this.#context.journal, after, through))
         yield entries.map(({ number, bytes }) => ({ number, notes: bytes && decodeNotes(bytes) }))
   }
 }

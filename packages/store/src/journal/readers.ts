@@ -2,9 +2,9 @@
  * Named readers of the journal, such as event sinks. Like a consumer of a Kafka topic, each has a stored position.
  * Checkpoints retain the entries that a reader has not read yet, up to a size limit and across restarts.
  */
-import type { Clock, Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
+import type { Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, SojournError, sleep } from '@sojourn/core/internal'
-import type { CompleteStorage } from '../engines/complete.js'
+import type { StoreContext } from '../context.js'
 import { checkedWrite, READERS_KEY, verifyChecksum } from '../records/row.js'
 import { decodeCommits, type JournalCommit } from './entry.js'
 
@@ -61,13 +61,9 @@ interface ReaderPosition {
   isFollowed: boolean
 }
 
-export interface JournalReadersOptions {
-  readonly storage: CompleteStorage
-  readonly clock: Clock
-  /** Returns the last entry that is as durable as configured. */
-  readonly head: () => number
-  /** The size up to which the journal is retained for readers. */
-  readonly maxBytes: number
+interface ReadersContext extends StoreContext {
+  /** Its `head` is the last entry that is as durable as configured. */
+  readonly writer: { readonly head: number }
 }
 
 /** Yields the entries after `after` and through `through`, in chunks. One entry without bytes stands for each gap. */
@@ -92,7 +88,7 @@ export const entriesBetween = async function* (
 }
 
 export class JournalReaders {
-  readonly #options: JournalReadersOptions
+  readonly #context: ReadersContext
   readonly #positions = new Map<string, ReaderPosition>()
   /** True if the stored positions were corrupt, so that any reader may have missed entries. */
   readonly #arePositionsLost: boolean
@@ -100,8 +96,8 @@ export class JournalReaders {
   /** Entries through this one are no longer retained for any reader. */
   #releasedThrough = 0
 
-  private constructor(options: JournalReadersOptions, row: Uint8Array | undefined) {
-    this.#options = options
+  private constructor(context: ReadersContext, row: Uint8Array | undefined) {
+    this.#context = context
     const body = verifyChecksum(READERS_KEY, row)
     this.#arePositionsLost = row !== undefined && body === undefined
     const input = new ByteReader(body ?? new Uint8Array(0), 'STORE_CORRUPT')
@@ -119,9 +115,9 @@ export class JournalReaders {
    * positions beyond its end must be moved back.
    * @throws STORE_FAILED
    */
-  static async open(options: JournalReadersOptions): Promise<JournalReaders> {
-    const { journal, rows } = options.storage
-    const readers = new JournalReaders(options, await rows.get(READERS_KEY))
+  static async open(context: ReadersContext): Promise<JournalReaders> {
+    const { journal, rows } = context
+    const readers = new JournalReaders(context, await rows.get(READERS_KEY))
     const readersAhead = [...readers.#positions.values()].filter(({ through }) => through > journal.head)
     for (const reader of readersAhead) reader.through = journal.head
     if (readersAhead.length > 0) await rows.write(readers.checkpointWrites(), true)
@@ -133,8 +129,8 @@ export class JournalReaders {
    * @throws INVALID_OPTION if the engine cannot read while it appends; OVERLOADED, STORE_FAILED
    */
   async follow(name: string): Promise<JournalReader> {
-    const { storage, head } = this.#options
-    if (!storage.journal.readsAnytime)
+    const { journal, writer } = this.#context
+    if (!journal.readsAnytime)
       throw new SojournError(
         'INVALID_OPTION',
         'the storage engine reads no journal that is written to (`readsAnytime`)',
@@ -144,7 +140,7 @@ export class JournalReaders {
     if (!this.#positions.has(name)) {
       if (this.#positions.size >= MAX_READERS)
         throw new SojournError('OVERLOADED', `${MAX_READERS} readers follow the journal`, { limit: MAX_READERS })
-      this.#positions.set(name, { through: this.#arePositionsLost ? 0 : head(), bookmark: [], isFollowed: true })
+      this.#positions.set(name, { through: this.#arePositionsLost ? 0 : writer.head, bookmark: [], isFollowed: true })
       await this.save(true)
     }
     const reader = this.#positions.get(name)!
@@ -177,8 +173,8 @@ export class JournalReaders {
   }
 
   async *#read(after: number): AsyncIterable<JournalPart> {
-    const { storage, head } = this.#options
-    for await (const entries of entriesBetween(storage.journal, after, head()))
+    const { journal, writer } = this.#context
+    for await (const entries of entriesBetween(journal, after, writer.head))
       for (const { number, bytes } of entries) yield { through: number, commits: bytes && decodeCommits(bytes) }
   }
 
@@ -192,7 +188,7 @@ export class JournalReaders {
 
   /** Stores the positions, as every checkpoint does. @throws STORE_FAILED, STORE_FENCED */
   async save(sync: boolean): Promise<void> {
-    await this.#options.storage.rows.write([positionsWrite(this.#positions)], sync)
+    await this.#context.rows.write([positionsWrite(this.#positions)], sync)
   }
 
   /** True if the last {@link drop} kept entries for a reader. */
@@ -206,12 +202,12 @@ export class JournalReaders {
    * @throws STORE_FAILED
    */
   async drop(through: number): Promise<void> {
-    const { storage, maxBytes } = this.#options
+    const { journal, limits } = this.#context
     for (let stepsLeft = DROP_STEPS; ; stepsLeft = Math.max(1, stepsLeft - 1)) {
       const [slowest = through, ...otherPositions] = this.#positionsBehind(through)
-      await storage.journal.drop(slowest)
+      await journal.drop(slowest)
       this.#isRetaining = slowest < through
-      if (!this.#isRetaining || storage.journal.bytes <= maxBytes) return
+      if (!this.#isRetaining || journal.bytes <= limits.maxHeldJournalBytes) return
       // Still too large: give up the next step of the slowest reader's backlog, but do not pass the next reader.
       const nextSlowest = otherPositions.find((position) => position > slowest) ?? through
       this.#releasedThrough = Math.max(
@@ -238,13 +234,13 @@ export class JournalReaders {
    * moment to catch up.
    */
   async release(through: number): Promise<void> {
-    const { clock, head } = this.#options
+    const { clock, writer } = this.#context
     for (
       let waitedMs = 0;
       waitedMs < RELEASE_WAIT_MS && this.#positionsBehind(through).length > 0;
       waitedMs += RELEASE_POLL_MS
     )
       await sleep(clock, RELEASE_POLL_MS)
-    this.#releasedThrough = Math.max(this.#releasedThrough, Math.min(through, head()))
+    this.#releasedThrough = Math.max(this.#releasedThrough, Math.min(through, writer.head))
   }
 }

@@ -3,55 +3,30 @@
  * syncs according to the `fsync` option. Once a second, it also journals the store's *progress*: how much of other
  * regions' writes it has, and up to which time it has reported expiries.
  */
-import type { Clock, Journal, Limits, Timer, WriteId } from '@sojourn/core/internal'
+import type { Deferred, Limits, Timer, WriteId } from '@sojourn/core/internal'
 import { deferred, isSojournError, SojournError } from '@sojourn/core/internal'
-import type { StoreFormat } from '../opening/format.js'
+import type { StoreContext } from '../context.js'
 import type { Incarnation, StoreProgress } from '../opening/state.js'
-import { encodeEntry, type JournalCommit, type Notes } from './entry.js'
-import type { JournalNotes } from './notes.js'
-import type { WriteIds } from './write-ids.js'
-
-/** As in Redis: sync before each commit is confirmed, sync once a second, or leave it to the system. */
-export type Fsync = 'always' | 'everysec' | 'never'
+import type { PendingCommit } from './commit.js'
+import { encodeEntry, type Notes } from './entry.js'
+import { JournalNotes } from './notes.js'
 
 /** The interval of background syncs and progress entries. */
 const INTERVAL_MS = 1_000
 
-export interface JournalWriterOptions<C> {
-  readonly journal: Journal
-  readonly notes: JournalNotes
-  readonly writeIds: WriteIds
-  readonly format: Pick<StoreFormat, 'current'>
-  readonly clock: Clock
-  readonly fsync: Fsync
-  readonly limits: Limits
-  readonly progress: () => StoreProgress
-  /** Called before the commits resolve, when they are as durable as `fsync` requires. */
-  readonly onAppended: (commits: readonly C[]) => void
-  /** Called for commits that the journal has refused. */
-  readonly onRefused: (commits: readonly C[], error: unknown) => void
-  /** Called for errors that no commit waits for. */
-  readonly onBackgroundError: (error: unknown) => void
-  /** Called once when another owner has taken the store, before the waiting commits fail. */
-  readonly onFenced: (error: SojournError) => void
-}
-
-interface Batch<C> {
-  readonly commits: C[]
+interface Batch extends Deferred {
+  readonly commits: PendingCommit[]
   readonly writeIds: WriteId[]
   /** Set when the batch is appended. */
   notes: Notes | undefined
   progress: StoreProgress | undefined
-  readonly done: Promise<void>
-  readonly resolve: () => void
-  readonly reject: (error: unknown) => void
 }
 
-const newBatch = <C>(): Batch<C> => {
-  const { promise: done, resolve, reject } = deferred()
+const newBatch = (): Batch => {
+  const { promise, resolve, reject } = deferred()
   // Callers receive the error. If all have given up, it must not end the process.
-  done.catch(() => {})
-  return { commits: [], writeIds: [], notes: undefined, progress: undefined, done, resolve, reject }
+  promise.catch(() => {})
+  return { commits: [], writeIds: [], notes: undefined, progress: undefined, promise, resolve, reject }
 }
 
 /** Creates the error for commits that were never appended, because the entry before them may be lost. */
@@ -67,9 +42,10 @@ const overloadedError = (limits: Limits, name: keyof Limits, unit: string): Sojo
 }
 
 /** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
-export class JournalWriter<C extends JournalCommit> {
-  readonly #options: JournalWriterOptions<C>
-  #nextBatch: Batch<C> | undefined
+export class JournalWriter {
+  readonly notes: JournalNotes
+  readonly #context: StoreContext
+  #nextBatch: Batch | undefined
   #runningAppend: Promise<void> | undefined
   #isFlushScheduled = false
   #pendingCount = 0
@@ -87,9 +63,10 @@ export class JournalWriter<C extends JournalCommit> {
   /** True if the journal has refused the latest append. */
   isRefusing = false
 
-  constructor(options: JournalWriterOptions<C>) {
-    this.#options = options
-    this.#head = options.journal.head
+  constructor(context: StoreContext) {
+    this.notes = new JournalNotes(context, this)
+    this.#context = context
+    this.#head = context.journal.head
   }
 
   /** The number of commits that are not in the journal yet. */
@@ -110,7 +87,7 @@ export class JournalWriter<C extends JournalCommit> {
   fence(error: SojournError): void {
     if (this.#fenceError) return
     this.#fenceError = error
-    this.#options.onFenced(error)
+    this.#context.fenced(error)
   }
 
   /** True if appends are asynchronous, as with a database across a network. */
@@ -121,16 +98,16 @@ export class JournalWriter<C extends JournalCommit> {
   /** Checks that another commit can be accepted. @throws OVERLOADED, STORE_FENCED, before anything is changed */
   admit(): void {
     if (this.#fenceError) throw this.#fenceError
-    const { limits } = this.#options
+    const { limits } = this.#context
     if (this.#pendingCount >= limits.maxPendingCommits) throw overloadedError(limits, 'maxPendingCommits', 'commits')
     if (this.#pendingBytes >= limits.maxPendingBytes)
       throw overloadedError(limits, 'maxPendingBytes', 'bytes of commits')
   }
 
   /** Appends the entry that starts an incarnation (a run of the store). Call it before any other append. */
-  async beginIncarnation(incarnation: Incarnation): Promise<void> {
-    const { journal, fsync, format, progress } = this.#options
-    const entry = encodeEntry({ format: format.current, incarnation, commits: [], progress: progress() })
+  async beginIncarnation(incarnation: Incarnation, progress: StoreProgress): Promise<void> {
+    const { journal, fsync, format } = this.#context
+    const entry = encodeEntry({ format: format.current, incarnation, commits: [], progress })
     const appending = journal.append(this.#head, entry)
     this.#isRemote = appending !== undefined
     await appending
@@ -144,7 +121,7 @@ export class JournalWriter<C extends JournalCommit> {
    * with STORE_FENCED or STORE_FAILED if the journal refused the commit, and with `mayHaveApplied` if it was written
    * but not synced.
    */
-  add(commit: C): Promise<void> {
+  add(commit: PendingCommit): Promise<void> {
     this.#pendingCount++
     this.#pendingBytes += commit.item?.length ?? 0
     const done = this.write()
@@ -156,14 +133,14 @@ export class JournalWriter<C extends JournalCommit> {
   write(): Promise<void> {
     this.#nextBatch ??= newBatch()
     this.#flushSoon()
-    return this.#nextBatch.done
+    return this.#nextBatch.promise
   }
 
   /** Adds a write id to this tick's entry. Even a write that changed nothing needs it, because its retry might. */
   addWriteId(id: WriteId): void {
     this.write()
     this.#nextBatch!.writeIds.push(id)
-    this.#options.writeIds.add(id, false)
+    this.#context.writeIds.add(id, false)
   }
 
   /** Schedules a progress entry within a second. */
@@ -174,7 +151,7 @@ export class JournalWriter<C extends JournalCommit> {
   #flushSoon(): void {
     if (this.#isFlushScheduled || this.#runningAppend) return
     this.#isFlushScheduled = true
-    this.#options.clock.soon(() => {
+    this.#context.clock.soon(() => {
       this.#isFlushScheduled = false
       this.#flush()
     })
@@ -182,16 +159,16 @@ export class JournalWriter<C extends JournalCommit> {
 
   #flush(): void {
     if (this.#runningAppend) return
-    const batch = this.#nextBatch ?? (this.#isProgressDue ? newBatch<C>() : undefined)
+    const batch = this.#nextBatch ?? (this.#isProgressDue ? newBatch() : undefined)
     if (batch === undefined) return
     this.#nextBatch = undefined
-    const { journal, fsync, notes } = this.#options
+    const { journal, fsync } = this.#context
     try {
-      batch.notes = notes.take(batch.commits)
-      if (this.#isProgressDue) batch.progress = this.#options.progress()
+      batch.notes = this.notes.take(batch.commits)
+      if (this.#isProgressDue) batch.progress = this.#context.progress()
       this.#isProgressDue = false
       const { commits, writeIds, progress } = batch
-      const format = this.#options.format.current
+      const format = this.#context.format.current
       const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.notes)
       const appending = journal.append(this.#head, entry)
       // A local disk appends synchronously, so the batch is complete unless it must be synced first.
@@ -202,10 +179,10 @@ export class JournalWriter<C extends JournalCommit> {
     }
   }
 
-  async #awaitAppend(batch: Batch<C>, appending: Promise<void> | undefined): Promise<void> {
+  async #awaitAppend(batch: Batch, appending: Promise<void> | undefined): Promise<void> {
     try {
       await appending
-      this.#completeBatch(batch, this.#options.fsync === 'always' ? await this.#trySync() : undefined)
+      this.#completeBatch(batch, this.#context.fsync === 'always' ? await this.#trySync() : undefined)
     } catch (error) {
       this.#fail(batch, error)
     }
@@ -216,7 +193,7 @@ export class JournalWriter<C extends JournalCommit> {
   /** Syncs the journal. If that fails, returns the error, because the commits may not survive a power failure. */
   async #trySync(): Promise<SojournError | undefined> {
     try {
-      await this.#options.journal.sync()
+      await this.#context.journal.sync()
       return undefined
     } catch (cause) {
       const message = 'the commit is in the journal, but the fsync failed, and a power loss may take it'
@@ -225,18 +202,18 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   /** Applies an appended batch to memory, even if its sync failed, because it would be there after a restart. */
-  #completeBatch(batch: Batch<C>, syncError?: SojournError): void {
+  #completeBatch(batch: Batch, syncError?: SojournError): void {
     this.#head++
     this.isRefusing = false
-    this.#isUnsynced = this.#options.fsync === 'everysec'
+    this.#isUnsynced = this.#context.fsync === 'everysec'
     this.#pendingCount -= batch.commits.length
     for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
-    for (const id of batch.writeIds) this.#options.writeIds.add(id, true)
-    this.#options.notes.onAppended(this.#head, batch.notes)
-    if (batch.commits.length > 0 || batch.notes?.bytes.length) this.#options.onAppended(batch.commits)
+    for (const id of batch.writeIds) this.#context.writeIds.add(id, true)
+    this.notes.onAppended(this.#head, batch.notes)
+    if (batch.commits.length > 0 || batch.notes?.bytes.length) this.#context.onAppended(batch.commits)
     if (syncError) {
       batch.reject(syncError)
-      this.#options.onBackgroundError(syncError)
+      this.#context.failed(syncError)
     } else batch.resolve()
   }
 
@@ -244,19 +221,19 @@ export class JournalWriter<C extends JournalCommit> {
    * Fails a batch, and the next one, whose commits may build on it. The head is not advanced, so if the engine has
    * stored the entry after all, it refuses the next append with STORE_FENCED.
    */
-  #fail(batch: Batch<C>, error: unknown): void {
+  #fail(batch: Batch, error: unknown): void {
     const followingBatch = this.#nextBatch
     this.#nextBatch = undefined
     this.isRefusing = true
     // Retry the progress entry only at the next interval, because a broken journal would refuse it in a loop.
     this.#hasNewProgress ||= this.#isProgressDue || batch.progress !== undefined
     this.#isProgressDue = false
-    this.#options.notes.out.clear()
-    for (const id of [...batch.writeIds, ...(followingBatch?.writeIds ?? [])]) this.#options.writeIds.removeRefused(id)
+    this.notes.out.clear()
+    for (const id of [...batch.writeIds, ...(followingBatch?.writeIds ?? [])]) this.#context.writeIds.removeRefused(id)
     this.#pendingCount = 0
     this.#pendingBytes = 0
     if (isSojournError(error, 'STORE_FENCED')) this.fence(error)
-    this.#options.onRefused([...batch.commits, ...(followingBatch?.commits ?? [])], error)
+    this.#context.onRefused([...batch.commits, ...(followingBatch?.commits ?? [])], error)
     batch.reject(error)
     followingBatch?.reject(isSojournError(error) && error.mayHaveApplied ? notWrittenError(error) : error)
   }
@@ -265,13 +242,13 @@ export class JournalWriter<C extends JournalCommit> {
   async idle(): Promise<void> {
     for (;;) {
       if (this.#runningAppend) await this.#runningAppend
-      else if (this.#nextBatch) await this.#nextBatch.done.catch(() => {})
+      else if (this.#nextBatch) await this.#nextBatch.promise.catch(() => {})
       else return
     }
   }
 
   #scheduleInterval(): void {
-    this.#timer = this.#options.clock.after(INTERVAL_MS, () => {
+    this.#timer = this.#context.clock.after(INTERVAL_MS, () => {
       this.#writeProgress()
       this.#sync().then(() => {
         if (this.#timer) this.#scheduleInterval()
@@ -290,10 +267,10 @@ export class JournalWriter<C extends JournalCommit> {
     if (!this.#isUnsynced) return
     this.#isUnsynced = false
     try {
-      await this.#options.journal.sync()
+      await this.#context.journal.sync()
     } catch (error) {
       this.#isUnsynced = true
-      this.#options.onBackgroundError(error)
+      this.#context.failed(error)
     }
   }
 

@@ -141,7 +141,8 @@ export class Successor {
   ): Promise<void> {
     const { journal, rows } = this.#storage
     if (unverifiedKeys.length > 0) {
-      const unverified = await UnverifiedRecords.open(rows)
+      const unverified = new UnverifiedRecords(rows)
+      await unverified.load()
       for (const key of unverifiedKeys) unverified.add(key)
       await unverified.save()
     }

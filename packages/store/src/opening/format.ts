@@ -1,5 +1,5 @@
 /** The format version of a store, which keeps out versions of Sojourn that cannot read its records (ADR 48). */
-import { FORMATS, type Row, type Rows, SojournError, VERSION } from '@sojourn/core/internal'
+import { FORMATS, type Row, SojournError, VERSION } from '@sojourn/core/internal'
 import { FORMAT_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 
 /**
@@ -35,16 +35,7 @@ export const decodeFormatRow = (row: Uint8Array | undefined, dataName: string): 
 
 /** The store's format. Every journal entry names it, so it reaches the disk with the first record that needs it. */
 export class StoreFormat {
-  #current: number
-
-  private constructor(format: number) {
-    this.#current = format
-  }
-
-  /** @throws STORE_FORMAT, STORE_FAILED */
-  static async open(rows: Rows): Promise<StoreFormat> {
-    return new StoreFormat(decodeFormatRow(await rows.get(FORMAT_KEY), 'the directory'))
-  }
+  #current = 0
 
   /** The latest format that records may have. */
   get current(): number {

@@ -12,13 +12,12 @@ import {
   type ErrorCode,
   encodeRecord,
   isSojournError,
+  longestLifeMs,
   NO_RECORD_LIMITS,
 } from '@sojourn/core/internal'
-import type { SavedIndex } from '../index/saved-index.js'
-import type { SessionIndex } from '../index/session-index.js'
+import type { StoreContext } from '../context.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
 import { decodeEntry, type EntryContent, type JournalCommit } from '../journal/entry.js'
-import type { WriteIds } from '../journal/write-ids.js'
 import { ReadAhead } from '../records/read-ahead.js'
 import {
   decodeRecordRow,
@@ -32,8 +31,6 @@ import {
   STATE_KEY,
   unlessCorrupt,
 } from '../records/row.js'
-import type { UnverifiedRecords } from '../records/unverified.js'
-import type { StoreFormat } from './format.js'
 import { decodeState, encodeState, type Incarnation, type StoreProgress, type StoreState } from './state.js'
 
 export interface RecoveryResult {
@@ -91,40 +88,34 @@ const batchesOf = function* (entries: readonly JournalEntry[]): Iterable<readonl
   }
 }
 
-interface RecoveryOptions {
+interface RecoveryContext extends StoreContext {
+  /** The storage with its move marker hidden. */
   readonly storage: Storage
-  readonly index: SessionIndex
-  readonly savedIndex: SavedIndex
   /** True if the index has all records of the rows already. */
   readonly isIndexed: boolean
   readonly checkpoint: Checkpoint
-  readonly writeIds: WriteIds
-  readonly format: StoreFormat
-  readonly unverified: Pick<UnverifiedRecords, 'add'>
   readonly state: RecoveredState | undefined
   readonly now: number
-  /** When to give up on the repair of an unreadable record, in milliseconds since the epoch. */
-  readonly corruptDueAt: number
 }
 
 /**
  * Fills the index, and queues the replayed records for the next checkpoint.
  * @throws STORE_FORMAT, STORE_CORRUPT, STORE_FAILED
  */
-export const recover = async (options: RecoveryOptions): Promise<RecoveryResult> => {
-  const recovery = new Recovery(options)
+export const recover = async (context: RecoveryContext): Promise<RecoveryResult> => {
+  const recovery = new Recovery(context)
   await recovery.checkState()
   await recovery.buildIndex()
   await recovery.replay()
   await recovery.correctState()
-  options.index.sortFeed()
+  context.index.sortFeed()
   const { result } = recovery
-  if (result.isStateLost || result.lostEntries > 0) options.writeIds.markIncomplete()
+  if (result.isStateLost || result.lostEntries > 0) context.writeIds.markIncomplete()
   return result
 }
 
 class Recovery {
-  readonly #options: RecoveryOptions
+  readonly #context: RecoveryContext
   #incarnation: Incarnation | undefined
   #progress: StoreProgress
   /** The highest sequence in the state and the journal. Rows do not count: one may be from a lost journal entry. */
@@ -139,10 +130,10 @@ class Recovery {
   readonly #staleIndexRows: Uint8Array[] = []
   readonly #prefetcher: ReadAhead
 
-  constructor(options: RecoveryOptions) {
-    const { state } = options
-    this.#options = options
-    this.#prefetcher = new ReadAhead(options.storage.rows)
+  constructor(context: RecoveryContext) {
+    const { state } = context
+    this.#context = context
+    this.#prefetcher = new ReadAhead(context.storage.rows)
     this.#incarnation = state && { actor: state.actor, lineage: state.lineage }
     this.#progress = { vector: state?.vector ?? [], expiredThrough: state?.expiredThrough ?? 0 }
     this.#replayedThrough = state?.head ?? 0
@@ -157,7 +148,7 @@ class Recovery {
     return {
       incarnation: this.#incarnation && { actor: this.#incarnation.actor, lineage },
       progress: this.#progress,
-      head: Math.max(this.#replayedThrough, this.#options.index.lastSequence),
+      head: Math.max(this.#replayedThrough, this.#context.index.lastSequence),
       heldThrough,
       corrupt: [...this.#corrupt],
       lostEntries: this.#lostEntries,
@@ -168,14 +159,14 @@ class Recovery {
 
   /** Detects a lost state: its row is corrupt, or the files of an earlier store are gone. */
   async checkState(): Promise<void> {
-    const { storage, state } = this.#options
+    const { storage, state } = this.#context
     const isCorrupt = state === undefined && (await storage.rows.get(STATE_KEY)) !== undefined
     if (isCorrupt || storage.isEmptied) this.#recordLostState()
   }
 
   /** Loads the saved index, or scans the records if it is missing or damaged. */
   async buildIndex(): Promise<void> {
-    const { index, savedIndex, unverified, isIndexed, state } = this.#options
+    const { index, savedIndex, unverified, isIndexed, state } = this.#context
     // Entries that the state covers are missing from the journal, so later ones, which no row has, may be lost too.
     if (state && !state.isClosed && !isIndexed) this.#recordLostEntries(state.lostTailEntries)
     if (!isIndexed && !(state && (await savedIndex.load(state.checkpoint)))) return this.#scan()
@@ -186,7 +177,7 @@ class Recovery {
   }
 
   async #scan(): Promise<void> {
-    const { storage } = this.#options
+    const { storage } = this.#context
     for await (const rows of storage.rows.scan())
       for (const [rowKey, value] of rows) {
         if (isIndexRow(rowKey)) this.#staleIndexRows.push(new Uint8Array(rowKey))
@@ -199,30 +190,30 @@ class Recovery {
   }
 
   #indexRow(key: SessionKey, row: RecordRow): void {
-    const { index, now } = this.#options
+    const { index, now } = this.#context
     index.put(key, indexChangeOf(row, now, this.#progress.expiredThrough))
   }
 
   /** Keeps an unreadable record in the index, so that it is requested from the peers and eventually purged. */
   #markCorrupt(key: SessionKey, sequence: number): void {
-    const { index, checkpoint, unverified, corruptDueAt } = this.#options
+    const { index, checkpoint, unverified, now, maxLifetimeMs } = this.#context
     unverified.add(key)
     this.#corrupt.add(key)
-    index.putCorrupt(key, sequence, corruptDueAt)
+    index.putCorrupt(key, sequence, now + longestLifeMs(maxLifetimeMs))
     if (checkpoint.has(key)) checkpoint.put(key, undefined)
   }
 
   /** Applies the entries after the checkpoint. Corrupt entries and gaps in the numbering count as lost. */
   async replay(): Promise<void> {
-    const { journal } = this.#options.storage
-    const after = this.#options.state?.checkpoint
+    const { journal } = this.#context.storage
+    const after = this.#context.state?.checkpoint
     let expectedNumber = after === undefined ? undefined : after + 1
     for await (const entries of journal.read(after ?? 0))
       for (const batch of batchesOf(entries)) {
         const contents = batch.map(({ bytes }) => bytes && unlessCorrupt(() => decodeEntry(bytes)))
         this.#readAhead(contents.flatMap((content) => content?.commits ?? []))
         for (const [index, { number, bytes }] of batch.entries()) {
-          this.#options.checkpoint.countReplayed(bytes?.length ?? 0)
+          this.#context.checkpoint.countReplayed(bytes?.length ?? 0)
           // The journal's beginning was dropped, so there was a checkpoint, and its state row is missing.
           if (expectedNumber === undefined && number > 1) this.#recordLostState()
           this.#recordLostEntries(number - (expectedNumber ?? number))
@@ -239,7 +230,7 @@ class Recovery {
 
   /** Prefetches the rows that these commits build on. */
   #readAhead(commits: readonly JournalCommit[]): void {
-    const { checkpoint, index } = this.#options
+    const { checkpoint, index } = this.#context
     for (const { key, sequence, base, item } of commits) {
       const isNeeded = item !== undefined && base !== 0 && base === index.sequenceOf(key) && base < sequence
       if (isNeeded && !checkpoint.has(key) && !this.#prefetcher.request(key, base)) return
@@ -262,7 +253,7 @@ class Recovery {
    * Call it before anything is appended.
    */
   async correctState(): Promise<void> {
-    const { storage, state } = this.#options
+    const { storage, state } = this.#context
     const writes = this.#staleIndexRows.map((key): RowWrite => ({ type: 'del', key }))
     if (state?.lostTailEntries || state?.isClosed)
       writes.push({ type: 'put', key: STATE_KEY, value: encodeState({ ...state, isClosed: false }) })
@@ -270,8 +261,8 @@ class Recovery {
   }
 
   async #replayEntry({ format = 0, incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
-    this.#options.format.raise(format)
-    for (const id of writeIds) this.#options.writeIds.add(id, true)
+    this.#context.format.raise(format)
+    for (const id of writeIds) this.#context.writeIds.add(id, true)
     this.#incarnation = incarnation ?? this.#incarnation
     if (this.#intactThrough === undefined) this.#progress = progress ?? this.#progress
     for (const commit of commits) {
@@ -282,7 +273,7 @@ class Recovery {
   }
 
   async #apply(commit: JournalCommit): Promise<void> {
-    const { index, checkpoint } = this.#options
+    const { index, checkpoint } = this.#context
     const { key, sequence, item } = commit
     const indexedSequence = index.sequenceOf(key)
     // Skip the commit if an interrupted checkpoint has already written it, or a later one, to the row.
@@ -294,7 +285,7 @@ class Recovery {
       return
     }
     // A commit without a base for an existing record has replaced a corrupt row, which the saved index may not know.
-    if (commit.base === 0 && indexedSequence !== undefined) this.#options.unverified.add(key)
+    if (commit.base === 0 && indexedSequence !== undefined) this.#context.unverified.add(key)
     const row = await this.#rowAfter(commit, item)
     if (row === undefined) {
       this.#markCorrupt(key, sequence)
@@ -307,7 +298,7 @@ class Recovery {
 
   /** Applies an *item* (a delta or whole record), and returns the new row. Undefined if its base is unreadable. */
   async #rowAfter({ key, sequence, base, origin }: JournalCommit, bytes: Uint8Array): Promise<RecordRow | undefined> {
-    const { index } = this.#options
+    const { index } = this.#context
     try {
       const item = decodeItem(bytes)
       const current = base === index.sequenceOf(key) ? await this.#readRecord(key) : undefined
@@ -325,7 +316,7 @@ class Recovery {
   }
 
   async #readRecord(key: SessionKey): Promise<SessionRecord | undefined> {
-    const { storage, checkpoint, index } = this.#options
+    const { storage, checkpoint, index } = this.#context
     const sequence = index.sequenceOf(key)
     if (sequence === undefined || this.#corrupt.has(key)) return undefined
     const rowKey = recordRowKey(key)

@@ -1,5 +1,5 @@
 /** The in-memory form of a record, as the cache keeps it and reads return it. */
-import { expiresAt, type SessionRecord, type View } from '@sojourn/core/internal'
+import { type Bookmark, expiresAt, type SessionRecord, type View } from '@sojourn/core/internal'
 
 /**
  * A class, because V8 would allocate a literal in its old generation once a cache has filled with them. Each entry that
@@ -37,3 +37,11 @@ export class Entry {
     this.hasSubject = live?.identity?.authentication !== undefined
   }
 }
+
+export type RecordBookmark = Bookmark<Entry>
+
+/** A record that cannot be returned. `corrupt` means that it exists but cannot be read here. */
+export type MissingRecord = { readonly state: 'absent' } | { readonly state: 'corrupt' }
+
+/** The result of a read: the latest state of a record, or the reason why there is none. */
+export type RecordRead = Entry | MissingRecord

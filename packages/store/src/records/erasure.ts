@@ -2,11 +2,11 @@
  * Erases deleted and overwritten data from the files within `erasureInterval`, while the store runs. Otherwise, the
  * journal and LevelDB's tables could keep personal data indefinitely.
  */
-import type { Clock } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, isSojournError, Task } from '@sojourn/core/internal'
-import type { CompleteStorage } from '../engines/complete.js'
-import type { JournalReaders } from '../journal/readers.js'
+import type { Checkpoint, CheckpointContext } from '../journal/checkpoint.js'
 import { checkedWrite, ERASED_KEY, verifyChecksum } from './row.js'
+
+const DEFAULT_INTERVAL_MS = 12 * 3_600_000
 
 /** The shortest delay after opening, so that an erasure does not slow down the start. */
 const MIN_DELAY_MS = 60_000
@@ -14,36 +14,28 @@ const MIN_DELAY_MS = 60_000
 /** The delay before a failed erasure is retried. */
 const RETRY_MS = 3_600_000
 
-export interface ErasureOptions {
-  readonly rows: CompleteStorage['rows']
-  readonly clock: Clock
-  /** The longest time that deleted data may stay in the files, not counting the erasure itself. */
-  readonly intervalMs: number
-  /** Writes the current journal to the rows, and drops it. */
-  readonly checkpoint: () => Promise<void>
-  readonly readers: Pick<JournalReaders, 'release' | 'isRetaining'>
-  /** The number of the journal's last entry. */
-  readonly head: () => number
-  readonly onError: (error: unknown) => void
-}
+export type ErasureContext = CheckpointContext & { readonly checkpoint: Checkpoint }
 
 /** Compacts the rows once per interval if anything was deleted or overwritten. */
 export class Erasure {
-  readonly #options: ErasureOptions
+  readonly #context: ErasureContext
+  /** The longest time that deleted data may stay in the files, not counting the erasure itself. */
+  readonly #intervalMs: number
   readonly #task: Task
   #isRunning = false
   #hasReplacedData = false
   /** The end of the journal at the start of the last erasure. */
   #lastErasureHead = 0
 
-  constructor(options: ErasureOptions) {
-    this.#options = options
-    this.#task = new Task(options.clock)
+  constructor(context: ErasureContext) {
+    this.#context = context
+    this.#intervalMs = context.erasureIntervalMs ?? DEFAULT_INTERVAL_MS
+    this.#task = new Task(context.clock)
   }
 
   /** Continues the previous process's interval. Otherwise, frequent restarts would postpone the erasure forever. */
   async start(): Promise<void> {
-    const { at: erasedAt, through } = decodeLastErasure(await this.#options.rows.get(ERASED_KEY))
+    const { at: erasedAt, through } = decodeLastErasure(await this.#context.rows.get(ERASED_KEY))
     this.#lastErasureHead = through
     this.#hasReplacedData = true
     this.#schedule(this.#delayAfter(erasedAt))
@@ -51,15 +43,15 @@ export class Erasure {
 
   /** Returns the delay until the next erasure. It is capped, because the clock may have been wrong at the last one. */
   #delayAfter(erasedAt: number): number {
-    const { clock, intervalMs } = this.#options
-    return Math.max(MIN_DELAY_MS, Math.min(erasedAt + intervalMs - clock.now(), intervalMs))
+    const { clock } = this.#context
+    return Math.max(MIN_DELAY_MS, Math.min(erasedAt + this.#intervalMs - clock.now(), this.#intervalMs))
   }
 
   /** Called when a record was deleted or overwritten. */
   onDataReplaced(): void {
     if (this.#hasReplacedData) return
     this.#hasReplacedData = true
-    if (!this.#isRunning) this.#schedule(this.#options.intervalMs)
+    if (!this.#isRunning) this.#schedule(this.#intervalMs)
   }
 
   #schedule(delayMs: number): void {
@@ -74,26 +66,26 @@ export class Erasure {
 
   /** Runs an erasure, and resolves with the delay until the next one. */
   async #run(): Promise<number> {
-    const { rows, clock, intervalMs, checkpoint, readers, head, onError } = this.#options
+    const { rows, clock, checkpoint, readers, writer, failed } = this.#context
     const startedAt = clock.now()
-    const through = head()
+    const through = writer.head
     this.#hasReplacedData = false
     try {
       // Release the entries from before the last erasure. Readers have had a whole interval to read them.
       await readers.release(this.#lastErasureHead)
       // The first checkpoint may leave entries that were appended during it; the second drops them.
-      await checkpoint()
-      await checkpoint()
+      await checkpoint.runNow()
+      await checkpoint.runNow()
       await rows.compact()
-      if (this.#task.isClosed) return intervalMs
+      if (this.#task.isClosed) return this.#intervalMs
       await rows.write([checkedWrite(ERASED_KEY, new ByteWriter().uint(startedAt).uint(through).finish())], false)
       this.#lastErasureHead = through
       this.#hasReplacedData ||= readers.isRetaining
       return this.#delayAfter(startedAt)
     } catch (error) {
       this.#hasReplacedData = true
-      if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) onError(error)
-      return Math.min(RETRY_MS, intervalMs)
+      if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) failed(error)
+      return Math.min(RETRY_MS, this.#intervalMs)
     }
   }
 

@@ -5,7 +5,7 @@
  * 3. the records that are in the journal, and wait in memory for a checkpoint;
  * 4. the engine's rows, which a remote database returns asynchronously.
  */
-import type { Bookmark, Clock, Limits, MaybePromise, Rows, SessionKey, SessionRecord } from '@sojourn/core/internal'
+import type { MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
   Cache,
   decodeRecord,
@@ -15,22 +15,14 @@ import {
   isSojournError,
   NO_RECORD_LIMITS,
 } from '@sojourn/core/internal'
+import type { StoreContext } from '../context.js'
 import type { FeedCursor } from '../index/feed-order.js'
-import type { SessionIndex } from '../index/session-index.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
-import type { JournalCommit } from '../journal/entry.js'
+import type { PendingCommit } from '../journal/commit.js'
 import type { JournalWriter } from '../journal/writer.js'
-import { Entry } from './entry.js'
+import { Entry, type MissingRecord, type RecordBookmark, type RecordRead } from './entry.js'
 import { ReadAhead, ROWS_AHEAD } from './read-ahead.js'
 import { decodeRecordRow, type RecordRow, recordRowKey } from './row.js'
-
-export type RecordBookmark = Bookmark<Entry>
-
-/** A record that cannot be returned. `corrupt` means that it exists but cannot be read here. */
-type MissingRecord = { readonly state: 'absent' } | { readonly state: 'corrupt' }
-
-/** The result of a read: the latest state of a record, or the reason why there is none. */
-export type RecordRead = Entry | MissingRecord
 
 /** Like {@link RecordRead}, for a read that ignores pending commits. */
 export type JournaledRead = JournaledRecord | MissingRecord
@@ -48,46 +40,25 @@ const MAX_ROW_HEADER_BYTES = 128
 const ABSENT: MissingRecord = { state: 'absent' }
 const CORRUPT: MissingRecord = { state: 'corrupt' }
 
-/** A state that is not in the journal yet. */
-export interface PendingRecord {
-  readonly key: SessionKey
-  /** Undefined for a purge. */
-  readonly entry: Entry | undefined
-  /** True for a commit that a peer sends while this region catches up. It must not displace cached records. */
-  readonly isCatchUp: boolean
-  readonly bookmark: RecordBookmark | undefined
-}
+type ReaderContext = StoreContext & { readonly checkpoint: Checkpoint; readonly writer: JournalWriter }
 
-type QueuedRecord = PendingRecord & {
-  /** Resolves when the journal has it, and rejects if it was refused. */
-  readonly done: Promise<void>
-}
-
-export interface RecordReaderOptions {
-  readonly rows: Rows
-  readonly index: SessionIndex
-  readonly checkpoint: Checkpoint
-  readonly limits: Limits
-  readonly clock: Clock
-  readonly writer: Pick<JournalWriter<PendingRecord & JournalCommit>, 'isRemote' | 'fenceError'>
-  /** Called once for each unreadable record, until it is repaired. */
-  readonly onCorrupt: (key: SessionKey) => void
-}
-
-export class RecordReader<P extends QueuedRecord> {
-  readonly #options: RecordReaderOptions
+export class RecordReader {
+  readonly #context: ReaderContext
+  readonly #onCorrupt: (key: SessionKey) => void
   readonly #cache: Cache<Entry>
   /** The latest pending state of each key. It takes precedence over the cache. */
-  readonly #pending = new Map<SessionKey, P>()
+  readonly #pending = new Map<SessionKey, PendingCommit>()
   readonly #prefetcher: ReadAhead
   #hits = 0
   #misses = 0
 
-  constructor(options: RecordReaderOptions) {
-    this.#options = options
-    const { maxCacheEntries: maxEntries, maxCacheBytes: maxBytes } = options.limits
-    this.#cache = new Cache({ maxEntries, maxBytes }, options.clock)
-    this.#prefetcher = new ReadAhead(options.rows)
+  /** @param onCorrupt called once for each unreadable record, until it is repaired */
+  constructor(context: ReaderContext, onCorrupt: (key: SessionKey) => void) {
+    this.#context = context
+    this.#onCorrupt = onCorrupt
+    const { maxCacheEntries: maxEntries, maxCacheBytes: maxBytes } = context.limits
+    this.#cache = new Cache({ maxEntries, maxBytes }, context.clock)
+    this.#prefetcher = new ReadAhead(context.rows)
   }
 
   get cached() {
@@ -109,7 +80,7 @@ export class RecordReader<P extends QueuedRecord> {
     const inMemory = this.#findInMemory(key, bookmark)
     if (purpose === 'call') {
       if (inMemory) this.#hits++
-      else if (this.#options.index.has(key)) this.#misses++
+      else if (this.#context.index.has(key)) this.#misses++
     }
     if (inMemory || purpose === 'memory') return inMemory ?? ABSENT
     return this.#readRow(key, purpose === 'scan' ? entryOf : this.#buildAndCacheEntry)
@@ -120,7 +91,7 @@ export class RecordReader<P extends QueuedRecord> {
    * it requests the next rows together. `source` has the keys of the scan, or is its cursor.
    */
   readAhead(source: readonly SessionKey[] | FeedCursor, readCount: number): void {
-    const { writer, index, checkpoint } = this.#options
+    const { writer, index, checkpoint } = this.#context
     if (!writer.isRemote || readCount % ROWS_AHEAD > 0) return
     // Copy a cursor, so that it does not move.
     const keys =
@@ -156,7 +127,7 @@ export class RecordReader<P extends QueuedRecord> {
 
   /** Refuses reads once another owner has taken the store, and may have changed any record. @throws STORE_FENCED */
   #checkOwner(): void {
-    const { fenceError } = this.#options.writer
+    const { fenceError } = this.#context.writer
     if (fenceError) throw fenceError
   }
 
@@ -166,8 +137,8 @@ export class RecordReader<P extends QueuedRecord> {
    */
   journaled(key: SessionKey): MaybePromise<JournaledRead> {
     const entry = this.#cache.get(key)
-    const row = this.#options.checkpoint.row(key)
-    if (entry || (row && !this.#options.index.isCorrupt(key)))
+    const row = this.#context.checkpoint.row(key)
+    if (entry || (row && !this.#context.index.isCorrupt(key)))
       return new JournaledRecord((entry ?? row!).sequence, entry?.record, row?.encoded)
     return this.#readRow(key, journaledRecordOf)
   }
@@ -216,7 +187,7 @@ export class RecordReader<P extends QueuedRecord> {
   }
 
   #isLatest(key: SessionKey, reading: RecordRead): boolean {
-    const { index } = this.#options
+    const { index } = this.#context
     const isSame = reading.state === 'held' && index.sequenceOf(key) === reading.sequence
     return isSame && !this.#pending.has(key) && !index.isCorrupt(key)
   }
@@ -228,7 +199,7 @@ export class RecordReader<P extends QueuedRecord> {
 
   /** Reads a record's journaled state, from the rows that await a checkpoint or from the engine. */
   #readRow<Result>(key: SessionKey, fromRow: FromRow<Result>): MaybePromise<Result | MissingRecord> {
-    const { index, checkpoint, rows } = this.#options
+    const { index, checkpoint, rows } = this.#context
     const sequence = index.sequenceOf(key)
     if (sequence === undefined) return ABSENT
     if (index.isCorrupt(key)) return CORRUPT
@@ -264,9 +235,9 @@ export class RecordReader<P extends QueuedRecord> {
   }
 
   #reportCorrupt(key: SessionKey): MissingRecord {
-    const { index, onCorrupt } = this.#options
+    const { index } = this.#context
     if (!index.has(key)) return ABSENT
-    if (!index.isCorrupt(key)) onCorrupt(key)
+    if (!index.isCorrupt(key)) this.#onCorrupt(key)
     return CORRUPT
   }
 
@@ -287,16 +258,16 @@ export class RecordReader<P extends QueuedRecord> {
     return entry
   }
 
-  pending(key: SessionKey): P | undefined {
+  pending(key: SessionKey): PendingCommit | undefined {
     return this.#pending.size > 0 ? this.#pending.get(key) : undefined
   }
 
-  addPending(pending: P): void {
+  addPending(pending: PendingCommit): void {
     this.#pending.set(pending.key, pending)
   }
 
   /** Moves a pending state to the cache, once the journal has its commit. */
-  onJournaled(pending: P): void {
+  onJournaled(pending: PendingCommit): void {
     const { key, entry, isCatchUp, bookmark } = pending
     if (entry && (!isCatchUp || this.#cache.has(key))) this.#cache.set(key, entry, entry.size, bookmark)
     else this.#cache.delete(key)
@@ -304,7 +275,7 @@ export class RecordReader<P extends QueuedRecord> {
   }
 
   /** Discards a pending state that the journal has refused, so that the previous state applies again. */
-  onRefused({ key }: P): void {
+  onRefused({ key }: PendingCommit): void {
     this.#pending.delete(key)
     this.#cache.delete(key)
   }

@@ -17,18 +17,16 @@ export class UnverifiedRecords {
   #changeCount = 0
   #savedChangeCount = 0
 
-  private constructor(rows: Rows) {
+  constructor(rows: Rows) {
     this.#rows = rows
   }
 
   /** Loads the stored keys. @throws STORE_FAILED */
-  static async open(rows: Rows): Promise<UnverifiedRecords> {
-    const unverified = new UnverifiedRecords(rows)
-    const row = await rows.get(UNVERIFIED_KEY)
+  async load(): Promise<void> {
+    const row = await this.#rows.get(UNVERIFIED_KEY)
     const reader = new ByteReader(verifyChecksum(UNVERIFIED_KEY, row) ?? new Uint8Array(0), 'STORE_CORRUPT')
-    while (reader.left > 0) unverified.add(reader.hex(KEY_BYTES))
-    unverified.#savedChangeCount = unverified.#changeCount
-    return unverified
+    while (reader.left > 0) this.add(reader.hex(KEY_BYTES))
+    this.#savedChangeCount = this.#changeCount
   }
 
   get size(): number {

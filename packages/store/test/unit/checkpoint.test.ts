@@ -6,7 +6,7 @@ import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
 import { WorldTime } from '../../../sim/src/machine/time.js'
 import { SavedIndex } from '../../src/index/saved-index.js'
 import { SessionIndex } from '../../src/index/session-index.js'
-import { Checkpoint } from '../../src/journal/checkpoint.js'
+import { Checkpoint, type CheckpointContext } from '../../src/journal/checkpoint.js'
 
 const MINUTE = 60_000
 const MAX_BYTES = 10_000
@@ -33,20 +33,21 @@ const slow = () => {
       clock: {
         now: () => time.wall,
         monotonic: () => time.now,
-        after: (delayMs, callback) => time.schedule(delayMs, callback),
-        soon: (callback) => void time.schedule(0, callback),
-        endOfTurn: (callback) => void time.schedule(0, callback),
+        after: (delayMs: number, callback: () => void) => time.schedule(delayMs, callback),
+        soon: (callback: () => void) => void time.schedule(0, callback),
+        endOfTurn: (callback: () => void) => void time.schedule(0, callback),
       },
       limits: { ...DEFAULT_LIMITS, maxUncheckpointedBytes: MAX_BYTES },
-      writer: { head: 1, fenceError: undefined, fence: (error) => expect.unreachable(String(error)) },
+      writer: { head: 1, fenceError: undefined, fence: (error: unknown) => expect.unreachable(String(error)) },
       unverified: { save: () => undefined },
       readers: { isRetaining: false, checkpointWrites: () => [], drop: async () => {} },
-      state: (through) => ({
+      extraWrites: () => [],
+      stateAt: (through: number) => ({
         ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },
         checkpoint: through,
       }),
-      onError: (error) => expect.unreachable(String(error)),
-    },
+      failed: (error: unknown) => expect.unreachable(String(error)),
+    } as unknown as CheckpointContext,
     0,
   )
   const change = (key: number) => {

@@ -2,7 +2,7 @@
 import type { CompleteStorage } from '@sojourn/store'
 import { expect, it } from 'vitest'
 import { WorldTime } from '../../../sim/src/machine/time.js'
-import { Erasure } from '../../src/records/erasure.js'
+import { Erasure, type ErasureContext } from '../../src/records/erasure.js'
 
 const HOUR = 3_600_000
 
@@ -24,16 +24,16 @@ it('[ERASE-1] setting the clock back during an erasure of deleted data does not 
     clock: {
       now: () => time.wall + ahead,
       monotonic: () => time.now,
-      after: (delayMs, callback) => time.schedule(delayMs, callback),
-      soon: (callback) => void time.schedule(0, callback),
-      endOfTurn: (callback) => void time.schedule(0, callback),
+      after: (delayMs: number, callback: () => void) => time.schedule(delayMs, callback),
+      soon: (callback: () => void) => void time.schedule(0, callback),
+      endOfTurn: (callback: () => void) => void time.schedule(0, callback),
     },
-    intervalMs: 12 * HOUR,
-    checkpoint: async () => {},
+    erasureIntervalMs: 12 * HOUR,
+    checkpoint: { runNow: async () => {} },
     readers: { release: async () => {}, isRetaining: false },
-    head: () => 1,
-    onError: (error) => expect.unreachable(String(error)),
-  })
+    writer: { head: 1 },
+    failed: (error: unknown) => expect.unreachable(String(error)),
+  } as unknown as ErasureContext)
   await erasure.start()
   await time.advance(HOUR)
   expect(erased).toBe(1)

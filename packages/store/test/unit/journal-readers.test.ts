@@ -3,6 +3,7 @@ import { type SessionKey, systemClock } from '@sojourn/core/internal'
 import { completeStorage, IN_MEMORY, type JournalPart, type JournalReader, levelEngine } from '@sojourn/store'
 import { describe, expect, it } from 'vitest'
 import { keyOf, StoreWorld, type StoreWorldOptions } from '../../../../test/support/stores/store-world.js'
+import type { StoreContext } from '../../src/context.js'
 import { encodeEntry } from '../../src/journal/entry.js'
 import { JournalReaders } from '../../src/journal/readers.js'
 import { READERS_KEY } from '../../src/records/row.js'
@@ -134,7 +135,12 @@ describe('[STORE-8] named journal readers', () => {
     const entry = encodeEntry({ incarnation: undefined, commits: [], progress: undefined })
     for (let after = 0; after < 4; after++) await storage.journal.append(after, entry)
     await storage.journal.drop(2)
-    const readers = await JournalReaders.open({ storage, clock: systemClock, head: () => 4, maxBytes: 1_000 })
+    const context = {
+      ...storage,
+      clock: systemClock,
+      limits: { maxHeldJournalBytes: 1_000 },
+    } as unknown as StoreContext
+    const readers = await JournalReaders.open({ ...context, writer: { head: 4 } })
     const parts: JournalPart[] = []
     for await (const part of (await readers.follow('events')).read()) parts.push(part)
     expect(parts).toEqual([

@@ -1,0 +1,79 @@
+/** The options, callbacks and stored data that all parts of a store share. `opening/parts.ts` creates them. */
+import type {
+  Clock,
+  Limits,
+  Random,
+  RowWrite,
+  SessionKey,
+  SojournError,
+  StorageEngine,
+  VectorEntry,
+} from '@sojourn/core/internal'
+import type { CompleteStorage } from './engines/complete.js'
+import type { SavedIndex } from './index/saved-index.js'
+import type { SessionIndex } from './index/session-index.js'
+import type { Commit, PendingCommit } from './journal/commit.js'
+import type { WriteIds } from './journal/write-ids.js'
+import type { StoreMove } from './moving/move-marker.js'
+import type { StoreFormat } from './opening/format.js'
+import type { StoreProgress, StoreState } from './opening/state.js'
+import type { UnverifiedRecords } from './records/unverified.js'
+
+/** As in Redis: sync before each commit is confirmed, sync once a second, or leave it to the system. */
+export type Fsync = 'always' | 'everysec' | 'never'
+
+export interface RecordStoreOptions {
+  readonly engine: StorageEngine
+  readonly location: string
+  /** The region of the store; undefined to accept any. */
+  readonly region?: string | undefined
+  /** True for a shard of a region. Its checkpoints keep the ids of writes from other processes. Default: false. */
+  readonly isShard?: boolean | undefined
+  /** Undefined if the store is not a shard, and so cannot take part in a move. */
+  readonly move?: StoreMove | undefined
+  readonly clock: Clock
+  readonly random: Random
+  readonly fsync: Fsync
+  readonly limits: Limits
+  /** The maximum lifetime of a session. An unreadable record is purged after it. */
+  readonly maxLifetimeMs: number
+  /** The longest time that deleted and overwritten data may stay in the files, milliseconds. Default: 12 hours. */
+  readonly erasureIntervalMs?: number | undefined
+  /** Called when a batch or checkpoint could not be written. */
+  readonly failed: (error: unknown) => void
+  /** Called once when another owner has taken the store, before waiting and later calls fail with STORE_FENCED. */
+  readonly fenced: (error: SojournError) => void
+  /** Called with the keys of refused commits. Reads in the meantime may have returned data that was never written. */
+  readonly refused: (keys: readonly SessionKey[]) => void
+  /** Called with commits once the journal has them. */
+  readonly committed: (commits: readonly Commit[]) => void
+  /** Called once for each unreadable record, until it is repaired. */
+  readonly corrupt: (key: SessionKey) => void
+  /** Returns data for the next process, which receives it only if the store is unchanged. See `handover.ts`. */
+  readonly handover?: () => Uint8Array | undefined
+  /** While it returns false, no recent commits are kept for links. Default: true. */
+  readonly hasPeers?: () => boolean
+  /** Returns how much of the other regions' writes the replica has. The store journals it. */
+  readonly vector: () => readonly VectorEntry[]
+}
+
+/** The callbacks from the parts to their store. */
+export interface PartsOwner {
+  readonly progress: () => StoreProgress
+  /** Returns the state to store once the rows contain everything through a journal entry. */
+  readonly stateAt: (checkpoint: number) => StoreState
+  /** Called before the commits resolve, when they are as durable as `fsync` requires. */
+  readonly onAppended: (commits: readonly PendingCommit[]) => void
+  /** Called for commits that the journal has refused. */
+  readonly onRefused: (commits: readonly PendingCommit[], error: unknown) => void
+}
+
+export interface StoreContext extends RecordStoreOptions, PartsOwner, Pick<CompleteStorage, 'journal' | 'rows'> {
+  readonly index: SessionIndex
+  readonly savedIndex: SavedIndex
+  readonly unverified: UnverifiedRecords
+  readonly writeIds: WriteIds
+  readonly format: StoreFormat
+  /** Returns the writes to store atomically with the state of a checkpoint. */
+  readonly extraWrites: (checkpoint: number) => readonly RowWrite[]
+}
