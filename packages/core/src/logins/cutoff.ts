@@ -67,7 +67,9 @@ const isSparedBy = ({ stamp, except }: CutoffEntry, { key, since }: SparedSessio
 /** Removes entries that another one covers, and those whose sessions had expired when the latest one was written. */
 const withoutRedundant = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
   const distinct = new Map(entries.map((entry) => [entryText(entry), entry]))
-  const all = [...distinct.values()].sort((a, b) => compareStamps(a.stamp, b.stamp) || compareText(a, b))
+  // The sort by stamp is stable, so entries with equal stamps stay in the order of their texts.
+  const all = [...distinct.keys()].sort().map((text) => distinct.get(text)!)
+  all.sort((a, b) => compareStamps(a.stamp, b.stamp))
   const latest = Math.max(0, ...all.map(({ stamp }) => stamp.time))
   return all.filter(
     (entry, index) =>
@@ -79,11 +81,6 @@ const withoutRedundant = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
 
 const entryText = ({ stamp, reason, except, horizon }: CutoffEntry): string =>
   `${stampText(stamp)} ${reason} ${horizon} ${except.map(({ key, since }) => key + (since ? `@${stampText(since)}` : '')).join(',')}`
-
-const compareText = (a: CutoffEntry, b: CutoffEntry): number => {
-  const [x, y] = [entryText(a), entryText(b)]
-  return x < y ? -1 : x > y ? 1 : 0
-}
 
 /** Merges cutoffs. Returns `a` itself if `b` adds nothing. */
 export const joinCutoffs = (a: Cutoff | undefined, b: Cutoff | undefined): Cutoff | undefined => {
@@ -122,7 +119,7 @@ export const entryThatEnds = (
     ({ stamp, except }) => compareStamps(authentication.stamp, stamp) <= 0 && !except.some((each) => each.key === key),
   )
 
-export const writeCutoff = (out: ByteWriter, { subject, entries }: Cutoff): void => {
+export const writeCutoff = (out: ByteWriter, { subject, entries }: Cutoff): ByteWriter => {
   out.hex(subject).uint(entries.length)
   for (const { stamp, reason, except, horizon } of entries) {
     writeStamp(out, stamp).u8(END_REASONS.indexOf(reason)).uint(horizon).uint(except.length)
@@ -131,6 +128,7 @@ export const writeCutoff = (out: ByteWriter, { subject, entries }: Cutoff): void
       if (since) writeStamp(out, since)
     }
   }
+  return out
 }
 
 export const readCutoff = (reader: ByteReader): Cutoff => {
@@ -148,12 +146,10 @@ export const readCutoff = (reader: ByteReader): Cutoff => {
     entries.push({ stamp, reason, except, horizon })
   }
   // Refuse entries that are not reduced: they would change when merged with themselves, and never converge.
-  if (
-    entries.length === 0 ||
-    cutoffText({ subject, entries }) !== cutoffText({ subject, entries: withoutRedundant(entries) })
-  )
+  const cutoff = { subject, entries }
+  if (entries.length === 0 || !sameCutoff(cutoff, { subject, entries: withoutRedundant(entries) }))
     reader.fail('cutoffs cover each other, or are not in order')
-  return { subject, entries }
+  return cutoff
 }
 
 export const withCutoff = (before: Cutoff | undefined, subject: SubjectHash, entry: CutoffEntry): Cutoff => ({

@@ -10,7 +10,7 @@ import { SojournError } from '../errors/errors.js'
 import { CompactRecord, withParts } from '../record/compact-record.js'
 import { type Decision, type DecisionOrRefusal, notFound } from '../record/decide.js'
 import { type End, joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse } from '../record/lifetime.js'
-import { type EndedRecord, isVisible, type LiveRecord, type RecordParts, type SessionRecord } from '../record/record.js'
+import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from '../record/record.js'
 import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
@@ -44,7 +44,7 @@ export const elevateSession = (
 /** Replaces the names of a session's login. The session keeps its secrets and deadlines. */
 export const rebindSession = (current: LiveRecord, { authentication, providerLink }: NewIdentity): Decision => {
   const identity = { authentication, credentials: current.identity?.credentials }
-  const next = withProviderLink(withParts(current, { ...partsOf(current), identity }), providerLink)
+  const next = withProviderLink(withParts(current, { ...current, identity }), providerLink)
   // Version 0.2.0 stored only the hash of a `sid`. Adding its text is no login.
   const isSameLogin =
     authentication?.subject === current.identity?.authentication?.subject &&
@@ -73,19 +73,14 @@ export const rotateSecret = (
     return { refusal: new SojournError('OVERLOADED', message, { limit: MAX_FRESH_SECRETS }) }
   }
   const identity = { authentication, credentials: supersede(credentials, shown, next, now, graceMs) }
+  const idle = renewIdleDeadline(current.idle, now, stamps, renewal)
   return {
-    next: withParts(current, {
-      ...partsOf(current),
-      idle: renewIdleDeadline(current.idle, now, stamps, renewal),
-      identity,
-    }),
+    next: withParts(current, { ...current, idle, identity }),
     item: undefined,
     event: { name: 'rotated' },
     isForked: isForked(credentials, shown, graceMs),
   }
 }
-
-const partsOf = ({ idle, limit, identity, others }: LiveRecord): RecordParts => ({ idle, limit, identity, others })
 
 /** Ends a session by a cutoff. Its tombstone (the record of an ended session) is the same in every region. */
 export const endByCutoff = (key: SessionKey, record: LiveRecord, { reason, stamp }: CutoffEntry): Decision => {

@@ -8,7 +8,7 @@ import { afterUint, ByteReader, ByteWriter, uintAt } from '../encoding/bytes.js'
 import type { ErrorCode } from '../errors/errors.js'
 import { type Credentials, combineCredentials, credentialsFault, splitCredentials } from '../logins/credentials.js'
 import { type Cutoff, readCutoff, writeCutoff } from '../logins/cutoff.js'
-import { type Authentication, type Identity, readAuthentication, writeAuthentication } from '../logins/identity.js'
+import { type Authentication, readAuthentication, writeAuthentication } from '../logins/identity.js'
 import type { Limits } from '../options/limits.js'
 import { END_REASONS, type End, type IdleDeadline, type LifetimeLimit } from './lifetime.js'
 import {
@@ -56,24 +56,18 @@ const encodeIntoWriter = (record: SessionRecord, document: Uint8Array | undefine
   writer.clear()
   partWriter.clear()
   if (record.kind === 'ended') {
-    writeEnd(partWriter, record.end)
-    writer.u8(KIND.ended).uint(PART.end).nested(partWriter)
-    if (record.cutoff) {
-      writeCutoff(partWriter, record.cutoff)
-      writer.uint(PART.cutoff).nested(partWriter)
-    }
+    writer.u8(KIND.ended).uint(PART.end).nested(writeEnd(partWriter, record.end))
+    if (record.cutoff) writer.uint(PART.cutoff).nested(writeCutoff(partWriter, record.cutoff))
   } else {
-    const { idle, limit } = record
-    writeIdleDeadline(partWriter, idle)
-    writer.u8(KIND.live).uint(PART.idle).nested(partWriter)
+    const { idle, limit, identity } = record
+    writer.u8(KIND.live).uint(PART.idle).nested(writeIdleDeadline(partWriter, idle))
     partWriter.uint(limit.createdAt).uint(limit.deadline).uint(limit.horizon)
     writer.uint(PART.limit).nested(partWriter).uint(PART.document)
     if (document) writer.bytes(document)
-    else {
-      writeDocument(partWriter, record.document)
-      writer.nested(partWriter)
-    }
-    if (record.identity) writeIdentity(writer, record.identity)
+    else writer.nested(writeDocument(partWriter, record.document))
+    if (identity?.authentication)
+      writer.uint(PART.authentication).nested(writeAuthentication(partWriter, identity.authentication))
+    if (identity?.credentials) writer.uint(PART.credentials).bytes(splitCredentials(identity.credentials).latest)
   }
   for (const [tag, bytes] of otherPartsToWrite(record) ?? []) writer.uint(tag).bytes(bytes)
   return writer
@@ -132,7 +126,7 @@ export const decodeParts = <Document>(
   const idle = readPart(reader, PART.idle, readIdleDeadline)
   const limit = readPart(reader, PART.limit, readLimit)
   const document = readPart(reader, PART.document, documentIn)
-  const { authentication, credentials, others } = withEarlierCredentials(readOptionalParts(reader, LIVE_PART_READERS))
+  const { authentication, credentials, others } = readOptionalParts(reader, LIVE_PART_READERS)
   const identity = (authentication || credentials) && { authentication, credentials }
   return liveRecordOf(document, { idle, limit, identity, others })
 }
@@ -179,31 +173,17 @@ const readOptionalParts = (reader: ByteReader, readers: PartReaders): OptionalPa
     if (tag > PART.cutoff) others = (others ?? new Map()).set(tag, new Uint8Array(reader.bytes(reader.left)))
     else Object.assign(parts, reader.part(readers[tag] ?? reader.fail('a part belongs to another kind of record')))
   }
-  if (others) parts.others = others
+  if (others && parts.credentials) parts.credentials = withEarlierCredentials(parts.credentials, others)
+  if (others?.size) parts.others = others
   return parts
 }
 
 /** Moves the part with the older credentials, if there is a valid one, from the unknown parts into `credentials`. */
-const withEarlierCredentials = (parts: OptionalParts): OptionalParts => {
-  const { credentials, others } = parts
-  const earlier = others?.get(EARLIER_CREDENTIALS_TAG)
-  if (others === undefined || earlier === undefined || credentials === undefined) return parts
-  if (credentialsFault(earlier) !== undefined) return parts
-  const { others: _, ...rest } = parts
-  const remaining = new Map([...others].filter(([tag]) => tag !== EARLIER_CREDENTIALS_TAG))
-  return {
-    ...rest,
-    credentials: combineCredentials(credentials, earlier),
-    ...(remaining.size > 0 && { others: remaining }),
-  }
-}
-
-const writeIdentity = (out: ByteWriter, { authentication, credentials }: Identity): void => {
-  if (authentication) {
-    writeAuthentication(partWriter, authentication)
-    out.uint(PART.authentication).nested(partWriter)
-  }
-  if (credentials) out.uint(PART.credentials).bytes(splitCredentials(credentials).latest)
+const withEarlierCredentials = (credentials: Credentials, others: Map<number, Uint8Array>): Credentials => {
+  const earlier = others.get(EARLIER_CREDENTIALS_TAG)
+  if (earlier === undefined || credentialsFault(earlier) !== undefined) return credentials
+  others.delete(EARLIER_CREDENTIALS_TAG)
+  return combineCredentials(credentials, earlier)
 }
 
 const MAX_TAG = 255

@@ -38,7 +38,7 @@ export const forEachHeadWord = (document: Uint8Array, visit: (word: number) => v
   }
 }
 
-export const writeDocument = (out: ByteWriter, fold: FoldedDocument): void => {
+export const writeDocument = (out: ByteWriter, fold: FoldedDocument): ByteWriter => {
   const actorIndexes = new Map<ActorId, number>()
   out.uint(fold.seen.size)
   for (const [actor, seen] of fold.seen) {
@@ -48,6 +48,7 @@ export const writeDocument = (out: ByteWriter, fold: FoldedDocument): void => {
   out.uint(fold.heads.length)
   for (const head of fold.heads) out.uint(actorIndexes.get(head.actor)!).uint(head.seq).hex(head.hash)
   writeRegisters(out, fold.registers, actorIndexes)
+  return out
 }
 
 const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: ActorIndexes, map?: LiveMap): void => {
@@ -302,8 +303,7 @@ const readOp = (reader: ByteReader, context: DecodeContext, enclosing: Enclosing
     return liveOp(counter, actor, node, undefined, time)
   }
   const value = readScalar(reader, type, context.trusted !== undefined)
-  if (!isInteger(value)) return liveOp(counter, actor, value, undefined, time)
-  const count = reader.uint(reader.left)
+  const count = isInteger(value) ? reader.uint(reader.left) : 0
   if (count === 0) return liveOp(counter, actor, value, undefined, time)
   const increments = new Map<ActorId, number>()
   for (let index = 0; index < count; index++)

@@ -57,8 +57,7 @@ const createWithLists = (data: unknown, actor: ActorId, options: CreationOptions
   const mutateOptions = { timeAfter: () => time, maxKeyBytes: options.maxKeyBytes }
   const fold = mutate(EMPTY_FOLD, actor, editsFor(data, options), mutateOptions)?.fold ?? EMPTY_FOLD
   writer.clear()
-  writeDocument(writer, fold)
-  return writer.take()
+  return writeDocument(writer, fold).take()
 }
 
 /**
