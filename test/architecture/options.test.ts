@@ -122,7 +122,7 @@ const defaultsIn = (code: string): string[] => [
 const namedIn = (code: string): string[] =>
   [
     /\boption: '([\w.]+)'/g,
-    /\b(?:refuse|refuseOption|optionError)\(\s*'([\w.]+)'/g,
+    /\b(?:refuse|refuseOption|optionError|invalidOption)\(\s*'([\w.]+)'/g,
     /\b(?:parse|optional)Duration\([^()]*(?:\([^()]*\)[^()]*)*,\s*'([\w.]+)'/g,
     /\bcheckOption\([^,]+, '([\w.]+)'/g,
     /\bregionsNeeded\([^()]*(?:\([^()]*\)[^()]*)*,\s*'([\w.]+)'/g,

@@ -2,7 +2,7 @@
  * The arithmetic of consistency levels: how many regions a read or write needs, and whether enough have answered. The
  * functions are pure; the replica sends the requests and waits.
  */
-import { SojournError } from '../errors/errors.js'
+import { invalidOption, SojournError } from '../errors/errors.js'
 import { formatValue, quotedList } from '../errors/wording.js'
 
 /** How many regions must store a write or answer a read, including this one. */
@@ -14,11 +14,8 @@ export const regionsNeeded = (level: Level, members: number, option: string): nu
   if (level === 'majority') return Math.floor(members / 2) + 1
   if (level === 'all') return members
   if (Number.isInteger(level) && level >= 1 && level <= members) return level
-  throw new SojournError(
-    'INVALID_OPTION',
-    `${option} is ${formatValue(level)}; give 'local', 'majority', 'all', or a number of regions from 1 to ${members}`,
-    { option },
-  )
+  const allowed = `'local', 'majority', 'all', or a number of regions from 1 to ${members}`
+  throw invalidOption(option, `is ${formatValue(level)}; give ${allowed}`)
 }
 
 /** The answers that a quorum read or write has received so far. Immutable. */

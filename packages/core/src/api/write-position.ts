@@ -3,7 +3,7 @@
  * carry it as a token, so that a read in another region can wait for that write. The public API calls this token
  * `written`.
  */
-import { SojournError } from '../errors/errors.js'
+import { invalidOption } from '../errors/errors.js'
 import { secretOption, textRule } from '../options/option-rules.js'
 import type { FeedId } from '../record/vector.js'
 
@@ -28,9 +28,7 @@ export const parseWritePosition = (token: string): WritePosition => {
   const [, feed, digits] = TOKEN_PATTERN.exec(token) ?? []
   const sequence = Number.parseInt(digits ?? '', 36)
   if (feed === undefined || !Number.isSafeInteger(sequence))
-    throw new SojournError('INVALID_OPTION', `after is not valid; give ${WRITE_POSITION_RULE.allowed}`, {
-      option: 'after',
-    })
+    throw invalidOption('after', `is not valid; give ${WRITE_POSITION_RULE.allowed}`)
   return { feed, sequence }
 }
 

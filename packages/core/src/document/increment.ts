@@ -1,5 +1,5 @@
 /** Validates calls of `increment`, and converts them to edits. */
-import { SojournError } from '../errors/errors.js'
+import { type ErrorDetails, invalidOption, SojournError } from '../errors/errors.js'
 import { formatValue } from '../errors/wording.js'
 import { isBytes, isDate } from '../ports/platform.js'
 import { isInteger } from './automerge/op.js'
@@ -21,10 +21,11 @@ import { scalarAt, type VisibleContent } from './visible.js'
 export const checkIncrement = (by: number): number => {
   if (isInteger(by)) return by
   const hint = typeof by === 'object' && by !== null ? ', and the options after it' : ''
-  throw new SojournError('INVALID_OPTION', `by is ${formatValue(by)}; give an integer below 2^53${hint}`, {
-    option: 'by',
-  })
+  throw invalidOption('by', `is ${formatValue(by)}; give an integer below 2^53${hint}`)
 }
+
+const fieldError = (path: Pointer, problem: string, details?: ErrorDetails): SojournError =>
+  new SojournError('INVALID_DATA', `${formatValue(path)} ${problem}`, { path, ...details })
 
 /**
  * The edits that increment a field. They create the field and the objects around it if necessary.
@@ -36,7 +37,7 @@ export const incrementEdits = (data: Data, path: Pointer, by: number, limits: Pa
   const keys = keysOf(path)
   const tooDeep = keys.length > maxDepth ? 'a field nested too deep (limits.maxDepth)' : undefined
   const fault = tooDeep ?? keys.map((key) => lengthFault(key, maxKeyBytes)).find(Boolean)
-  if (fault) throw new SojournError('INVALID_DATA', `${formatValue(path)} names ${fault}`, { path })
+  if (fault) throw fieldError(path, `names ${fault}`)
   let container: Value | undefined = data
   let containerPath: Pointer = ''
   const edits: Edit[] = [{ kind: 'increment', path, by }]
@@ -47,12 +48,10 @@ export const incrementEdits = (data: Data, path: Pointer, by: number, limits: Pa
       edits.unshift({ kind: 'set', path: containerPath, value })
       break
     }
-    if (!isPlainObject(container))
-      throw new SojournError(
-        'INVALID_DATA',
-        `${formatValue(path)} cannot be incremented: ${formatValue(containerPath)} holds ${kindOfData(container)} instead of an object`,
-        { path },
-      )
+    if (!isPlainObject(container)) {
+      const holds = `${formatValue(containerPath)} holds ${kindOfData(container)}`
+      throw fieldError(path, `cannot be incremented: ${holds} instead of an object`)
+    }
     container = Object.hasOwn(container, segment) ? (container as Data)[segment] : undefined
     containerPath = childOf(containerPath, segment)
   }
@@ -70,19 +69,13 @@ export const checkIncrementable = (
   by: number,
 ): void => {
   const value = visible === undefined ? 0 : visible.maps ? undefined : scalarAt(registers, key, visible.winner)
-  if (value === undefined || !isInteger(value))
-    throw new SojournError(
-      'INVALID_DATA',
-      `${formatValue(path)} holds ${kindOfData(value === undefined ? undefined : fromScalar(value))}, so it cannot be incremented`,
-      { path },
-    )
+  if (!isInteger(value))
+    throw fieldError(path, `holds ${kindOfData(value && fromScalar(value))}, so it cannot be incremented`)
   // This checks the visible value, even if the exact sum is out of range, so that a counter can return into range.
   if (!Number.isSafeInteger(value + by))
-    throw new SojournError(
-      'INVALID_DATA',
-      `${formatValue(path)} would exceed 2^53, the limit of a counter. Only steps towards 0 are allowed`,
-      { path, limit: MAX_COUNT },
-    )
+    throw fieldError(path, 'would exceed 2^53, the limit of a counter. Only steps towards 0 are allowed', {
+      limit: MAX_COUNT,
+    })
 }
 
 /** Describes the type of a value for an error message. It omits the content, because errors may be logged. */

@@ -60,8 +60,9 @@ export const isAtOrBelow = (set: PointerSet, pointer: Pointer): boolean =>
 /** A server would refuse longer pointers. */
 export const MAX_POINTER_BYTES = 64 * 1_024
 
-/** Returns the reason why a string is not a pointer to a field, or undefined. */
-export const pointerFault = (pointer: string): string | undefined => {
+/** Returns the reason why a value is not a pointer to a field, or undefined. */
+export const pointerFault = (pointer: unknown): string | undefined => {
+  if (typeof pointer !== 'string') return 'a JSON pointer is a string'
   if (utf8Length(pointer) > MAX_POINTER_BYTES) return `a JSON pointer has at most ${MAX_POINTER_BYTES} bytes`
   if (!pointer.startsWith('/')) return 'a JSON pointer to a field starts with "/"'
   if (/~(?![01])/.test(pointer)) return 'a JSON pointer spells "~" as "~0" and "/" in a key as "~1"'
@@ -91,7 +92,7 @@ export const internSegment = (text: string): string | undefined => {
 
 /** @throws INVALID_DATA */
 export const checkPointer = (pointer: string): Pointer => {
-  const fault = typeof pointer === 'string' ? pointerFault(pointer) : 'a JSON pointer is a string'
+  const fault = pointerFault(pointer)
   if (fault) throw new SojournError('INVALID_DATA', `${formatValue(pointer)}: ${fault}`, { path: String(pointer) })
   return pointer
 }

@@ -184,6 +184,10 @@ export const parseError = (text: string, details?: ErrorDetails): SojournError |
   return Object.hasOwn(ERRORS, code) ? new SojournError(code as ErrorCode, message, details) : undefined
 }
 
+/** @param problem continues the sentence that begins with the option's path */
+export const invalidOption = (option: string, problem: string): SojournError =>
+  new SojournError('INVALID_OPTION', `${option} ${problem}`, { option })
+
 export const sessionNotFound = (): SojournError =>
   new SojournError(
     'SESSION_NOT_FOUND',

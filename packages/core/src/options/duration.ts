@@ -1,5 +1,5 @@
 /** Parses durations such as `'30m'` for options, and warns about numbers that were probably meant in another unit. */
-import { SojournError } from '../errors/errors.js'
+import { invalidOption } from '../errors/errors.js'
 import { warnOnce } from '../errors/warning.js'
 import { formatSetting } from '../errors/wording.js'
 
@@ -60,10 +60,7 @@ export const durationMs = (value: unknown): number | undefined => {
 /** Like {@link durationMs}, but throws INVALID_OPTION. @param option the option's path, for the error */
 export const parseDuration = (value: unknown, option: string): number => {
   const ms = durationMs(value)
-  if (ms === undefined)
-    throw new SojournError('INVALID_OPTION', `${option} is ${formatSetting(value)}; give ${DURATION_ALLOWED}`, {
-      option,
-    })
+  if (ms === undefined) throw invalidOption(option, `is ${formatSetting(value)}; give ${DURATION_ALLOWED}`)
   return ms
 }
 

@@ -166,12 +166,12 @@ export const pointersRule = (
   kind: 'list',
   takes: (value, option) => {
     if (!Array.isArray(value)) return false
-    const at = value.findIndex(
-      (pointer) =>
-        typeof pointer !== 'string' || (pointerFault(pointer) !== undefined && !(acceptsRoot && pointer === '')),
-    )
+    const at = value.findIndex((pointer) => pointerFault(pointer) !== undefined && !(acceptsRoot && pointer === ''))
     if (at < 0) return true
-    const fault = typeof value[at] === 'string' ? pointerFault(value[at])! : 'a JSON pointer is a string'
-    throw new SojournError('INVALID_DATA', `${option}[${at}]: ${fault}`, { path: String(value[at]), option })
+    const pointer: unknown = value[at]
+    throw new SojournError('INVALID_DATA', `${option}[${at}]: ${pointerFault(pointer)}`, {
+      path: String(pointer),
+      option,
+    })
   },
 })

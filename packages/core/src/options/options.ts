@@ -2,7 +2,7 @@
  * Validates an options object against a table of rules. Errors name the option and the allowed values, and suggest a
  * correction for a misspelt name. option-table.ts builds the tables from declarations.
  */
-import { SojournError } from '../errors/errors.js'
+import { invalidOption, SojournError } from '../errors/errors.js'
 import { formatSetting, formatUnknownValue, maskedValue, nearestName } from '../errors/wording.js'
 
 /**
@@ -22,8 +22,7 @@ export interface OptionFault {
 
 /** @throws INVALID_OPTION for the first fault */
 export const throwFirstFault = ([fault]: readonly OptionFault[]): void => {
-  if (fault === undefined) return
-  throw new SojournError('INVALID_OPTION', `${fault.option} ${fault.what}`, { option: fault.option })
+  if (fault) throw invalidOption(fault.option, fault.what)
 }
 
 /** The format of an option in environment variables and flags. */
@@ -93,28 +92,22 @@ export const checkOptions = (given: unknown, table: OptionTable, owner: string, 
     const rule = table.rules.get(name)
     if (rule === undefined) throw unknownOptionError(name, options[name], table, owner, groupPath)
     const value = options[name]
-    if (value !== undefined) checkOption(value, groupPath === '' ? name : `${groupPath}.${name}`, rule, owner)
+    if (value !== undefined) checkOption(value, pathIn(groupPath, name), rule, owner)
   }
-  if (table.required.length > 0) checkRequired(options, table, groupPath)
+  for (const name of table.required)
+    if (options[name] === undefined)
+      throw invalidOption(pathIn(groupPath, name), `is not set; give ${table.rules.get(name)!.allowed}`)
 }
 
-const checkRequired = (options: { readonly [name: string]: unknown }, table: OptionTable, groupPath: string): void => {
-  const name = table.required.find((requiredName) => options[requiredName] === undefined)
-  if (name === undefined) return
-  const option = groupPath === '' ? name : `${groupPath}.${name}`
-  throw new SojournError('INVALID_OPTION', `${option} is not set; give ${table.rules.get(name)!.allowed}`, { option })
-}
+const pathIn = (groupPath: string, name: string): string => (groupPath === '' ? name : `${groupPath}.${name}`)
 
 /** Checks one value. @throws INVALID_OPTION */
 export const checkOption = (value: unknown, option: string, rule: OptionRule, owner = option): void => {
   if (rule.takes(value, option, owner)) return
   const valueText = rule.isSecret ? maskedValue(value) : formatSetting(value)
   const suggestion = typeof value === 'string' && rule.words ? nearestName(value, rule.words) : undefined
-  throw new SojournError(
-    'INVALID_OPTION',
-    `${option} is ${valueText}${suggestion === undefined ? '' : ` (did you mean ${JSON.stringify(suggestion)}?)`}; give ${rule.allowed}`,
-    { option },
-  )
+  const question = suggestion === undefined ? '' : ` (did you mean ${JSON.stringify(suggestion)}?)`
+  throw invalidOption(option, `is ${valueText}${question}; give ${rule.allowed}`)
 }
 
 const notAnObjectError = (given: unknown, { rules }: OptionTable, owner: string): SojournError =>
@@ -134,19 +127,15 @@ const unknownOptionError = (
   owner: string,
   groupPath: string,
 ): SojournError => {
-  const prefix = groupPath === '' ? '' : `${groupPath}.`
   const names = [...table.rules.keys()]
   const hint = table.elsewhere.get(name)
   const suggestion = hint === undefined ? (nearestName(name, names) ?? findInGroups(name, table)) : undefined
   const isSecret = SECRET_NAME.test(name) || (suggestion !== undefined && table.rules.get(suggestion)?.isSecret)
-  const option = `${prefix}${name}`
-  return new SojournError(
-    'INVALID_OPTION',
-    `${option} is not an option of ${owner}. It is ${isSecret ? maskedValue(value) : formatUnknownValue(value)}. ${
-      hint === undefined ? (suggestion === undefined ? '' : `Did you mean ${prefix}${suggestion}? `) : `${hint}. `
-    }${groupPath === '' ? 'There are' : `In ${groupPath} there are`} ${names.join(', ')}`,
-    { option },
-  )
+  const valueText = isSecret ? maskedValue(value) : formatUnknownValue(value)
+  const question = suggestion === undefined ? '' : `Did you mean ${pathIn(groupPath, suggestion)}? `
+  const advice = hint === undefined ? question : `${hint}. `
+  const choices = `${groupPath === '' ? 'There are' : `In ${groupPath} there are`} ${names.join(', ')}`
+  return invalidOption(pathIn(groupPath, name), `is not an option of ${owner}. It is ${valueText}. ${advice}${choices}`)
 }
 
 /** Finds the group of an option that was given outside of it: `idleTimeout` → `session.idleTimeout`. */
