@@ -121,7 +121,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
   kept(id: string, options?: ReadOptions): Session<object> | undefined {
     checkId(id)
     checkCall('get', options)
-    return this.#transport.getCached(id, options)
+    return this.#transport.getCached?.(id, options)
   }
 
   /**

@@ -74,7 +74,7 @@ export interface CallTransport {
   /** Reads a session for an update. @param finish is called before any later answer is handled */
   read<R>(id: string, timing: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R>
   /** Returns a session from the near cache, if there is one. */
-  getCached(id: string, options: ReadOptions | undefined): Session<object> | undefined
+  getCached?(id: string, options: ReadOptions | undefined): Session<object> | undefined
   /** Sends a call that returns a list. */
   list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown>
   readonly status: ClientStatus

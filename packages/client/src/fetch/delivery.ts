@@ -8,7 +8,7 @@ import { isSojournError, SojournError } from '@sojourn/core'
 import { messageOf } from '@sojourn/core/edge'
 import type { CallDeclaration, Timer } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net/edge'
-import type { JsonAnswer, JsonServer } from '@sojourn/wire/edge'
+import type { JsonAnswer } from '@sojourn/wire/edge'
 import { unansweredError } from '../shared-errors.js'
 import { outageAfterMs, TIMEOUT_TEXT } from '../shared-options.js'
 import type { FetchSettings } from './options.js'
@@ -34,14 +34,13 @@ const BACKOFF = { minMs: 50, maxMs: 1_000, leastShare: 0.5 }
 /** Errors that a retry would not change. */
 const FINAL_CODES = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
 
-export interface BatchSenderOptions {
+/** The state that all requests of a client share. */
+export interface FetchContext {
   readonly settings: FetchSettings
   /** The servers' addresses, the nearest first. */
   readonly addresses: readonly ServerAddress[]
-  /** Called with each response's first line, in which the server describes itself. `sentAt` is monotonic. */
-  readonly onServer: (server: JsonServer, sentAt: number) => void
-  /** Called with the number of calls that are sent again. */
-  readonly onRetry: (calls: number) => void
+  /** The number of calls that were sent again. */
+  retryCount: number
 }
 
 /** A request that a server may have received. */
@@ -54,7 +53,7 @@ interface Attempt {
 }
 
 export class BatchSender {
-  readonly #options: BatchSenderOptions
+  readonly #context: FetchContext
   readonly #callJsons: readonly string[]
   /** The unanswered calls, by their index in the request. */
   readonly #pending: Map<number, PendingCall>
@@ -67,11 +66,11 @@ export class BatchSender {
   #roundErrors: readonly SojournError[] = []
   #isRequestInFlight = false
 
-  constructor(options: BatchSenderOptions, calls: readonly PendingCall[]) {
-    this.#options = options
+  constructor(context: FetchContext, calls: readonly PendingCall[]) {
+    this.#context = context
     this.#callJsons = calls.map(({ json }) => json)
     this.#pending = new Map(calls.entries())
-    this.#requestName = Array.from(options.settings.random.bytes(REQUEST_NAME_BYTES), toHex).join('')
+    this.#requestName = Array.from(context.settings.random.bytes(REQUEST_NAME_BYTES), toHex).join('')
   }
 
   get size(): number {
@@ -84,7 +83,7 @@ export class BatchSender {
 
   /** Sends the batch, and resolves when every call has been answered or has failed. */
   async run(): Promise<void> {
-    const { settings, addresses } = this.#options
+    const { settings, addresses } = this.#context
     const timers = this.#startTimers()
     const backoff = new Backoff({ random: settings.random, ...BACKOFF })
     for (;;) {
@@ -102,7 +101,7 @@ export class BatchSender {
   }
 
   #startTimers(): Timer[] {
-    const { clock } = this.#options.settings
+    const { clock } = this.#context.settings
     return [...this.#pending].flatMap(([index, { call, deadline }]) => {
       if (call.ignoresTimeout) return []
       const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#failOverdueCall(index))
@@ -114,7 +113,7 @@ export class BatchSender {
 
   /** Tries one address, and retries if the runtime reused a dead connection. Returns the error if calls remain. */
   async #tryAddress(address: ServerAddress): Promise<SojournError | undefined> {
-    const startedAt = this.#options.settings.clock.monotonic()
+    const startedAt = this.#context.settings.clock.monotonic()
     let failure: SojournError | undefined
     for (let attempt = 0; attempt < MAX_ATTEMPTS_PER_ADDRESS && this.#pending.size > 0; attempt++) {
       failure = await this.#attempt(address)
@@ -125,10 +124,9 @@ export class BatchSender {
   }
 
   async #attempt(address: ServerAddress): Promise<SojournError | undefined> {
-    const { settings, onServer, onRetry } = this.#options
     const firstUncertain = this.#firstUncertain
-    if (firstUncertain) onRetry(this.#pending.size)
-    const sentAt = settings.clock.monotonic()
+    if (firstUncertain) this.#context.retryCount += this.#pending.size
+    const sentAt = this.#context.settings.clock.monotonic()
     // Name the expected server, so that another one behind the address refuses the request and applies nothing.
     // Normally that is the address's only server, if known. After an uncertain attempt, it is that attempt's server,
     // which alone has the cached answers; at any other address, none is named.
@@ -141,7 +139,7 @@ export class BatchSender {
     const request = { calls: this.#callJsons, name: this.#requestName, server, ageMs }
     this.#isRequestInFlight = true
     try {
-      for await (const answer of address.post(request, this.#aborter.signal, (info) => onServer(info, sentAt)))
+      for await (const answer of address.post(request, this.#aborter.signal))
         this.#handleAnswer(answer, firstUncertain !== undefined && firstUncertain.address !== address)
       return this.#pending.size === 0
         ? undefined
@@ -178,9 +176,9 @@ export class BatchSender {
    * `whenUnavailable` is 'fail'. Writes that may have been applied keep retrying, to learn their outcome.
    */
   #failAfterRound(): void {
-    const { whenUnavailable, clock, timeoutMs } = this.#options.settings
+    const { whenUnavailable, clock, timeoutMs } = this.#context.settings
     const since = clock.monotonic() - outageAfterMs(timeoutMs)
-    const isOutage = this.#options.addresses.every(({ failingSince = Infinity }) => failingSince <= since)
+    const isOutage = this.#context.addresses.every(({ failingSince = Infinity }) => failingSince <= since)
     const isFinal = this.#roundErrors.every(({ code }) => FINAL_CODES.includes(code))
     if (isFinal || (isOutage && whenUnavailable === 'fail'))
       for (const [index, { call }] of this.#pending)
@@ -189,7 +187,7 @@ export class BatchSender {
   }
 
   #unavailableError(detail = ''): SojournError {
-    const reasons = this.#options.addresses.map(
+    const reasons = this.#context.addresses.map(
       ({ url }, index) => `${url} (${this.#roundErrors[index]?.message ?? 'no answer yet'})`,
     )
     return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)

@@ -4,11 +4,11 @@
  */
 
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
-import type { CallDeclaration, Lifetimes, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, Lifetimes } from '@sojourn/core/internal'
 import { callToJson, type JsonServer, toTwoCopies } from '@sojourn/wire/edge'
 import { clientClosedError, tooLargeError, tooManyCallsError } from '../shared-errors.js'
 import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession } from '../transport.js'
-import { BatchSender, type BatchSenderOptions, type PendingCall } from './delivery.js'
+import { BatchSender, type FetchContext, type PendingCall } from './delivery.js'
 import { listFrom } from './list.js'
 import type { FetchSettings } from './options.js'
 import { resultOf } from './results.js'
@@ -26,7 +26,7 @@ export class FetchTransport implements CallTransport {
   /** Over `fetch`, an update with a function cannot require that the session is unchanged. */
   readonly hasCacheGrants = false
   readonly #settings: FetchSettings
-  readonly #senderOptions: BatchSenderOptions
+  readonly #context: FetchContext
   /** The calls of the current tick. */
   #queued: PendingCall[] = []
   readonly #senders = new Set<BatchSender>()
@@ -34,7 +34,6 @@ export class FetchTransport implements CallTransport {
   #server: JsonServer | undefined
   /** The server's wall clock minus this process's monotonic clock. */
   #clockOffset = 0
-  #retryCount = 0
   #isClosed = false
 
   constructor(settings: FetchSettings) {
@@ -43,11 +42,8 @@ export class FetchTransport implements CallTransport {
       this.#server = server
       this.#clockOffset = server.now - sentAt
     }
-    const onRetry = (calls: number) => {
-      this.#retryCount += calls
-    }
-    const addresses = settings.urls.map((url) => new ServerAddress(url, settings))
-    this.#senderOptions = { settings, addresses, onServer, onRetry }
+    const addresses = settings.urls.map((url) => new ServerAddress(url, settings, onServer))
+    this.#context = { settings, addresses, retryCount: 0 }
   }
 
   get lifetimes(): Lifetimes {
@@ -68,7 +64,7 @@ export class FetchTransport implements CallTransport {
       bufferedBytes: 0,
       nearCache: undefined,
       direct: [],
-      totals: { connections: 0, repeated: this.#retryCount },
+      totals: { connections: 0, repeated: this.#context.retryCount },
     }
   }
 
@@ -137,7 +133,7 @@ export class FetchTransport implements CallTransport {
       let bytes = 0
       do bytes += calls[to++]!.bytes
       while (to < calls.length && bytes + calls[to]!.bytes <= this.#maxBytes)
-      const sender = new BatchSender(this.#senderOptions, calls.slice(from, to))
+      const sender = new BatchSender(this.#context, calls.slice(from, to))
       this.#senders.add(sender)
       await sender.run()
       this.#senders.delete(sender)
@@ -148,14 +144,9 @@ export class FetchTransport implements CallTransport {
     return this.sendCall(CALLS.get, [id], LOCAL_READ, timing).then((read) => finish(read as ReadSession | undefined))
   }
 
-  /** This transport has no cache. */
-  getCached(): Session<object> | undefined {
-    return undefined
-  }
-
   async *list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown> {
     this.#checkCanAccept()
-    yield* listFrom(this.#senderOptions, call, JSON.stringify(callToJson(call, args)))
+    yield* listFrom(this.#context, call, JSON.stringify(callToJson(call, args)))
   }
 
   close(): void {

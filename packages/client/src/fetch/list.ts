@@ -2,7 +2,7 @@
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import type { CallDeclaration } from '@sojourn/core/internal'
-import type { BatchSenderOptions } from './delivery.js'
+import type { FetchContext } from './delivery.js'
 import { errorOf, itemOf } from './results.js'
 
 /**
@@ -11,7 +11,7 @@ import { errorOf, itemOf } from './results.js'
  * @throws UNAVAILABLE; CONNECTION_LOST if the response ends early, because no other server can continue the list
  */
 export async function* listFrom(
-  { settings, addresses, onServer }: BatchSenderOptions,
+  { settings, addresses }: FetchContext,
   { name }: CallDeclaration,
   json: string,
 ): AsyncGenerator<unknown, undefined> {
@@ -19,8 +19,7 @@ export async function* listFrom(
   const failureReasons: string[] = []
   for (const address of addresses) {
     const aborter = new AbortController()
-    const sentAt = clock.monotonic()
-    const answers = address.post({ calls: [json] }, aborter.signal, (server) => onServer(server, sentAt))
+    const answers = address.post({ calls: [json] }, aborter.signal)
     let hasBegun = false
     let isComplete = false
     try {

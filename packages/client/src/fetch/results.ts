@@ -2,14 +2,14 @@
 
 import { SojournError } from '@sojourn/core'
 import { dataFromJson, identifyAll, LazySession } from '@sojourn/core/edge'
-import type { CallDeclaration, Session, SessionSource, StoredSession } from '@sojourn/core/internal'
+import type { CallDeclaration, Session, StoredSession } from '@sojourn/core/internal'
 import type { JsonError, JsonSession } from '@sojourn/wire/edge'
 
 type ServerClock = () => number | undefined
 
-const sessionOf = (id: string, json: JsonSession, now: ServerClock): Session<object> => {
+const sessionOf = (id: string, json: JsonSession, now: ServerClock = () => undefined): Session<object> => {
   const { createdAt, expiresAt, lastUsedAt, subject, device, auth } = json
-  const source: SessionSource = {
+  return new LazySession({
     ...{ id, handle: undefined, createdAt, expiresAt, lastUsedAt },
     isNamed: subject !== undefined || device !== undefined || auth !== undefined,
     data() {
@@ -22,8 +22,7 @@ const sessionOf = (id: string, json: JsonSession, now: ServerClock): Session<obj
     now,
     opensUntil: () => json.opensUntil,
     idleTimeoutMs: () => json.idleTimeoutMs,
-  }
-  return new LazySession(source)
+  })
 }
 
 /** Converts the result of a call. @param id the id in the call, used unless the result has a new one */
@@ -38,9 +37,9 @@ export const resultOf = ({ returns }: CallDeclaration, result: unknown, id: unkn
 export const itemOf = (item: object): unknown =>
   'data' in item ? ({ ...item, data: dataFromJson(item.data) } as StoredSession) : item
 
-/** Rebuilds an error. @param now returns the time of the server's clock */
-export const errorOf = ({ code, message, session, ...details }: JsonError, now: ServerClock = () => undefined) =>
+/** Rebuilds an error. */
+export const errorOf = ({ code, message, session, ...details }: JsonError) =>
   new SojournError(code, message, {
     ...details,
-    ...(session && { session: sessionOf(session.id ?? '', session, now) }),
+    ...(session && { session: sessionOf(session.id ?? '', session) }),
   })

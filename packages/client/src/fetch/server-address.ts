@@ -38,15 +38,18 @@ export class ServerAddress {
   /** The monotonic time since which every attempt has failed. */
   failingSince: number | undefined
   readonly #settings: FetchSettings
+  readonly #onServer: (server: JsonServer, sentAt: number) => void
   /** The servers that have answered here. */
   readonly #seenServers = new Set<string>()
   #lastOutcomeAt = 0
   #isLoadBalanced = false
   #lastServer: string | undefined
 
-  constructor(url: string, settings: FetchSettings) {
+  /** @param onServer called with each response's first line, in which the server describes itself */
+  constructor(url: string, settings: FetchSettings, onServer: (server: JsonServer, sentAt: number) => void) {
     this.url = url
     this.#settings = settings
+    this.#onServer = onServer
   }
 
   /** The id of the server that will answer. Undefined if there are several, or none has answered yet. */
@@ -72,22 +75,18 @@ export class ServerAddress {
 
   /**
    * Sends a request, and yields the answers to its calls as they arrive.
-   * @param onServer is called first, with the server's description of itself
    * @throws CONNECTION_LOST, with `mayHaveApplied` if a server may have received the request; otherwise UNAVAILABLE, or
    * the server's own error
    */
-  async *post(
-    request: OutgoingRequest,
-    signal: AbortSignal,
-    onServer: (server: JsonServer) => void,
-  ): AsyncGenerator<JsonAnswer, undefined> {
+  async *post(request: OutgoingRequest, signal: AbortSignal): AsyncGenerator<JsonAnswer, undefined> {
+    const sentAt = this.#settings.clock.monotonic()
     const response = await this.#send(request, signal)
     try {
       const lines = jsonLines(response, this.#settings.limits.maxAnswerBytes)
       const { value: server } = (await lines.next()) as { value: JsonServer | undefined }
       if (server === undefined) return
       this.#recordServer(server)
-      onServer(server)
+      this.#onServer(server, sentAt)
       yield* lines as AsyncGenerator<JsonAnswer, undefined>
     } catch (cause) {
       throw uncertainError(textOf(cause), cause)
