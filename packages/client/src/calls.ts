@@ -8,7 +8,7 @@
  */
 import { SojournError, type Timer } from '@sojourn/core/internal'
 import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
-import { NumberTable } from './by-number.js'
+import { type NumberedItem, NumberTable } from './by-number.js'
 import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
 import { CallQueues, type QueuedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
@@ -22,12 +22,10 @@ import { TIMEOUT_TEXT } from './shared-options.js'
  */
 export type UpdateStep = 'first' | 'last'
 
-interface PendingCall extends QueuedCall<PendingCall> {
+interface PendingCall extends QueuedCall<PendingCall>, NumberedItem {
   number: number
   /** Gives the order in which calls were made: the call's original number, or that of its update's first step. */
   readonly position: number
-  /** Used by `NumberTable` to chain the calls of one slot. */
-  next: PendingCall | undefined
   readonly finish: AnswerHandler<unknown>
   readonly step: UpdateStep | undefined
   /** On the monotonic clock. For a long-running call, it is extended while the server is connected. */

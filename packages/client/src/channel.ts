@@ -61,7 +61,6 @@ export class Channel {
   readonly #batch: FrameBatch
   #welcome: Welcome | undefined
   readonly #task: Task
-  #hasFirstPong = false
   #hasCacheGrants = false
   /** On one machine: the server's file of *version stamps*, numbers that change whenever a session does. */
   #versionStamps: MarkFile | undefined
@@ -216,12 +215,11 @@ export class Channel {
     const sentAt = this.#pingSentTimes[number - firstUnanswered]
     if (sentAt === undefined) throw new SojournError('FRAME_UNEXPECTED', 'a pong without a ping')
     this.#pingSentTimes.splice(0, number - firstUnanswered + 1)
+    const isFirst = this.#invalidationsCurrentAt === Number.NEGATIVE_INFINITY
     this.#invalidationsCurrentAt = sentAt
     // The server read its clock after the ping was sent, so this offset is an upper bound.
     this.#clockOffset = serverTime - sentAt
-    if (this.#hasFirstPong) return
-    this.#hasFirstPong = true
-    this.#handler.onFirstPong(this)
+    if (isFirst) this.#handler.onFirstPong(this)
   }
 
   /** Sends pings, and closes the connection to a server that is silent for too long. */

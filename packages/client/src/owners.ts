@@ -2,12 +2,13 @@
  * In a region with several servers, each shard has one owner. A client opens direct connections to the owners, which
  * saves a hop, and falls back to its main server for any owner that it cannot reach.
  */
+import { isAddress, isThisMachine } from '@sojourn/core/internal'
 import { callOf, type ShardOwners, shardOf } from '@sojourn/wire'
 import { ALL_SESSIONS, cachedSessionKeyOf, type RoutedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
-import { mayDial, tlsOptionsFor } from './direct-address.js'
 import type { ClientSettings } from './options.js'
 import { Route, type RouteHandler } from './route.js'
+import type { TlsOptions } from './websocket.js'
 
 /** Long, because some addresses can never be reached, for example from outside a cluster. */
 const MAX_RECONNECT_DELAY_MS = 60_000
@@ -123,4 +124,28 @@ const shardFor = (call: RoutedCall, shards: number): number => {
   if (shards === 1) return callOf(call.request).returns === 'list' ? -1 : 0
   const session = cachedSessionKeyOf(call)
   return session === undefined || session === ALL_SESSIONS ? -1 : shardOf(session, shards)
+}
+
+const IP_ADDRESS = /^([\d.]+|\[.*\])$/
+
+/**
+ * True if the token is as safe at `url` as at the main server: the connection is encrypted if that one is, and it leads
+ * to this machine only if that one does.
+ */
+export const mayDial = (url: string, mainUrl: string): boolean => {
+  if (!isAddress(url, /^wss?:$/) || url === mainUrl) return false
+  const [owner, main] = [new URL(url), new URL(mainUrl)]
+  return (
+    (owner.protocol === 'wss:' || main.protocol === 'ws:') &&
+    (!isThisMachine(owner.hostname) || isThisMachine(main.hostname))
+  )
+}
+
+/**
+ * Returns the TLS options for an owner, whose certificate must match the host in its address. For an IP address, it
+ * must match the main server's name instead, because the servers of a region often share a certificate.
+ */
+export const tlsOptionsFor = (url: string, mainUrl: string, tls: TlsOptions): TlsOptions => {
+  const [owner, main] = [new URL(url).hostname, new URL(mainUrl).hostname]
+  return IP_ADDRESS.test(owner) && !IP_ADDRESS.test(main) ? { servername: main, ...tls } : tls
 }

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { Gate, Opened, type Served, type ServeOptions } from '../../../../test/support/regions/serve.js'
 import { until } from '../../../../test/support/until.js'
-import { mayDial, tlsOptionsFor } from '../../src/direct-address.js'
+import { mayDial, tlsOptionsFor } from '../../src/owners.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())
