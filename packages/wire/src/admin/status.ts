@@ -256,8 +256,6 @@ export const member = struct({
   from: oneOf('settings', 'added'),
 })
 
-const calls = struct({ requests: count, errors: count, seconds: finiteNumber })
-
 const protocols = struct({
   /** By `redis` and `memcached`. Commands are counted by name, and errors by code. */
   listeners: record(struct({ connections: count, heldBytes: count, commands: record(count), errors: record(count) })),
@@ -267,20 +265,25 @@ const protocols = struct({
   lateWrites: count,
 })
 
-/** Set for a process that is not a server: an app, or a command that runs the shards while no app does. */
-const role = maybe(oneOf('app', 'command'))
+/** The fields that describe one process. */
+const processFields = {
+  /** Set for a process that is not a server: an app, or a command that runs the shards while no app does. */
+  role: maybe(oneOf('app', 'command')),
+  version: text(),
+  ready: flag,
+  /** The reasons why it is not ready. */
+  reasons: list(text()),
+  uptimeSeconds: count,
+  /** Calls of the session API since the process started. */
+  calls: struct({ requests: count, errors: count, seconds: finiteNumber }),
+}
 
 const server = struct({
   /** Random, and new at each start. */
   id: text(),
   /** Its host name and process id. */
   host: text(),
-  role,
-  version: text(),
-  ready: flag,
-  reasons: list(text()),
-  uptimeSeconds: count,
-  calls,
+  ...processFields,
   /** Connected clients; undefined if it has no client listener, or has not started it yet. */
   clients: maybe(count),
   /** Live sessions of its shards. */
@@ -316,14 +319,7 @@ const memory = struct({
 
 export const adminStatus = struct({
   region: text(),
-  role,
-  version: text(),
-  ready: flag,
-  /** The reasons why it is not ready. */
-  reasons: list(text()),
-  uptimeSeconds: count,
-  /** Calls of the session API since the process started. */
-  calls,
+  ...processFields,
   members: list(member),
   /** All shards of the region, as one replica. */
   replica,
