@@ -1,6 +1,6 @@
 /** Reads JSON Web Key Sets (JWKS) from the files that the identity settings name, and checks their permissions. */
 import { quoted } from '@sojourn/core/internal'
-import type { Jwks, TokenKey, TokenKeys } from '@sojourn/identity'
+import { type Jwks, readIssuerKeys, type TokenKey, type TokenKeys } from '@sojourn/identity'
 import { readText, tryParseJson } from '@sojourn/net'
 import { optionError } from '../errors.js'
 import { ACCESS_MASK, exposureOf } from '../files.js'
@@ -38,6 +38,12 @@ export const verifyingKeys = ({ keys }: Jwks, option: string): TokenKeys => ({
     return { kid, alg: alg as NonNullable<TokenKey['alg']>, publicKey }
   }),
 })
+
+/** Validates the key set of an OpenID provider, and returns it. @throws INVALID_OPTION */
+export const checkedIssuerKeys = (jwks: unknown, option: string): Jwks => {
+  readIssuerKeys(jwks, option)
+  return jwks as Jwks
+}
 
 const refuse = (option: string, path: string, problem: string): never => {
   throw optionError(option, `${option} is ${quoted(path)}, which ${problem}`)

@@ -7,7 +7,6 @@ import {
   type Jwks,
   type LogoutTokens,
   logoutTokens,
-  readIssuerKeys,
   type SessionTokens,
   sessionTokens,
   type TokenKeys,
@@ -15,7 +14,7 @@ import {
 } from '@sojourn/identity'
 import type { ServerSettings } from '../config/schema.js'
 import { optionError } from '../errors.js'
-import { readKeyFile, verifyingKeys } from './key-files.js'
+import { checkedIssuerKeys, readKeyFile, verifyingKeys } from './key-files.js'
 import { RemoteKeys } from './remote-keys.js'
 
 export interface IdentityKeysOptions {
@@ -39,20 +38,40 @@ export class IdentityKeys {
   readonly logouts: LogoutTokens | undefined
   /** The files to check for changes, by the name of their setting. A reload returns true if the keys have changed. */
   readonly files = new Map<string, () => boolean>()
-  #sessionKeys: TokenKeys | undefined
-  #providerKeys: Jwks | undefined
 
   /** @throws INVALID_OPTION if a file or its keys are invalid */
   constructor(options: IdentityKeysOptions) {
     this.#options = options
     const { keysFile, logout } = options.settings
-    this.#sessionKeys = keysFile === undefined ? undefined : this.#readSessionKeys(keysFile)
-    this.#providerKeys = logout.keysFile === undefined ? undefined : this.#readProviderKeys(logout.keysFile)
-    this.tokens = this.#sessionKeys && this.#createTokenVerifier(this.#sessionKeys)
-    this.logouts = logout.issuer === undefined ? undefined : this.#createLogoutVerifier(logout.issuer)
-    if (keysFile !== undefined) this.files.set(KEYS_FILE_SETTING, () => this.#reloadSessionKeys(keysFile))
-    if (logout.keysFile !== undefined)
-      this.files.set(LOGOUT_FILE_SETTING, () => this.#reloadProviderKeys(logout.keysFile!))
+    const sessionKeys = this.#loadFile(KEYS_FILE_SETTING, keysFile, verifyingKeys, (keys) =>
+      withOptionName(KEYS_FILE_SETTING, () => this.tokens!.replaceKeys(keys)),
+    )
+    const providerKeys = this.#loadFile(LOGOUT_FILE_SETTING, logout.keysFile, checkedIssuerKeys)
+    this.tokens = sessionKeys && this.#createTokenVerifier(sessionKeys())
+    this.logouts = logout.issuer === undefined ? undefined : this.#createLogoutVerifier(logout.issuer, providerKeys)
+  }
+
+  /**
+   * Reads a key file, adds it to {@link files}, and returns a function that gives its current keys.
+   * @param onChange called when a reload finds other keys. If it throws, the previous keys stay current
+   */
+  #loadFile<K>(
+    option: string,
+    path: string | undefined,
+    parse: (jwks: Jwks, option: string) => K,
+    onChange?: (keys: K) => void,
+  ): (() => K) | undefined {
+    if (path === undefined) return undefined
+    const read = () => parse(readKeyFile(path, option, this.#options.settings.limits.maxKeysBytes), option)
+    let current = read()
+    this.files.set(option, () => {
+      const keys = read()
+      if (JSON.stringify(keys) === JSON.stringify(current)) return false
+      onChange?.(keys)
+      current = keys
+      return true
+    })
+    return () => current
   }
 
   #createTokenVerifier(keys: TokenKeys): SessionTokens {
@@ -62,11 +81,11 @@ export class IdentityKeys {
     return withOptionName(KEYS_FILE_SETTING, () => sessionTokens(options))
   }
 
-  #createLogoutVerifier(issuer: string): LogoutTokens {
+  #createLogoutVerifier(issuer: string, fileKeys: (() => Jwks) | undefined): LogoutTokens {
     const { settings, clock, sessions, onFetchError } = this.#options
     const { audience, keysUrl, algorithms, maxAge } = settings.logout
     const verifierOptions = { issuer, audience, algorithms, maxAge, clock: regionClock(clock, sessions) }
-    if (keysUrl === undefined) return logoutTokens({ ...verifierOptions, keys: () => this.#providerKeys! })
+    if (keysUrl === undefined) return logoutTokens({ ...verifierOptions, keys: fileKeys! })
     const remoteKeys = new RemoteKeys({
       url: new URL(keysUrl),
       option: LOGOUT_URL_SETTING,
@@ -77,32 +96,6 @@ export class IdentityKeys {
     })
     return logoutTokens({ ...verifierOptions, keys: (request) => remoteKeys.get(request) })
   }
-
-  #readSessionKeys(path: string): TokenKeys {
-    const jwks = readKeyFile(path, KEYS_FILE_SETTING, this.#options.settings.limits.maxKeysBytes)
-    return verifyingKeys(jwks, KEYS_FILE_SETTING)
-  }
-
-  #readProviderKeys(path: string): Jwks {
-    const jwks = readKeyFile(path, LOGOUT_FILE_SETTING, this.#options.settings.limits.maxKeysBytes)
-    readIssuerKeys(jwks, LOGOUT_FILE_SETTING)
-    return jwks
-  }
-
-  #reloadSessionKeys(path: string): boolean {
-    const keys = this.#readSessionKeys(path)
-    if (isSameJson(keys, this.#sessionKeys)) return false
-    withOptionName(KEYS_FILE_SETTING, () => this.tokens!.replaceKeys(keys))
-    this.#sessionKeys = keys
-    return true
-  }
-
-  #reloadProviderKeys(path: string): boolean {
-    const jwks = this.#readProviderKeys(path)
-    if (isSameJson(jwks, this.#providerKeys)) return false
-    this.#providerKeys = jwks
-    return true
-  }
 }
 
 /** Checks the key files as a starting server would, without opening a store. @throws INVALID_OPTION */
@@ -112,8 +105,6 @@ export const checkKeyFiles = ({ identity }: ServerSettings): void => {
   }
   new IdentityKeys({ settings: identity, clock: systemClock, sessions, onFetchError: () => {} })
 }
-
-const isSameJson = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
 
 /** A clock with the region's time, so that a wrong machine clock does not cause logout tokens to be rejected. */
 const regionClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({

@@ -3,8 +3,9 @@
  * an unknown key. If the provider is unavailable, the cached keys stay in use for a day.
  */
 import { type Clock, deferred, isSojournError, SojournError } from '@sojourn/core/internal'
-import { type Jwks, readIssuerKeys } from '@sojourn/identity'
+import type { Jwks } from '@sojourn/identity'
 import { parseJson, readBody, sendHttpRequest } from '@sojourn/net'
+import { checkedIssuerKeys } from './key-files.js'
 
 const REFRESH_AFTER_MS = 600_000
 /** The shortest interval between requests, so that tokens with unknown keys cannot flood the provider. */
@@ -57,27 +58,21 @@ export class RemoteKeys {
   }
 
   async #fetchAndCache(): Promise<void> {
-    const { clock, onFetched } = this.#options
+    const { clock, option, onFetched } = this.#options
     try {
       const text = await this.#request()
       // Reuse the object of an unchanged key set, because the verifier caches parsed keys by object identity.
-      this.#cached = {
-        jwks: this.#cached?.text === text ? this.#cached.jwks : this.#parse(text),
-        text,
-        fetchedAt: clock.monotonic(),
-      }
+      const jwks =
+        this.#cached?.text === text
+          ? this.#cached.jwks
+          : checkedIssuerKeys(parseJson(text, 'the answer of the issuer'), option)
+      this.#cached = { jwks, text, fetchedAt: clock.monotonic() }
       onFetched()
     } catch (error) {
       onFetched(
         isSojournError(error) ? error : new SojournError('UNAVAILABLE', `no answer from the issuer (${codeOf(error)})`),
       )
     }
-  }
-
-  #parse(text: string): Jwks {
-    const jwks = parseJson(text, 'the answer of the issuer')
-    readIssuerKeys(jwks, this.#options.option)
-    return jwks as Jwks
   }
 
   async #request(): Promise<string> {
