@@ -150,10 +150,8 @@ describe('[ARCH-5] option declarations', () => {
       'packages/client/src/shared-options.ts',
       'packages/gateway/src/limits.ts',
       'packages/region/src/option-table.ts',
-      'packages/server/src/admin/options.ts',
       'packages/server/src/config/schema.ts',
       'packages/server/src/http-limits.ts',
-      'packages/server/src/identity/limits.ts',
     ])
     const elsewhere = sources.filter(({ path }) => !declaring.includes(path) && !DURATIONS.includes(path))
     expect(

@@ -33,15 +33,7 @@ export const loadAllCertificates = (settings: ServerSettings) =>
 export const logCertificates = (tls: { readonly [name in ListenerName]: TlsFiles }, log: LogThrottle): void => {
   for (const [listener, files] of Object.entries(tls)) {
     const { warning } = files
-    if (warning !== undefined)
-      log.write({ name: `certificate ${listener}`, level: 'warn', body: { listener }, message: warning })
-    files.onHandshakeFailed((why) =>
-      log.write({
-        name: `tls ${listener} ${why}`,
-        level: 'warn',
-        body: { listener, why },
-        message: 'TLS handshake failed',
-      }),
-    )
+    if (warning !== undefined) log.warn(`certificate ${listener}`, { listener }, warning)
+    files.onHandshakeFailed((why) => log.warn(`tls ${listener} ${why}`, { listener, why }, 'TLS handshake failed'))
   }
 }

@@ -1,7 +1,7 @@
-/** The connection limits and timeouts that the admin and identity listeners share, as settings. */
+/** The connection limits and timeouts of the admin and identity listeners, as settings. */
 import { limit, type SettingsOf } from '@sojourn/core/internal'
 
-export const HTTP_LIMITS = {
+const HTTP_LIMITS = {
   maxConnections: limit(256, 'Authenticated connections. Beyond it: status 503'),
   maxUnauthenticated: limit(
     256,
@@ -18,3 +18,15 @@ export const HTTP_LIMITS = {
 }
 
 export type HttpLimits = SettingsOf<typeof HTTP_LIMITS>
+
+export const ADMIN_LIMITS = {
+  ...HTTP_LIMITS,
+  maxStreams: limit(64, 'Open streams of Server-Sent Events. Beyond it: status 503'),
+}
+
+export const IDENTITY_LIMITS = {
+  ...HTTP_LIMITS,
+  maxBodyBytes: limit(16_384, 'Bytes of a request body'),
+  maxKeysBytes: limit(262_144, 'Bytes of a JWKS'),
+  maxKeysMs: limit(5_000, 'Milliseconds until a JWKS must have arrived from its URL'),
+}

@@ -53,6 +53,11 @@ export class LogThrottle {
     this.write({ name: errorSignature(error), level: 'error', body: { err: error }, message: 'unexpected' })
   }
 
+  /** @internal Logs a warning, as `write` does. */
+  warn(name: string, body: object, message: string): void {
+    this.write({ name, level: 'warn', body, message })
+  }
+
   /** Writes the first line of each minute. The next written line has the number of suppressed ones. */
   write(line: LogLine): void {
     const state = this.#stateOf(line.name)

@@ -52,8 +52,7 @@ export const logReplica = (
   }
   replica.on('link', ({ region: peer, state, code, reason, why }) => {
     const body = { peer, code, reason, why }
-    if (state === 'unreachable')
-      throttle.write({ name: `unreachable ${peer} ${reason}`, level: 'warn', body, message: 'peer unreachable' })
+    if (state === 'unreachable') throttle.warn(`unreachable ${peer} ${reason}`, body, 'peer unreachable')
     else if (state === 'refused') {
       // The name comes from an unauthenticated caller, so only known peers are logged.
       if (!Object.hasOwn(replica.status().links, peer)) return

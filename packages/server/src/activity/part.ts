@@ -85,7 +85,6 @@ export class ActivityPart implements Part {
   readonly #logFailure = (error: unknown): void => {
     // Expected while the servers of a region are upgraded.
     if (isSojournError(error, 'LINK_VERSION')) return
-    const message = 'the history of session figures has a gap'
-    this.#server.throttle.write({ name: 'history', level: 'warn', body: { why: String(error) }, message })
+    this.#server.throttle.warn('history', { why: String(error) }, 'the history of session figures has a gap')
   }
 }

@@ -11,10 +11,12 @@ import {
   FLAG_RULE,
   group,
   isAddress,
+  limit,
   listRule,
   type OptionRule,
   option,
   optional,
+  pointersRule,
   type SettingsOf,
   secretOption,
   textRule,
@@ -38,8 +40,7 @@ import {
 import { isKeyId, KEY_IDS } from '@sojourn/store/keys'
 import { CLIENT_DIALECT, isPeerUrl } from '@sojourn/wire'
 import { isLocalHostHeader, isLoopback } from '../admin/hosts.js'
-import { ADMIN_LIMITS, CONSOLE_OPTIONS } from '../admin/options.js'
-import { IDENTITY_LIMITS } from '../identity/limits.js'
+import { ADMIN_LIMITS, IDENTITY_LIMITS } from '../http-limits.js'
 import { isKeyList, KEY_LIST_FORMAT } from '../key-list.js'
 
 const HOST = textRule('a host name or an IP address of this machine; 0.0.0.0 or :: for all of them')
@@ -117,6 +118,13 @@ const SINKS: OptionRule<unknown, readonly unknown[]> = {
   takes: () => true,
   read: (value) =>
     typeof value === 'string' ? value.split(/[\s,]+(?=\w+:\/\/|file:|stdout\b)/).filter(Boolean) : [value ?? []].flat(),
+}
+
+export const CONSOLE_OPTIONS = {
+  enabled: option(FLAG_RULE, true, 'Serve `/console` and `/demo` on the admin listener'),
+  showData: option(pointersRule('/cart'), [], 'The fields of session data that the console and `sojourn inspect` show'),
+  signInLifetime: option(DURATION_RULE, '1h', 'How long a sign-in to the console lasts'),
+  maxSignInsPerToken: limit(64, 'Browsers that are signed in with one token. One more signs out the oldest'),
 }
 
 export const SERVER_OPTIONS = {

@@ -50,8 +50,7 @@ export class IdentityPart implements Part {
       sessions: () => server.opened.region,
       onFetchError(file, error) {
         metrics.countReload(file, error)
-        const message = 'keys of the issuer are not available'
-        throttle.write({ name: file, level: 'warn', body: { file, why: error.message }, message })
+        throttle.warn(file, { file, why: error.message }, 'keys of the issuer are not available')
       },
     })
   }

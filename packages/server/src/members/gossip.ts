@@ -121,7 +121,8 @@ export class Gossip {
       timeoutMs: TIMEOUT_MS,
       tls: credentials(),
     })
-    this.#checkResponder(answer, region)
+    const refusal = this.#certificateProblem(answer, region)
+    if (refusal !== undefined) throw new SojournError('LINK_CERTIFICATE', refusal)
     const text = await readBody(answer)
     if (answer.statusCode !== 200) return 'refused'
     this.#verify('response', text, answer)
@@ -157,12 +158,6 @@ export class Gossip {
   #certificateProblem({ socket }: IncomingMessage, region: string): string | undefined {
     const { hostOf } = this.#options
     return hostOf && certificateRefusal(verifiedCertificate(socket), region, hostOf)
-  }
-
-  /** @throws LINK_CERTIFICATE if the responder's certificate is not for this region */
-  #checkResponder(answer: IncomingMessage, region: string): void {
-    const refusal = this.#certificateProblem(answer, region)
-    if (refusal !== undefined) throw new SojournError('LINK_CERTIFICATE', refusal)
   }
 
   /**

@@ -54,8 +54,7 @@ export class MembershipPart implements Part {
       clock,
       credentials: () => tls.links.credentials,
       hostOf: regionHostResolver(config.settings),
-      onError: ({ code, message }) =>
-        throttle.write({ name: `regions ${code}`, level: 'warn', body: { code }, message }),
+      onError: ({ code, message }) => throttle.warn(`regions ${code}`, { code }, message),
     })
     this.#gossip = gossip
     gossip.start()
@@ -131,12 +130,7 @@ export class MembershipPart implements Part {
       this.members.merge([...lists.values()].flat())
     } catch (error) {
       const body = { why: error instanceof Error ? error.message : String(error) }
-      throttle.write({
-        name: 'regions here',
-        level: 'warn',
-        body,
-        message: 'another server missed a change of regions',
-      })
+      throttle.warn('regions here', body, 'another server missed a change of regions')
     }
   }
 

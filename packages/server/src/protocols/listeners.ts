@@ -125,12 +125,7 @@ export class ProtocolListeners {
     else if (LOGGED_CODES.includes(error.code)) {
       // An error with a path into session data may quote the client's input, so only its code is logged.
       const body = { listener, why: error.path === undefined ? error.message : error.code }
-      throttle.write({
-        name: `${listener} ${error.code} ${error.limit}`,
-        level: 'warn',
-        body,
-        message: 'refused a client',
-      })
+      throttle.warn(`${listener} ${error.code} ${error.limit}`, body, 'refused a client')
     }
   }
 }
