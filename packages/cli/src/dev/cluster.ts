@@ -105,8 +105,7 @@ const runPlan = async (
     if (started === 'ready') {
       isClusterUp = true
       if (!isIdle) workload = new Workload(plan, directory.tokens.app, (name) => cluster.isUp(name))
-      if (out.isJson) out.json(guideJson(plan, directory, cluster.pids))
-      else out.text(guideText(plan, directory, isIdle, out.paint))
+      out.result(guideJson(plan, directory, cluster.pids), () => guideText(plan, directory, isIdle, out.paint))
       stopReading = readControls(cluster, out.notice)
     }
     const outcome = started === 'ready' ? await Promise.race([cluster.lastExit, stopRequest.promise]) : started

@@ -12,9 +12,9 @@ const requireRunning =
   async (cluster, name) =>
     cluster.isUp(name) ? control(cluster, name) : `is not running. Type "start ${name}"`
 
-const stopControl = (how: 'stop' | 'kill', outcome: string) =>
+const stopControl = (signal: NodeJS.Signals, outcome: string) =>
   requireRunning(async (cluster, name) => {
-    await cluster.stop(name, how)
+    await cluster.stop(name, signal)
     return `${outcome}. "start ${name}" brings it back with its data`
   })
 
@@ -30,8 +30,8 @@ const startControl: Control = async (cluster, name) =>
 const CONTROLS = new Map<string, Control>([
   ['cut', isolationControl(true, (name) => `is cut off, and still serves its clients. "heal ${name}" links it again`)],
   ['heal', isolationControl(false, () => 'links with the other regions again')],
-  ['stop', stopControl('stop', 'has stopped')],
-  ['kill', stopControl('kill', 'was killed')],
+  ['stop', stopControl('SIGTERM', 'has stopped')],
+  ['kill', stopControl('SIGKILL', 'was killed')],
   ['start', startControl],
   [
     'restart',

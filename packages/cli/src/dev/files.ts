@@ -18,20 +18,7 @@ const SHUTDOWN_TIMEOUT = '5s'
 /** The session fields that the console shows: those of the sample visitors, and those common in apps. */
 const SHOWN_DATA = ['/cart', '/locale', '/user', '/passport', '/views']
 
-export interface ClusterDirectory {
-  readonly path: string
-  /** True if the directory is removed on exit, with all sessions. */
-  readonly isTemporary: boolean
-  /** The generated tokens: `app` has the scope `write`, and `ops` has the scope `admin`. */
-  readonly tokens: { readonly app: string; readonly ops: string }
-  /** The plan of the previous run in this directory. */
-  readonly lastPlan: readonly RegionPlan[] | undefined
-  /** Writes the settings of each region. @throws STORE_FAILED */
-  writeConfigs(plan: readonly RegionPlan[]): void
-  configPathOf(region: string): string
-  /** Unlocks the directory, or removes a temporary one. */
-  close(): Promise<void>
-}
+export type ClusterDirectory = Awaited<ReturnType<typeof openClusterDirectory>>
 
 /** Reads a secret, or creates it on first use. It is kept, so that clients of a previous run still work. */
 const ensureSecret = (file: string): string => {
@@ -69,7 +56,7 @@ shutdownTimeout: ${SHUTDOWN_TIMEOUT}
  * Creates or reopens the directory, and locks it. Without a path, it creates a temporary one.
  * @throws STORE_FAILED; STORE_LOCKED if another cluster uses it
  */
-export const openClusterDirectory = async (dataPath: string | undefined): Promise<ClusterDirectory> => {
+export const openClusterDirectory = async (dataPath: string | undefined) => {
   const isTemporary = dataPath === undefined
   const path = isTemporary ? mkdtempSync(join(tmpdir(), 'sojourn-dev-')) : resolve(dataPath)
   makePrivateDirectory(path)
@@ -83,12 +70,15 @@ export const openClusterDirectory = async (dataPath: string | undefined): Promis
   const configPathOf = (region: string): string => join(path, `${region}.yaml`)
   return {
     path,
+    /** True if the directory is removed on exit, with all sessions. */
     isTemporary,
+    /** The generated tokens: `app` has the scope `write`, and `ops` has the scope `admin`. */
     tokens,
-    // If the file is missing or damaged, new ports are chosen.
-    lastPlan: tryOrUndefined(() => JSON.parse(readFileSync(planFile, 'utf8'))),
+    /** The plan of the previous run in this directory. If its file is missing or damaged, new ports are chosen. */
+    lastPlan: tryOrUndefined((): readonly RegionPlan[] => JSON.parse(readFileSync(planFile, 'utf8'))),
     configPathOf,
-    writeConfigs(plan) {
+    /** Writes the settings of each region. @throws STORE_FAILED */
+    writeConfigs(plan: readonly RegionPlan[]) {
       for (const ownRegion of plan) writeWhole(configPathOf(ownRegion.name), renderConfig(plan, ownRegion, path))
       writeWhole(planFile, `${JSON.stringify(plan)}\n`)
     },

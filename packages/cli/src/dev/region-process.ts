@@ -98,13 +98,9 @@ export class ServerProcess {
     return this.#child.pid
   }
 
-  /** Stops the region gracefully. A second call makes it exit immediately. */
-  stop(): void {
-    this.#child.kill('SIGTERM')
-  }
-
-  kill(): void {
-    this.#child.kill('SIGKILL')
+  /** SIGTERM stops the region gracefully, and a second one makes it exit immediately. */
+  kill(signal: NodeJS.Signals): void {
+    this.#child.kill(signal)
   }
 
   /** Cuts or restores the region's links. Resolves when the child has confirmed it, or has exited. */

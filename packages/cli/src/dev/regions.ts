@@ -92,11 +92,11 @@ export class LocalCluster {
   }
 
   /** Stops a region. If that takes too long, the process is killed, which does not harm its store. */
-  async stop(name: string, method: 'stop' | 'kill' = 'stop'): Promise<void> {
+  async stop(name: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     const region = this.#regions.get(name)!
     region.state = 'stopped'
-    region.process[method]()
-    const timer = systemClock.after(STOP_TIMEOUT_MS, () => region.process.kill())
+    region.process.kill(signal)
+    const timer = systemClock.after(STOP_TIMEOUT_MS, () => region.process.kill('SIGKILL'))
     await region.process.exited
     timer.cancel()
   }
