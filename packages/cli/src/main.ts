@@ -2,28 +2,13 @@
  * The entry point of the `sojourn` command. It parses the command line, runs the command, prints any error, and sets
  * the exit code.
  */
-import { isSojournError, VERSION } from '@sojourn/core/internal'
+import { isSojournError } from '@sojourn/core/internal'
 import { CommanderError } from 'commander'
 import { type CommandEntry, flagName, isGroup } from './commands/command.js'
 import { EXIT, exitCodeOfError } from './exit-codes.js'
 import { withCurrentFlags } from './flags/former-names.js'
 import { createProgram } from './program.js'
 import { createProcessOutput, exitOnClosedPipe } from './terminal/output.js'
-
-const HELP_FOOTER = `
-Exit codes:
-  0    Success.
-  1    Negative result: no such session or region, regions differ or have not confirmed a logout, or sessions cannot be imported.
-  2    Invalid settings or arguments.
-  3    A store could not be opened, a file could not be written, or a backup is damaged or needs a key that was not given.
-  4    The server cannot listen on an address.
-  5    A region or another store could not be reached, refused the token, or answered with an error.
-  7    The regions of \`sojourn dev\` stopped unexpectedly.
-  70   Internal error (a bug in Sojourn).
-
-Tokens are read from SOJOURN_TOKEN or --token-file, never from a flag. NO_COLOR and FORCE_COLOR control coloured output.
-Run \`sojourn <command> --help\` for details on a command.
-`
 
 /** Matches a session id that starts with a dash, as one in 64 does, in the current or the former format. */
 const DASHED_ID = /^-(?:[\w-]{21}\.[\w-]{22}|[\w-]{42})$/
@@ -85,15 +70,7 @@ export const main = async ([node = '', script = '', ...words]: readonly string[]
   process.on('uncaughtException', onUncaught)
   const argv = [node, script, ...(words[0] === 'version' ? ['--version', ...words.slice(1)] : words)]
   const entries = await loadCommandsFor(argv[2])
-  const about = 'An active-active, multi-region session store'
-  const program = createProgram({
-    entries,
-    about,
-    version: VERSION,
-    helpFooter: HELP_FOOTER,
-    context: { env, input, out },
-    onExitCode: setExitCode,
-  })
+  const program = createProgram({ entries, context: { env, input, out }, onExitCode: setExitCode })
   try {
     const warn = (text: string) => out.notice(out.paintNotice('yellow', `sojourn: ${text}`))
     await program.parseAsync(withIdLast(withHelpLast(withCurrentFlags(argv, warn), entries), entries))

@@ -1,5 +1,5 @@
 /** Builds the commander parser and its help from the declared commands. No other file configures commander. */
-import { mayBeSecret } from '@sojourn/core/internal'
+import { mayBeSecret, VERSION } from '@sojourn/core/internal'
 import { Option, Command as Parser } from 'commander'
 import {
   argumentName,
@@ -18,10 +18,6 @@ export type CommandContext = Pick<Invocation, 'env' | 'input'> & { readonly out:
 
 export interface ProgramOptions {
   readonly entries: readonly CommandEntry[]
-  readonly about: string
-  readonly version: string
-  /** The last lines of the general help. */
-  readonly helpFooter: string
   readonly context: CommandContext
   /** Called with the exit code when the command is done. */
   readonly onExitCode: (code: number) => void
@@ -102,13 +98,28 @@ const addEntries = (parent: Parser, entries: readonly CommandEntry[], path: stri
   }
 }
 
+const HELP_FOOTER = `
+Exit codes:
+  0    Success.
+  1    Negative result: no such session or region, regions differ or have not confirmed a logout, or sessions cannot be imported.
+  2    Invalid settings or arguments.
+  3    A store could not be opened, a file could not be written, or a backup is damaged or needs a key that was not given.
+  4    The server cannot listen on an address.
+  5    A region or another store could not be reached, refused the token, or answered with an error.
+  7    The regions of \`sojourn dev\` stopped unexpectedly.
+  70   Internal error (a bug in Sojourn).
+
+Tokens are read from SOJOURN_TOKEN or --token-file, never from a flag. NO_COLOR and FORCE_COLOR control coloured output.
+Run \`sojourn <command> --help\` for details on a command.
+`
+
 export const createProgram = (options: ProgramOptions): Parser => {
   const root = new Parser('sojourn')
-    .description(`${options.about}.`)
-    .version(options.version, '-V, --version', 'Show the version')
+    .description('An active-active, multi-region session store.')
+    .version(VERSION, '-V, --version', 'Show the version')
     .helpCommand('help [command]', 'Show the help of a command')
     .helpOption(...HELP_OPTION)
-    .addHelpText('after', options.helpFooter)
+    .addHelpText('after', HELP_FOOTER)
     .configureHelp({
       styleTitle: (text) => options.context.out.paint('bold', text),
       styleCommandText: (text) => options.context.out.paint('cyan', text),

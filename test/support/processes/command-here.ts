@@ -27,14 +27,7 @@ export const commandHere = async (args: readonly string[], env: NodeJS.ProcessEn
     ran.code = code
   }
   const context = { env, input: Readable.from([]), out }
-  const program = createProgram({
-    entries: COMMANDS,
-    about: '',
-    version: '0',
-    helpFooter: '',
-    context,
-    onExitCode: done,
-  })
+  const program = createProgram({ entries: COMMANDS, context, onExitCode: done })
   await program.parseAsync(['node', 'sojourn', ...args]).catch((error: unknown) => {
     if (!isSojournError(error)) throw error
     out.notice(error.message)

@@ -1,12 +1,13 @@
-/** Creates the HTTP clients with which commands call a server's admin API, from flags and environment variables. */
+/** The flags and variables that select a server's admin API, and the HTTP clients that commands create from them. */
 import { SojournError } from '@sojourn/core/internal'
-import { readText, type TlsOptions } from '@sojourn/net'
+import { readText } from '@sojourn/net'
 import { AdminClient } from '@sojourn/server/parts'
-import { invalidFlagError } from '../flags/flags.js'
+import type { Invocation } from '../commands/command.js'
+import { fileFlag, invalidFlagError, JSON_FLAG, repeatedTextFlag } from '../flags/flags.js'
 
 export type { AdminClient }
 
-export const DEFAULT_ADMIN_URL = 'http://127.0.0.1:7402'
+const DEFAULT_ADMIN_URL = 'http://127.0.0.1:7402'
 
 /** The flags and variables that the client's error messages tell the user to check. */
 export const FLAG_NAMES = {
@@ -17,14 +18,26 @@ export const FLAG_NAMES = {
   token: { variable: 'SOJOURN_TOKEN', flag: '--token-file' },
 }
 
-/** The flags that say where the admin listeners are, and how to authenticate to them. */
-export interface AdminFlags {
-  readonly admin?: readonly string[] | undefined
-  readonly tokenFile?: string | undefined
-  readonly caFile?: string | undefined
-  readonly certFile?: string | undefined
-  readonly keyFile?: string | undefined
+export const CERTIFICATE_FLAGS = {
+  caFile: fileFlag({ about: 'PEM certificates of the authorities to trust' }),
+  certFile: fileFlag({ about: 'The PEM certificate to show' }),
+  keyFile: fileFlag({ about: 'The PEM private key of that certificate' }),
 }
+
+/** The flags that say where the admin listeners are, and how to authenticate to them. */
+export const ADMIN_FLAGS = {
+  ...JSON_FLAG,
+  admin: repeatedTextFlag(
+    {
+      about: `The address of an admin listener, which can be given several times [SOJOURN_ADMIN_URL] (default: ${DEFAULT_ADMIN_URL})`,
+    },
+    '<url>',
+  ),
+  tokenFile: fileFlag({ about: 'A file with the token [SOJOURN_TOKEN: the token itself]' }),
+  ...CERTIFICATE_FLAGS,
+} as const
+
+export type AdminFlags = Partial<Invocation<typeof ADMIN_FLAGS>['flags']>
 
 /** Parses an admin address. A bare `host:port` means HTTP without TLS. @throws INVALID_OPTION */
 const parseUrl = (text: string): URL => {
@@ -34,10 +47,7 @@ const parseUrl = (text: string): URL => {
 }
 
 /** Reads the token and the certificates that the flags or the environment name. @throws INVALID_OPTION */
-export const readCredentials = (
-  flags: Omit<AdminFlags, 'admin'>,
-  env: NodeJS.ProcessEnv,
-): { readonly token: string | undefined; readonly tls: TlsOptions } => {
+export const readCredentials = (flags: AdminFlags, env: NodeJS.ProcessEnv) => {
   const token = flags.tokenFile === undefined ? env.SOJOURN_TOKEN : readText(flags.tokenFile, '--token-file').trim()
   if (token?.includes('\n'))
     throw new SojournError(

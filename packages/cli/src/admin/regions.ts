@@ -15,11 +15,7 @@ export interface RegionReport {
 
 const errorText = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
-interface ReportWithError extends RegionReport {
-  readonly error?: unknown
-}
-
-const fetchStatus = async (client: AdminClient): Promise<ReportWithError> => {
+const fetchStatus = async (client: AdminClient): Promise<RegionReport & { readonly error?: unknown }> => {
   try {
     const status = await client.ask('status', {})
     return { region: status.region, client, status, why: undefined }

@@ -17,7 +17,6 @@ import {
   tryOrUndefined,
 } from '@sojourn/store'
 import { actAsCreator } from '../admin/directory-owner.js'
-import { EXIT } from '../exit-codes.js'
 import { usageError } from '../flags/flags.js'
 import { isDatabase } from '../flags/location-flags.js'
 import { formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
@@ -52,13 +51,13 @@ export const readBackupRegion = async (file: string, identities: AgeIdentities |
   }
 }
 
-/** Restores a backup file, prints a summary, and returns the exit code. */
+/** Restores a backup file, and prints a summary. */
 export const restore = async (
   file: string,
   target: RestoreTarget,
   identities: AgeIdentities | undefined,
   out: Output,
-): Promise<number> => {
+): Promise<void> => {
   checkTarget(target)
   const { region, data, location, keys, fromRegion = region } = target
   const progress = out.progress()
@@ -85,7 +84,6 @@ export const restore = async (
   const destination = await fillTarget(target, { isForeign, shards, takenAt }, backup.rows).finally(progress.end)
   if (out.isJson) out.json({ ...(location === undefined && { data }), ...header, rows })
   else out.text(`${destination}: ${rows} rows of ${JSON.stringify(region)}, as of ${new Date(takenAt).toISOString()}`)
-  return EXIT.ok
 }
 
 /** Tells an app's operator what to do about sessions that were logged out after the backup, which a restore revives. */

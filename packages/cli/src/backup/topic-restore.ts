@@ -19,7 +19,6 @@ import {
 import { readKafka } from '@sojourn/events'
 import { copyOfRecords, type EncodedRecord } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
-import { EXIT } from '../exit-codes.js'
 import { isDatabase } from '../flags/location-flags.js'
 import type { Output } from '../terminal/output.js'
 import { checkTarget, fillTarget, type RestoreTarget } from './restore.js'
@@ -56,7 +55,7 @@ const toBackupRows = async function* (records: Iterable<EncodedRecord>, shards: 
   for (const shardRecords of byShard) yield* copyOfRecords(shardRecords)
 }
 
-export const restoreTopic = async (url: string, target: RestoreTarget, out: Output): Promise<number> => {
+export const restoreTopic = async (url: string, target: RestoreTarget, out: Output): Promise<void> => {
   checkTarget(target)
   const { region, location } = target
   const shards = target.shards ?? DEFAULT_SHARDS[isDatabase(`${location}`) ? 'database' : 'directory']
@@ -79,5 +78,4 @@ export const restoreTopic = async (url: string, target: RestoreTarget, out: Outp
   const sessions = records.size - ended
   if (out.isJson) out.json({ region, shards, events, sessions, ended })
   else out.text(`${destination}: ${sessions} sessions and ${ended} ends from ${events} events, shards: ${shards}`)
-  return EXIT.ok
 }

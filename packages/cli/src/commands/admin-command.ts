@@ -2,11 +2,10 @@
  * Declares admin commands, which talk to a running region. Such a command either calls servers over HTTP (`--admin`),
  * or attaches to the region itself (`--location`). This file adds those flags and creates the clients.
  */
-import { type AdminClient, createAdminClients } from '../admin/admin-client.js'
+import { ADMIN_FLAGS, type AdminClient, createAdminClients } from '../admin/admin-client.js'
 import { rethrowWithUserHint } from '../admin/directory-owner.js'
 import type { LocationClient, LocationInvocation } from '../admin/location-client.js'
 import { exitCodeOfSignal } from '../exit-codes.js'
-import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { type CliCommand, command, type Flags, type Invocation } from './command.js'
 

@@ -65,8 +65,7 @@ const find = command({
     )
     const entries = found.slice(0, limit)
     const hasMore = found.length > limit
-    if (out.isJson) out.json({ entries, more: hasMore })
-    else out.text(formatTable(HEADINGS, entries.map(toTableRow), out.paint))
+    out.result({ entries, more: hasMore }, () => formatTable(HEADINGS, entries.map(toTableRow), out.paint))
     if (hasMore && !out.isJson) out.notice('sojourn: there are older entries. Raise --limit, or give --until')
     return EXIT.ok
   },
@@ -85,8 +84,7 @@ const forget = command({
     if (flags.subject === undefined) return refuseOption('subject', 'give --subject')
     const subject = await readSubject(flags.subject, input)
     const erased = await withArchive(invocation, (archive) => archive.forget(subject))
-    if (out.isJson) out.json({ erased })
-    else out.text(`entries erased: ${erased}`)
+    out.result({ erased }, () => `entries erased: ${erased}`)
     return EXIT.ok
   },
 })

@@ -3,6 +3,7 @@ import { refuseOption } from '@sojourn/core/internal'
 import { loadStoreSettings } from '@sojourn/server/parts'
 import { AgeIdentities, AgeRecipients } from '../backup/age.js'
 import { backUp } from '../backup/backup.js'
+import { EXIT } from '../exit-codes.js'
 import { JSON_FLAG, QUIET_FLAG, repeatedTextFlag, switchFlag, textFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { adminCommand } from './admin-command.js'
@@ -89,16 +90,15 @@ export const restoreCommand = command({
       const settings = loadStoreSettings(configInput(flags, env), region)
       return { ...settings, location: location ?? settings.location, servesAtOnce }
     }
-    const printNextStep = (exitCode: number): number => {
-      if (location !== undefined && !out.isJson) out.text(nextStepText(location, servesAtOnce))
-      return exitCode
-    }
     if (/^\w+:\/\//.test(source)) {
       const { restoreTopic } = await import('../backup/topic-restore.js')
-      return printNextStep(await restoreTopic(source, loadTarget(), out))
+      await restoreTopic(source, loadTarget(), out)
+    } else {
+      const identities = await AgeIdentities.load(flags.ageIdentity)
+      const backupRegion = fromRegion === undefined ? await readBackupRegion(source, identities) : undefined
+      await restore(source, { ...loadTarget(backupRegion), fromRegion }, identities, out)
     }
-    const identities = await AgeIdentities.load(flags.ageIdentity)
-    const backupRegion = fromRegion === undefined ? await readBackupRegion(source, identities) : undefined
-    return printNextStep(await restore(source, { ...loadTarget(backupRegion), fromRegion }, identities, out))
+    if (location !== undefined && !out.isJson) out.text(nextStepText(location, servesAtOnce))
+    return EXIT.ok
   },
 })

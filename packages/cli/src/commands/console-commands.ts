@@ -3,9 +3,8 @@
  * `inspect`, which show the console's data in a terminal.
  */
 import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
-import { createAdminClients } from '../admin/admin-client.js'
+import { ADMIN_FLAGS, CERTIFICATE_FLAGS, createAdminClients } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
-import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { countFlag, invalidFlagError, textFlag } from '../flags/flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { inspectSession } from '../sessions/session.js'
@@ -26,8 +25,7 @@ export const activity = adminCommand({
     let answer = await client.ask('activity', {})
     if (answer.samples.length === 0 && (flags.location || flags.locationFile))
       answer = await systemPause(FIRST_SAMPLES_WAIT_MS).then(() => client.ask('activity', {}))
-    if (out.isJson) out.json(answer)
-    else out.text(activityText(answer, out.paint))
+    out.result(answer, () => activityText(answer, out.paint))
     return EXIT.ok
   },
 })
@@ -39,13 +37,10 @@ export const history = command({
   example: { line: 'sojourn history', does: 'Show live, created, ended and expired sessions over the last 24 hours' },
   async run({ flags, env, out }) {
     const answer = await createAdminClients(flags, env)[0].ask('history', {})
-    if (out.isJson) out.json(answer)
-    else out.text(historyText(answer, out.paint))
+    out.result(answer, () => historyText(answer, out.paint))
     return EXIT.ok
   },
 })
-
-const { caFile, certFile, keyFile } = ADMIN_FLAGS
 
 export const webConsole = command({
   name: 'console',
@@ -54,9 +49,7 @@ export const webConsole = command({
     ...LOCATION_FLAGS,
     port: countFlag({ about: 'The port to listen on at 127.0.0.1 (default: any free port)' }, 65_535),
     showData: textFlag({ about: 'The fields of session data to show, such as /cart,/locale' }, '<pointers>'),
-    caFile,
-    certFile,
-    keyFile,
+    ...CERTIFICATE_FLAGS,
   },
   example: {
     line: 'sojourn console --location ./data/eu',

@@ -1,11 +1,10 @@
 /** `sojourn keygen` and `sojourn rekey` create and rotate the keys for encryption at rest. */
 import { parseError, SojournError, systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
 import { isKeyId, KEY_BYTES, KEY_IDS } from '@sojourn/store/keys'
-import { type AdminClient, createAdminClients } from '../admin/admin-client.js'
+import { ADMIN_FLAGS, type AdminClient, createAdminClients } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
-import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { invalidFlagError, QUIET_FLAG, textFlag } from '../flags/flags.js'
-import type { Output } from '../terminal/output.js'
+import type { ProgressReporter } from '../terminal/progress.js'
 import { command } from './command.js'
 
 export const keygen = command({
@@ -37,41 +36,33 @@ export const rekeyCommand = command({
   helpFooter: `
 The work runs on the server and continues after Ctrl-C. If the server stops midway, nothing is lost, and the next rekey finishes the job.
 Earlier backups still need the key that they were encrypted with.`,
-  run: ({ flags, env, out }) => runRekey(createAdminClients(flags, env)[0], out),
+  async run({ flags, env, out }) {
+    const [client] = createAdminClients(flags, env)
+    // This starts a rekey, or joins a running one. The region finishes even if the command is stopped.
+    await client.ask('rekey', {})
+    const progress = out.progress()
+    const { region, active, ringKeys, failure } = await awaitRekey(client, progress).finally(progress.end)
+    if (failure !== undefined) throw parseError(failure) ?? new SojournError('STORE_FAILED', failure)
+    const otherKeys = ringKeys.filter((key) => key !== active).join(', ')
+    const note = otherKeys
+      ? `but still needs ${otherKeys}. An app that runs shards must call rekey, too`
+      : 'and needs no other key'
+    out.result({ region, active, ringKeys }, () => `${JSON.stringify(region)} is encrypted with key ${active}, ${note}`)
+    return otherKeys ? EXIT.negative : EXIT.ok
+  },
 })
 
 const POLL_MS = 200
 
-/** Starts a rekey, or joins a running one, and waits for it. The region finishes even if the command is stopped. */
-const runRekey = async (client: AdminClient, out: Output): Promise<number> => {
-  await client.ask('rekey', {})
-  const progress = out.progress()
-  try {
-    for (;;) {
-      const { region, replica } = await client.ask('status', {})
-      const { encryption } = replica
-      if (encryption === undefined) throw new SojournError('UNAVAILABLE', `${client.name} shows no encryption`)
-      if (encryption.isRekeying) {
-        progress.report(
-          () => `${region}: ${encryption.waiting} records wait to be encrypted with key ${encryption.active}`,
-        )
-        await systemPause(POLL_MS)
-        continue
-      }
-      if (encryption.failure !== undefined)
-        throw parseError(encryption.failure) ?? new SojournError('STORE_FAILED', encryption.failure)
-      progress.end()
-      const { active, ringKeys } = encryption
-      const otherKeys = ringKeys.filter((key) => key !== active).join(', ')
-      const otherKeysNote = otherKeys
-        ? `but still needs ${otherKeys}. An app that runs shards must call rekey, too`
-        : 'and needs no other key'
-      if (out.isJson) out.json({ region, active, ringKeys })
-      else out.text(`${JSON.stringify(region)} is encrypted with key ${active}, ${otherKeysNote}`)
-      return otherKeys ? EXIT.negative : EXIT.ok
-    }
-  } finally {
-    progress.end()
+/** Polls the status until the rekey has ended, and returns the state of the region's encryption. */
+const awaitRekey = async (client: AdminClient, progress: ProgressReporter) => {
+  for (;;) {
+    const { region, replica } = await client.ask('status', {})
+    const { encryption } = replica
+    if (encryption === undefined) throw new SojournError('UNAVAILABLE', `${client.name} shows no encryption`)
+    if (!encryption.isRekeying) return { ...encryption, region }
+    progress.report(() => `${region}: ${encryption.waiting} records wait to be encrypted with key ${encryption.active}`)
+    await systemPause(POLL_MS)
   }
 }
 

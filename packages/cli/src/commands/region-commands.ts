@@ -1,14 +1,15 @@
-/** Declares the commands that inspect and change a cluster of regions: `status`, `top`, `verify` and `region`. */
+/** The commands that inspect and change a cluster of regions: `status`, `top`, `verify` and `region`. */
 
-import { systemClock, systemPause } from '@sojourn/core/internal'
-import { createAdminClients } from '../admin/admin-client.js'
-import { ADMIN_FLAGS } from '../flags/admin-flags.js'
+import { isSojournError, messageOf, SojournError, systemClock, systemPause } from '@sojourn/core/internal'
+import type { AdminRequest, NotifyResult } from '@sojourn/wire'
+import { ADMIN_FLAGS, createAdminClients } from '../admin/admin-client.js'
+import { EXIT } from '../exit-codes.js'
 import { countFlag, durationFlag, QUIET_FLAG, switchFlag, textFlag, usageError } from '../flags/flags.js'
-import { changeRegions } from '../operations/region.js'
 import { showStatus, showTop } from '../status/status.js'
 import { verify } from '../status/verify.js'
+import { formatTable } from '../terminal/table.js'
 import { adminCommand } from './admin-command.js'
-import { command } from './command.js'
+import { command, type Invocation } from './command.js'
 
 const REAL_TIME = { clock: systemClock, pause: systemPause }
 
@@ -61,6 +62,46 @@ export const verifyCommand = adminCommand({
   run: ({ flags, out }, clients) => verify(clients, { waitMs: flags.wait, repair: flags.repair, ...REAL_TIME }, out),
 })
 
+const NOTICE_TEXTS: { readonly [notice in NotifyResult]: string } = {
+  notified: 'knows',
+  unreachable: 'cannot be reached, and learns of the change as soon as it is linked',
+  refused: 'refused the change, and its log says why',
+  'dials this region': 'dials this region, and learns of the change then',
+}
+
+const START_FIRST_HINT =
+  'Start the new region first, or add it with --force: from then on it counts in majorities, also while it is down'
+
+/** Lets one region change the member list, and prints which other regions know of the change. */
+const changeRegions = async (
+  { flags, env, out }: Invocation<typeof ADMIN_FLAGS>,
+  request: AdminRequest<'members'>,
+): Promise<number> => {
+  const [client] = createAdminClients(flags, env)
+  const answer = await client.ask('members', request).catch((error: unknown) => {
+    // `option` is `url` if the new region did not answer, and unset if the server itself is unavailable.
+    if (isSojournError(error, 'UNAVAILABLE') && error.option === 'url')
+      throw new SojournError('UNAVAILABLE', `${messageOf(error)}. ${START_FIRST_HINT}`, { cause: error })
+    // An older server rejects the field `check`, so retry without it.
+    if (request.call !== 'add' || !request.check || !isSojournError(error, 'INVALID_OPTION') || error.option)
+      throw error
+    const { check: _, ...unchecked } = request
+    return client.ask('members', unchecked)
+  })
+  if (out.isJson) out.json(answer)
+  else {
+    const { changed, members, notified } = answer
+    const rows = members.map(({ region, url }) => [
+      region,
+      url ?? undefined,
+      notified[region] && NOTICE_TEXTS[notified[region]],
+    ])
+    if (!changed) out.text(`${JSON.stringify(request.region)} is not a region here`)
+    out.text(formatTable(['REGION', 'ADDRESS', 'NEWS'], rows))
+  }
+  return answer.changed ? EXIT.ok : EXIT.negative
+}
+
 const regionAdd = command({
   name: 'add',
   about: 'Add a region to the cluster',
@@ -77,16 +118,16 @@ const regionAdd = command({
     line: 'sojourn region add sa wss://sessions.sa.example.net:7400',
     does: 'Connect to sa, count it in majorities, and tell the other regions',
   },
-  run: ({ args: [region, url], flags, env, out }) => {
-    const { adminUrl: admin, force } = flags
-    const request = {
-      call: 'add' as const,
+  run: (invocation) => {
+    const [region, url] = invocation.args
+    const { adminUrl: admin, force } = invocation.flags
+    return changeRegions(invocation, {
+      call: 'add',
       region: region!,
       url: url === 'null' ? null : url!,
       ...(admin && { admin }),
       ...(!force && { check: true }),
-    }
-    return changeRegions(createAdminClients(flags, env)[0], request, out)
+    })
   },
 })
 
@@ -99,8 +140,7 @@ const regionRemove = command({
     line: 'sojourn region remove sa',
     does: 'Disconnect the other regions from sa, and stop counting it in majorities',
   },
-  run: ({ args, flags, env, out }) =>
-    changeRegions(createAdminClients(flags, env)[0], { call: 'remove', region: args[0]! }, out),
+  run: (invocation) => changeRegions(invocation, { call: 'remove', region: invocation.args[0]! }),
 })
 
 export const region = {

@@ -91,8 +91,9 @@ export const importSessions = async (
   } finally {
     progress.end()
   }
-  if (out.isJson) out.json({ dryRun: sessions === undefined, ...counts, problems })
-  else out.text(summaryText(counts, problems, sessions === undefined))
+  out.result({ dryRun: sessions === undefined, ...counts, problems }, () =>
+    summaryText(counts, problems, sessions === undefined),
+  )
   return counts.failed > 0 ? EXIT.negative : EXIT.ok
 }
 

@@ -1,23 +1,18 @@
 /** Opens the target of `sojourn import`: a server (`--url`), or an app's directory or database (`--location`). */
 import type { Limits, SessionApi } from '@sojourn/core/internal'
 import { loadStoreSettings } from '@sojourn/server/parts'
-import { readCredentials } from '../admin/admin-client.js'
+import { ADMIN_FLAGS, CERTIFICATE_FLAGS, readCredentials } from '../admin/admin-client.js'
 import { actAsCreator } from '../admin/directory-owner.js'
 import { readRegionSecrets } from '../admin/location-client.js'
 import type { Invocation } from '../commands/command.js'
-import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { directoryFlag, durationFlag, textFlag, usageError } from '../flags/flags.js'
 import { isDatabase, rethrowWithFlagHint, SECRET_FLAGS } from '../flags/location-flags.js'
 import { configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 
-const { tokenFile, caFile, certFile, keyFile } = ADMIN_FLAGS
-
 export const TARGET_FLAGS = {
   url: textFlag({ about: 'The clients port of the server to fill, such as ws://127.0.0.1:7401' }, '<url>'),
-  tokenFile,
-  caFile,
-  certFile,
-  keyFile,
+  tokenFile: ADMIN_FLAGS.tokenFile,
+  ...CERTIFICATE_FLAGS,
   location: directoryFlag({
     about: 'Instead of --url: the directory or database that an app opens, also while it runs',
   }),

@@ -33,21 +33,18 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
     return exit(exitCodeOfError(error))
   }
   const stop = (): void => {
+    isStopRequested = true
     void runningServer?.stop().then((outcome) => exit(outcome === 'cut' ? EXIT.stopTimedOut : EXIT.ok), onStopError)
   }
   for (const signal of ['SIGTERM', 'SIGINT'] as const)
     process.on(signal, () => {
       if (isStopRequested) exit(exitCodeOfSignal(signal))
-      isStopRequested = true
       stop()
     })
   process.on('SIGHUP', () => runningServer?.reload())
   if (input.env[ENDS_WITH_PARENT]) {
     // Under `sojourn dev`, a closed IPC channel means that the parent has died, so nobody else would stop this server.
-    process.once('disconnect', () => {
-      isStopRequested = true
-      stop()
-    })
+    process.once('disconnect', stop)
     process.on('message', (message: ParentMessage) => {
       if (!isStopRequested) runningServer?.isolate(message.isCutOff)
       process.send?.(message, () => {})
@@ -56,7 +53,7 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
     process.channel?.unref()
   }
 
-  const server = await serve({
+  runningServer = await serve({
     config,
     log,
     failed: (error) => {
@@ -64,7 +61,6 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
       exit(exitCodeOfError(error))
     },
   })
-  runningServer = server
   // A signal arrived while the store was opening.
   if (isStopRequested) stop()
 }

@@ -18,19 +18,18 @@ const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): stri
     .sort()
     .join(', ')
 
-const printReceipt = (receipt: AdminReceipt, out: Output): void => {
+const receiptText = (receipt: AdminReceipt, { paint }: Output): string => {
   const [held, pending] = [regionsWith(receipt, 'held'), regionsWith(receipt, 'pending')]
   // The region that answers is pending only if it cannot find all sessions of a user.
   const advice =
     held === ''
       ? 'live sessions have another subjectKey. Set the previous key, and repeat this command'
       : 'they get it as soon as they are linked'
-  const rows = [
+  return [
     `ended    ${receipt.ended}`,
     `held by  ${held || 'none'}`,
-    ...(pending === '' ? [] : [out.paint('yellow', `pending  ${pending}: ${advice}`)]),
-  ]
-  out.text(rows.join('\n'))
+    ...(pending === '' ? [] : [paint('yellow', `pending  ${pending}: ${advice}`)]),
+  ].join('\n')
 }
 
 /** Waits for pending regions if `--wait` is given, prints the receipt, and returns the exit code. */
@@ -52,8 +51,7 @@ const awaitAndPrintReceipt = async (
   } finally {
     progress.end()
   }
-  if (out.isJson) out.json(receipt)
-  else printReceipt(receipt, out)
+  out.result(receipt, () => receiptText(receipt, out))
   return exitCodeOfReceipt(receipt)
 }
 

@@ -63,28 +63,23 @@ export const callSession = async (
   return found ? EXIT.ok : EXIT.negative
 }
 
+const subjectSessionsText = (sessions: readonly ListedSession[], { paint }: Output): string => {
+  if (sessions.length === 0) return 'no live session has this subject'
+  const rows = sessions.map(({ handle, device, createdAt, lastUsedAt, expiresAt, auth, region }) => [
+    handle,
+    device && printable(deviceName(device)),
+    ...[createdAt, lastUsedAt, expiresAt].map(dateText),
+    authText(auth),
+    region,
+  ])
+  return formatTable(['HANDLE', 'DEVICE', 'CREATED', 'LAST USED', 'EXPIRES', 'LOGIN', 'REGION'], rows, paint)
+}
+
 /** Lists a subject's sessions in one region, without their ids or data. Exits with 1 if there are none. */
 export const listSessions = async (client: AdminClient, subject: string, out: Output): Promise<number> => {
   const sessions: ListedSession[] = []
   for await (const session of client.askLines('sessions', { subject })) sessions.push(session)
-  if (out.isJson) out.json({ sessions })
-  else if (sessions.length === 0) out.text('no live session has this subject')
-  else
-    out.text(
-      formatTable(
-        ['HANDLE', 'DEVICE', 'CREATED', 'LAST USED', 'EXPIRES', 'LOGIN', 'REGION'],
-        sessions.map(({ handle, device, createdAt, lastUsedAt, expiresAt, auth, region }) => [
-          handle,
-          device && printable(deviceName(device)),
-          dateText(createdAt),
-          dateText(lastUsedAt),
-          dateText(expiresAt),
-          authText(auth),
-          region,
-        ]),
-        out.paint,
-      ),
-    )
+  out.result({ sessions }, () => subjectSessionsText(sessions, out))
   return sessions.length === 0 ? EXIT.negative : EXIT.ok
 }
 

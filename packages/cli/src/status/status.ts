@@ -1,16 +1,23 @@
 /** The commands `sojourn status` and `sojourn top`, which ask the regions for their status and print it as tables. */
 import { type Clock, isSojournError, systemPause } from '@sojourn/core/internal'
-import { type AdminStatus, moveText } from '@sojourn/wire'
+import { type AdminStatus, connectionsOf, moveText, rangesOf } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { fetchRegionReports, isLocationClient, type RegionReport } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
 import type { Paint, Style } from '../terminal/colour.js'
-import type { Output } from '../terminal/output.js'
+import { type Output, printable } from '../terminal/output.js'
 import { type Cell, formatDuration, formatTable, tableIfAny } from '../terminal/table.js'
-import { countClients, serverTable, sumOfCalls, unownedShardLines } from './servers.js'
-import { sinkText } from './sink-status.js'
 
 const styledCell = (text: string | undefined, style: Style): Cell => text && { text, style }
+
+const readinessCell = ({ ready, reasons }: Pick<AdminStatus, 'ready' | 'reasons'>): Cell =>
+  ready ? styledCell('ready', 'green') : styledCell(`not ready: ${reasons.join('; ')}`, 'yellow')
+
+/** Counts the clients of all of a region's servers. An entry with a `role` is an app or a command, not a server. */
+const countClients = (status: AdminStatus): number | undefined =>
+  status.servers?.some(({ role }) => !role)
+    ? status.servers.reduce((sum, server) => sum + (server.clients ?? 0), 0)
+    : connectionsOf(status)
 
 const regionTable = (reports: readonly RegionReport[], paint: Paint): string =>
   formatTable(
@@ -20,9 +27,7 @@ const regionTable = (reports: readonly RegionReport[], paint: Paint): string =>
         ? [region, styledCell(why, 'red')]
         : [
             region,
-            status.ready
-              ? styledCell('ready', 'green')
-              : styledCell(`not ready: ${status.reasons.join('; ')}`, 'yellow'),
+            readinessCell(status),
             status.replica.sessions,
             status.replica.tombstones,
             status.replica.head,
@@ -32,6 +37,21 @@ const regionTable = (reports: readonly RegionReport[], paint: Paint): string =>
     ),
     paint,
   )
+
+/** Formats a table of the servers and their shards. Empty if every region has a single server. */
+const serverTable = (reports: readonly RegionReport[], paint: Paint): string => {
+  const rows = reports.flatMap(({ region, status }) =>
+    (status?.servers ?? []).map(({ host, role, ready, reasons, shards, sessions, clients, uptimeSeconds }) => [
+      `${region} ${host}${role ? ` ${role}` : ''}`,
+      readinessCell({ ready, reasons }),
+      rangesOf(shards) || undefined,
+      sessions,
+      clients,
+      formatDuration(uptimeSeconds * 1_000),
+    ]),
+  )
+  return tableIfAny(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
+}
 
 /** Replaces control characters, because peers choose some texts, and they are printed to a terminal. */
 const sanitize = (text: string): string => text.replace(/\p{C}/gu, '?')
@@ -62,6 +82,37 @@ const linkTable = (reports: readonly RegionReport[], paint: Paint): string =>
     ),
     paint,
   )
+
+const sinkStateCell = (lastError: string | undefined): Cell =>
+  lastError === undefined ? { text: 'ok', style: 'green' } : { text: printable(lastError), style: 'red' }
+
+/** Returns the table of sinks and the warnings about the archive; empty if no region has a sink. */
+export const sinkText = (reports: readonly RegionReport[], paint: Paint): string => {
+  const rows = reports.flatMap(({ region, status }) =>
+    Object.entries(status?.replica.events?.sinks ?? {}).map(([name, sink]) => [
+      `${region} → ${name}`,
+      sink.delivered,
+      sink.behind,
+      formatDuration(sink.lagMs),
+      sink.failures,
+      sink.deadLetters,
+      sink.gaps,
+      sinkStateCell(sink.lastError),
+    ]),
+  )
+  if (rows.length === 0) return ''
+  const lines = [
+    formatTable(['SINK', 'DELIVERED', 'BEHIND', 'LAG', 'FAILURES', 'DEAD LETTERS', 'GAPS', 'STATE'], rows, paint),
+  ]
+  for (const { region, status } of reports) {
+    const { purgeDelayMs, maxPurgeDelayMs, purgedUnarchived } = status?.replica.events?.archive ?? {}
+    const waited = `${formatDuration(purgeDelayMs)} of at most ${formatDuration(maxPurgeDelayMs)}`
+    if (purgeDelayMs) lines.push(paint('yellow', `${region}: the purge has waited ${waited} for the archive`))
+    if (purgedUnarchived)
+      lines.push(paint('red', `${region}: ${purgedUnarchived} sessions were purged before they were archived`))
+  }
+  return lines.join('\n')
+}
 
 const statusJson = (reports: readonly RegionReport[]) => ({
   regions: Object.fromEntries(reports.map(({ region, status, why }) => [region, status ?? { error: why }])),
@@ -114,6 +165,15 @@ const encryptionTable = (reports: readonly RegionReport[], paint: Paint): string
 
 /** Returns the lines about one region, for one section of the status. */
 type RegionLines = (region: string, status: AdminStatus, paint: Paint) => string[]
+
+/** Warns of shards that no server runs. */
+const unownedShardLines: RegionLines = (region, { shards = 1, servers }, paint) => {
+  const owned = new Set(servers?.flatMap((server) => server.shards))
+  const unowned = Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !owned.has(shard))
+  return servers && unowned.length > 0
+    ? [paint('yellow', `${region}: no server runs the shards ${rangesOf(unowned)}`)]
+    : []
+}
 
 /** Lists a region's permanent data losses. */
 const lossLines: RegionLines = (region, { replica: { losses = [] } }, paint) =>
@@ -184,6 +244,10 @@ export interface TopOptions extends PollingOptions {
   readonly clock: Clock
   readonly pause: (ms: number) => Promise<void>
 }
+
+/** Sums a counter of calls over all processes of a region. */
+const sumOfCalls = (status: AdminStatus, name: keyof AdminStatus['calls']): number =>
+  (status.servers ?? [status]).reduce((sum, { calls }) => sum + calls[name], 0)
 
 /** Computes rates per second from two consecutive reports. Undefined if one is missing, or after a restart. */
 const computeRates = (current: RegionReport, previous: RegionReport | undefined, seconds: number) => {

@@ -28,12 +28,15 @@ export interface ProcessOutput {
 /** The output of one command: text for people, or JSON with `--json`. With `--quiet`, it shows no progress. */
 export interface Output extends Omit<ProcessOutput, 'progress'> {
   readonly isJson: boolean
+  /** Prints the value with `--json`, and otherwise the text. */
+  result(value: unknown, text: () => string): void
   progress(): ProgressReporter
 }
 
 export const outputFor = (out: ProcessOutput, { json, quiet }: { readonly [flag: string]: unknown }): Output => ({
   ...out,
   isJson: json === true,
+  result: (value, text) => (json === true ? out.json(value) : out.text(text())),
   progress: () => out.progress(quiet === true),
 })
 

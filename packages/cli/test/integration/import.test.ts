@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { steppedClock } from '../../../../test/support/regions/region.js'
 import { importSessions } from '../../src/import/import-sessions.js'
 import { openJsonLines } from '../../src/import/json-lines.js'
+import { outputFor } from '../../src/terminal/output.js'
 import { NO_PROGRESS } from '../../src/terminal/progress.js'
 
 const MINUTE_MS = 60_000
@@ -24,6 +25,9 @@ beforeAll(async () => {
 })
 afterAll(() => rm(directory, { recursive: true }))
 
+const jsonOutput = (json: (value: unknown) => void = () => {}) =>
+  outputFor({ json, notice() {}, progress: () => NO_PROGRESS } as never, { json: true })
+
 /** Runs the command on lines of a file. */
 const importing = async (
   lines: string | Uint8Array,
@@ -33,15 +37,10 @@ const importing = async (
   const file = join(directory, 'sessions.jsonl')
   await writeFile(file, lines)
   const printed: unknown[] = []
-  const out = {
-    isJson: true,
-    json: (value: unknown) => void printed.push(value),
-    notice() {},
-    progress: () => NO_PROGRESS,
-  }
+  const out = jsonOutput((value) => printed.push(value))
   const options = { subject, clock }
   const source = await openJsonLines(file, process.stdin)
-  const code = await importSessions(source, sessions, options, out as never).finally(source.close)
+  const code = await importSessions(source, sessions, options, out).finally(source.close)
   return { code, ...(printed[0] as object) }
 }
 
@@ -105,9 +104,7 @@ describe('[CLI-10] sojourn import', () => {
     }
     const source = { sessions: found(), close: async () => {} }
     const options = { subject: undefined, clock }
-    expect(
-      await importSessions(source, eu, options, { isJson: true, json() {}, progress: () => NO_PROGRESS } as never),
-    ).toBe(0)
+    expect(await importSessions(source, eu, options, jsonOutput())).toBe(0)
     expect((await eu.get('a'))!.data).toEqual({ owner: '0123456789abcdef01234567', at: new Date(now) })
   })
 

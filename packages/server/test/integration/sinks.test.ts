@@ -12,7 +12,7 @@ import {
   WEBHOOK_SECRET,
 } from '../../../../test/support/services/sinks.js'
 import { until } from '../../../../test/support/until.js'
-import { sinkText } from '../../../cli/src/status/sink-status.js'
+import { sinkText } from '../../../cli/src/status/status.js'
 import { eventOptions, redactDestination } from '../../src/config/sinks.js'
 
 // None of these sinks is opened.
