@@ -158,7 +158,9 @@ export class Client extends SessionCalls implements AsyncDisposable {
     }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
       if (read === undefined) throw sessionNotFound()
-      sharedDraft.run = { read, result: runDraft(read.data, edit) }
+      // Each access may return another copy, and edits are recognized by the identity of objects.
+      const { data, written } = read
+      sharedDraft.run = { read: { data, written }, result: runDraft(data, edit) }
       return send(sharedDraft.run, step)
     }
     // On a retry, resend the earlier result: the previous owner may have applied it, and the function must not run

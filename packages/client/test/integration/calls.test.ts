@@ -129,6 +129,23 @@ describe('the calls of a client', () => {
     expect('gone' in data).toBe(false)
   })
 
+  it.each([new Date(0), Uint8Array.of(1)])(
+    '[DOC-2] concurrent edits of an object that holds %o are all kept',
+    async (held) => {
+      const { url, replica } = await opened.serve()
+      const client = await opened.connect({ url })
+      const { id } = await client.create({ cart: { held } })
+      await Promise.all(
+        ['tea', 'cup'].map((item) =>
+          client.update(id, (draft) => {
+            draft.cart[item] = 1
+          }),
+        ),
+      )
+      expect((await replica.get(id))?.data).toEqual({ cart: { held, tea: 1, cup: 1 } })
+    },
+  )
+
   it('[DOC-2] a client sends only the differences from the data that it has read', async () => {
     const { url, proxy } = await opened.serve()
     const client = await opened.connect({ url })
