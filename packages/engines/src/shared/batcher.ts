@@ -9,8 +9,8 @@ export interface BatcherOptions<Item, Result> {
   readonly clock: Clock
   /** Sends one batch. Returns a result or an error for each item, in the same order. */
   readonly send: (items: readonly Item[]) => Promise<readonly (Result | SojournError)[]>
-  /** Default: one batch at a time, with all queued items. */
-  readonly maxInFlight?: number
+  /** The batches in flight, and the items of each. Default: one at a time, with all queued items. */
+  readonly maxBatches?: number
   readonly maxItems?: number
   /** The maximum number of queued items. Further ones are rejected with OVERLOADED. */
   readonly maxWaiting: number
@@ -45,8 +45,8 @@ export class Batcher<Item, Result> {
 
   /** Sends at the end of this tick, so that the requests of all shards can join the batch. */
   #schedule(): void {
-    const { clock, maxInFlight = 1 } = this.#options
-    if (this.#isScheduled || this.#queue.length === 0 || this.#batchesInFlight >= maxInFlight) return
+    const { clock, maxBatches = 1 } = this.#options
+    if (this.#isScheduled || this.#queue.length === 0 || this.#batchesInFlight >= maxBatches) return
     this.#isScheduled = true
     clock.soon(() => {
       this.#isScheduled = false

@@ -33,7 +33,7 @@ export const createSharedRequests = (database: Database, region: SharedStorageOp
       send: (appends) => database.append(appends),
     }),
     reads: new Batcher<RowKey, Uint8Array | undefined>({
-      ...{ clock, maxWaiting, maxInFlight: MAX_READS_IN_FLIGHT, maxItems: MAX_READS_PER_BATCH },
+      ...{ clock, maxWaiting, maxBatches: MAX_READS_IN_FLIGHT, maxItems: MAX_READS_PER_BATCH },
       sizeOf: ({ key }) => key.length,
       send: (keys) => database.readRows(keys),
     }),

@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter, isSojournError, Task } from '@sojourn/core/inte
 import type { Checkpoint, CheckpointContext } from '../journal/checkpoint.js'
 import { checkedWrite, ERASED_KEY, verifyChecksum } from './row.js'
 
-const DEFAULT_INTERVAL_MS = 12 * 3_600_000
+const ERASURE_INTERVAL_MS = 12 * 3_600_000
 
 /** The shortest delay after opening, so that an erasure does not slow down the start. */
 const MIN_DELAY_MS = 60_000
@@ -29,7 +29,7 @@ export class Erasure {
 
   constructor(context: ErasureContext) {
     this.#context = context
-    this.#intervalMs = context.erasureIntervalMs ?? DEFAULT_INTERVAL_MS
+    this.#intervalMs = context.erasureIntervalMs ?? ERASURE_INTERVAL_MS
     this.#task = new Task(context.clock)
   }
 
