@@ -1,10 +1,10 @@
 /** The adapter contract for Hono and for Fetch API handlers. */
-import type { SessionApi } from '@sojourn/core'
+import { type SessionApi, SojournError } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
 import { Hono } from 'hono'
 import { type AppSession, sessionHandler } from 'sojourn/fetch'
 import { session } from 'sojourn/hono'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/adapters/contract.js'
 import { serveFetch } from '../support/adapters/fetch-server.js'
 import { overHttp2 } from '../support/adapters/http2.js'
@@ -102,6 +102,30 @@ describe('sessionHandler for the Fetch API', () => {
     const app = new Hono().use(session<Shop>({ sessions })).get('/', (c) => c.text(c.var.session.user ?? 'guest'))
     expect(await (await app.request('/')).text()).toBe('guest')
   })
+
+  it.each([
+    ['hono', 'default'],
+    ['hono', 'own'],
+    ['hono-4.5', 'default'],
+    ['hono-4.5', 'own'],
+  ])(
+    '[WEB-3] with %s and its %s error handler, a failed save still sends the cookie of a logout',
+    async (module, handler) => {
+      const app: Hono = new (await import(module)).Hono()
+      if (handler === 'own') app.onError((_error, c) => c.text('Sorry', 500))
+      app.use(session<Shop>({ sessions, cookie: { url: 'http://localhost' } })).get('/:step', async (c) => {
+        c.header('set-cookie', 'theme=dark')
+        if (c.req.param('step') === 'logout') await c.var.session.destroy()
+        c.var.session.cart = 'tea'
+        return c.text('ok')
+      })
+      const cookiesOf = ({ headers }: Response) => headers.getSetCookie().map((line) => line.split(';')[0]!)
+      const [, cookie = ''] = cookiesOf(await app.request('/cart'))
+      using _ = vi.spyOn(sessions, 'create').mockRejectedValue(new SojournError('UNAVAILABLE', 'no server'))
+      const response = await app.request('/logout', { headers: { cookie } })
+      expect([response.ok, cookiesOf(response)]).toEqual([false, ['theme=dark', `${cookie.split('=')[0]}=`]])
+    },
+  )
 
   it("the Fetch API handler passes the server's arguments to the app, and the app's errors to the server", async () => {
     const fail = sessionHandler({ sessions }, (_request, _session, { why }: { why: string }) => {

@@ -191,6 +191,40 @@ describe('store failures during a request', () => {
     },
   )
 
+  it.each([
+    ['login', 'reaches the store', 200],
+    ['login', 'reaches no server', 503],
+    ['step-up', 'reaches the store', 200],
+    ['step-up', 'reaches no server', 503],
+  ])(
+    '[WEB-3] a %s whose answer is lost keeps the session, as one device, if its retry %s',
+    async (call, retry, status) => {
+      const { sessions } = await regionOfTest()
+      let attempts = Number.POSITIVE_INFINITY
+      const losing = replacing(sessions, 'elevate', async (elevate) => {
+        if (++attempts === 2 && retry === 'reaches no server') throw new SojournError('UNAVAILABLE', 'no server')
+        const elevated = await elevate()
+        if (attempts === 1) throw new SojournError('CONNECTION_LOST', 'the server is gone', { mayHaveApplied: true })
+        return elevated
+      })
+      const stepUp: Handler = ({ session }) => Object.assign(session, { auth: { acr: 'mfa' } })
+      const { url } = await sessionApp(
+        { '/cart': cart, '/step-up': stepUp },
+        { sessions: losing, auth: ({ auth }) => auth },
+      )
+      const browser = new Browser()
+      await browser.json('GET', `${url}/cart`)
+      if (call === 'step-up') await browser.json('GET', `${url}/login`)
+      attempts = 0
+      expect((await browser.request('GET', `${url}/${call}`)).status).toBe(status)
+      expect(attempts).toBe(2)
+      if (status !== 200) await browser.json('GET', `${url}/${call}`)
+      const auth = call === 'step-up' ? { acr: 'mfa' } : undefined
+      expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 }, user: 'ada', auth })
+      expect(await sessions.count()).toBe(1)
+    },
+  )
+
   it('[WEB-5] an increment counts once if the request saves again after a lost reply', async () => {
     let calls = 0
     const lost = async (call: () => Promise<never>) => {

@@ -16,7 +16,7 @@ import {
 } from '@sojourn/core/internal'
 import type { MiddlewareSettings } from './options.js'
 import { chooseWrite, ENDED, type RequestSessionState } from './request-session-state.js'
-import { type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
+import { getSession, type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
 import { NO_DATA, type Snapshot } from './snapshot.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
 import {
@@ -233,16 +233,29 @@ export class Saver implements Tracked {
     this.#dropChanges(next)
   }
 
-  /** Logs in. The data is written only after the id has changed, so that the previous id can never read it. */
-  async #elevate({ id, handle }: Session, next: Snapshot): Promise<void> {
+  /** Gives the session a login and a new id. The id is chosen here, so that a lost answer does not lose the session. */
+  async #changeId(id: string, next: Snapshot): Promise<Session> {
     const sessions = await this.#context.sessions()
     // An adopted id has no secret to replace, so the store moves its data to a new session.
     const nextId = resolveId(id).secret && withNewSecret(id, this.#context.settings.random, this.inDoubt?.nextId)
     const options = { ...this.#loginOptionsFor(next)!, ...this.#idleTimeoutOption(sessions), [NEXT_ID]: nextId }
-    try {
-      await writeTracked(this, this.base, () => retryIfResponseLost(() => sessions.elevate(id, options)))
-    } catch (error) {
+    const elevated = await retryIfResponseLost(() => sessions.elevate<Data>(id, options)).catch(async (error) => {
       if (nextId && isSojournError(error) && error.mayHaveApplied) this.inDoubt = { id, nextId }
+      // The old id is gone if an earlier attempt has applied.
+      const isInDoubt = nextId && this.inDoubt && isSojournError(error, 'SESSION_NOT_FOUND')
+      const found = isInDoubt ? await getSession(sessions, nextId) : undefined
+      if (!found || found.subject !== options.subject) throw error
+      return found
+    })
+    this.inDoubt = undefined
+    return elevated
+  }
+
+  /** Logs in. The data is written only after the id has changed, so that the previous id can never read it. */
+  async #elevate({ id, handle }: Session, next: Snapshot): Promise<void> {
+    try {
+      await writeTracked(this, this.base, () => this.#changeId(id, next))
+    } catch (error) {
       if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
       // The end of an anonymous session must not undo a login, but a step-up must not undo a logout either.
       return this.userIn(this.base.data) === undefined ? this.#create(next, undefined) : this.#onEnded(id, next)

@@ -5,6 +5,8 @@
 import { types } from 'node:util'
 import {
   applyEdit,
+  asUncertain,
+  callAsPromise,
   childOf,
   type Data,
   diff,
@@ -46,10 +48,16 @@ export const ignoring =
     if (!isSojournError(error, code)) throw error
   }
 
+/** Repeats a write whose response was lost. If that fails, the first attempt may still have applied. */
+const repeat = <T>(call: () => MaybePromise<T>): Promise<T> =>
+  callAsPromise(call).catch((error: unknown) => {
+    throw isSojournError(error) ? asUncertain(error) : error
+  })
+
 /** Retries once after CONNECTION_LOST. If the first attempt generated a session id, that id stays unused. */
 export const retryIfResponseLost = <T>(call: () => Promise<T>): Promise<T> =>
   call().catch((error: unknown) => {
-    if (isSojournError(error, 'CONNECTION_LOST')) return call()
+    if (isSojournError(error, 'CONNECTION_LOST')) return repeat(call)
     throw error
   })
 
@@ -95,11 +103,11 @@ export const replaceSession = (
   if (!types.isPromise(result)) return result
   return result.catch(async (error: unknown) => {
     if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, write)) throw error
-    if (changedArrays(write.options.base, next, '').length === 0) return replace(write)
+    if (changedArrays(write.options.base, next, '').length === 0) return repeat(() => replace(write))
     const stored = await sessions.get<Data>(id).catch(() => undefined)
     if (!sameValue(stored?.data, next)) throw error
     // This changes nothing, but waits for the regions that the write needs.
-    return replace({ options: { ...write.options, base: next }, isAssigned: () => false })
+    return repeat(() => replace({ options: { ...write.options, base: next }, isAssigned: () => false }))
   })
 }
 

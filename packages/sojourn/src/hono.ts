@@ -1,7 +1,7 @@
 /** The entry point `sojourn/hono`: a middleware for Hono. */
 import type { AnyData } from '@sojourn/core'
 import { type AppSession, checkPeer, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
-import type { MiddlewareHandler } from 'hono'
+import type { Context, MiddlewareHandler } from 'hono'
 import { HTTPException } from 'hono/http-exception'
 import { type RegionAccess, withRegion } from './region-access.js'
 
@@ -17,7 +17,10 @@ export interface SessionVariables<T extends object = { [key: string]: AnyData }>
   session: AppSession<T>
 }
 
-const throwHttpException = (res: Response, cause: Error): never => {
+const throwHttpException = (c: Context, res: Response, cause: Error): never => {
+  // The app's error handler may build its own response, which gets only the headers of the context.
+  for (const cookie of res.headers.getSetCookie()) c.header('set-cookie', cookie, { append: true })
+  res.headers.delete('set-cookie')
   throw new HTTPException(res.status as 403 | 503, { res, message: cause.message, cause })
 }
 
@@ -40,7 +43,12 @@ export const session = <T extends object = { [key: string]: AnyData }>(
         await next()
         return c.res
       },
-      { context: c, held: () => c.get('session'), refused: throwHttpException, server: c.env },
+      {
+        context: c,
+        held: () => c.get('session'),
+        refused: (res, cause) => throwHttpException(c, res, cause),
+        server: c.env,
+      },
     )
     if (response === c.res) return
     // Clear it first. Otherwise, Hono copies the headers of the old response into the new one.
