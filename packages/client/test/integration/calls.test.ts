@@ -135,13 +135,10 @@ describe('the calls of a client', () => {
       const { url, replica } = await opened.serve()
       const client = await opened.connect({ url })
       const { id } = await client.create({ cart: { held } })
-      await Promise.all(
-        ['tea', 'cup'].map((item) =>
-          client.update(id, (draft) => {
-            draft.cart[item] = 1
-          }),
-        ),
-      )
+      await client.update(id, (draft) => {
+        void replica.update(id, { cart: { cup: 1 } })
+        draft.cart.tea = 1
+      })
       expect((await replica.get(id))?.data).toEqual({ cart: { held, tea: 1, cup: 1 } })
     },
   )
