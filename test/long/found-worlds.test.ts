@@ -17,10 +17,11 @@ const worlds = filesBelow('test/long/found-worlds', '.json').map(
 )
 
 describe.each(worlds)('the stored simulation plan %s', (path, { found, breaks, bug, plan }) => {
-  it(`[SIM-1] the stored plan breaks no rule with the fix for this bug: ${found}`, async () => {
-    for (let schedule = 0; schedule < (EVERYTHING ? SCHEDULES : 1); schedule++)
-      expectClean(await runPlan({ ...plan, seed: plan.seed + schedule }), `--plan ${path} --seeds ${SCHEDULES}`)
-  })
+  // Each schedule has its own time limit, because twenty of a large world take minutes on a busy machine.
+  it.each(Array.from({ length: EVERYTHING ? SCHEDULES : 1 }, (_, schedule) => plan.seed + schedule))(
+    `[SIM-1] the stored plan breaks no rule with seed %i, with the fix for this bug: ${found}`,
+    async (seed) => expectClean(await runPlan({ ...plan, seed }), `--plan ${path} --seeds ${SCHEDULES}`),
+  )
 
   it.runIf(EVERYTHING)(`[SIM-4] the stored plan violates ${breaks} when the fix of its bug is removed`, async () => {
     const edits = typeof bug === 'string' ? ALL_MUTATIONS.find(({ name }) => name === bug)!.edits : bug
