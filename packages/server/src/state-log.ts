@@ -19,7 +19,7 @@ export class StateLog implements Part {
   readonly #formerOwners = new Map<number, string>()
   /** The last logged reasons, without their numbers, which change all the time. */
   #loggedReasons = ''
-  /** Whether the gate was open at the last poll. Becoming ready for the first time is logged elsewhere. */
+  /** True if clients could connect at the last poll. Becoming ready for the first time is logged elsewhere. */
   #hasOpened = false
 
   constructor(server: ServerContext, gate: ClientGate, onShardLost: () => void) {
