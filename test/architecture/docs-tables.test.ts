@@ -9,7 +9,7 @@ import { ROOT } from '../support/sources.js'
 
 const PAGE = join(ROOT, 'docs/errors.md')
 
-/** Codes of links, their messages and the clock. They appear in events, and no call of a replica rejects with them. */
+/** Codes of links, their messages and the clock. They appear mostly in events. */
 const isFault = (code: string): boolean => /^(?:CLOCK|ITEM|CHANGE|RECORD|FRAME|OPTIONS|LINK)_/.test(code)
 
 const codes = Object.entries(ERROR_CODES) as [ErrorCode, string][]

@@ -47,6 +47,9 @@ import type { Runtime } from '../runtime.js'
 import { FOREIGN_LOGINS_TEXT } from './foreign-logins.js'
 import type { SubjectEntry } from './subjects.js'
 
+const FAR_BEHIND_TEXT =
+  "this region's clock is over a day behind a peer's, so the logout ended only the sessions that it has. Fix NTP, and repeat the call"
+
 type CutoffScope = readonly [scope: SubjectHash, except: readonly SessionKey[]]
 
 interface CutoffWrite {
@@ -166,10 +169,12 @@ export class SubjectCalls {
 
   /**
    * Writes a cutoff in each scope. With foreign logins, nobody can say that it has reached all sessions of the user.
-   * @throws INVALID_OPTION in that case, if the level is not `local`
+   * @throws INVALID_OPTION in that case, if the level is not `local`; CLOCK_UNTRUSTED
    */
   async #writeCutoffs(options: EndHandleOptions, ...scopes: readonly CutoffScope[]): Promise<EndReceipt> {
-    const { foreignLogins, settings } = this.#runtime
+    const { foreignLogins, settings, clock } = this.#runtime
+    // No valid cutoff is later than the logins of a peer that is so far ahead.
+    const isFarBehind = !clock.isTrusted && this.#stampsAhead().some((stamp) => isFarAhead({ stamp }, clock.now()))
     const writes: CutoffWrite[] = []
     for (const [scope, except] of scopes) writes.push(await this.#prepareCutoff(scope, except, options))
     const last = writes.pop()!
@@ -177,6 +182,7 @@ export class SubjectCalls {
     const receipt = await this.#withReceipt(options, (write, onCommit) =>
       this.#commits.commitAndWait(write, last.commit, ({ sequence }) => onCommit(sequence, last.ended)),
     )
+    if (isFarBehind) throw new SojournError('CLOCK_UNTRUSTED', FAR_BEHIND_TEXT, { mayHaveApplied: true })
     if (!(await foreignLogins.areLive())) return receipt
     if ((options.write ?? settings.write) !== 'local')
       throw new SojournError('INVALID_OPTION', `subjectKey: ${FOREIGN_LOGINS_TEXT}`, {
@@ -207,6 +213,12 @@ export class SubjectCalls {
     return { commit: () => store.transact(cutoffKey(subject), decide), ended: ended + futureLogins.length }
   }
 
+  /** Returns the stamps that peers with later clocks give to a login now. */
+  #stampsAhead(): Stamp[] {
+    const { clock, store } = this.#runtime
+    return clock.timesAhead.map((time) => nextStamp(undefined, time, store.actor))
+  }
+
   /** Creates a cutoff that is later than every known login, except those with invalid stamps. */
   #newCutoff(
     subject: SubjectHash,
@@ -220,7 +232,7 @@ export class SubjectCalls {
       ...liveSessions.map(({ authentication }) => authentication.stamp),
       ...(subjects.cutoffOf(subject)?.entries ?? []).map(({ stamp }) => stamp),
       // Either clock may be the wrong one, and the cutoff must cover that peer's logins.
-      ...clock.timesAhead.map((time) => nextStamp(undefined, time, store.actor)),
+      ...this.#stampsAhead(),
     ]
     const latest = stamps
       .filter((stamp) => !isFarAhead({ stamp }, now))

@@ -132,3 +132,26 @@ it('[CUT-1] a logout everywhere covers the logins of a peer that is refused for 
   off.byMs = 0
   await until(async () => (await us.get(id)) === undefined, 'the login to end')
 })
+
+it('[CLOCK-2] a logout everywhere from a clock that is days behind its peer ends what it can, and fails', async () => {
+  const { off, clock } = wallClock()
+  const common = { location: ':memory:', secret: SECRET }
+  await using us = await openReplica({ ...common, region: 'us', listen: { port: 0 }, peers: { eu: null } })
+  const peers = { us: `ws://127.0.0.1:${us.address!.port}` }
+  {
+    await using eu = await openReplica({ ...common, region: 'eu', peers })
+    await until(() => us.status().links.eu?.state === 'live' && eu.status().links.us?.state === 'live', 'the link')
+  }
+  const there = await us.create({}, { subject: 'ada' })
+  off.byMs = -3 * DAY
+  await using eu = await openReplica({ ...common, region: 'eu', peers, ports: { clock } })
+  await until(() => !eu.status().clock.isTrusted, "the peer's time")
+  const here = await eu.create({}, { subject: 'ada' })
+  await expect(eu.endSubject('ada')).rejects.toMatchObject({ code: 'CLOCK_UNTRUSTED', mayHaveApplied: true })
+  expect(await eu.get(here.id)).toBeUndefined()
+  // The region whose clock is right is not affected.
+  await us.endSubject('bob')
+  off.byMs = 0
+  await eu.endSubject('ada')
+  await until(async () => (await us.get(there.id)) === undefined, 'the login to end')
+})
