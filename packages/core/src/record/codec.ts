@@ -121,12 +121,12 @@ export const decodeParts = <Document>(
   if (bytes.length > limits.maxRecordBytes) reader.fail(`a record exceeds ${limits.maxRecordBytes} bytes`)
   const kind = reader.u8()
   if (kind === KIND.ended)
-    return { kind: 'ended', end: readPart(reader, PART.end, readEnd), ...readOptionalParts(reader, ENDED_PART_READERS) }
+    return { kind: 'ended', end: readPart(reader, PART.end, readEnd), ...readOptionalParts(reader, kind) }
   if (kind !== KIND.live) reader.fail('a record has an unknown kind')
   const idle = readPart(reader, PART.idle, readIdleDeadline)
   const limit = readPart(reader, PART.limit, readLimit)
   const document = readPart(reader, PART.document, documentIn)
-  const { authentication, credentials, others } = readOptionalParts(reader, LIVE_PART_READERS)
+  const { authentication, credentials, others } = readOptionalParts(reader, kind)
   const identity = (authentication || credentials) && { authentication, credentials }
   return liveRecordOf(document, { idle, limit, identity, others })
 }
@@ -150,20 +150,7 @@ interface OptionalParts {
   others?: UnknownParts
 }
 
-type PartReaders = { readonly [tag: number]: (reader: ByteReader) => OptionalParts }
-
-const ENDED_PART_READERS: PartReaders = { [PART.cutoff]: (reader) => ({ cutoff: readCutoff(reader) }) }
-const LIVE_PART_READERS: PartReaders = {
-  [PART.authentication]: (reader) => ({ authentication: readAuthentication(reader) }),
-  [PART.credentials]: (reader) => {
-    // Copied, so that the part does not keep the whole frame in memory.
-    const credentials = new Uint8Array(reader.raw(reader.left))
-    const fault = credentialsFault(credentials)
-    return fault ? reader.fail(fault) : { credentials }
-  },
-}
-
-const readOptionalParts = (reader: ByteReader, readers: PartReaders): OptionalParts => {
+const readOptionalParts = (reader: ByteReader, kind: number): OptionalParts => {
   const parts: OptionalParts = {}
   let others: Map<number, Uint8Array> | undefined
   for (let previousTag: number = PART.end; reader.left > 0; ) {
@@ -171,11 +158,21 @@ const readOptionalParts = (reader: ByteReader, readers: PartReaders): OptionalPa
     if (tag <= previousTag) reader.fail('a part is out of order')
     previousTag = tag
     if (tag > PART.cutoff) others = (others ?? new Map()).set(tag, new Uint8Array(reader.bytes(reader.left)))
-    else Object.assign(parts, reader.part(readers[tag] ?? reader.fail('a part belongs to another kind of record')))
+    else if (kind === KIND.ended && tag === PART.cutoff) parts.cutoff = reader.part(readCutoff)
+    else if (kind === KIND.live && tag === PART.authentication) parts.authentication = reader.part(readAuthentication)
+    else if (kind === KIND.live && tag === PART.credentials) parts.credentials = reader.part(readCredentials)
+    else reader.fail('a part belongs to another kind of record')
   }
   if (others && parts.credentials) parts.credentials = withEarlierCredentials(parts.credentials, others)
   if (others?.size) parts.others = others
   return parts
+}
+
+const readCredentials = (reader: ByteReader): Credentials => {
+  // Copied, so that the part does not keep the whole frame in memory.
+  const credentials = new Uint8Array(reader.raw(reader.left))
+  const fault = credentialsFault(credentials)
+  return fault ? reader.fail(fault) : credentials
 }
 
 /** Moves the part with the older credentials, if there is a valid one, from the unknown parts into `credentials`. */
