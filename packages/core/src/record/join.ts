@@ -7,7 +7,7 @@ import { covers, joinFolds } from '../document/fold.js'
 import { joinCutoffs } from '../logins/cutoff.js'
 import { compareAuthentications, joinIdentities, sameIdentity } from '../logins/identity.js'
 import { withParts } from './compact-record.js'
-import { type End, type IdleDeadline, joinEnds, joinIdleDeadlines, joinLimits, type LifetimeLimit } from './lifetime.js'
+import { type End, type IdleDeadline, joinEnds, joinIdleDeadlines, type LifetimeLimit } from './lifetime.js'
 import {
   frontierOf,
   type LiveRecord,
@@ -60,9 +60,13 @@ const sameIdleDeadline = (a: IdleDeadline, b: IdleDeadline): boolean =>
 
 /** A login starts a new lifetime, so the deadline of the later login wins. */
 const joinLifetimes = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {
-  const limit = joinLimits(a.limit, b.limit)
   const order = compareAuthentications(a.identity?.authentication, b.identity?.authentication)
-  return order === 0 ? limit : { ...limit, deadline: (order > 0 ? a : b).limit.deadline }
+  const later = order > 0 ? a : b
+  return {
+    createdAt: Math.min(a.limit.createdAt, b.limit.createdAt),
+    deadline: order === 0 ? Math.min(a.limit.deadline, b.limit.deadline) : later.limit.deadline,
+    horizon: Math.max(a.limit.horizon, b.limit.horizon),
+  }
 }
 
 /** Joins the parts that this version does not interpret. For each tag, the larger bytes win. */

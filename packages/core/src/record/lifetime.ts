@@ -165,12 +165,6 @@ export const restoreIdleTimeout = (
   return { stamp: stampKeepingTimeout(before, time + 1, actor), idleTimeoutMs, deadline, horizon: merged.horizon }
 }
 
-export const joinLimits = (a: LifetimeLimit, b: LifetimeLimit): LifetimeLimit => ({
-  createdAt: Math.min(a.createdAt, b.createdAt),
-  deadline: Math.min(a.deadline, b.deadline),
-  horizon: Math.max(a.horizon, b.horizon),
-})
-
 export const joinEnds = (a: End, b: End): End => {
   const { reason, stamp } = compareStamps(a.stamp, b.stamp) <= 0 ? a : b
   return { reason, stamp, horizon: Math.max(a.horizon, b.horizon) }
