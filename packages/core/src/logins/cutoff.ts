@@ -101,7 +101,7 @@ export const cutoffText = (cutoff: Cutoff | undefined): string =>
 export const cutoffThatEnds = (
   cutoff: Cutoff | undefined,
   key: SessionKey,
-  { identity }: { readonly identity?: Identity },
+  { identity }: { readonly identity?: Identity | undefined },
 ): CutoffEntry | undefined => {
   const { authentication } = identity ?? {}
   return cutoff === undefined || authentication?.subject !== cutoff.subject

@@ -9,7 +9,7 @@ import type { ActorId } from '../document/automerge/op.js'
 import { SojournError } from '../errors/errors.js'
 import { CompactRecord, withParts } from '../record/compact-record.js'
 import { type Decision, type DecisionOrRefusal, notFound } from '../record/decide.js'
-import { type End, joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse } from '../record/lifetime.js'
+import { joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse } from '../record/lifetime.js'
 import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from '../record/record.js'
 import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
@@ -27,7 +27,7 @@ export const elevateSession = (
     readonly stamps: ActorId
   },
 ): DecisionOrRefusal => {
-  if (current === undefined || !isVisible(current, now)) return notFound()
+  if (!isVisible(current, now)) return notFound()
   const { identity, lifetimeMs, renewal, stamps } = request
   const { createdAt, horizon } = current.limit
   const deadline = timeOfUse(current.idle, now, renewal) + lifetimeMs
@@ -65,7 +65,7 @@ export const rotateSecret = (
     readonly stamps: ActorId
   },
 ): DecisionOrRefusal & { readonly isForked?: boolean } => {
-  if (current === undefined || !isVisible(current, now) || !current.identity?.credentials) return notFound()
+  if (!isVisible(current, now) || !current.identity?.credentials) return notFound()
   const { shown, next, graceMs, renewal, stamps } = request
   const { authentication, credentials } = current.identity
   if (hasMaxFreshSecrets(credentials, now)) {
@@ -101,12 +101,11 @@ export const addCutoff = (
     const message = `${MAX_OWN_ENTRIES} cutoffs of this subject have exceptions that were not known. End the subject without exceptions`
     return { refusal: new SojournError('OVERLOADED', message, { limit: MAX_OWN_ENTRIES }) }
   }
-  const end = before ? joinEnds(before.end, endOf(entry)) : endOf(entry)
+  const { reason, stamp, horizon } = entry
+  const end = before ? joinEnds(before.end, entry) : { reason, stamp, horizon }
   const next: EndedRecord = { kind: 'ended', end, cutoff, ...(before?.others && { others: before.others }) }
   return { next, item: undefined, event: undefined }
 }
-
-const endOf = ({ reason, stamp, horizon }: CutoffEntry): End => ({ reason, stamp, horizon })
 
 /**
  * Creates a session under a new key that takes over from `current`, for a login or rotation that cannot keep the key,
@@ -132,7 +131,7 @@ export const createSuccessorSession = (
     }
   },
 ): DecisionOrRefusal => {
-  if (current === undefined || !isVisible(current, now)) return notFound()
+  if (!isVisible(current, now)) return notFound()
   const { document, stamps, secret, login } = request
   const { authentication } = current.identity ?? {}
   const deadline = now + (login?.lifetimeMs ?? 0)
@@ -147,9 +146,5 @@ export const createSuccessorSession = (
     },
     others: current.others,
   })
-  return {
-    next: withProviderLink(next, login?.identity.providerLink),
-    item: undefined,
-    event: { name: 'created' },
-  }
+  return { next: withProviderLink(next, login?.identity.providerLink), item: undefined, event: { name: 'created' } }
 }

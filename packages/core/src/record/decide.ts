@@ -133,7 +133,7 @@ export const changeSession = (
     readonly maxRecordBytes?: number
   },
 ): DecisionOrRefusal => {
-  if (current === undefined || !isVisible(current, now)) return notFound()
+  if (!isVisible(current, now)) return notFound()
   const { key, edit, view, touch, renewal, writer, maxKeyBytes, maxRecordBytes = Number.POSITIVE_INFINITY } = request
   const data = view()
   const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, now) : undefined
@@ -210,7 +210,7 @@ export const touchSession = (
   now: number,
   request: { readonly key: SessionKey; readonly renewal: Renewal; readonly stamps: ActorId },
 ): DecisionOrRefusal => {
-  if (current === undefined || !isVisible(current, now)) return notFound()
+  if (!isVisible(current, now)) return notFound()
   const idle = renewIdleDeadline(current.idle, now, request.stamps, request.renewal)
   if (idle === current.idle) return UNCHANGED
   return { next: withIdleDeadline(current, idle), item: { type: 'lease', key: request.key, idle }, event: undefined }
@@ -228,7 +228,7 @@ export const endSession = (
     readonly maxLifetimeMs: number
   },
 ): Decision => {
-  if (current?.kind === 'ended') return { ...UNCHANGED, wasVisible: false }
+  if (current?.kind === 'ended') return NO_SESSION
   const { key, reason, stamps, maxLifetimeMs } = request
   const horizon = current?.limit.horizon ?? now + longestLifeMs(maxLifetimeMs)
   const end = { reason, stamp: nextStamp(undefined, now, stamps), horizon }
@@ -236,6 +236,6 @@ export const endSession = (
     next: { kind: 'ended', end },
     item: { type: 'end', key, end },
     event: { name: 'ended', reason },
-    wasVisible: current !== undefined && isVisible(current, now),
+    wasVisible: isVisible(current, now),
   }
 }

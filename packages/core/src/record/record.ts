@@ -14,20 +14,24 @@ import { compareStamps, stampText } from './stamp.js'
 /** Parts that a newer version wrote, ordered by tag. They are kept unread; in a merge, the larger bytes win. */
 export type UnknownParts = ReadonlyMap<number, Uint8Array>
 
-/** A session that was not ended. It may be expired. */
-export interface LiveRecord {
-  readonly kind: 'live'
-  readonly others?: UnknownParts
-  /** In a {@link CompactRecord}, this is a getter that a spread does not copy: use `withParts`. */
-  readonly document: FoldedDocument
-  /** Set if the frontier can be read without decoding the whole document. */
-  readonly frontier?: Frontier
+/** The parts of a live record besides its document. */
+export interface RecordParts {
   /** The idle timeout and its deadline, which each use renews. */
   readonly idle: IdleDeadline
   /** The absolute lifetime, which only a login extends. */
   readonly limit: LifetimeLimit
   /** Undefined if middleware chose the id and nobody logged in. */
-  readonly identity?: Identity
+  readonly identity?: Identity | undefined
+  readonly others?: UnknownParts | undefined
+}
+
+/** A session that was not ended. It may be expired. */
+export interface LiveRecord extends RecordParts {
+  readonly kind: 'live'
+  /** In a {@link CompactRecord}, this is a getter that a spread does not copy: use `withParts`. */
+  readonly document: FoldedDocument
+  /** Set if the frontier can be read without decoding the whole document. */
+  readonly frontier?: Frontier
 }
 
 /** A tombstone, without data. Later changes to the session are dropped. */
@@ -40,14 +44,6 @@ export interface EndedRecord {
 }
 
 export type SessionRecord = LiveRecord | EndedRecord
-
-/** The parts of a record besides its document. */
-export interface RecordParts {
-  readonly idle: IdleDeadline
-  readonly limit: LifetimeLimit
-  readonly identity?: Identity | undefined
-  readonly others?: UnknownParts | undefined
-}
 
 export const liveRecord = (document: FoldedDocument, { idle, limit, identity, others }: RecordParts): LiveRecord => ({
   kind: 'live',
@@ -77,9 +73,9 @@ export const sameLimit = (a: LifetimeLimit, b: LifetimeLimit): boolean =>
 export const expiresAt = ({ idle, limit }: Pick<LiveRecord, 'idle' | 'limit'>): number =>
   Math.min(idle.deadline, limit.deadline)
 
-/** True if the session is live: not ended, and before both deadlines. */
-export const isVisible = (record: SessionRecord, now: number): record is LiveRecord =>
-  record.kind === 'live' && now < expiresAt(record)
+/** True if the session is live: known, not ended, and before both deadlines. */
+export const isVisible = (record: SessionRecord | undefined, now: number): record is LiveRecord =>
+  record?.kind === 'live' && now < expiresAt(record)
 
 /**
  * The time from which no region can show the session, even one that lacks the latest changes. The store purges the
