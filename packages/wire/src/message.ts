@@ -247,7 +247,6 @@ export type Hello = MessageOfType<'hello'>
 export type Segment = MessageOfType<'segment'>
 export type Acks = MessageOfType<'acks'>
 export type Heartbeat = MessageOfType<'heartbeat'>
-export type Resume = MessageOfType<'resume'>
 export type VersionQuery = MessageOfType<'ask'>
 export type VersionReply = MessageOfType<'tell'>
 export type RecordRequest = MessageOfType<'want'>

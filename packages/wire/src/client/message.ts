@@ -214,7 +214,7 @@ const writeId = struct({
 })
 
 /** Within a region only: see `BATCH` of @sojourn/core. */
-const batch = text(64)
+const batch = shortText
 
 const readOptions = sparse({ read: level, timeoutMs: uint, after: written, batch })
 const updateOptions = sparse({ ...update, writeId, batch })
@@ -284,22 +284,13 @@ const endedHandles = list(key, MAX_RECENT_ENDS)
 const recentEndsOptions = sparse({ since: positions })
 
 export type WireReadOptions = ValueOf<typeof readOptions>
-export type WireWriteOptions = Pick<WireUpdateOptions, keyof typeof write>
-export type WireUpdateOptions = ValueOf<typeof updateOptions>
-export type WirePatchOptions = ValueOf<typeof patchOptions>
-export type WireReplaceOptions = ValueOf<typeof replaceOptions>
-export type WireCreateOptions = ValueOf<typeof createOptions>
-export type WireElevateOptions = ValueOf<typeof elevateOptions>
-export type WireRotateOptions = ValueOf<typeof rotateOptions>
-export type WireEndOptions = ValueOf<typeof endOptions>
-export type WireSubjectEndOptions = ValueOf<typeof endSubjectOptions>
 /** The options of all request types. */
 export type WireOptions = WireReadOptions &
-  WireCreateOptions &
-  WireElevateOptions &
-  WireReplaceOptions &
-  WireRotateOptions &
-  WireSubjectEndOptions &
+  ValueOf<typeof createOptions> &
+  ValueOf<typeof elevateOptions> &
+  ValueOf<typeof replaceOptions> &
+  ValueOf<typeof rotateOptions> &
+  ValueOf<typeof endSubjectOptions> &
   ValueOf<typeof lockOptions> &
   ValueOf<typeof recentEndsOptions>
 
