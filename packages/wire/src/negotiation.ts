@@ -3,34 +3,23 @@
  * Sojourn can work together during a rolling upgrade.
  */
 import { SojournError } from '@sojourn/core/internal'
-import { list, text, uint } from './shape.js'
-
-/** The versions and capabilities that a side offers. */
-export interface ProtocolOffer {
-  /** The oldest and the newest supported version. */
-  readonly min: number
-  readonly max: number
-  /** Capabilities beyond the oldest version, by name. */
-  readonly capabilities: readonly string[]
-}
-
-/** The version and capabilities that both sides use. */
-export interface Agreement {
-  readonly version: number
-  /** Capabilities of both sides. No others may be used. */
-  readonly capabilities: readonly string[]
-}
+import { list, type Struct, text, uint } from './shape.js'
 
 /** Version 0.2.0 closes a connection that offers more than 16, so no offer may have more: see `Dialect.lastNamed`. */
 const MAX_CAPABILITIES = 64
 
 const capabilities = list(text(32), MAX_CAPABILITIES)
 
-/** The fields of a {@link ProtocolOffer} in a greeting. Their form is the same in all versions. */
+/**
+ * The fields of a greeting, whose form is the same in all versions: the oldest and the newest version that a side
+ * supports, and the names of its capabilities beyond the oldest.
+ */
 export const protocolOffer = { min: uint, max: uint, capabilities }
+export interface ProtocolOffer extends Struct<typeof protocolOffer> {}
 
-/** The fields of an {@link Agreement} in the answer. */
+/** The fields of the answer: the version and the capabilities that both sides use. No others may be used. */
 export const agreement = { version: uint, capabilities }
+export interface Agreement extends Struct<typeof agreement> {}
 
 /** A protocol's supported versions, and the version that introduced each capability. */
 export interface Dialect<C extends string> {
