@@ -62,13 +62,6 @@ export const UNNUMBERED = 0
 export const wireOptionsIn = (request: ClientRequest): WireOptions =>
   'choices' in request ? request.choices : NO_FIELDS
 
-/** The wire name and encoding of an option, if they differ from the API's. */
-interface Encoding {
-  readonly wireName: string
-  /** Returns undefined to omit the option. */
-  readonly encode: (value: never) => unknown
-}
-
 /** @throws INVALID_OPTION */
 const checkCount = <T>(option: string, max: number, noun: string, items: readonly T[]): readonly T[] =>
   items.length > max ? refuseOption(option, `has ${items.length} ${noun}. Give at most ${max}`) : items
@@ -76,43 +69,36 @@ const checkCount = <T>(option: string, max: number, noun: string, items: readonl
 const checkPointerCount = (option: string, max: number, pointers: readonly string[]): readonly string[] =>
   checkCount(option, max, 'pointers', pointers)
 
-const encodeAuth = (auth: WireOptions['auth']) => {
-  checkCount('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
-  return withTruncatedLabels({ auth }).auth
+/** Converts the options whose values differ on the wire. An option is omitted if its encoder returns undefined. */
+const ENCODERS: { readonly [option: string]: (value: never, option: string) => unknown } = {
+  timeout: parseDuration,
+  idleTimeout: parseDuration,
+  maxLifetime: parseDuration,
+  // A grace of zero is omitted, because zero is the default of servers of all versions.
+  grace: (grace: unknown) => (grace === 0 ? undefined : parseDuration(grace, 'grace')),
+  touch: (touch: boolean) => (touch ? undefined : false),
+  rebind: (rebind: boolean) => rebind || undefined,
+  sid: (sid: string) => sid || undefined,
+  except: (except: string[]) => checkCount('except', MAX_EXCEPT, 'handles', [...new Set(except)]),
+  atomic: (paths: string[]) => checkPointerCount('atomic', MAX_ATOMIC, paths),
+  merge: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('merge', MAX_ATOMIC, paths)),
+  assigned: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('assigned', MAX_ASSIGNED, paths)),
+  // These are sent as fields of the request itself.
+  base: () => undefined,
+  counters: () => undefined,
+  device: (device: string) => withTruncatedLabels({ device }).device,
+  auth: (auth: WireOptions['auth']) => {
+    checkCount('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
+    return withTruncatedLabels({ auth }).auth
+  },
 }
 
-const durationEncoding = (option: string): Encoding => ({
-  wireName: `${option}Ms`,
-  encode: (value) => parseDuration(value, option),
-})
-
-/** An empty list is omitted. */
-const pointersEncoding = (option: string, max: number): Encoding => ({
-  wireName: option,
-  encode: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount(option, max, paths)),
-})
-
-const ENCODINGS: { readonly [option: string]: Encoding } = {
-  timeout: durationEncoding('timeout'),
-  idleTimeout: durationEncoding('idleTimeout'),
-  maxLifetime: durationEncoding('maxLifetime'),
-  // A grace of zero is omitted, because zero is the default of servers of all versions.
-  grace: { wireName: 'graceMs', encode: (grace: unknown) => (grace === 0 ? undefined : parseDuration(grace, 'grace')) },
-  touch: { wireName: 'touch', encode: (touch: boolean) => (touch ? undefined : false) },
-  rebind: { wireName: 'rebind', encode: (rebind: boolean) => rebind || undefined },
-  sid: { wireName: 'sid', encode: (sid: string) => sid || undefined },
-  except: {
-    wireName: 'except',
-    encode: (except: string[]) => checkCount('except', MAX_EXCEPT, 'handles', [...new Set(except)]),
-  },
-  atomic: { wireName: 'atomic', encode: (paths: string[]) => checkPointerCount('atomic', MAX_ATOMIC, paths) },
-  merge: pointersEncoding('merge', MAX_ATOMIC),
-  assigned: pointersEncoding('assigned', MAX_ASSIGNED),
-  // These are sent as fields of the request itself.
-  base: { wireName: 'base', encode: () => undefined },
-  counters: { wireName: 'counters', encode: () => undefined },
-  device: { wireName: 'device', encode: (device: string) => withTruncatedLabels({ device }).device },
-  auth: { wireName: 'auth', encode: encodeAuth },
+/** The options whose names differ on the wire. */
+const WIRE_NAMES: { readonly [option: string]: string } = {
+  timeout: 'timeoutMs',
+  idleTimeout: 'idleTimeoutMs',
+  maxLifetime: 'maxLifetimeMs',
+  grace: 'graceMs',
 }
 
 /** The wire names of internal options, which apps cannot set. */
@@ -132,13 +118,12 @@ const INTERNAL_OPTIONS: readonly (readonly [wireName: string, option: symbol])[]
  */
 export const wireOptionsOf = (options: object | undefined): WireOptions => {
   if (options === undefined) return NO_FIELDS
-  const choices: { [name: string]: unknown } = {}
+  const choices: Fields = {}
   for (const name in options) {
-    const value = (options as { readonly [name: string]: unknown })[name]
+    const value = (options as Fields)[name]
     if (value === undefined) continue
-    const encoding = ENCODINGS[name]
-    if (encoding === undefined) choices[name] = value
-    else choices[encoding.wireName] = encoding.encode(value as never)
+    const encode = ENCODERS[name]
+    choices[WIRE_NAMES[name] ?? name] = encode ? encode(value as never, name) : value
   }
   for (const [wireName, symbol] of INTERNAL_OPTIONS)
     if (symbol in options) choices[wireName] = (options as Fields)[symbol]
@@ -251,7 +236,7 @@ const replacementIn = (request: ReplaceRequest, options: Fields, dataRead: objec
 type ReplaceRequest = Extract<ClientRequest, { type: 'replace' | 'edit' | 'edits' }>
 
 const OPTION_BY_WIRE_NAME: { readonly [wireName: string]: string | symbol } = Object.fromEntries([
-  ...Object.entries(ENCODINGS).map(([option, { wireName }]) => [wireName, option]),
+  ...Object.entries(WIRE_NAMES).map(([option, wireName]) => [wireName, option]),
   ...INTERNAL_OPTIONS,
 ])
 

@@ -70,15 +70,11 @@ export const callToJson = (
   options?: object,
 ): Fields => {
   const { base, ...otherOptions } = (options ?? {}) as Fields
-  const namedArgs = parameters.map((parameter, index) => [
-    parameter,
+  const namedArgs = parameters.map((parameter, index) => {
     // An empty subject stands for none.
-    holdsData(parameter)
-      ? dataToJson(args[index] as object)
-      : args[index] === '' && name === 'endSubject'
-        ? undefined
-        : args[index],
-  ])
+    const value = name === 'endSubject' && args[index] === '' ? undefined : args[index]
+    return [parameter, holdsData(parameter) ? dataToJson(value as object) : value]
+  })
   return {
     call: name,
     ...Object.fromEntries(namedArgs),

@@ -9,15 +9,20 @@ import { decodeEdit, encodeData } from './data.js'
 import type { ClientCapability, ClientRequest, FromClient, WireOptions } from './message.js'
 import { toTwoCopies } from './two-copies.js'
 
-const IDENTITY_REQUESTS: ReadonlySet<string> = new Set<ClientRequest['type']>([
-  'elevate',
-  'isLive',
-  'endHandle',
-  'endOthers',
-  'endSubject',
-  'sessionsOf',
-  'stepOf',
-])
+/** The capability that a server needs to understand each request. */
+const CAPABILITY_BY_REQUEST: { readonly [type in FromClient['type']]?: ClientCapability } = {
+  elevate: 'identity',
+  isLive: 'identity',
+  endHandle: 'identity',
+  endOthers: 'identity',
+  endSubject: 'identity',
+  sessionsOf: 'identity',
+  stepOf: 'identity',
+  turn: 'turns',
+  recentEnds: 'recentEnds',
+  edit: 'edits',
+  edits: 'dataEdits',
+}
 const IDENTITY_REASONS: ReadonlySet<unknown> = new Set(['displaced', 'reused'])
 
 /** The capability that a server needs to understand each wire option. */
@@ -45,21 +50,13 @@ const CAPABILITY_BY_OPTION: { readonly [option in keyof WireOptions]: ClientCapa
 
 /** True if a server needs the capability for this message. */
 export const needsCapability = (message: FromClient, capability: ClientCapability): boolean => {
-  if (capability === 'identity' && IDENTITY_REQUESTS.has(message.type)) return true
-  if (message.type === 'turn') return capability === 'turns'
-  if (message.type === 'recentEnds') return capability === 'recentEnds'
-  if (message.type === 'edit' && capability === 'edits') return true
-  if (message.type === 'edits' && capability === 'dataEdits') return true
+  if (CAPABILITY_BY_REQUEST[message.type] === capability) return true
   if (!('choices' in message) || message.choices === NO_FIELDS) return false
   const choices: WireOptions = message.choices
   if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true
   if (capability === 'providerSessions' && choices.auth?.sid !== undefined) return true
-  for (const name in choices)
-    if (
-      CAPABILITY_BY_OPTION[name as keyof WireOptions] === capability &&
-      choices[name as keyof WireOptions] !== undefined
-    )
-      return true
+  let name: keyof WireOptions
+  for (name in choices) if (CAPABILITY_BY_OPTION[name] === capability && choices[name] !== undefined) return true
   return false
 }
 
@@ -76,19 +73,11 @@ export const withoutCapability = (message: FromClient, capability: ClientCapabil
 
 /** Rewrites `edits` as the equivalent `replace`, for a server without the capability `dataEdits`. */
 const asReplace = (request: PendingEdits): FromClient => {
-  const { number, id, edit, counters } = request
   const complete = request.base ? request : request.withBase()
-  const { next, choices } = toTwoCopies(baseIn(complete), decodeEdit(edit))
-  const { base } = complete
-  return {
-    type: 'replace',
-    number,
-    id,
-    base,
-    next: encodeData(next),
-    counters,
-    choices: { ...request.choices, ...choices },
-  }
+  const { number, id, edit, counters } = request
+  const copies = toTwoCopies(baseIn(complete), decodeEdit(edit))
+  const choices = { ...request.choices, ...copies.choices }
+  return { type: 'replace', number, id, base: complete.base, next: encodeData(copies.next), counters, choices }
 }
 
 /**
