@@ -104,6 +104,7 @@ const receipt = struct({
   regions: endStateByRegion,
 })
 
+const ADMIN_GET = { method: 'GET', scope: 'admin' } as const
 const LOGGED_ADMIN_POST = { method: 'POST', scope: 'admin', isLogged: true } as const
 
 export const ADMIN_ROUTES = {
@@ -155,7 +156,7 @@ export const ADMIN_ROUTES = {
       id: text(1, MAX_ID_CHARS),
       level,
       /** For `end` only. Default: `revoked`. */
-      reason: maybe(oneOf(...END_REASONS)),
+      reason: endOptions.reason,
     }),
     answer: struct({
       /** True if the session was live. */
@@ -215,9 +216,8 @@ export const ADMIN_ROUTES = {
   },
   /** Streams which regions have stored all commits made here so far, until all have or `waitMs` has passed. */
   receipt: {
-    method: 'GET',
+    ...ADMIN_GET,
     path: '/receipt',
-    scope: 'admin',
     request: struct({ waitMs: maybe(wholeNumber(MAX_ADMIN_WAIT_MS)) }),
     answer: lines(struct({ regions: endStateByRegion })),
   },
@@ -239,9 +239,8 @@ export const ADMIN_ROUTES = {
   },
   /** The number of records and a checksum for each slice of the keys, as of a time in epoch milliseconds. */
   digests: {
-    method: 'GET',
+    ...ADMIN_GET,
     path: '/digests',
-    scope: 'admin',
     request: struct({ asOf: maybe(wholeNumber()) }),
     answer: struct({
       region: text(),
@@ -251,17 +250,15 @@ export const ADMIN_ROUTES = {
   },
   /** The keys and version hashes of the records in a slice, without ids or data. */
   versions: {
-    method: 'GET',
+    ...ADMIN_GET,
     path: '/versions',
-    scope: 'admin',
     request: struct({ slice: wholeNumber(DIGEST_SLICES - 1), asOf: wholeNumber() }),
     answer: struct({ versions: list(struct({ key: text(), version: text() })) }),
   },
   /** Streams the events of all regions as this one sees them: after `Last-Event-ID`, from `from`, or from now. */
   events: {
-    method: 'GET',
+    ...ADMIN_GET,
     path: '/events',
-    scope: 'admin',
     isLogged: true,
     request: struct({ from: maybe(either(text(), wholeNumber(), 'a position or a time')), types: maybe(text()) }),
     answer: 'events',
@@ -285,9 +282,8 @@ export const ADMIN_ROUTES = {
   rekey: { ...LOGGED_ADMIN_POST, path: '/rekey', request: EMPTY, answer: struct({}) },
   /** Streams a backup of all records. */
   backup: {
-    method: 'GET',
+    ...ADMIN_GET,
     path: '/backup',
-    scope: 'admin',
     isLogged: true,
     request: struct({
       /** `ring` (default): encrypted if the store is. `none`: in plain text, for callers that encrypt it themselves. */
