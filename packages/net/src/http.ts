@@ -103,9 +103,7 @@ export const readLines = async function* (
       }
       unread = unread.subarray(lineStart)
       if (unread.length > maxBytes)
-        throw new SojournError('FRAME_TOO_LARGE', `a line of more than ${maxBytes} bytes`, {
-          limit: maxBytes,
-        })
+        throw new SojournError('FRAME_TOO_LARGE', `a line of more than ${maxBytes} bytes`, { limit: maxBytes })
     }
   } catch (cause) {
     if (cause instanceof SojournError) throw cause

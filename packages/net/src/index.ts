@@ -1,16 +1,15 @@
 /** The entry point of `@sojourn/net`: sockets, TLS, backoff, frame batches and small HTTP. */
 /// <reference types="node" preserve="true" />
 export { AdmittedConnections } from './admitted-connections.js'
-export { Backoff, type BackoffOptions, jitteredDelay } from './backoff.js'
+export { Backoff, jitteredDelay } from './backoff.js'
 export { dialStream } from './byte-stream.js'
 export { certificateRefusal, checkIdentityOr, type HostOf, verifiedCertificate } from './certificate.js'
 export { ConnectionBudget, type UnauthenticatedStatus } from './connection-budget.js'
 export { type Fetch, systemFetch } from './fetch.js'
-export { FrameBatch, type FrameBatchOptions } from './frame-batch.js'
+export { FrameBatch } from './frame-batch.js'
 export {
   bodyOf,
   type HttpAnswer,
-  type HttpRequest,
   MAX_BODY_BYTES,
   parseJson,
   readBody,
@@ -23,20 +22,9 @@ export { openEndpoint } from './http-endpoint.js'
 export { listenError, listenOn } from './listening.js'
 export { dialLocally, isListening, type LocalListener, listenLocally } from './local-socket.js'
 export { isPublicAddress } from './public-address.js'
-export { isLocalAddress, ownAddress, sourceAddress } from './source-address.js'
+export { ownAddress, sourceAddress } from './source-address.js'
 export { encodingOf, readText } from './text-file.js'
-export { type CreateServer, type PemContents, TlsFiles, type TlsOptions, type TlsSettings } from './tls.js'
-export {
-  dialWebSocket,
-  interceptClose,
-  type SocketConnection,
-  type SocketHandler,
-  type WebSocketDialOptions,
-} from './websocket.js'
+export { type CreateServer, TlsFiles, type TlsOptions } from './tls.js'
+export { dialWebSocket, interceptClose, type SocketConnection, type SocketHandler } from './websocket.js'
 export { tlsFault } from './websocket-faults.js'
-export {
-  listenForWebSockets,
-  type RequestHandler,
-  type WebSocketListener,
-  type WebSocketListenerOptions,
-} from './websocket-listener.js'
+export { listenForWebSockets, type RequestHandler, type WebSocketListener } from './websocket-listener.js'

@@ -29,11 +29,8 @@ export const sourceAddress = async (host: string, port: number): Promise<string 
   return undefined
 }
 
-/**
- * True for loopback and link-local addresses, which other machines cannot be expected to reach.
- * @example isLocalAddress('169.254.172.2') // true
- */
-export const isLocalAddress = (address: string): boolean => /^(127\.|169\.254\.|::1$|fe[89ab].:)/i.test(address)
+/** True for loopback and link-local addresses, which other machines cannot be expected to reach. */
+const isLocalAddress = (address: string): boolean => /^(127\.|169\.254\.|::1$|fe[89ab].:)/i.test(address)
 
 /**
  * Returns the address at which other machines most likely reach this one.

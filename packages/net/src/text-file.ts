@@ -29,7 +29,8 @@ export const readText = (path: string, option: string, maxBytes = MAX_BYTES, lim
   }
   if (bytes === undefined)
     throw invalidFileError(`holds more than ${maxBytes} bytes${limit === undefined ? '' : ` (${limit})`}`)
-  return decodeText(bytes)
+  // The decoder drops a byte-order mark.
+  return new TextDecoder(encodingOf(bytes)).decode(bytes)
 }
 
 /** Reads a file or pipe in chunks. Returns undefined if it has more than `maxBytes`. */
@@ -49,9 +50,6 @@ const readUpTo = (path: string, maxBytes: number): Buffer | undefined => {
     closeSync(file)
   }
 }
-
-/** Decodes text in its detected encoding, and drops a byte-order mark. */
-const decodeText = (bytes: Uint8Array): string => new TextDecoder(encodingOf(bytes)).decode(bytes)
 
 /**
  * Guesses the encoding from the positions of zero bytes. In UTF-16, every other byte of ASCII text is 0: the odd ones

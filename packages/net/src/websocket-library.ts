@@ -4,12 +4,9 @@
  */
 import { WebSocket, WebSocketServer } from 'ws'
 
-interface Library {
-  readonly WebSocket: typeof WebSocket
-  readonly WebSocketServer: typeof WebSocketServer
-}
+const imported = { WebSocket, WebSocketServer }
 
-const loadByPath = (): Library | undefined => {
+const loadByPath = (): typeof imported | undefined => {
   const load = process.getBuiltinModule('node:module').createRequire(import.meta.url)
   try {
     return load(load.resolve('ws/package.json').replace(/package\.json$/, 'index.js'))
@@ -19,4 +16,4 @@ const loadByPath = (): Library | undefined => {
   }
 }
 
-export const loadWs = (): Library => (process.versions.bun && loadByPath()) || { WebSocket, WebSocketServer }
+export const loadWs = (): typeof imported => (process.versions.bun && loadByPath()) || imported
