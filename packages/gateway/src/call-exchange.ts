@@ -4,7 +4,7 @@
  * Answers to writes go into the *reply cache* (`host.requestReplies`), so that a retry does not apply them twice.
  */
 import type { ServerResponse } from 'node:http'
-import type { Call, Clock, SessionApi } from '@sojourn/core/internal'
+import type { Call, SessionApi } from '@sojourn/core/internal'
 import { CALLER, SojournError } from '@sojourn/core/internal'
 import {
   type CALLS_BODY,
@@ -35,7 +35,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
   /** Set if the request has writes and an id (`body.name`), which the client sends again with each retry. */
-  #replyCacheEntry: ({ readonly key: string } & ReturnType<ReplyCache['connect']>) | undefined
+  #replyCacheEntry: ReturnType<ReplyCache['connect']> | undefined
   #inFlight = 0
   /** The monotonic time at which the client last read output, or at which unread output began to wait. */
   #lastReadAt = 0
@@ -84,14 +84,6 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, body, bytes / calls.length)
   }
 
-  /** Opens the request's entry in the reply cache, which stores the answers to its writes for a retry. */
-  #openReplyCacheEntry(requestId: string | undefined) {
-    if (this.#replyCacheEntry || requestId === undefined) return this.#replyCacheEntry
-    const key = `${requestId} ${this.#principal.name}`
-    this.#replyCacheEntry = { key, ...this.#host.requestReplies.connect(key, this.#principal.name) }
-    return this.#replyCacheEntry
-  }
-
   /** Returns false if this server or another one may have received the request before. A retry has an `ageMs`. */
   #isFirstDelivery({ server, ageMs }: CallsBody): boolean {
     const { clock, limits, requestReplies } = this.#host
@@ -101,7 +93,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
 
   /** Runs one call, and sends its answer. @param bytes the call's share of the body, for memory accounting */
   async #runCall(json: unknown, callIndex: number, body: CallsBody, bytes: number): Promise<void> {
-    const { totals, reportIfBug } = this.#host
+    const { totals, reportIfBug, requestReplies } = this.#host
     let cachedReplies: ClientReplies | undefined
     let answer: Omit<JsonAnswer, 'call'>
     totals.requests++
@@ -109,8 +101,10 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       const call = callFromJson(json)
       // Only writes have these two retry policies, and only their answers go into the reply cache.
       const { repeat: retryPolicy } = call.declaration
-      if (retryPolicy === 'same server' || retryPolicy === 'anywhere')
-        cachedReplies = this.#openReplyCacheEntry(body.name)?.memory
+      if ((retryPolicy === 'same server' || retryPolicy === 'anywhere') && body.name !== undefined) {
+        this.#replyCacheEntry ??= requestReplies.connect(body.name, this.#principal.name)
+        cachedReplies = this.#replyCacheEntry.replies
+      }
       // The server has received this request before, so it is a retry.
       if (cachedReplies && this.#replyCacheEntry?.isKnown) {
         if (!cachedReplies.answerRetry(callIndex, this))
@@ -172,7 +166,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     if (this.#isEnded) return
     const { clock, totals } = this.#host
     if (this.#response.writableLength === 0) this.#lastReadAt = clock.monotonic()
-    if (!this.#isCorked) this.#cork(clock)
+    if (!this.#isCorked) this.#cork()
     totals.bytesOut += line.length
     this.#response.write(line, () => this.#onFlushed())
     this.#quota.setUnreadBytes(this.#response.writableLength)
@@ -182,11 +176,11 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
    * Corks the socket, so that the answers of this tick and its microtasks are sent together. The response itself must
    * not be corked: Node.js 22 would send its end before the answers.
    */
-  #cork(clock: Clock): void {
+  #cork(): void {
     this.#isCorked = true
     const { socket } = this.#response
     socket?.cork()
-    clock.soon(() => {
+    this.#host.clock.soon(() => {
       this.#isCorked = false
       if (!this.#response.writableEnded) socket?.uncork()
     })
@@ -224,7 +218,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     this.#resumeLists()
     this.#quota.close()
     const { requestReplies, clock, abandon, connections } = this.#host
-    if (this.#replyCacheEntry) requestReplies.disconnect(this.#replyCacheEntry.key, clock.monotonic(), false)
+    if (this.#replyCacheEntry) requestReplies.disconnect(this.#replyCacheEntry.replies, clock.monotonic(), false)
     abandon(this)
     connections.remove(this)
   }

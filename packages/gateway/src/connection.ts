@@ -3,11 +3,10 @@
  * limits, runs it on the session API, and batches the answers into frames. Answers to writes also go into the reply
  * cache, so that a write that is retried after a reconnect is not applied twice.
  */
-import type { ErrorCode, SessionApi, SessionKey, Timer } from '@sojourn/core/internal'
+import type { ErrorCode, SessionKey, Timer } from '@sojourn/core/internal'
 import { ByteWriter, isSojournError, SojournError } from '@sojourn/core/internal'
 import { FrameBatch, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import {
-  type Agreement,
   agreedCapabilities,
   CLIENT_DIALECT,
   CLIENT_MAGIC,
@@ -24,7 +23,6 @@ import {
   type PushedRevision,
   protocolOfferOf,
   readFromClient,
-  type Welcome,
   wireOptionsIn,
   withRegionCapabilities,
   writeFromServer,
@@ -72,7 +70,6 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   #capabilities: readonly string[] = []
   #missingCapabilities = CAPABILITIES
   #token = ''
-  #replyCacheKey = ''
   #replies: ClientReplies | undefined
   #isEnded = false
   /** The sessions whose invalidations have not been sent yet. */
@@ -164,7 +161,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
 
   /** Authenticates a client by its first message. @throws FRAME_INVALID, LINK_VERSION, TOKEN_REFUSED, OVERLOADED */
   #onJoin({ magic, client, token, ...offer }: Join): void {
-    const { protocolOffer, authenticate, connections, replyCache, totals, sessionsFor } = this.#host
+    const { protocolOffer, authenticate, connections, replyCache, totals, serverId, region, limits } = this.#host
     if (magic !== CLIENT_MAGIC) throw new SojournError('FRAME_INVALID', 'this is not a Sojourn client')
     const agreement = negotiate(protocolOffer(offer), offer)
     const principal = authenticate(token, NO_TOKEN_MESSAGE)
@@ -175,15 +172,24 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#authTimer.cancel()
     this.#principal = principal
     this.#token = token
-    this.#replyCacheKey = `${client} ${principal.name}`
-    const sessions = sessionsFor(principal)
+    const sessions = this.#host.sessionsFor(principal)
     this.#cacheTracker = new CacheTracker(this.#host, sessions, this)
     this.#scans = new Scans(sessions, this.#quota, this.can('loginTimes'))
     this.#quota.assignToToken(principal.name)
-    const { memory: replies, isKnown } = replyCache.connect(this.#replyCacheKey, principal.name)
+    const { replies, isKnown } = replyCache.connect(client, principal.name)
     this.#replies = replies
     totals.accepted++
-    this.#send(welcomeMessage(this.#host, agreement, sessions, isKnown ? replies.highestRequestNumber : undefined))
+    this.#send({
+      type: 'welcome',
+      ...agreement,
+      server: serverId,
+      region,
+      resumes: isKnown ? replies.highestRequestNumber : undefined,
+      maxInFlight: limits.maxInFlight,
+      maxFrameBytes: limits.maxFrameBytes,
+      atomic: [],
+      ...sessions.lifetimes(),
+    })
     this.showOwners()
     if (connections.isDraining) this.drain()
   }
@@ -362,25 +368,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#cacheTracker?.onConnectionEnded(isFinal)
     this.#quota.close()
     if (this.#replies === undefined) return
-    replyCache.disconnect(this.#replyCacheKey, clock.monotonic(), isFinal)
+    replyCache.disconnect(this.#replies, clock.monotonic(), isFinal)
     abandon(this)
   }
 }
-
-/** Builds the reply to `join`. @param resumes for a client that reconnects, the highest request number received */
-const welcomeMessage = (
-  { serverId, region, limits }: ConnectionHost,
-  agreement: Agreement,
-  sessions: SessionApi,
-  resumes: number | undefined,
-): Welcome => ({
-  type: 'welcome',
-  ...agreement,
-  server: serverId,
-  region,
-  resumes,
-  maxInFlight: limits.maxInFlight,
-  maxFrameBytes: limits.maxFrameBytes,
-  atomic: [],
-  ...sessions.lifetimes(),
-})

@@ -59,7 +59,10 @@ class TokenReplies {
  * `highestRequestNumber`.
  */
 export class ClientReplies {
+  /** The client's id and the name of its token. */
+  readonly key: string
   highestRequestNumber = 0
+  connectionCount = 0
   readonly #cache: ReplyCache
   readonly #budget: Budget
   readonly #tokenReplies: TokenReplies
@@ -67,7 +70,8 @@ export class ClientReplies {
   readonly #writes = new Map<number, CachedWrite>()
   #isClosed = false
 
-  constructor(cache: ReplyCache, budget: Budget, tokenReplies: TokenReplies) {
+  constructor(key: string, cache: ReplyCache, budget: Budget, tokenReplies: TokenReplies) {
+    this.key = key
     this.#cache = cache
     this.#budget = budget
     this.#tokenReplies = tokenReplies
@@ -166,9 +170,9 @@ export class ReplyCache {
   readonly limits: ListenerLimits
   readonly #budgets: Budgets
   readonly #onClientForgotten: (replies: ClientReplies) => void
-  readonly #byClient = new Map<string, { memory: ClientReplies; connections: number }>()
+  readonly #byClient = new Map<string, ClientReplies>()
   /** When each disconnected client's last connection ended, oldest first. */
-  readonly #disconnectedAt = new Map<string, number>()
+  readonly #disconnectedAt = new Map<ClientReplies, number>()
   /** The cached answers by token name. */
   readonly #tokenReplies = new Map<string, TokenReplies>()
   /** The latest disconnect of any client whose answers have been dropped, in monotonic time. */
@@ -184,24 +188,22 @@ export class ReplyCache {
   /** The number of cached writes. */
   get size(): number {
     let size = 0
-    for (const { memory } of this.#byClient.values()) size += memory.size
+    for (const replies of this.#byClient.values()) size += replies.size
     return size
   }
 
-  /** Registers a connection. Returns the client's cache (`memory`), and whether it existed. `name` is the cache key. */
-  connect(name: string, token: string): { readonly memory: ClientReplies; readonly isKnown: boolean } {
-    const existing = this.#byClient.get(name)
-    this.#disconnectedAt.delete(name)
-    if (existing) {
-      existing.connections++
-      return { memory: existing.memory, isKnown: true }
-    }
-    const memory = new ClientReplies(this, this.#budgets.open('replies', token), this.#repliesOfToken(token))
-    this.#byClient.set(name, { memory, connections: 1 })
-    return { memory, isKnown: false }
+  /** Registers a connection. Returns the client's cache, and whether it existed. */
+  connect(clientId: string, token: string): { readonly replies: ClientReplies; readonly isKnown: boolean } {
+    const key = `${clientId} ${token}`
+    const known = this.#byClient.get(key)
+    const replies = known ?? new ClientReplies(key, this, this.#budgets.open('replies', token), this.#repliesOf(token))
+    this.#byClient.set(key, replies)
+    this.#disconnectedAt.delete(replies)
+    replies.connectionCount++
+    return { replies, isKnown: known !== undefined }
   }
 
-  #repliesOfToken(token: string): TokenReplies {
+  #repliesOf(token: string): TokenReplies {
     const existing = this.#tokenReplies.get(token)
     if (existing) return existing
     const replies = new TokenReplies(this.#budgets.forToken(token).replies)
@@ -229,14 +231,10 @@ export class ReplyCache {
   }
 
   /** Unregisters a connection. @param isFinal true if the client announced that it will not reconnect */
-  disconnect(name: string, now: number, isFinal: boolean): void {
-    const existing = this.#byClient.get(name)
-    if (existing === undefined || --existing.connections > 0) return
-    if (isFinal) {
-      this.#forget(name)
-      return
-    }
-    this.#disconnectedAt.set(name, now)
+  disconnect(replies: ClientReplies, now: number, isFinal: boolean): void {
+    if (--replies.connectionCount > 0) return
+    if (isFinal) this.#forget(replies)
+    else this.#disconnectedAt.set(replies, now)
     if (this.#disconnectedAt.size > this.limits.maxAwayClients) {
       const [longestDisconnected] = this.#disconnectedAt.keys()
       this.#forget(longestDisconnected!)
@@ -245,21 +243,18 @@ export class ReplyCache {
 
   /** Drops the answers of clients that have been disconnected for too long. */
   sweep(now: number): void {
-    for (const [name, since] of this.#disconnectedAt) {
+    for (const [replies, since] of this.#disconnectedAt) {
       if (now - since < this.limits.maxAwayMs) return
-      this.#forget(name)
+      this.#forget(replies)
     }
   }
 
-  #forget(name: string): void {
-    const { memory } = this.#byClient.get(name)!
-    this.#lastForgottenDisconnectAt = Math.max(
-      this.#lastForgottenDisconnectAt,
-      this.#disconnectedAt.get(name) ?? Number.NEGATIVE_INFINITY,
-    )
-    this.#disconnectedAt.delete(name)
-    this.#byClient.delete(name)
-    memory.close()
-    this.#onClientForgotten(memory)
+  #forget(replies: ClientReplies): void {
+    const disconnectedAt = this.#disconnectedAt.get(replies) ?? Number.NEGATIVE_INFINITY
+    this.#lastForgottenDisconnectAt = Math.max(this.#lastForgottenDisconnectAt, disconnectedAt)
+    this.#disconnectedAt.delete(replies)
+    this.#byClient.delete(replies.key)
+    replies.close()
+    this.#onClientForgotten(replies)
   }
 }

@@ -33,13 +33,8 @@ async function* allRows(sessions: SessionApi): AsyncGenerator<Row> {
 async function* subjectRows(sessions: SessionApi, subject: string, hasLoginTimes: boolean): AsyncGenerator<SubjectRow> {
   for await (const { handle, createdAt, lastUsedAt, expiresAt, ...rest } of sessions.sessionsOf(subject)) {
     const { device, auth, region, loggedInAt } = rest
-    const details = {
-      device,
-      auth: auth && toWireAuth(auth),
-      region,
-      loggedInAt: hasLoginTimes ? loggedInAt : undefined,
-    }
-    yield { handle, createdAt, lastUsedAt, expiresAt, more: details }
+    const more = { device, auth: auth && toWireAuth(auth), region, loggedInAt: hasLoginTimes ? loggedInAt : undefined }
+    yield { handle, createdAt, lastUsedAt, expiresAt, more }
   }
 }
 
