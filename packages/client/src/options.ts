@@ -9,7 +9,6 @@ import {
   type InputOf,
   isAddress,
   limit,
-  listRule,
   type MarkFile,
   MEMORY_OPTION,
   type OptionRule,
@@ -31,7 +30,7 @@ import {
 } from '@sojourn/core/internal'
 import { CLIENT_DIALECT, type ProtocolOffer, protocolOfferOf } from '@sojourn/wire'
 import { FETCH_OPTIONS } from './fetch/options.js'
-import { CLOCK, outageAfterMs, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from './shared-options.js'
+import { addressOptions, CLOCK, outageAfterMs, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from './shared-options.js'
 import { type Dial, dialWebSocket, type TlsOptions } from './websocket.js'
 
 const MB = 1024 * 1024
@@ -110,19 +109,7 @@ export const CLIENT_OPTIONS = {
   FetchOptions: FETCH_OPTIONS,
   NearCacheOptions: NEAR_CACHE,
   ClientOptions: {
-    url: optional(
-      ADDRESS_RULE,
-      "The address of a server's clients port, `ws://` or `wss://`. Give this or `urls`",
-      'none',
-    ),
-    urls: optional(
-      listRule(ADDRESS_RULE, {
-        allowed: `an array of addresses, the nearest first: each ${ADDRESS_RULE.allowed}`,
-        min: 1,
-      }),
-      'Addresses of several servers, the nearest first. The client fails over, and returns to a nearer one',
-      'none',
-    ),
+    ...addressOptions(ADDRESS_RULE, '`ws://` or `wss://`', 'The client fails over, and returns to a nearer one'),
     token: TOKEN,
     timeout: TIMEOUT,
     connectTimeout: option(

@@ -3,6 +3,7 @@
 import {
   choiceRule,
   DURATION_RULE,
+  listRule,
   option,
   optional,
   portRule,
@@ -12,6 +13,16 @@ import {
 } from '@sojourn/core/edge'
 import type { Clock, Random } from '@sojourn/core/internal'
 import { MAX_TOKEN_BYTES } from '@sojourn/wire/edge'
+
+/** Declares `url` and `urls`. @param failover tells how the client uses several addresses */
+export const addressOptions = (rule: ReturnType<typeof textRule>, schemes: string, failover: string) => ({
+  url: optional(rule, `The address of a server's clients port, ${schemes}. Give this or \`urls\``, 'none'),
+  urls: optional(
+    listRule(rule, { allowed: `an array of addresses, the nearest first: each ${rule.allowed}`, min: 1 }),
+    `Addresses of several servers, the nearest first. ${failover}`,
+    'none',
+  ),
+})
 
 const isWithinTokenLimit = (token: string): boolean => new TextEncoder().encode(token).length <= MAX_TOKEN_BYTES
 

@@ -6,7 +6,6 @@ import {
   group,
   isAddress,
   limit,
-  listRule,
   optional,
   refuseOption,
   settingsReader,
@@ -15,7 +14,7 @@ import {
 } from '@sojourn/core/edge'
 import type { InputOf } from '@sojourn/core/internal'
 import { type Fetch, systemFetch } from '@sojourn/net/edge'
-import { CLOCK, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from '../shared-options.js'
+import { addressOptions, CLOCK, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from '../shared-options.js'
 
 const ADDRESS_RULE = textRule(
   "an address such as 'https://sessions.eu.example.net:7401'",
@@ -23,19 +22,7 @@ const ADDRESS_RULE = textRule(
 )
 
 export const FETCH_OPTIONS = {
-  url: optional(
-    ADDRESS_RULE,
-    "The address of a server's clients port, `https://` or `http://`. Give this or `urls`",
-    'none',
-  ),
-  urls: optional(
-    listRule(ADDRESS_RULE, {
-      allowed: `an array of addresses, the nearest first: each ${ADDRESS_RULE.allowed}`,
-      min: 1,
-    }),
-    'Addresses of several servers, the nearest first. Each request tries them in this order',
-    'none',
-  ),
+  ...addressOptions(ADDRESS_RULE, '`https://` or `http://`', 'Each request tries them in this order'),
   token: TOKEN,
   timeout: TIMEOUT,
   whenUnavailable: WHEN_UNAVAILABLE,
