@@ -2,7 +2,7 @@
  * Builds the errors of failed client calls. Each error says whether a write may have been applied, which tells the
  * caller whether a retry is safe.
  */
-import { quoted, SojournError } from '@sojourn/core/internal'
+import { type ErrorDetails, quoted, SojournError } from '@sojourn/core/internal'
 import { type ClientRequest, callOf, dataBytes, type FailedAnswer, needsCapability, ROUTING } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import { SessionSnapshot } from './session-snapshot.js'
@@ -75,9 +75,8 @@ const isRetriedWrite = (request: ClientRequest): boolean =>
  */
 export const errorOf = ({ code, message, details }: FailedAnswer, mayHaveApplied: boolean): SojournError => {
   const { session, who, ...otherDetails } = details
-  const definedDetails = Object.fromEntries(Object.entries(otherDetails).filter(([, value]) => value !== undefined))
   return new SojournError(code, message, {
-    ...definedDetails,
+    ...(otherDetails as ErrorDetails),
     ...(mayHaveApplied && { mayHaveApplied }),
     ...(session && { session: new SessionSnapshot(who ? { ...session, who } : session).toSession(session.id) }),
   })
