@@ -53,6 +53,10 @@ export class Channel {
   /** The id under which the server remembers answers to this client. */
   readonly clientId: string
   pendingCalls = 0
+  /** True if the server invalidates cached copies before anybody can see a change, so that they are never stale. */
+  hasCacheGrants = false
+  /** When the latest answered ping was sent (monotonic). All changes before that time have been reported. */
+  invalidationsCurrentAt = Number.NEGATIVE_INFINITY
   readonly #settings: ClientSettings
   readonly #clock: Clock
   readonly #handler: ChannelHandler
@@ -61,7 +65,6 @@ export class Channel {
   readonly #batch: FrameBatch
   #welcome: Welcome | undefined
   readonly #task: Task
-  #hasCacheGrants = false
   /** On one machine: the server's file of *version stamps*, numbers that change whenever a session does. */
   #versionStamps: MarkFile | undefined
   /** Counts the invalidation messages. The client sends this count to confirm that it has dropped its copies. */
@@ -71,7 +74,6 @@ export class Channel {
   #pingCount = 0
   /** When the unanswered pings were sent, oldest first. */
   #pingSentTimes: number[] = []
-  #invalidationsCurrentAt = Number.NEGATIVE_INFINITY
   /** An upper bound of the server's wall clock minus this process's monotonic clock. */
   #clockOffset = Number.POSITIVE_INFINITY
 
@@ -116,19 +118,9 @@ export class Channel {
     return clientId === this.clientId && welcome.server === this.welcome.server && this.welcome.resumes !== undefined
   }
 
-  /** True if the server invalidates cached copies before anybody can see a change, so that they are never stale. */
-  get hasCacheGrants(): boolean {
-    return this.#hasCacheGrants
-  }
-
   /** Returns the current version stamp of a session, or undefined if it cannot be read. */
   versionStampOf(key: SessionKey): number | undefined {
     return this.#versionStamps?.read(stampIndexOf(key))
-  }
-
-  /** When the latest answered ping was sent (monotonic). All changes before that time have been reported. */
-  get invalidationsCurrentAt(): number {
-    return this.#invalidationsCurrentAt
   }
 
   /** An upper bound of the server's wall clock. */
@@ -191,14 +183,14 @@ export class Channel {
   #handleInvalidation(keys: readonly SessionKey[]): void {
     this.#handler.onInvalidation(this, keys)
     this.#invalidationCount++
-    if (this.#hasCacheGrants) this.send({ type: 'dropped', changes: this.#invalidationCount })
+    if (this.hasCacheGrants) this.send({ type: 'dropped', changes: this.#invalidationCount })
   }
 
   #handleWelcome(welcome: Welcome): void {
     if (this.#welcome) throw new SojournError('FRAME_UNEXPECTED', 'the server has sent a welcome already')
     checkAgreement(this.#settings.protocolOffer, welcome)
     this.#welcome = { ...welcome, capabilities: agreedCapabilities(CLIENT_DIALECT, welcome) }
-    this.#hasCacheGrants = this.can(GRANTS)
+    this.hasCacheGrants = this.can(GRANTS)
     if (this.can(VERSION_STAMPS)) this.#versionStamps = this.#settings.openMarks?.()
     this.#ping()
     this.#handler.onWelcome(this)
@@ -215,8 +207,8 @@ export class Channel {
     const sentAt = this.#pingSentTimes[number - firstUnanswered]
     if (sentAt === undefined) throw new SojournError('FRAME_UNEXPECTED', 'a pong without a ping')
     this.#pingSentTimes.splice(0, number - firstUnanswered + 1)
-    const isFirst = this.#invalidationsCurrentAt === Number.NEGATIVE_INFINITY
-    this.#invalidationsCurrentAt = sentAt
+    const isFirst = this.invalidationsCurrentAt === Number.NEGATIVE_INFINITY
+    this.invalidationsCurrentAt = sentAt
     // The server read its clock after the ping was sent, so this offset is an upper bound.
     this.#clockOffset = serverTime - sentAt
     if (isFirst) this.#handler.onFirstPong(this)
@@ -225,13 +217,13 @@ export class Channel {
   /** Sends pings, and closes the connection to a server that is silent for too long. */
   #startHeartbeat(): void {
     const { heartbeatMs, silenceMs } = this.#settings
+    const isSilent = () => this.#clock.monotonic() - this.#lastReceivedAt > silenceMs
     this.#task.every(heartbeatMs, () => {
       if (this.#welcome) this.#ping()
       // Check again after pending I/O, in case frames arrived while this process was busy.
-      if (this.#clock.monotonic() - this.#lastReceivedAt > silenceMs)
+      if (isSilent())
         this.#clock.soon(() => {
-          if (this.#clock.monotonic() - this.#lastReceivedAt > silenceMs)
-            this.close(`LINK_TIMEOUT: the server was silent for ${silenceMs} ms`)
+          if (isSilent()) this.close(`LINK_TIMEOUT: the server was silent for ${silenceMs} ms`)
         })
     })
   }

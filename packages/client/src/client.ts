@@ -167,7 +167,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     // again on its own change.
     let attempt: Promise<Session<T>> | Promise<Promise<Session<T>>> = sharedDraft.run
       ? send(sharedDraft.run)
-      : this.#transport.read(id, { deadline, step: 'first', batch: batchOf(options) }, (read) => write(read, 'last'))
+      : this.#transport.read(id, deadline, batchOf(options), (read) => write(read, 'last'))
     for (;;)
       try {
         return await attempt

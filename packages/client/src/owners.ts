@@ -16,7 +16,7 @@ const MAX_RECONNECT_DELAY_MS = 60_000
 /** An empty announcement, with which all calls go to the client's main server. */
 export const NO_OWNERS: ShardOwners = { urls: [], owners: [] }
 
-export type OwnersHandler = Omit<RouteHandler, 'onOpen' | 'onOwners' | 'onOutage'>
+export type OwnersHandler = Omit<RouteHandler, 'onOpen' | 'onOutage'>
 
 export interface DirectConnection {
   readonly url: string
@@ -82,7 +82,6 @@ export class OwnerConnections {
           this.#onRoutingChange()
         },
         onOutage: this.#onRoutingChange,
-        onOwners() {},
       },
     )
     this.#routes.set(url, route)

@@ -126,6 +126,7 @@ export class Route {
   #dial(url: string, onFailure: () => void): void {
     let isWelcomed = false
     const handler: ChannelHandler = {
+      ...this.#handler,
       onWelcome: (channel) => {
         isWelcomed = true
         this.#dialing = undefined
@@ -143,17 +144,12 @@ export class Route {
       onInvalidation: (channel, keys) => {
         if (channel === this.#current) this.#handler.onInvalidation(channel, keys)
       },
-      onPush: (channel, pushed) => this.#handler.onPush(channel, pushed),
-      onOwners: (channel, owners) => {
-        if (channel === this.#current) this.#handler.onOwners(channel, owners)
-      },
       onDrain: (channel) => {
         if (channel !== this.#current) return
         this.#retire(channel)
         this.#reportDown(channel, 'LINK_CLOSED: the server is stopping')
         this.#reconnect([...this.#settings.urls.filter((otherUrl) => otherUrl !== url), url])
       },
-      oldestPendingNumber: () => this.#handler.oldestPendingNumber(),
       onClose: (channel, why) => {
         if (isWelcomed) return this.#onChannelClosed(channel, why)
         this.#dialing = undefined

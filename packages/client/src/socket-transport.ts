@@ -74,6 +74,9 @@ export class SocketTransport implements CallTransport {
         for (const key of keys) this.#cache?.invalidate(key)
       },
       onPush: (channel, pushed) => this.#cache?.revise(pushed, channel),
+      onOwners: (channel, owners) => {
+        if (channel === this.#route.current) this.#owners.setOwners(owners, channel)
+      },
       oldestPendingNumber: () => this.#calls.oldestPendingNumber,
       onChannelLost: (channel, why) => {
         this.#calls.onChannelLost(channel, why)
@@ -95,7 +98,6 @@ export class SocketTransport implements CallTransport {
         else this.#calls.sendWaiting()
         this.#opening?.resolve()
       },
-      onOwners: (channel, owners) => this.#owners.setOwners(owners, channel),
       onOutage: () => {
         const { outage } = this.#route
         if (outage === undefined) return
@@ -207,9 +209,8 @@ export class SocketTransport implements CallTransport {
     return this.#read(id, wireOptions, deadline, (snapshot) => snapshot?.toSession(id, this.now))
   }
 
-  read<R>(id: string, { deadline, step, batch }: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R> {
-    const options = { read: 'local', batch } as const
-    return this.#read(id, options, deadline ?? this.deadline(), finish, step === 'first' ? step : undefined)
+  read<R>(id: string, deadline: number, batch: string | undefined, finish: (read?: ReadSession) => R): Promise<R> {
+    return this.#read(id, { read: 'local', batch }, deadline, finish, 'first')
   }
 
   getCached(id: string, options: ReadOptions | undefined): Session<object> | undefined {

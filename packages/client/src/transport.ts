@@ -37,8 +37,6 @@ export interface CallTiming {
   /** On the monotonic clock. See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
   readonly step?: UpdateStep | undefined
-  /** For that read: the option `BATCH` of its update. */
-  readonly batch?: string | undefined
 }
 
 /** A caller's edit of the data that it has read. */
@@ -71,8 +69,8 @@ export interface CallTransport {
   ): Promise<unknown>
   /** Sends a `replace` that has a base. */
   edit(id: string, change: DataChange, options: ReplaceOptions | undefined, timing?: CallTiming): Promise<unknown>
-  /** Reads a session for an update. @param finish is called before any later answer is handled */
-  read<R>(id: string, timing: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R>
+  /** Reads a session for an update with this option `BATCH`. Calls `finish` before any later answer is handled. */
+  read<R>(id: string, deadline: number, batch: string | undefined, finish: (read?: ReadSession) => R): Promise<R>
   /** Returns a session from the near cache, if there is one. */
   getCached?(id: string, options: ReadOptions | undefined): Session<object> | undefined
   /** Sends a call that returns a list. */

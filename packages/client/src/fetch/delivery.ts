@@ -104,7 +104,7 @@ export class BatchSender {
     const { clock } = this.#context.settings
     return [...this.#pending].flatMap(([index, { call, deadline }]) => {
       if (call.ignoresTimeout) return []
-      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#failOverdueCall(index))
+      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#failOverdueCall(index, call))
       // Keep the process alive while the call is pending.
       timer.hold()
       return timer
@@ -130,17 +130,14 @@ export class BatchSender {
     // Name the expected server, so that another one behind the address refuses the request and applies nothing.
     // Normally that is the address's only server, if known. After an uncertain attempt, it is that attempt's server,
     // which alone has the cached answers; at any other address, none is named.
-    const server = firstUncertain
-      ? firstUncertain.address === address
-        ? firstUncertain.server
-        : undefined
-      : address.server
+    const wasSentElsewhere = firstUncertain !== undefined && firstUncertain.address !== address
+    const server = wasSentElsewhere ? undefined : (firstUncertain ?? address).server
     const ageMs = firstUncertain && Math.ceil(sentAt - firstUncertain.sentAt)
     const request = { calls: this.#callJsons, name: this.#requestName, server, ageMs }
     this.#isRequestInFlight = true
     try {
       for await (const answer of address.post(request, this.#aborter.signal))
-        this.#handleAnswer(answer, firstUncertain !== undefined && firstUncertain.address !== address)
+        this.#handleAnswer(answer, wasSentElsewhere)
       return this.#pending.size === 0
         ? undefined
         : this.#recordUncertain({ address, server, sentAt }, 'the answer is incomplete')
@@ -193,10 +190,8 @@ export class BatchSender {
     return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
 
-  #failOverdueCall(index: number): void {
-    const pending = this.#pending.get(index)
-    if (pending === undefined) return
-    const { name, changes } = pending.call
+  #failOverdueCall(index: number, { name, changes }: CallDeclaration): void {
+    if (!this.#pending.has(index)) return
     const mayHaveApplied = changes && (this.#isRequestInFlight || this.#firstUncertain !== undefined)
     const details = mayHaveApplied ? { mayHaveApplied } : {}
     if (this.#isRequestInFlight && this.#roundErrors.length === 0)
@@ -206,9 +201,8 @@ export class BatchSender {
   }
 
   #fail(index: number, error: SojournError): void {
-    const pending = this.#pending.get(index)
+    this.#pending.get(index)?.reject(error)
     this.#pending.delete(index)
-    pending?.reject(error)
     // Abort the request, because nobody is waiting for it any more.
     if (this.#pending.size === 0) this.#aborter.abort()
   }

@@ -140,8 +140,9 @@ export class FetchTransport implements CallTransport {
     }
   }
 
-  read<R>(id: string, timing: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R> {
-    return this.sendCall(CALLS.get, [id], LOCAL_READ, timing).then((read) => finish(read as ReadSession | undefined))
+  read<R>(id: string, deadline: number, _batch: unknown, finish: (read?: ReadSession) => R): Promise<R> {
+    const read = this.sendCall(CALLS.get, [id], LOCAL_READ, { deadline }) as Promise<ReadSession | undefined>
+    return read.then(finish)
   }
 
   async *list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown> {
