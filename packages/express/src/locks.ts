@@ -135,7 +135,7 @@ export class StoreLocks {
     const firstRead = await find()
     if (firstRead === undefined) return {}
     const settings = { clock: this.#settings.clock, random: systemRandom, lockTimeout }
-    const sessions = await this.#settings.open()
+    const sessions = await this.#settings.source.get()
     const lock = new RequestLock(sessions, firstRead.handle, settings, request, () => response.headersSent)
     this.#requestLocks.set(request, lock)
     const found = await lock.take(find)
@@ -166,11 +166,11 @@ export class StoreLocks {
       settings,
       heldLock: this.#requestLocks.get(request),
       lastLock: () => this.#lastLockOf(request),
-      writesAllFields: async () => writesAllFields(await this.#settings.open(), this.#settings.atomic),
+      writesAllFields: async () => writesAllFields(await this.#settings.source.get(), this.#settings.atomic),
       newLock: async () => {
         await findRead(currentSession())?.saving
         const found = findRead(currentSession())?.storedSession
-        return found && new RequestLock(await this.#settings.open(), found.handle, settings, {})
+        return found && new RequestLock(await this.#settings.source.get(), found.handle, settings, {})
       },
       saveIn: (lock) => void this.#sectionLocks.set(request, lock),
       // Use the middleware's `save`, as it compares later changes with its last save. Skip a new, empty session.
@@ -209,7 +209,7 @@ export class StoreLocks {
   }
 
   async #readAgain(request: object, { sid }: RequestRead): Promise<Session | undefined> {
-    const found = await getSession(await this.#settings.open(), sid)
+    const found = await getSession(await this.#settings.source.get(), sid)
     if (found === undefined) withholdCookie(request, sid)
     return found
   }
@@ -228,7 +228,7 @@ export class StoreLocks {
     const lock = this.#lastLockOf(requestOf(session)!)
     if (!lock || lock.handle !== read.storedSession?.handle) return save()
     const hasConflict = async () => {
-      const sessions = await this.#settings.open()
+      const sessions = await this.#settings.source.get()
       const found = await getSession(sessions, read.sid)
       const writesAll = writesAllFields(sessions, this.#settings.atomic)
       const [base, stored] = [withoutCookie(read.base.data), found && withoutCookie(found.data)]

@@ -4,7 +4,6 @@ import {
   DURATION_RULE,
   FUNCTION_RULE,
   type InputOf,
-  isThenable,
   option,
   optional,
   required,
@@ -20,10 +19,11 @@ import {
   LEGACY_STORE_RULE,
   LOCK_TIMEOUT,
   MIDDLEWARE_OPTIONS,
-  openOnce,
   SESSIONS_RULE,
+  SessionsSource,
 } from '@sojourn/middleware'
 import type { SaveFailure } from './save-failure.js'
+import { Warnings } from './warnings.js'
 
 export type { LockOptions, SojournStoreOptions } from './options.generated.js'
 
@@ -101,13 +101,9 @@ export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
     return rejectSessionsOption(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
   const { sessions, timeout, clock = systemClock, ...settings } = readStoreOptions(options)
   checkLogins(settings)
-  return {
-    ...settings,
-    open: openOnce(sessions),
-    opened: typeof sessions === 'function' || isThenable(sessions) ? undefined : sessions,
-    timeoutMs: (opened: SessionApi | undefined) => timeout ?? defaultTimeoutMs(opened),
-    clock,
-  }
+  const source = SessionsSource.of(sessions)
+  const timeoutMs = () => timeout ?? defaultTimeoutMs(source.store)
+  return { ...settings, source, timeoutMs, clock, warnings: new Warnings() }
 }
 
 export type StoreSettings = ReturnType<typeof checkOptions>

@@ -43,7 +43,7 @@ import session, { type Session, type SessionData } from 'express-session'
 import { type CallbackOptions, pollForChange, ResultDelivery, type StoreCallback } from './answers.js'
 import { capKoaCookie, isCookieExpired, toStoredCookie } from './cookie.js'
 import { useDictionaryMode } from './dictionary-mode.js'
-import { CookieLifetimes } from './lifetimes.js'
+import { capCookieExpiry, idleTimeoutFor, maxExpiryOf } from './lifetimes.js'
 import { StoreLocks } from './locks.js'
 import {
   createDefaultCookie,
@@ -68,7 +68,7 @@ import {
   requestOf,
   userAgentOf,
 } from './subject.js'
-import { Warnings, warnIfCookieNotSent } from './warnings.js'
+import { warnIfCookieNotSent } from './warnings.js'
 
 /** The argument after the id or data: a callback, or koa-session's `maxAge` or options. */
 type SecondArgument<T> = StoreCallback<T> | KoaCall | number | string | undefined
@@ -90,15 +90,11 @@ type GenerateSession = (request: Request) => void
  */
 export class SojournStore extends session.Store {
   readonly #settings: StoreSettings
-  /** The region or client. Undefined until it has been opened, which `#runAndDeliver` waits for. */
-  #sessions!: ResilientSessions
   readonly #delivery: ResultDelivery
   readonly #atomicOption: DataOptions
   readonly #dataOptions: DataOptions & { readonly counters: readonly string[] }
   readonly #reads: RequestReads
   readonly #locks: StoreLocks
-  readonly #lifetimes: CookieLifetimes
-  readonly #warnings = new Warnings()
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
   /** The changes of id that are being saved, by the new id. Each resolves to the id that holds afterwards. */
@@ -109,14 +105,12 @@ export class SojournStore extends session.Store {
   constructor(options: SojournStoreOptions) {
     super()
     this.#settings = checkOptions(options)
-    const { open, opened, counters, atomic, merge, subject, timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
-    this.#reads = new RequestReads({ sessions: open, clock })
-    if (opened) this.#sessions = opened
+    const { source, counters, atomic, merge, subject, timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
+    this.#reads = new RequestReads({ sessions: source.get, clock })
     this.#atomicOption = atomic.length > 0 ? { atomic } : {}
     this.#dataOptions = { ...this.#atomicOption, counters, ...(merge.length > 0 && { merge }) }
-    this.#lifetimes = new CookieLifetimes(() => this.#sessions?.lifetimes?.(), clock, this.#warnings)
     this.#locks = new StoreLocks(this, this.#reads, this.#settings)
-    this.#delivery = new ResultDelivery(clock, () => timeoutMs(this.#sessions))
+    this.#delivery = new ResultDelivery(clock, timeoutMs)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)
     // express-session assigns `generate`, and calls it for each new session. That is the store's only chance to see
     // such a session before its cookie is sent.
@@ -129,11 +123,16 @@ export class SojournStore extends session.Store {
           useDictionaryMode(request)
           generate(request)
           if (subject) withChangeableId(request as SessionRequest)
-          this.#lifetimes.capCookieExpiry(request.session, undefined)
+          capCookieExpiry(this.#settings, request.session.cookie)
           this.#checkBeforeCookie(request)
         }
       },
     })
+  }
+
+  /** The region or client, which `#runAndDeliver` has opened. */
+  get #sessions(): ResilientSessions {
+    return this.#settings.source.store!
   }
 
   override get(sid: string, callback: StoreCallback<SessionData | null>): Promise<SessionData | null>
@@ -142,7 +141,7 @@ export class SojournStore extends session.Store {
   override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null> {
     const secondArgument = callback as SecondArgument<SessionData | null>
     const toResult = (found?: StoredSession, data?: Data) =>
-      this.#toSessionData(sid, found, findKoaContext(callback, call), data)
+      this.#toSessionData(sid, found, koaContextIn(callback) ?? koaContextIn(call), data)
     const lockedRead = this.#locks.readUnderLock(() => this.#runAndDeliver(undefined, () => this.#findOrAdopt(sid)))
     if (lockedRead)
       return this.#delivery.deliver(
@@ -214,7 +213,7 @@ export class SojournStore extends session.Store {
     const found = this.#reads.find(sessionObject.id, sessionObject)?.storedSession
     if (startsRequest) this.#renewAtRequestStart(found)
     rememberFound(request, found, this.#settings)
-    this.#lifetimes.capCookieExpiry(sessionObject, found?.createdAt)
+    capCookieExpiry(this.#settings, sessionObject.cookie, found?.createdAt)
     this.#checkBeforeCookie(request)
     return sessionObject
   }
@@ -250,8 +249,8 @@ export class SojournStore extends session.Store {
   }
 
   override set(sid: string, data: SessionData, callback?: SecondArgument<void>, call?: KoaCall): Promise<void> {
-    const set = () =>
-      andThen(this.#set(sid, data, callback, findKoaContext(callback, call)), () => this.#locks.releaseAfterSave(data))
+    const context = koaContextIn(callback) ?? koaContextIn(call)
+    const set = () => andThen(this.#set(sid, data, callback, context), () => this.#locks.releaseAfterSave(data))
     return this.#runAndDeliver(callback, set, this.#saveOptions(sid, data))
   }
 
@@ -264,11 +263,11 @@ export class SojournStore extends session.Store {
     const read = this.#reads.findOrCreate(sid, data, context)
     if (read.isAbandoned) return
     const base = read.data
-    const idleTimeoutMs = this.#lifetimes.idleTimeoutFor(data, secondArgument, base)
-    if (base === undefined) warnIfCookieNotSent(sid, data, this.#warnings)
-    this.#lifetimes.capCookieExpiry(data, read.storedSession?.createdAt)
+    const idleTimeoutMs = idleTimeoutFor(this.#settings, data.cookie, secondArgument, base)
+    if (base === undefined) warnIfCookieNotSent(sid, data, this.#settings.warnings)
+    capCookieExpiry(this.#settings, data.cookie, read.storedSession?.createdAt)
     if (context)
-      capKoaCookie(context, this.#lifetimes.maxExpiryOf(read.storedSession?.createdAt) - this.#settings.clock.now())
+      capKoaCookie(context, maxExpiryOf(this.#settings, read.storedSession?.createdAt) - this.#settings.clock.now())
     const next = snapshotOf(data, read.base)
     const previous = (read.saving && read.latestSaveData) ?? read.data
     // A session's user cannot change, so a login without `regenerate` or a logout without `destroy` needs a new one.
@@ -361,12 +360,12 @@ export class SojournStore extends session.Store {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       const { state = 'ended' } = error
       const message = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`
-      if (state !== 'live') this.#warnings.emitOnce('SOJOURN_ENDED_ID')
+      if (state !== 'live') this.#settings.warnings.emitOnce('SOJOURN_ENDED_ID')
       if (state !== 'live') throw new SojournError('SESSION_EXISTS', message, { state, cause: error })
     }
     if (login.subject !== undefined)
       rejectLoginWithoutNewId(next.data, (await getSession(sessions, id))?.data ?? {}, this.#settings.subject)
-    this.#warnings.emitOnce('SOJOURN_UNREAD_SAVE')
+    this.#settings.warnings.emitOnce('SOJOURN_UNREAD_SAVE')
     await writeTracked(read, next, () => sessions.replace(id, next.data, { ...lifetime, ...this.#dataOptions }))
   }
 
@@ -385,7 +384,7 @@ export class SojournStore extends session.Store {
   override touch(sid: string, data: SessionData, callback?: SecondArgument<void>): Promise<void> {
     const touch = () => {
       const read = this.#reads.find(sid, data)
-      const idleTimeoutMs = this.#lifetimes.idleTimeoutFor(data, callback, read?.data)
+      const idleTimeoutMs = idleTimeoutFor(this.#settings, data.cookie, callback, read?.data)
       if (idleTimeoutMs !== undefined && idleTimeoutMs <= 0) return this.#end(sid)
       const lifetime = idleTimeoutMs === undefined ? {} : { idleTimeout: idleTimeoutMs }
       return andThen(read?.saving, () => this.#renew(sid, data, read, lifetime))
@@ -422,7 +421,7 @@ export class SojournStore extends session.Store {
     if (!isPlainObject(cookie)) return
     const stored = found && fieldsOf(found).cookie
     if (!isPlainObject(stored) || stored.originalMaxAge === cookie.originalMaxAge) return
-    const idleTimeout = this.#lifetimes.idleTimeoutFor({ cookie: stored } as unknown as SessionData, undefined)
+    const idleTimeout = idleTimeoutFor(this.#settings, stored)
     if (idleTimeout !== undefined && idleTimeout > 0)
       return andThen(touchSession(this.#sessions, found!.id, { idleTimeout }), noop)
   }
@@ -455,9 +454,9 @@ export class SojournStore extends session.Store {
   /** Ends all sessions in this region. The timeout restarts as long as their number falls. */
   override clear(callback?: SecondArgument<void>): Promise<void> {
     return this.#runAndDeliver(callback, async (onProgress) => {
-      if (this.adoption.from) this.#warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
+      if (this.adoption.from) this.#settings.warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
       const { clock, timeoutMs } = this.#settings
-      const stop = pollForChange(clock, timeoutMs(this.#sessions) / 2, () => this.#sessions.count(), onProgress)
+      const stop = pollForChange(clock, timeoutMs() / 2, () => this.#sessions.count(), onProgress)
       await this.#sessions.endAll({ reason: 'revoked' }).finally(stop)
     })
   }
@@ -468,11 +467,7 @@ export class SojournStore extends session.Store {
     work: (onProgress: () => void) => MaybePromise<T>,
     options?: CallbackOptions,
   ): Promise<T> {
-    const whenOpen = (onProgress: () => void) =>
-      andThen(this.#settings.open(), (sessions) => {
-        this.#sessions = sessions
-        return work(onProgress)
-      })
+    const whenOpen = (onProgress: () => void) => andThen(this.#settings.source.get(), () => work(onProgress))
     return this.#delivery.deliver(typeof callback === 'function' ? callback : undefined, whenOpen, options)
   }
 }
@@ -486,11 +481,8 @@ interface KoaCall {
   readonly ctx?: object
 }
 
-/** Returns the Koa context in the arguments of a store call, or undefined for other middleware. */
-const findKoaContext = (...args: readonly unknown[]): object | undefined => {
-  for (const arg of args) {
-    const ctx = typeof arg === 'object' && arg !== null ? (arg as KoaCall).ctx : undefined
-    if (typeof ctx === 'object' && ctx !== null) return ctx
-  }
-  return undefined
+/** Returns the Koa context in an argument of a store call, or undefined for other middleware. */
+const koaContextIn = (argument: unknown): object | undefined => {
+  const ctx = typeof argument === 'object' ? (argument as KoaCall | null)?.ctx : undefined
+  return typeof ctx === 'object' && ctx !== null ? ctx : undefined
 }

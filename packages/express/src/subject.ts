@@ -4,12 +4,6 @@ import { decodeUserAgent, isReauthenticated, type LoginOptions, type SubjectOf, 
 import type { SessionData } from 'express-session'
 import { snapshotOf } from './snapshot.js'
 
-/** Returns true if the data names a user who was not logged in before. */
-const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): boolean => {
-  const subject = subjectIn(next, subjectOf)
-  return subject !== undefined && subject !== subjectIn(base, subjectOf)
-}
-
 /** Returns true if the change is a login or a logout, either of which needs a new session id. */
 export const needsNewId = (next: Data, base: Data, options: LoginOptions, stored?: Session): boolean =>
   subjectIn(next, options.subject) !== subjectIn(base, options.subject) ||
@@ -32,7 +26,8 @@ export const mayNeedNewId = (session: object, base: Data, options: LoginOptions,
  * @throws INVALID_DATA if the session belongs to another user
  */
 export const rejectLoginWithoutNewId = (next: Data, base: Data, subjectOf: SubjectOf | undefined): void => {
-  if (!isLogin(next, base, subjectOf)) return
+  const subject = subjectIn(next, subjectOf)
+  if (subject === undefined || subject === subjectIn(base, subjectOf)) return
   throw new SojournError(
     'INVALID_DATA',
     'a user logged in to a session that is stored already. Call req.session.regenerate() first, and set the user before the new session is saved. With koa-session, set the user first, because its regenerate() saves',
