@@ -2,7 +2,7 @@
  * Implements `store.lock` and `withLock` for `SojournStore`, so that a session's requests run one at a time (ADR 50).
  *
  * The lock must be taken before express-session reads the session, but the store's `get` is not told the request. So
- * `wrapMiddleware` notes the request in `#pendingRequest`, and the `get` that follows synchronously picks it up.
+ * `wrapMiddleware` leaves the request's read in `#pendingRead`, and the `get` that follows synchronously picks it up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
@@ -27,12 +27,7 @@ import { requestOf } from './subject.js'
 
 type Next = (error?: unknown) => void
 
-/** A request whose session is about to be read. */
-interface PendingRequest {
-  readonly request: IncomingMessage
-  readonly response: ServerResponse
-  readonly lockTimeout: number
-}
+type Find = () => MaybePromise<Session | undefined>
 
 /**
  * The result of a read under the lock. If the session ended while the request waited, `found` is the earlier read, and
@@ -61,7 +56,7 @@ export class StoreLocks {
   /** The lock of each request that is inside `withLock`. */
   readonly #sectionLocks = new WeakMap<object, RequestLock | undefined>()
   readonly #reads: RequestReads
-  #pendingRequest: PendingRequest | undefined
+  #pendingRead: ((find: Find) => Promise<LockedRead>) | undefined
   /** The timeout for `withLock`, which is that of the last `store.lock` call. */
   #lockTimeout = readLockOptions({}).timeout
 
@@ -80,17 +75,17 @@ export class StoreLocks {
     const lockingMiddleware = (request: IncomingMessage, response: ServerResponse, next: Next): void => {
       if (!isSocket(request, response) && (when === undefined || when(request))) {
         this.#releaseAtEnd(request, response)
-        this.#pendingRequest = { request, response, lockTimeout }
+        this.#pendingRead = (find) => this.#lockAndRead(request, response, lockTimeout, find)
       }
       try {
         ;(middleware as typeof lockingMiddleware)(request, response, (error) => {
           // Without a cookie, the middleware reads nothing and runs the handler synchronously.
-          this.#pendingRequest = undefined
+          this.#pendingRead = undefined
           this.#allowMergeAfterStream(request, response)
           next(withStatus(error))
         })
       } finally {
-        this.#pendingRequest = undefined
+        this.#pendingRead = undefined
       }
     }
     return lockingMiddleware as M
@@ -121,17 +116,13 @@ export class StoreLocks {
   }
 
   /** Reads a session under its request's lock. Returns undefined if the read does not come from `wrapMiddleware`. */
-  readUnderLock(find: () => MaybePromise<Session | undefined>): Promise<LockedRead> | undefined {
-    const pending = this.#pendingRequest
-    if (pending === undefined) return undefined
-    this.#pendingRequest = undefined
-    return this.#lockAndRead(pending, find)
+  readUnderLock(find: Find): Promise<LockedRead> | undefined {
+    const read = this.#pendingRead
+    this.#pendingRead = undefined
+    return read?.(find)
   }
 
-  async #lockAndRead(
-    { request, response, lockTimeout }: PendingRequest,
-    find: () => MaybePromise<Session | undefined>,
-  ) {
+  async #lockAndRead(request: IncomingMessage, response: ServerResponse, lockTimeout: number, find: Find) {
     const firstRead = await find()
     if (firstRead === undefined) return {}
     const settings = { clock: this.#settings.clock, random: systemRandom, lockTimeout }
@@ -183,29 +174,25 @@ export class StoreLocks {
         const read = findRead(currentSession())
         return read?.hasEnded || (read?.storedSession !== undefined && !(await this.#readAgain(request, read)))
       },
-      refresh: async (dropsEdits) => {
+      refresh: (dropsEdits) => {
         const sessionObject = currentSession()
         const read = findRead(sessionObject)
         if (!sessionObject || !read) throw sessionEnded()
-        return this.#refresh(request, sessionObject, read, dropsEdits)
+        return saveInOrder(read, () => this.#refresh(request, sessionObject, read, dropsEdits))
       },
     }
   }
 
   async #refresh(request: object, session: SessionObject, read: RequestRead, dropsEdits: boolean): Promise<boolean> {
-    let isComplete = true
-    await saveInOrder(read, async () => {
-      const found = await this.#readAgain(request, read)
-      if (found === undefined) throw sessionEnded()
-      // The request keeps its own cookie object, which the middleware created.
-      const { cookie } = read.base.data
-      const withCookie = (data: Data) => ({ ...withoutCookie(data), ...(cookie ? { cookie } : {}) })
-      const [data, unsaved] = [withCookie(found.data), dropsEdits ? snapshotOf(session) : undefined]
-      read.stored(found)
-      read.base = refreshFields(session, unsaved ? { ...unsaved, data: withCookie(unsaved.data) } : read.base, data)
-      isComplete = read.base.data === data
-    })
-    return isComplete
+    const found = await this.#readAgain(request, read)
+    if (found === undefined) throw sessionEnded()
+    // The request keeps its own cookie object, which the middleware created.
+    const { cookie } = read.base.data
+    const withCookie = (data: Data) => ({ ...withoutCookie(data), ...(cookie ? { cookie } : {}) })
+    const [data, unsaved] = [withCookie(found.data), dropsEdits ? snapshotOf(session) : undefined]
+    read.stored(found)
+    read.base = refreshFields(session, unsaved ? { ...unsaved, data: withCookie(unsaved.data) } : read.base, data)
+    return read.base.data === data
   }
 
   async #readAgain(request: object, { sid }: RequestRead): Promise<Session | undefined> {

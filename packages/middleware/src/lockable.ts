@@ -28,7 +28,7 @@ export interface Lockable {
    * @returns false if a field that the request has edited was changed by another one, too
    * @throws SESSION_NOT_FOUND
    */
-  refresh(dropsEdits: boolean): Promise<boolean>
+  refresh(dropsEdits: boolean): MaybePromise<boolean>
 }
 
 /** True if the whole session is atomic, so that every save writes all its fields. */

@@ -86,14 +86,14 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   constructor(options: RequestSessionOptions) {
     const { sessions, settings, request, state, expose } = options
-    const found = state.name === 'live' ? state.stored : undefined
+    this.#saver = new Saver(this, state)
+    const found = this.#saver.live
     this.sessions = sessions
     this.settings = settings
     this.request = request
     this.found = found
     this.#options = options
     this.#browserCookies = new BrowserCookies(settings, options, found)
-    this.#saver = new Saver(this, state)
     const initial = state.name === 'displaced' ? state.last : found
     this.#session = initial ? this.#sessionObjectOf(initial) : createAppSession(options.Session, this, {})
     expose?.(this.#session)
@@ -141,14 +141,9 @@ export class RequestSession implements SessionOwner, SaverContext {
     return this.#session
   }
 
-  get #storedSession(): Session | undefined {
-    const { state } = this.#saver
-    return state.name === 'live' ? state.stored : undefined
-  }
-
   /** The id of the stored session. Undefined until it is stored. */
   get id(): string | undefined {
-    return this.#storedSession?.id
+    return this.#saver.live?.id
   }
 
   /** True if the session differs from the data that was last read or saved. */
@@ -162,7 +157,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   get handle() {
-    return this.#storedSession?.handle
+    return this.#saver.live?.handle
   }
 
   /** Returns the id that the browser will have after this request. */
@@ -190,7 +185,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   get idleTimeoutMs(): number | undefined {
-    const [{ idleTimeout }, stored] = [this.#saver, this.#storedSession]
+    const { idleTimeout, live: stored } = this.#saver
     if (typeof idleTimeout === 'number') return idleTimeout
     const storedTimeoutMs =
       idleTimeout === undefined && stored instanceof LazySession ? stored.idleTimeoutMs : undefined
@@ -265,19 +260,16 @@ export class RequestSession implements SessionOwner, SaverContext {
         if (id !== this.id) send?.(this.#responseCookies())
       },
       hasEnded: () => this.#saver.state.name === 'displaced',
-      refresh: async (dropsEdits) => {
-        let isComplete = true
-        await saveInOrder(this.#saveOrder, async () => {
+      refresh: (dropsEdits) =>
+        saveInOrder(this.#saveOrder, async () => {
           const [saver, { id }] = [this.#saver, this]
           const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
           if (found === undefined || saver !== this.#saver) throw sessionEnded()
           const data = Session.visible(found.data)
           saver.stored(found)
           saver.base = refreshFields(this.#session, dropsEdits ? snapshotOf(this.#session) : saver.base, data)
-          isComplete = saver.base.data === data
-        })
-        return isComplete
-      },
+          return saver.base.data === data
+        }),
     }
   }
 
@@ -355,11 +347,11 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Runs a write under the request's lock, if it has one for this session. */
   #writeUnderLock(saver: Saver, next: Data, write: () => MaybePromise<void>): MaybePromise<void> {
-    const [{ Session }, { state }, lock] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
-    if (!lock || state.name !== 'live' || state.stored.handle !== lock.handle) return write()
+    const [{ Session }, { live }, lock] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
+    if (!lock || live?.handle !== lock.handle) return write()
     const hasConflict = async () => {
       const sessions = await this.sessions()
-      const found = await getSession(sessions, state.stored.id)
+      const found = await getSession(sessions, live.id)
       const writesAll = writesAllFields(sessions, this.settings.atomic)
       return found !== undefined && overwritesAChange(saver.base.data, next, Session.visible(found.data), writesAll)
     }
@@ -397,8 +389,7 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Before a cookie is resent, confirms that its id is still live. A stale id could overwrite a login's cookie. */
   #renewBeforeResponse(saver: Saver): MaybePromise<void> {
-    const { state } = saver
-    return saver.renew(state.name === 'live' && this.#browserCookies.needsUpdate(state.stored))
+    return saver.renew(saver.live !== undefined && this.#browserCookies.needsUpdate(saver.live))
   }
 
   /**
@@ -423,11 +414,10 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   #responseCookies(): readonly string[] {
-    const { state, base, hasWritten, inDoubt } = this.#saver
-    if (state.name === 'live' && state.stored.id === inDoubt?.id)
-      return this.#browserCookies.issueBoth(inDoubt.nextId, state.stored)
+    const { state, live, base, hasWritten, inDoubt } = this.#saver
+    if (live && live.id === inDoubt?.id) return this.#browserCookies.issueBoth(inDoubt.nextId, live)
     // A shortcut for most responses, which set no cookie.
-    if (state.name === 'live' && !hasWritten && !this.#browserCookies.needsUpdate(state.stored)) return NO_COOKIES
+    if (live && !hasWritten && !this.#browserCookies.needsUpdate(live)) return NO_COOKIES
     return this.#browserCookies.headersFor(state, this.#sessionUseFor(base.data))
   }
 
@@ -443,7 +433,7 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Returns cookies that last for the session's maximum lifetime, for when later responses cannot renew them. */
   lastingCookies(): readonly string[] {
-    const stored = this.#storedSession
+    const stored = this.#saver.live
     return stored ? this.#issueBeforeSave(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
   }
 
@@ -460,10 +450,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     const [saver, { data }] = [this.#saver, snapshotOf(current)]
     const willCreate = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
     // The cookie changes if the save gives the session a new id, or a new idle timeout.
-    if (saver.hasReservedId && (willCreate || this.#storedSession))
+    if (saver.hasReservedId && (willCreate || saver.live))
       return { cookies: this.#issueBeforeSave(saver.idFor(data), this.idleTimeoutMs, data), saved }
-    if (this.#storedSession && saver.idleTimeout !== undefined)
-      return { cookies: this.#issueBeforeSave(this.#storedSession.id, this.idleTimeoutMs, data), saved }
+    if (saver.live && saver.idleTimeout !== undefined)
+      return { cookies: this.#issueBeforeSave(saver.live.id, this.idleTimeoutMs, data), saved }
     return { cookies: this.#responseCookies(), saved }
   }
 

@@ -91,9 +91,14 @@ export class Saver implements Tracked {
     if (stored.id === this.#reservedId?.id) this.#reservedId = undefined
   }
 
+  /** The stored session, while it is live. */
+  get live(): Session | undefined {
+    return this.state.name === 'live' ? this.state.stored : undefined
+  }
+
   /** The stored session whose login a new one is compared with, also after `regenerate`. */
   get #previous(): Session | undefined {
-    return this.state.name === 'live' ? this.state.stored : this.#context.found
+    return this.live ?? this.#context.found
   }
 
   get hasReservedId(): boolean {
@@ -131,9 +136,8 @@ export class Saver implements Tracked {
 
   /** Renews the session if that is due. @param mustConfirm true to confirm that it is live even if no renewal is due */
   renew(mustConfirm: boolean): MaybePromise<void> {
-    const { state, idleTimeout } = this
-    if (state.name !== 'live') return
-    const { stored } = state
+    const { live: stored, idleTimeout } = this
+    if (stored === undefined) return
     const { clock } = this.#context.settings
     // Near its maximum lifetime, a session's deadline cannot move, so a recent attempt also counts as a renewal.
     const isRenewed =
@@ -177,9 +181,8 @@ export class Saver implements Tracked {
     }
     if (write === 'succeed') return this.#replaceSession(next, id)
     if (write === 'create' || state.name !== 'live') return this.#create(next, id)
-    const { stored } = state
-    if (write === 'change') return this.#writeChanges(stored.id, next)
-    if (write === 'elevate') return this.#elevate(stored, next)
+    if (write === 'change') return this.#writeChanges(state.stored.id, next)
+    if (write === 'elevate') return this.#elevate(state.stored, next)
     // The last case is 'log out': end the session, and then write the remaining data to an anonymous one.
     this.state = ENDED
     this.base = NO_DATA
@@ -215,7 +218,7 @@ export class Saver implements Tracked {
       // An earlier save of this request created the session, but timed out.
       return writeTracked(this, first.written, () => sessions.replace(id, first.data, options))
     })
-    if (first.written !== next && this.state.name === 'live') await this.#writeChanges(this.state.stored.id, next)
+    if (first.written !== next && this.live) await this.#writeChanges(this.live.id, next)
   }
 
   #writeChanges(id: string, next: Snapshot): MaybePromise<void> {
@@ -260,7 +263,7 @@ export class Saver implements Tracked {
       // The end of an anonymous session must not undo a login, but a step-up must not undo a logout either.
       return this.userIn(this.base.data) === undefined ? this.#create(next, undefined) : this.#onEnded(id, next)
     }
-    const { stored } = this.state as RequestSessionState & { name: 'live' }
+    const stored = this.live!
     // A new handle means a new stored document, in which the ids of the old one's objects and arrays mean nothing.
     if (stored.handle !== handle) this.base = { ...this.base, written: { on: NO_DATA, as: stored } }
     try {
@@ -275,8 +278,7 @@ export class Saver implements Tracked {
 
   /** Creates a new session with the data, and only then ends the previous one. */
   async #replaceSession(next: Snapshot, id: string | undefined): Promise<void> {
-    const { state } = this
-    const previous = state.name === 'live' ? state.stored : undefined
+    const { state, live: previous } = this
     const first = previous
       ? await successorOf(await this.#context.sessions(), previous.id, [this.base, next], this.#context.settings)
       : ownSuccessor(next)

@@ -39,9 +39,9 @@ export interface SaveOrder {
 }
 
 /** Runs a request's saves one at a time, because each builds on the result of the previous one. */
-export const saveInOrder = (order: SaveOrder, save: () => MaybePromise<void>): MaybePromise<void> => {
+export const saveInOrder = <T>(order: SaveOrder, save: () => MaybePromise<T>): MaybePromise<T> => {
   const saved = order.saving ? order.saving.then(save) : save()
-  if (!types.isPromise(saved)) return
+  if (!types.isPromise(saved)) return saved
   const onSettled = () => {
     if (order.saving === saving) order.saving = undefined
   }
