@@ -2,20 +2,13 @@
  * Creates the AbortSignal behind `endSignal`, which aborts when a request's session ends (ADR 66). A signal is tied to
  * the request's socket, so it is garbage collected with it, and its session is then no longer watched.
  */
-import {
-  type Clock,
-  captureContext,
-  type MaybePromise,
-  refuseOption,
-  type SessionKey,
-  SojournError,
-} from '@sojourn/core/internal'
+import { type Clock, captureContext, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'
 import { EndWatch } from './end-watch.js'
-import type { ResilientSessions } from './sessions.js'
+import type { OpenSessions } from './sessions.js'
 
 /** The session to watch, whether it comes from Sojourn's middleware or from `SojournStore`. */
 export interface Watchable {
-  readonly sessions: () => MaybePromise<ResilientSessions>
+  readonly sessions: OpenSessions
   readonly clock: Clock
   /** Undefined if the session is not stored. */
   readonly handle: SessionKey | undefined

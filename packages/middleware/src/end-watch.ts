@@ -6,14 +6,13 @@ import {
   type Clock,
   detached,
   isSojournError,
-  type MaybePromise,
   type RecentEnds,
   type SessionKey,
   SojournError,
   sleep,
   warnOnce,
 } from '@sojourn/core/internal'
-import type { ResilientSessions } from './sessions.js'
+import type { OpenSessions, ResilientSessions } from './sessions.js'
 
 /** A signal must abort within a second of its session's end. This leaves over half of that for replication. */
 const POLL_INTERVAL_MS = 400
@@ -21,8 +20,6 @@ const POLL_INTERVAL_MS = 400
 const PAUSE_PER_SESSION_MS = 1
 /** Limits concurrent `isLive` calls, to leave capacity for the app's own calls. */
 const MAX_CONCURRENT_CHECKS = 128
-
-type OpenSessions = () => MaybePromise<ResilientSessions>
 
 export class EndWatch {
   readonly #openSessions: OpenSessions

@@ -27,7 +27,7 @@ import { plainFields } from './plain.js'
 import { RequestLock } from './request-lock.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
 import { type RequestSessionState, VISITOR } from './request-session-state.js'
-import { getSession, type ResilientSessions } from './sessions.js'
+import { getSession, type OpenSessions, type ResilientSessions } from './sessions.js'
 import { boundToUser } from './subject.js'
 
 /** The request property that holds the cookie name of the middleware that has handled the request. */
@@ -43,8 +43,7 @@ const UNVERIFIED: readonly CookieValue[] = [{ id: '' }]
 export class SessionMiddleware {
   readonly #settings: MiddlewareSettings
   readonly source: SessionsSource
-  /** Returns the session store (a region or a client), which is opened on first use. */
-  readonly sessions: () => MaybePromise<ResilientSessions>
+  readonly sessions: OpenSessions
   readonly #Session: SessionClass
   /** With the option `signed`: the options of the cookie, until the open region has provided its keys. */
   #keylessCookie: SessionCookieOptions | undefined

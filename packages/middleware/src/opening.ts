@@ -20,12 +20,10 @@ import {
 } from '@sojourn/core/internal'
 import { statusOf, withStatus } from './error-status.js'
 import { watchRequests } from './framework-server.js'
-import type { ResilientSessions } from './sessions.js'
+import type { OpenSessions, ResilientSessions } from './sessions.js'
 
 /** A region or a client, a promise of it, or a function that opens it. */
 export type SessionsOption = SessionApi | PromiseLike<SessionApi> | (() => MaybePromise<SessionApi>)
-
-type Opener = () => MaybePromise<ResilientSessions>
 
 type OpenStore = ResilientSessions & { close?(): Promise<void> }
 
@@ -117,7 +115,7 @@ export class SessionsSource {
     return this.#store
   }
 
-  readonly get: Opener = () => {
+  readonly get: OpenSessions = () => {
     if (this.#store) return this.#store
     this.#opening ??= this.#open()
       .catch(asServerError)
@@ -193,7 +191,7 @@ export class SessionsSource {
 }
 
 /** Returns a function that opens the store on its first call, and then caches it. */
-export const openOnce = (option: SessionsOption): Opener => SessionsSource.of(option).get
+export const openOnce = (option: SessionsOption): OpenSessions => SessionsSource.of(option).get
 
 /** After one function has opened this many clients or regions in memory, the app probably has a bug. */
 const REOPEN_WARNING_THRESHOLD = 10

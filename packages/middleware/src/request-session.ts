@@ -29,7 +29,7 @@ import { ReplacedSession } from './replaced-session.js'
 import { RequestLock } from './request-lock.js'
 import { ENDED, type RequestSessionState } from './request-session-state.js'
 import { Saver, type SaverContext, type SessionToEnd } from './saver.js'
-import { getSession, type ResilientSessions, retryIfResponseLost } from './sessions.js'
+import { getSession, type OpenSessions, retryIfResponseLost } from './sessions.js'
 import { hasSameData, overwritesAChange, refreshFields, Sources, snapshotOf } from './snapshot.js'
 import { decodeUserAgent } from './subject.js'
 import { reportDrop, type SaveOrder, saveInOrder } from './tracking.js'
@@ -48,8 +48,7 @@ export type ExposeSession = (session: AppSession) => void
 export type SendCookies = (headers: readonly string[]) => void
 
 export interface RequestSessionOptions extends SentCookies {
-  /** Returns the session store (a region or a client), which is opened on first use. */
-  readonly sessions: () => MaybePromise<ResilientSessions>
+  readonly sessions: OpenSessions
   readonly settings: MiddlewareSettings
   readonly Session: SessionClass
   readonly state: RequestSessionState
@@ -60,7 +59,7 @@ export interface RequestSessionOptions extends SentCookies {
 }
 
 export class RequestSession implements SessionOwner, SaverContext {
-  readonly sessions: () => MaybePromise<ResilientSessions>
+  readonly sessions: OpenSessions
   readonly settings: MiddlewareSettings
   readonly request: IncomingRequest
   readonly found: Session | undefined

@@ -16,7 +16,7 @@ import {
 } from '@sojourn/core/internal'
 import type { MiddlewareSettings } from './options.js'
 import { chooseWrite, ENDED, type RequestSessionState } from './request-session-state.js'
-import { getSession, type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
+import { getSession, type OpenSessions, type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
 import { NO_DATA, type Snapshot } from './snapshot.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
 import {
@@ -51,8 +51,7 @@ export interface SaverContext {
   readonly settings: MiddlewareSettings
   /** The session that the request came with. */
   readonly found: Session | undefined
-  /** Returns the session store (a region or a client), which is opened on first use. */
-  readonly sessions: () => MaybePromise<ResilientSessions>
+  readonly sessions: OpenSessions
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
   /** Ends a session. If that fails, the request tries again before its response. */

@@ -31,6 +31,9 @@ import {
 /** A region or a client. Not every version has the synchronous calls, locks and `recentEnds`, so they are optional. */
 export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCalls & RecentEndsCall>
 
+/** Returns the session store (a region or a client), which is opened on first use. */
+export type OpenSessions = () => MaybePromise<ResilientSessions>
+
 export const getSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
   sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)
 

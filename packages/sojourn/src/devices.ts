@@ -27,8 +27,7 @@ export const devicesRouter = (options: DevicesOptions) => {
   return (request: SessionRequest, response: ServerResponse, next: (error?: unknown) => void): void => {
     if (typeof response.writeHead !== 'function')
       throw new SojournError('INVALID_OPTION', 'devicesRouter is for Express. Here, respond with devicesHandler')
-    const { method, headers, url = '/' } = request
-    handleRequest({ method, headers, url }, ...sessionIdAndOrigin(request.session))
+    handleRequest(request, ...sessionIdAndOrigin(request.session))
       .then(({ status, headers, body }) => response.writeHead(status, headers).end(body))
       .catch(next)
   }
@@ -45,11 +44,7 @@ export const devicesHandler = (options: DevicesOptions) => {
     request: Request | IncomingMessage,
     session: { readonly id?: string | undefined } | undefined,
   ): Promise<Response> => {
-    const { method, url = '/' } = request
-    const { status, headers, body } = await handleRequest(
-      { method, headers: request.headers, url },
-      ...sessionIdAndOrigin(session),
-    )
+    const { status, headers, body } = await handleRequest(request, ...sessionIdAndOrigin(session))
     return new Response(status === 303 ? null : body, { status, headers })
   }
 }

@@ -10,7 +10,7 @@ import { type IncomingRequest, rejectCrossSiteWrite } from '../other-sites.js'
 import { renderDevicesPage, STYLE, TEXTS } from './page.js'
 
 export interface DevicesRequest extends IncomingRequest {
-  readonly url: string
+  readonly url?: string | undefined
 }
 
 /** A response in a form that any framework can send. */
@@ -65,7 +65,7 @@ export const devices = (options: DevicesOptions) => {
       } catch (error) {
         return jsonResponse(403, { error: (error as Error).message })
       }
-      const target = /[?&]end=(\w+)/.exec(request.url)?.[1] ?? ''
+      const target = /[?&]end=(\w+)/.exec(request.url ?? '')?.[1] ?? ''
       // Handles are not secret (they appear in logs), so only this user's own may be ended.
       if (target !== 'others' && allSessions.every(({ handle }) => handle !== target))
         return jsonResponse(404, { error: 'No device of this user has that handle' })
