@@ -14,6 +14,7 @@ import {
   RequestLock,
   refreshFields,
   saveInOrder,
+  sectionLockOf,
   sessionEnded,
   snapshotOf,
   withStatus,
@@ -53,8 +54,6 @@ const locksByStore = new WeakMap<object, StoreLocks>()
 export class StoreLocks {
   readonly #settings: StoreSettings
   readonly #requestLocks = new WeakMap<object, RequestLock>()
-  /** The lock of each request that is inside `withLock`. */
-  readonly #sectionLocks = new WeakMap<object, RequestLock | undefined>()
   readonly #reads: RequestReads
   #pendingRead: ((find: Find) => Promise<LockedRead>) | undefined
   /** The timeout for `withLock`, which is that of the last `store.lock` call. */
@@ -151,19 +150,18 @@ export class StoreLocks {
   #lockable(request: object, currentSession: () => SessionObject | undefined): Lockable {
     const findRead = (sessionObject: SessionObject | undefined) =>
       sessionObject ? this.#reads.find(idOf(sessionObject), sessionObject) : undefined
-    const settings = { clock: this.#settings.clock, random: systemRandom, lockTimeout: this.#lockTimeout }
+    const { source, clock, atomic } = this.#settings
+    const settings = { clock, atomic, random: systemRandom, lockTimeout: this.#lockTimeout }
     return {
       request,
+      sessions: source.get,
       settings,
       heldLock: this.#requestLocks.get(request),
-      lastLock: () => this.#lastLockOf(request),
-      writesAllFields: async () => writesAllFields(await this.#settings.source.get(), this.#settings.atomic),
       newLock: async () => {
         await findRead(currentSession())?.saving
         const found = findRead(currentSession())?.storedSession
-        return found && new RequestLock(await this.#settings.source.get(), found.handle, settings, {})
+        return found && new RequestLock(await source.get(), found.handle, settings, {})
       },
-      saveIn: (lock) => void this.#sectionLocks.set(request, lock),
       // Use the middleware's `save`, as it compares later changes with its last save. Skip a new, empty session.
       save: async () => {
         const sessionObject = currentSession()
@@ -201,10 +199,6 @@ export class StoreLocks {
     return found
   }
 
-  #lastLockOf(request: object): RequestLock | undefined {
-    return this.#sectionLocks.get(request) ?? this.#requestLocks.get(request)
-  }
-
   /** Releases the lock of the session's request after a save, if it holds one. */
   releaseAfterSave(session: object): void {
     this.#requestLocks.get(requestOf(session)!)?.pass()
@@ -212,7 +206,8 @@ export class StoreLocks {
 
   /** Runs a save under the lock of the session's request, if it holds one. */
   saveUnderLock(session: object, read: RequestRead, next: Data, save: () => MaybePromise<void>): MaybePromise<void> {
-    const lock = this.#lastLockOf(requestOf(session)!)
+    const request = requestOf(session)!
+    const lock = sectionLockOf(request) ?? this.#requestLocks.get(request)
     if (!lock || lock.handle !== read.storedSession?.handle) return save()
     const hasConflict = async () => {
       const sessions = await this.#settings.source.get()

@@ -23,7 +23,7 @@ export { closeAtEvent, closeWithServer, pendingSaves, watchRequests } from './fr
 export { addCookies, answerFailure, hasSentHeaders, headersOf, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
 export { savingAtEnd, warnNoLateSave } from './late-saves.js'
-export { type Lockable, runLocked, sessionEnded, writesAllFields } from './lockable.js'
+export { type Lockable, runLocked, sectionLockOf, sessionEnded, writesAllFields } from './lockable.js'
 export { isUpgrade, SessionMiddleware } from './middleware.js'
 export {
   isBuilding,

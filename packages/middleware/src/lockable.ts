@@ -5,21 +5,18 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { isSojournError, type MaybePromise, type SessionApi, SojournError, warnOnce } from '@sojourn/core/internal'
 import { lockTimeoutError, type RequestLock, type RequestLockSettings } from './request-lock.js'
+import type { OpenSessions } from './sessions.js'
 
 /** The operations that `withLock` needs on a request's session. The middleware and `SojournStore` each provide them. */
 export interface Lockable {
   /** Identifies the request: all its calls see the same object. */
   readonly request: object
-  readonly settings: RequestLockSettings
+  readonly sessions: OpenSessions
+  readonly settings: RequestLockSettings & { readonly atomic: readonly string[] }
   /** The lock that the whole request took because of the option `lock`. It may have been released or lost since. */
   readonly heldLock: RequestLock | undefined
-  /** Returns the lock under which the request's saves run. */
-  lastLock(): RequestLock | undefined
-  writesAllFields(): Promise<boolean>
   /** Creates a lock for one `withLock` call, without acquiring it. Undefined if the session is not stored. */
   newLock(): MaybePromise<RequestLock | undefined>
-  /** Makes the request's saves run under this lock, or, if it is undefined, under `heldLock` again. */
-  saveIn(lock: RequestLock | undefined): void
   save(): Promise<void>
   /** Returns true if another request has ended the session, so the last save may have been dropped. */
   hasEnded(): MaybePromise<boolean>
@@ -30,6 +27,11 @@ export interface Lockable {
    */
   refresh(dropsEdits: boolean): MaybePromise<boolean>
 }
+
+/** The lock that `withLock` has taken for a request. Its saves run under that one, instead of under `heldLock`. */
+const sectionLocks = new WeakMap<object, RequestLock>()
+
+export const sectionLockOf = (request: object): RequestLock | undefined => sectionLocks.get(request)
 
 /** True if the whole session is atomic, so that every save writes all its fields. */
 export const writesAllFields = (sessions: Partial<SessionApi>, atomic: readonly string[] = []): boolean =>
@@ -100,9 +102,11 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     if (await session.hasEnded()) throw sessionEnded()
     return runAndSave(session, work)
   }
-  if (!session.heldLock && (await session.writesAllFields())) warnOnce('SOJOURN_ATOMIC_LOCK', ATOMIC_WARNING)
+  const { request, sessions, settings } = session
+  if (!session.heldLock && writesAllFields(await sessions(), settings.atomic))
+    warnOnce('SOJOURN_ATOMIC_LOCK', ATOMIC_WARNING)
   const heldLock = session.heldLock?.handle === lock.handle ? session.heldLock : undefined
-  const lastLock = session.lastLock()
+  const lastLock = sectionLockOf(request) ?? session.heldLock
   const isHeld = (await heldLock?.isHeld()) === true
   if (!isHeld) await lock.take(noop, calledAt)
   let isLost = false
@@ -110,9 +114,9 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     // After a lost lock, the rejected changes are dropped, so that the call begins afresh.
     const isCurrent = await session.refresh(lastLock?.wasWriteRejected === true)
     heldLock?.forgetRejection()
-    session.saveIn(undefined)
+    sectionLocks.delete(request)
     if (!isCurrent && !isHeld) heldLock?.rejectConflict()
-    if (!isHeld) session.saveIn(lock)
+    if (!isHeld) sectionLocks.set(request, lock)
     // The request's earlier edits merge as usual. If they contain a login, another session may have to be locked.
     await session.save()
     if ((await session.newLock())?.handle === lock.handle) {
@@ -126,7 +130,7 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     throw error
   } finally {
     // After a lost lock, the save before the response must not merge the changes that were just rejected.
-    if (!isLost && session.lastLock() === lock) session.saveIn(undefined)
+    if (!isLost && sectionLockOf(request) === lock) sectionLocks.delete(request)
     await lock.leave()
   }
   return lockAndRun(session, work, calledAt)

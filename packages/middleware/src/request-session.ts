@@ -22,7 +22,7 @@ import {
 } from '@sojourn/core/internal'
 import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from './browser-cookies.js'
-import { type Lockable, sessionEnded, writesAllFields } from './lockable.js'
+import { type Lockable, sectionLockOf, sessionEnded, writesAllFields } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
 import type { IncomingRequest } from './other-sites.js'
 import { ReplacedSession } from './replaced-session.js'
@@ -80,8 +80,6 @@ export class RequestSession implements SessionOwner, SaverContext {
   #assignsIdsEarly = false
   /** True once the response's cookies are final. */
   #isClosed = false
-  /** The lock of a running `withLock` call. */
-  #sectionLock: RequestLock | undefined
 
   constructor(options: RequestSessionOptions) {
     const { sessions, settings, request, state, expose } = options
@@ -240,17 +238,13 @@ export class RequestSession implements SessionOwner, SaverContext {
     const { lock, send, Session } = this.#options
     return {
       request: this,
+      sessions: this.sessions,
       settings: this.settings,
       heldLock: lock,
-      lastLock: () => this.#sectionLock ?? lock,
       newLock: async () => {
         await this.#saveOrder.saving
         const [sessions, { handle }] = [await this.sessions(), this]
         return handle === undefined ? undefined : new RequestLock(sessions, handle, this.settings, {})
-      },
-      writesAllFields: async () => writesAllFields(await this.sessions(), this.settings.atomic),
-      saveIn: (sectionLock) => {
-        this.#sectionLock = sectionLock
       },
       save: async () => {
         const { id } = this
@@ -346,7 +340,7 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Runs a write under the request's lock, if it has one for this session. */
   #writeUnderLock(saver: Saver, next: Data, write: () => MaybePromise<void>): MaybePromise<void> {
-    const [{ Session }, { live }, lock] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
+    const [{ Session }, { live }, lock] = [this.#options, saver, sectionLockOf(this) ?? this.#options.lock]
     if (!lock || live?.handle !== lock.handle) return write()
     const hasConflict = async () => {
       const sessions = await this.sessions()
