@@ -231,7 +231,15 @@ const readRegisters = (reader: ByteReader, context: DecodeContext, enclosing: En
     const keyAt = reader.offset
     const key = readKey(reader, context)
     if (!context.trusted && registers.has(key)) reader.fail('a field appears twice')
-    registers.set(key, readRegister(reader, context, enclosing, context.trusted ? keyAt : undefined))
+    const opCount = reader.uint(reader.left)
+    if (opCount === 0) reader.fail('a field has no value')
+    const register = [readOp(reader, context, enclosing, context.trusted && opCount === 1 ? keyAt : undefined)]
+    for (let index = 1; index < opCount; index++) {
+      const op = readOp(reader, context, enclosing)
+      if (compareOpIds(register[index - 1]!, op) >= 0) reader.fail('the operations are not in order')
+      register.push(op)
+    }
+    registers.set(key, register)
   }
   return registers
 }
@@ -239,24 +247,6 @@ const readRegisters = (reader: ByteReader, context: DecodeContext, enclosing: En
 const readKey = (reader: ByteReader, { maxKeyBytes, trusted }: DecodeContext): string => {
   const text = reader.text(maxKeyBytes)
   return trusted ? text : (internSegment(text) ?? reader.fail(segmentFault(text)!))
-}
-
-/** @param keyAt the offset of the key, given if a map that is its only value may stay encoded */
-const readRegister = (
-  reader: ByteReader,
-  context: DecodeContext,
-  enclosing: EnclosingMap,
-  keyAt?: number,
-): Register => {
-  const count = reader.uint(reader.left)
-  if (count === 0) reader.fail('a field has no value')
-  const register = [readOp(reader, context, enclosing, count === 1 ? keyAt : undefined)]
-  for (let index = 1; index < count; index++) {
-    const op = readOp(reader, context, enclosing)
-    if (compareOpIds(register[index - 1]!, op) >= 0) reader.fail('the operations are not in order')
-    register.push(op)
-  }
-  return register
 }
 
 export const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes, map: LiveMap | undefined): void => {
@@ -279,6 +269,7 @@ export const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes,
 export const writeMapHeader = (out: ByteWriter, isFresh: boolean, laterOps: number, overwritten: SummaryMap): void =>
   writeInitialValues(out.u8(SCALAR.map).u8(Number(isFresh)).uint(laterOps), overwritten)
 
+/** @param keyAt the offset of the key, given if a map that is its only value may stay encoded */
 const readOp = (reader: ByteReader, context: DecodeContext, enclosing: EnclosingMap, keyAt?: number): LiveOp => {
   const { actors, seen } = context
   const actor = actors[reader.uint()] ?? reader.fail('an unknown actor')

@@ -69,9 +69,24 @@ export class DocumentCursor {
     while (this.bytes[this.at++]! >= 0x80);
   }
 
-  #skipBytes(): void {
+  /** Skips a key, a text or bytes, and returns their length. */
+  skipBytes(): number {
     const length = this.count()
     this.at += length
+    return length
+  }
+
+  /** Skips a value of bytes, and returns its tag. */
+  skipTagged(): number | undefined {
+    const length = this.skipBytes()
+    return length > 0 ? this.bytes[this.at - length] : undefined
+  }
+
+  /** Skips an operation's actor and counter, and returns the type of its value. */
+  enterOp(): number {
+    this.#skipInt()
+    this.#skipInt()
+    return this.type()
   }
 
   hex(count: number): string {
@@ -87,30 +102,29 @@ export class DocumentCursor {
 
   /** Moves to the first value of the next field, and returns its type. */
   skipToValue(): number {
-    this.#skipBytes()
-    // The count of operations, the actor and the counter.
-    for (let remaining = 3; remaining > 0; remaining--) this.#skipInt()
-    return this.type()
+    this.skipBytes()
+    // The count of operations.
+    this.#skipInt()
+    return this.enterOp()
   }
 
   /** Skips `count` fields. By default it reads the count first, and so skips a whole map. */
   skipFields(count = this.count()): void {
     for (let fields = count; fields > 0; fields--) {
-      this.#skipBytes()
+      this.skipBytes()
       this.skipOps()
     }
   }
 
   /** Skips the operations of a field. */
   skipOps(): void {
-    for (let ops = this.count(); ops > 0; ops--) {
-      // Actor and counter.
-      this.#skipInt()
-      this.#skipInt()
-      const type = this.type()
-      if (type === SCALAR.map) this.enterMap()
-      this.skipContent(type)
-    }
+    for (let ops = this.count(); ops > 0; ops--) this.skipValue(this.enterOp())
+  }
+
+  /** Skips the value that follows a type. */
+  skipValue(type: number): void {
+    if (type === SCALAR.map) this.enterMap()
+    this.skipContent(type)
   }
 
   /** Moves from a map's type to its fields. Returns how many more operations the change has that created it. */
@@ -124,7 +138,7 @@ export class DocumentCursor {
 
   /** Skips a scalar, or the fields of a map. */
   skipContent(type: number): void {
-    if (type === SCALAR.text || type === SCALAR.bytes) this.#skipBytes()
+    if (type === SCALAR.text || type === SCALAR.bytes) this.skipBytes()
     else if (type === SCALAR.map) this.skipFields()
     else if (type === SCALAR.date) this.#skipInt()
     else if (type === SCALAR.float) this.at += FLOAT_BYTES
@@ -141,7 +155,7 @@ export class DocumentCursor {
   /** Skips a map's overwritten initial values. Each key is followed by 0 and a hash, or by 1 and a nested map. */
   #skipOverwrittenValues(): void {
     for (let count = this.count(); count > 0; count--) {
-      this.#skipBytes()
+      this.skipBytes()
       if (this.bytes[this.at++] === 0) this.at += SCALAR_HASH_BYTES
       else this.#skipOverwrittenValues()
     }

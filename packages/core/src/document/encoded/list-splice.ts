@@ -59,8 +59,7 @@ class EncodedMap {
     const { cursor } = this.#preamble
     for (let index = 0; index < this.offsets.length - 1; index++) {
       cursor.at = this.offsets[index]!
-      const length = cursor.uint()
-      cursor.at += length
+      const length = cursor.skipBytes()
       if (keyEquals(cursor.bytes, cursor.at - length, length, key)) return this.offsets[index]
     }
     return undefined
@@ -218,11 +217,8 @@ export const spliceList = (
     const items = itemsOf(edit, was.length)
     const listOp = findList(preamble, edit, path)
     const list = new EncodedMap(preamble, listOp)
-    const change = new ListChange(
-      actorFor(actorIds),
-      maxOpOf(preamble.actors) + 1,
-      timeAfter(preamble.cursor.latestTime),
-    )
+    const startOp = maxOpOf(preamble.actors) + 1
+    const change = new ListChange(actorFor(actorIds), startOp, timeAfter(preamble.cursor.latestTime))
     const array = editItems(preamble, list, change, edit, items)
     orGiveUp(change.ops.length > 0 && change.nextId.counter <= MAX_COUNTER)
     const patchesFor = (actorIndex: number) => {
@@ -273,10 +269,8 @@ const editItems = (
       const position = elementAt(index).opOf(POSITION)
       return contentOf(orGiveUp(position.type === SCALAR.text && position)).text(MAX_COUNTER)
     })
-    const positions = fillPositions(
-      old,
-      seedOf(newIds, () => tokenOf(change.nextId)),
-    )
+    const seed = seedOf(newIds, () => tokenOf(change.nextId))
+    const positions = fillPositions(old, seed)
     orGiveUp(old.every((position, index) => position === undefined || position === positions[index]))
     for (const [at, index] of added.entries()) {
       const key = newIds?.[at] ?? elementIdOf(tokenOf(change.nextId))

@@ -60,8 +60,7 @@ interface ActorRow {
 export interface Preamble {
   readonly cursor: DocumentCursor
   readonly actors: readonly ActorRow[]
-  /** The offsets of the first actor and of the end of the last one. */
-  readonly actorsAt: number
+  /** The offset after the last actor. */
   readonly actorsEnd: number
   readonly heads: readonly Head[]
   readonly fieldsAt: number
@@ -71,7 +70,6 @@ export const readPreamble = (document: Uint8Array): Preamble => {
   const cursor = new DocumentCursor(document)
   // Allocated with its final length, because V8 reserves 17 slots for a growing array at the first push.
   const actors = new Array<ActorRow>(cursor.uint())
-  const actorsAt = cursor.at
   for (let index = 0; index < actors.length; index++) {
     const at = cursor.at
     actors[index] = { id: cursor.hex(ACTOR_BYTES), at, seq: cursor.uint(), maxOp: cursor.uint() }
@@ -80,7 +78,7 @@ export const readPreamble = (document: Uint8Array): Preamble => {
   const heads = new Array<Head>(cursor.uint())
   for (let index = 0; index < heads.length; index++)
     heads[index] = { actor: actors[cursor.uint()]!.id, seq: cursor.uint(), hash: cursor.hex(HASH_BYTES) }
-  return { cursor, actors, actorsAt, actorsEnd, heads, fieldsAt: cursor.at }
+  return { cursor, actors, actorsEnd, heads, fieldsAt: cursor.at }
 }
 
 const seqOf = (actors: readonly ActorRow[], actor: ActorId): number => actors.find(({ id }) => id === actor)?.seq ?? 0
@@ -246,14 +244,14 @@ const splice = (preamble: Preamble, patchesFor: PatchesFor, change: Change, hash
   // A failed call may have left partial output.
   documentWriter.clear()
   patch.clear()
-  const { cursor, actors, actorsAt, actorsEnd } = preamble
+  const { cursor, actors, actorsEnd } = preamble
   const { bytes } = cursor
   const maxOp = change.startOp + change.ops.length - 1
   const existingIndex = actors.findIndex(({ id }) => id === change.actor)
   const actorIndex = existingIndex < 0 ? actors.length : existingIndex
   // Copy the table of actors, with the author's row replaced or appended. The change becomes the only head.
   documentWriter.uint(existingIndex < 0 ? actors.length + 1 : actors.length)
-  documentWriter.copy(bytes, actorsAt, actors[actorIndex]?.at ?? actorsEnd)
+  documentWriter.copy(bytes, actors[0]?.at ?? actorsEnd, actors[actorIndex]?.at ?? actorsEnd)
   documentWriter.hex(change.actor).uint(change.seq).uint(maxOp)
   if (existingIndex >= 0) documentWriter.copy(bytes, actors[actorIndex + 1]?.at ?? actorsEnd, actorsEnd)
   documentWriter.uint(1).uint(actorIndex).uint(change.seq).hex(hash)

@@ -66,67 +66,47 @@ export const targetOf = (action: FieldTarget['action'], key: string, isIn: Field
   fields: undefined,
 })
 
-/** Finds the fields of all targets in one pass. */
-class TargetFinder {
-  readonly #cursor: DocumentCursor
-  readonly #targets: readonly FieldTarget[]
-  /** True if a visited field holds all data of the session. */
-  hasWholeData = false
+/**
+ * Finds the fields of all targets in one pass over a map and the maps in it, starting at the count of its fields. It
+ * skips the elements of lists. Returns false if the session is stored as one value, which hides all fields.
+ */
+export const walkTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[], map?: MapPosition): boolean => {
+  const countAt = cursor.at
+  const count = cursor.uint()
+  const firstAt = cursor.at
+  for (let remaining = count; remaining > 0; remaining--) if (!walkField(cursor, targets, map)) return false
+  for (const target of targets) if (target.isIn(map)) target.fields = { map, countAt, count, firstAt, endAt: cursor.at }
+  return true
+}
 
-  constructor(cursor: DocumentCursor, targets: readonly FieldTarget[]) {
-    this.#cursor = cursor
-    this.#targets = targets
+const walkField = (cursor: DocumentCursor, targets: readonly FieldTarget[], map: MapPosition | undefined): boolean => {
+  const keyLength = cursor.skipBytes()
+  const keyAt = cursor.at - keyLength
+  const count = cursor.uint()
+  const opsAt = cursor.at
+  let actor = 0
+  let counter = 0
+  let type = 0
+  for (let remaining = count; remaining > 0; remaining--) {
+    actor = cursor.uint()
+    counter = cursor.uint()
+    type = cursor.type()
+    if (type === SCALAR.bytes) {
+      const tag = cursor.skipTagged()
+      if (tag === TAG_WHOLE) return false
+      if (tag === TAG_LIST && map) map.isList = true
+    } else if (type === SCALAR.map && !map?.isList) {
+      const end = counter + cursor.enterMap()
+      const hasNoRivals = count === 1 && map?.hasNoRivals !== false
+      const depth = (map?.depth ?? 0) + 1
+      const child = { counter, actor, end, parent: map, keyAt, keyLength, hasNoRivals, depth, isList: false }
+      if (!walkTargets(cursor, targets, child)) return false
+    } else cursor.skipValue(type)
   }
-
-  /** Visits the fields of a map and of the maps in it, starting at their count. It skips the elements of lists. */
-  walk(map?: MapPosition): void {
-    const cursor = this.#cursor
-    const countAt = cursor.at
-    const count = cursor.uint()
-    const firstAt = cursor.at
-    for (let remaining = count; remaining > 0; remaining--) this.#visitField(map)
-    for (const target of this.#targets)
-      if (target.isIn(map)) target.fields = { map, countAt, count, firstAt, endAt: cursor.at }
-  }
-
-  #visitField(map: MapPosition | undefined): void {
-    const cursor = this.#cursor
-    const keyLength = cursor.uint()
-    const keyAt = cursor.at
-    cursor.at += keyLength
-    const count = cursor.uint()
-    const opsAt = cursor.at
-    let actor = 0
-    let counter = 0
-    let type = 0
-    for (let remaining = count; remaining > 0; remaining--) {
-      actor = cursor.uint()
-      counter = cursor.uint()
-      type = cursor.type()
-      if (type === SCALAR.bytes) this.#skipTagged(map)
-      else if (type !== SCALAR.map) cursor.skipContent(type)
-      else {
-        const end = counter + cursor.enterMap()
-        const hasNoRivals = count === 1 && map?.hasNoRivals !== false
-        const depth = (map?.depth ?? 0) + 1
-        if (map?.isList) cursor.skipFields()
-        else this.walk({ counter, actor, end, parent: map, keyAt, keyLength, hasNoRivals, depth, isList: false })
-      }
-    }
-    for (const target of this.#targets)
-      if (keyEquals(cursor.bytes, keyAt, keyLength, target.key) && target.isIn(map))
-        target.found = { count, opsAt, endAt: cursor.at, actor, counter, type }
-  }
-
-  /** Skips a bytes value, and notes if its tag marks a list or a session that is stored as one value. */
-  #skipTagged(map: MapPosition | undefined): void {
-    const cursor = this.#cursor
-    const length = cursor.uint()
-    const tag = cursor.bytes[cursor.at]
-    if (tag === TAG_LIST && map) map.isList = true
-    this.hasWholeData ||= tag === TAG_WHOLE
-    cursor.at += length
-  }
+  for (const target of targets)
+    if (keyEquals(cursor.bytes, keyAt, keyLength, target.key) && target.isIn(map))
+      target.found = { count, opsAt, endAt: cursor.at, actor, counter, type }
+  return true
 }
 
 export const keyEquals = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
@@ -145,8 +125,7 @@ export const isAscii = (text: string): boolean => {
  * must have at most one value, which is not a map. An increment needs an integer. A set must not overwrite a value that
  * the map was created with, because the general path has to remember such values (live.ts).
  */
-const canChangeInPlace = (target: FieldTarget): boolean => {
-  const { action, found, fields } = target
+const canChangeInPlace = ({ action, found, fields }: FieldTarget): boolean => {
   if (fields === undefined) return false
   const { map } = fields
   if (map && !map.hasNoRivals) return false
@@ -176,10 +155,7 @@ export interface EncodedCounter {
 
 export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): EncodedCounter => {
   cursor.at = opsAt
-  // Actor and counter.
-  cursor.uint()
-  cursor.uint()
-  cursor.type()
+  cursor.enterOp()
   const value = cursor.int()
   const incrementsAt = cursor.at
   const increments = new Map<number, number>()
@@ -210,13 +186,6 @@ export const pathOf = (bytes: Uint8Array, map: MapPosition | undefined): string[
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   for (let at = map; at; at = at.parent) path.unshift(text.toString('utf8', at.keyAt, at.keyAt + at.keyLength))
   return path
-}
-
-/** Finds the fields of the targets. Returns false if the session is stored as one value, which hides them. */
-export const walkTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[]): boolean => {
-  const finder = new TargetFinder(cursor, targets)
-  finder.walk()
-  return !finder.hasWholeData
 }
 
 /**

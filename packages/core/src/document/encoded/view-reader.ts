@@ -95,9 +95,9 @@ class ViewReader extends DocumentCursor {
   }
 
   #key(): string {
-    const length = this.count()
-    const { bytes, at } = this
-    this.at += length
+    const { bytes } = this
+    const length = this.skipBytes()
+    const at = this.at - length
     orGiveUp(length > TAG_KEY.length)
     let hash = length
     for (let index = Math.min(length, MAX_RECENT_KEY_BYTES); index-- > 0; ) hash = (hash * 31 + bytes[at + index]!) | 0
@@ -114,9 +114,7 @@ class ViewReader extends DocumentCursor {
   #slot(key: string): Value | DeferredValue {
     const { at } = this
     if (this.uint() === 1) {
-      this.uint()
-      this.uint()
-      const type = this.type()
+      const type = this.enterOp()
       if (type !== SCALAR.map && type !== SCALAR.bytes) return this.#scalar(type)
     }
     this.at = at
@@ -139,7 +137,7 @@ class ViewReader extends DocumentCursor {
     const type = this.type()
     if (count === 1 && type === SCALAR.map) return this.#map(id)
     if (count === 1) return type === SCALAR.bytes ? this.#tagged(id) : this.#scalar(type)
-    orGiveUp(count === 2 && type === SCALAR.bytes && this.#skipTag() === TAG_CONVERTED)
+    orGiveUp(count === 2 && type === SCALAR.bytes && this.skipTagged() === TAG_CONVERTED)
     const list = this.#opId()
     orGiveUp(isConversion(list) && list.counter === id.counter + 1 && this.type() === SCALAR.map)
     const array = this.#map(id)
@@ -161,15 +159,12 @@ class ViewReader extends DocumentCursor {
   }
 
   #list(count: number): Value[] {
-    orGiveUp(this.bytes[this.at + 1] === 1 && this.skipToValue() === SCALAR.bytes && this.#skipTag() === TAG_LIST)
+    orGiveUp(this.bytes[this.at + 1] === 1 && this.skipToValue() === SCALAR.bytes && this.skipTagged() === TAG_LIST)
     const elements = new Array<{ id: string; position: string; value: Value }>(count)
     let isSorted = true
     for (let index = 0; index < count; index++) {
       const id = orGiveUp(this.#text() || undefined)
-      orGiveUp(this.uint() === 1)
-      this.uint()
-      this.uint()
-      orGiveUp(this.type() === SCALAR.map)
+      orGiveUp(this.uint() === 1 && this.enterOp() === SCALAR.map)
       this.enterMap()
       orGiveUp(this.uint() === 2 && this.isAtSingleOpField(POSITION) && this.skipToValue() === SCALAR.text)
       const position = this.#text()
@@ -179,31 +174,20 @@ class ViewReader extends DocumentCursor {
     }
     if (!isSorted) elements.sort(compareElements)
     const array = elements.map(({ value }) => value)
-    identifyElements(
-      array,
-      elements.map(({ id }) => id),
-    )
+    const ids = elements.map(({ id }) => id)
+    identifyElements(array, ids)
     return array
   }
 
-  /** Skips a value of bytes, and returns its tag. */
-  #skipTag(): number | undefined {
-    const length = this.count()
-    this.at += length
-    return length > 0 ? this.bytes[this.at - length] : undefined
-  }
-
   #tagged(id: OpId): Value {
-    const length = this.count()
-    const value = fromScalar(new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at, length))
-    this.at += length
+    const length = this.skipBytes()
+    const value = fromScalar(new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at - length, length))
     if (Array.isArray(value)) setIdentity(value, [id])
     return value
   }
 
   #text(): string {
-    const length = this.count()
-    this.at += length
+    const length = this.skipBytes()
     return textAt(this.#buffer, this.at - length, length)
   }
 
