@@ -105,17 +105,20 @@ const readUint: ReadValue<number> = (reader, bound) => reader.uint(bound)
 const readInt: ReadValue<number> = (reader) => reader.int()
 const readText: ReadValue<string> = (reader, bound) => reader.text(bound)
 
-/** Reads a column of at most `max` integers from 0 to `bound`. */
-export const readUints = (reader: ByteReader, size: number, max: number, bound = Number.MAX_SAFE_INTEGER): number[] =>
-  readRuns(reader, size, max, readUint, bound)
+const checkCount = (reader: ByteReader, values: number[], count: number): number[] =>
+  values.length === count ? values : reader.fail('the columns differ in their number of values')
+
+/** Reads a column of `count` integers from 0 to `bound`. */
+export const readUints = (reader: ByteReader, size: number, count: number, bound = Number.MAX_SAFE_INTEGER): number[] =>
+  checkCount(reader, readRuns(reader, size, count, readUint, bound), count)
 
 /** Reads a column of at most `max` values, each null or an integer from 0 to `bound`. */
 export const readNullableUints = (reader: ByteReader, size: number, max: number, bound: number): (number | null)[] =>
   readRuns(reader, size, max, readUint, bound, true)
 
-/** Reads a column of at most `max` differences, and returns their running sums, which must be from 1 to 2^53 - 1. */
-export const readDeltas = (reader: ByteReader, size: number, max: number): number[] => {
-  const values = readRuns(reader, size, max, readInt, 0)
+/** Reads a column of `count` differences, and returns their running sums, which must be from 1 to 2^53 - 1. */
+export const readDeltas = (reader: ByteReader, size: number, count: number): number[] => {
+  const values = checkCount(reader, readRuns(reader, size, count, readInt, 0), count)
   let sum = 0
   for (let index = 0; index < values.length; index++) {
     sum += values[index]!

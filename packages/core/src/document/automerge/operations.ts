@@ -22,45 +22,25 @@ import { compareOpIds, isInteger, MAX_COUNTER, NO_PREDS } from './op.js'
 
 // In the order of their specifications (column id * 16 + type), which is also their order in the chunk. Columns for
 // list positions are not needed.
-const OBJECT_ACTOR = 0x01
-const OBJECT_COUNTER = 0x02
-const KEY = 0x15
-const INSERT = 0x34
-const ACTION = 0x42
-const VALUE_META = 0x56
-const VALUE_RAW = 0x57
-const PRED_COUNT = 0x70
-const PRED_ACTOR = 0x71
-const PRED_COUNTER = 0x73
-const COLUMNS = [
-  OBJECT_ACTOR,
-  OBJECT_COUNTER,
-  KEY,
-  INSERT,
-  ACTION,
-  VALUE_META,
-  VALUE_RAW,
-  PRED_COUNT,
-  PRED_ACTOR,
-  PRED_COUNTER,
-]
+const COLUMN = {
+  objectActor: 0x01,
+  objectCounter: 0x02,
+  key: 0x15,
+  insert: 0x34,
+  action: 0x42,
+  valueMeta: 0x56,
+  valueRaw: 0x57,
+  predCount: 0x70,
+  predActor: 0x71,
+  predCounter: 0x73,
+} as const
+const COLUMNS: readonly number[] = Object.values(COLUMN)
 const COLUMN_DEFLATED = 0x08
 
-const MAKE_MAP = 0
-const SET = 1
-const DEL = 3
-const INC = 5
+const ACTION = { make: 0, set: 1, del: 3, inc: 5 } as const
 
 // The type of a value is in the low four bits of its metadata. The higher bits hold its length in bytes.
-const NULL = 0
-const FALSE = 1
-const TRUE = 2
-const INT = 4
-const F64 = 5
-const STR = 6
-const BYTES = 7
-const COUNTER = 8
-const TIMESTAMP = 9
+const TYPE = { null: 0, false: 1, true: 2, int: 4, f64: 5, str: 6, bytes: 7, counter: 8, timestamp: 9 } as const
 
 /** The largest absolute time of a Date, in milliseconds. */
 const MAX_TIMESTAMP = 8.64e15
@@ -78,32 +58,32 @@ const writeInteger = (value: number): void => {
 const writeScalar = (value: Scalar): number => {
   if (typeof value === 'string') {
     valueWriter.rawText(value)
-    return STR
+    return TYPE.str
   }
   if (typeof value === 'number') {
     if (isInteger(value)) {
       valueWriter.int(value)
-      return COUNTER
+      return TYPE.counter
     }
     valueWriter.f64(value)
-    return F64
+    return TYPE.f64
   }
-  if (value === null) return NULL
-  if (typeof value === 'boolean') return value ? TRUE : FALSE
+  if (value === null) return TYPE.null
+  if (typeof value === 'boolean') return value ? TYPE.true : TYPE.false
   if (value instanceof Uint8Array) {
     valueWriter.raw(value)
-    return BYTES
+    return TYPE.bytes
   }
   writeInteger(value.getTime())
-  return TIMESTAMP
+  return TYPE.timestamp
 }
 
 /** Writes the operation's value, and returns its metadata: the length in bytes times 16, plus the type. */
 const writeValue = (op: Op): number => {
-  if (op.action === 'del' || op.action === 'make') return NULL
+  if (op.action === 'del' || op.action === 'make') return TYPE.null
   const start = valueWriter.length
   if (op.action === 'inc') writeInteger(op.value)
-  const type = op.action === 'inc' ? INT : writeScalar(op.value)
+  const type = op.action === 'inc' ? TYPE.int : writeScalar(op.value)
   return (valueWriter.length - start) * 16 + type
 }
 
@@ -130,8 +110,6 @@ const addOtherActor = (
   return others
 }
 
-const ACTIONS: { readonly [action in Op['action']]: number } = { make: MAKE_MAP, set: SET, del: DEL, inc: INC }
-
 /** Splits operations into one array for each column (undefined if it is empty), and writes values to `valueWriter`. */
 const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
   const count = ops.length
@@ -155,7 +133,7 @@ const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
       objectCounters![index] = obj.counter
     }
     keys[index] = op.key
-    actions[index] = ACTIONS[op.action]
+    actions[index] = ACTION[op.action]
     metas[index] = writeValue(op)
     predCounts[index] = pred.length
     for (const { actor, counter } of pred.length > 1 ? pred.toSorted(compareOpIds) : pred) {
@@ -194,16 +172,16 @@ export const writeOps = (
     write(columns, content)
     header.u8(column).uint(columns.length - start)
   }
-  writeColumn(OBJECT_ACTOR, split.objectActors, writeUints)
-  writeColumn(OBJECT_COUNTER, split.objectCounters, writeUints)
-  writeColumn(KEY, split.keys, writeTexts)
-  writeColumn(INSERT, ops.length, writeAllFalse)
-  writeColumn(ACTION, split.actions, writeUints)
-  writeColumn(VALUE_META, split.metas, writeUints)
-  writeColumn(VALUE_RAW, hasValues ? valueWriter : undefined, writeRaw)
-  writeColumn(PRED_COUNT, split.predCounts, writeUints)
-  writeColumn(PRED_ACTOR, split.predActors, writeUints)
-  writeColumn(PRED_COUNTER, split.predDeltas, writeInts)
+  writeColumn(COLUMN.objectActor, split.objectActors, writeUints)
+  writeColumn(COLUMN.objectCounter, split.objectCounters, writeUints)
+  writeColumn(COLUMN.key, split.keys, writeTexts)
+  writeColumn(COLUMN.insert, ops.length, writeAllFalse)
+  writeColumn(COLUMN.action, split.actions, writeUints)
+  writeColumn(COLUMN.valueMeta, split.metas, writeUints)
+  writeColumn(COLUMN.valueRaw, hasValues ? valueWriter : undefined, writeRaw)
+  writeColumn(COLUMN.predCount, split.predCounts, writeUints)
+  writeColumn(COLUMN.predActor, split.predActors, writeUints)
+  writeColumn(COLUMN.predCounter, split.predDeltas, writeInts)
 }
 
 /** A boolean column alternates counts of false and true. */
@@ -220,26 +198,26 @@ const readInteger = (reader: ByteReader, size: number, max: number): number => {
 
 const readScalar = (reader: ByteReader, type: number, size: number): Scalar => {
   switch (type) {
-    case STR:
+    case TYPE.str:
       return reader.rawText(size)
-    case COUNTER:
+    case TYPE.counter:
       return readInteger(reader, size, Number.MAX_SAFE_INTEGER)
-    case F64: {
+    case TYPE.f64: {
       if (size !== 8) reader.fail('a float is not 8 bytes long')
       const value = reader.f64()
       if (!Number.isFinite(value) || isInteger(value)) reader.fail('a float is an integer or not finite')
       return value
     }
-    case TIMESTAMP:
+    case TYPE.timestamp:
       return new Date(readInteger(reader, size, MAX_TIMESTAMP))
-    case BYTES:
+    case TYPE.bytes:
       // Copied, so that the value does not keep the whole frame in memory.
       return new Uint8Array(reader.raw(size))
-    case NULL:
-    case FALSE:
-    case TRUE:
+    case TYPE.null:
+    case TYPE.false:
+    case TYPE.true:
       if (size !== 0) reader.fail('a null or a boolean has a length')
-      return type === NULL ? null : type === TRUE
+      return type === TYPE.null ? null : type === TYPE.true
     default:
       return reader.fail(`values of type ${type} are not part of the subset`)
   }
@@ -283,28 +261,22 @@ const readColumnSizes = (reader: ByteReader): number[] => {
   return sizes
 }
 
-/** Reads the value of each set and increment from VALUE_META (`sizes[5]`) and VALUE_RAW. Other operations get null. */
-const readOperands = (
-  reader: ByteReader,
-  sizes: readonly number[],
-  actions: readonly number[],
-  count: number,
-): Scalar[] => {
-  const metas = readUints(reader, sizes[5]!, count)
-  if (actions.length !== count || metas.length !== count) reader.fail('the columns differ in their number of values')
+/** Reads the value of each set and increment from the two value columns. Other operations get null. */
+const readOperands = (reader: ByteReader, sizes: readonly number[], actions: readonly number[]): Scalar[] => {
+  const metas = readUints(reader, sizes[5]!, actions.length)
   const end = reader.offset + sizes[6]!
   const operands: Scalar[] = []
-  for (let index = 0; index < count; index++) {
+  for (let index = 0; index < metas.length; index++) {
     const meta = metas[index]!
     const type = meta % 16
     const size = (meta - type) / 16
     const action = actions[index]
-    if (action === SET) operands.push(readScalar(reader, type, size))
-    else if (action === INC) {
-      if (type !== INT) reader.fail('an increment is not an integer')
+    if (action === ACTION.set) operands.push(readScalar(reader, type, size))
+    else if (action === ACTION.inc) {
+      if (type !== TYPE.int) reader.fail('an increment is not an integer')
       operands.push(readInteger(reader, size, Number.MAX_SAFE_INTEGER))
-    } else if (action === DEL || action === MAKE_MAP) {
-      if (meta !== NULL) reader.fail('a deletion or a making has a value')
+    } else if (action === ACTION.del || action === ACTION.make) {
+      if (meta !== TYPE.null) reader.fail('a deletion or a making has a value')
       operands.push(null)
     } else reader.fail(`action ${action} is not part of the subset`)
   }
@@ -321,14 +293,11 @@ const readPreds = (
   { maxPreds }: ChangeLimits,
 ) => {
   const counts = readUints(reader, sizes[7]!, count, maxPreds)
-  if (counts.length !== count) reader.fail('the columns differ in their number of values')
   let total = 0
   for (const predCount of counts) total += predCount
   if (total > maxPreds) reader.fail(`there are more than ${maxPreds} predecessors`)
   const actorIndexes = readUints(reader, sizes[8]!, total, actors.length - 1)
   const counters = readDeltas(reader, sizes[9]!, total)
-  if (actorIndexes.length !== total || counters.length !== total)
-    reader.fail('the columns differ in their number of values')
   const ids = counters.map((counter, index): OpId => ({ counter, actor: actors[actorIndexes[index]!]! }))
   return { counts, actorIndexes, ids }
 }
@@ -356,12 +325,12 @@ export const readOps = (
   if (hasObjects && objectActors.every((actor) => actor === null)) reader.fail('a column has nothing but nulls')
   if (startOp + count - 1 > MAX_COUNTER) reader.fail(`operations are numbered beyond ${MAX_COUNTER}`)
 
-  // The INSERT column must be a single run of `false`, because only sequences insert.
+  // The column `insert` must be a single run of `false`, because only sequences insert.
   const insertEnd = reader.offset + sizes[3]!
   if ((count > 0 && reader.uint() !== count) || reader.offset !== insertEnd)
     reader.fail('an operation inserts, or has no key')
-  const actions = readUints(reader, sizes[4]!, count, INC)
-  const operands = readOperands(reader, sizes, actions, count)
+  const actions = readUints(reader, sizes[4]!, count, ACTION.inc)
+  const operands = readOperands(reader, sizes, actions)
   const preds = readPreds(reader, sizes, count, actors, limits)
   reader.end()
   if (actors.length > 1) {
@@ -383,10 +352,10 @@ export const readOps = (
     if (obj?.actor === actors[0] && obj!.counter >= startOp && ops[obj!.counter - startOp]!.action !== 'make')
       reader.fail('an operation is in something that is not a map')
     const action = actions[index]
-    if (action === SET) ops.push({ action: 'set', obj, key, value: operands[index]!, pred: overwritten })
-    else if (action === MAKE_MAP) ops.push({ action: 'make', obj, key, pred: overwritten })
+    if (action === ACTION.set) ops.push({ action: 'set', obj, key, value: operands[index]!, pred: overwritten })
+    else if (action === ACTION.make) ops.push({ action: 'make', obj, key, pred: overwritten })
     else if (overwritten.length === 0) reader.fail('a deletion or an increment has no predecessor')
-    else if (action === DEL) ops.push({ action: 'del', obj, key, pred: overwritten })
+    else if (action === ACTION.del) ops.push({ action: 'del', obj, key, pred: overwritten })
     else ops.push({ action: 'inc', obj, key, value: operands[index] as number, pred: overwritten })
   }
   return ops
