@@ -336,15 +336,6 @@ export const fromScalar = (scalar: Scalar): Value => {
   return scalar[0] === TAG_BYTES ? scalar.slice(1) : decodeTaggedJson(scalar)
 }
 
-/** True if a value can be deeply frozen and so shared between readers, which excludes `Date` and bytes. */
-export const isShareable = (value: Value): boolean => {
-  if (typeof value !== 'object' || value === null) return true
-  if (!Array.isArray(value) && !isPlainObject(value)) return false
-  for (const child of Array.isArray(value) ? value : Object.values(value))
-    if (!isShareable(child as Value)) return false
-  return true
-}
-
 /** Unlike `Object.hasOwn`, V8 optimizes this away inside a for-in loop. */
 const { hasOwnProperty: hasKey } = Object.prototype
 

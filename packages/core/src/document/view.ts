@@ -9,8 +9,8 @@ import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
 import { slotsOf, withFields } from './deferred.js'
 import type { FoldedDocument } from './fold.js'
 import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './identity.js'
-import { isList, isMap, type LiveMap, type Registers, singleValueIn } from './live.js'
-import { type Data, fromScalar, isShareable, mutableCopy, type Value } from './value.js'
+import { isList, isMap, type LiveMap, type Register, type Registers, singleValueIn } from './live.js'
+import { type Data, fromScalar, isPlainObject, mutableCopy, type Value } from './value.js'
 import { scalarAt, type VisibleContent, visibleAt } from './visible.js'
 
 /** The visible data: frozen, with sorted keys, and the same in every region. */
@@ -28,9 +28,9 @@ export class View {
     if (this.#sharedData) return this.#sharedData
     const { fields } = this
     const data = slotsOf(fields) === fields ? fields : Object.freeze(Object.fromEntries(Object.entries(fields)))
-    if (!isShareable(data)) return copyMutableParts(data) as Data
-    this.#sharedData = data
-    return data
+    const copy = copyMutableParts(data) as Data
+    if (copy === data) this.#sharedData = data
+    return copy
   }
 
   /** True if all callers get this same data. */
@@ -45,10 +45,10 @@ export const materialize = (fold: FoldedDocument): View => {
   return new View(whole ? (fromScalar(whole) as Data) : buildObject([fold.registers]))
 }
 
-/** Copies the dates and bytes in a value, and the objects and arrays around them, which keep their identities. */
+/** Copies only the dates and bytes in a value, and the objects and arrays around them, which keep their identities. */
 const copyMutableParts = (value: Value): Value => {
   if (typeof value !== 'object' || value === null) return value
-  if (value instanceof Date || value instanceof Uint8Array) return mutableCopy(value)
+  if (!Array.isArray(value) && !isPlainObject(value)) return mutableCopy(value)
   let copy: object | undefined
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
     const original = (value as Data)[key]!
@@ -91,10 +91,8 @@ const arrayOf = ({ winner }: VisibleContent, lists: readonly LiveMap[], cache?: 
   const array = Object.freeze(elements.map(({ id, maps }) => cache?.(id, lists) ?? valueIn(registersOf(maps), VALUE)!))
   // A converted array keeps its identity.
   setIdentity(array, isMap(winner) ? lists : [winner])
-  identifyElements(
-    array,
-    elements.map(({ id }) => id),
-  )
+  const ids = elements.map(({ id }) => id)
+  identifyElements(array, ids)
   return array
 }
 
@@ -119,16 +117,9 @@ const deriveObject = (data: Data, before: Registers, after: Registers): Data => 
   for (const [key, register] of after) {
     const old = before.get(key)
     if (old === register) continue
-    const [was, current] = [old?.length === 1 ? old[0]! : undefined, register.length === 1 ? register[0]! : undefined]
-    if (
-      was &&
-      current &&
-      isMap(was) &&
-      isMap(current) &&
-      !isList(was) &&
-      !isList(current) &&
-      compareOpIds(was, current) === 0
-    ) {
+    const was = singleObjectIn(old)
+    const current = singleObjectIn(register)
+    if (was && current && compareOpIds(was, current) === 0) {
       // The key holds the same object as before, so only its content can differ.
       const child = deriveObject(data[key] as Data, was.value.registers, current.value.registers)
       if (child !== data[key]) setIdentity(child, [current])
@@ -137,6 +128,10 @@ const deriveObject = (data: Data, before: Registers, after: Registers): Data => 
   }
   return changed.size === 0 ? data : withFields(data, changed)
 }
+
+/** Returns the only operation of a key, if it is a map and not a list. */
+const singleObjectIn = (register: Register | undefined): LiveMap | undefined =>
+  register?.length === 1 && isMap(register[0]!) && !isList(register[0]) ? register[0] : undefined
 
 /** Returns a lookup for the elements of the previous array whose operations have not changed. */
 const elementCacheOf = (array: Value | undefined, before: readonly LiveMap[] | undefined): ElementCache | undefined => {

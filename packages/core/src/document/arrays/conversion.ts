@@ -21,11 +21,8 @@ let lastResult = { counter: 0, actor: '', converter: '' }
 export const conversionActorOf = ({ counter, actor }: OpId): ActorId => {
   if (counter !== lastResult.counter || actor !== lastResult.actor) {
     const hash = sha256Of(`sojourn list\0${formatOpId({ counter, actor })}`)
-    lastResult = {
-      counter,
-      actor,
-      converter: CONVERSION_ACTOR_PREFIX + hash.slice(CONVERSION_ACTOR_PREFIX.length, 32),
-    }
+    const converter = CONVERSION_ACTOR_PREFIX + hash.slice(CONVERSION_ACTOR_PREFIX.length, 32)
+    lastResult = { counter, actor, converter }
   }
   return lastResult.converter
 }

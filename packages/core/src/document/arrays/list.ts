@@ -35,18 +35,14 @@ export interface Element {
 export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
   const objects = registersOf(lists)
   const elements: Element[] = []
-  const add = (id: string, maps: readonly LiveMap[] | undefined): void => {
+  for (const id of keysIn(objects)) {
+    if (id === TAG_KEY) continue
+    const register = objects.length === 1 ? objects[0]!.get(id) : undefined
+    const isSingleMap = register?.length === 1 && isMap(register[0]!)
+    const maps = isSingleMap ? (register as readonly LiveMap[]) : visibleAt(objects, id)?.maps
     const position = maps && positionOf(maps)
     if (typeof position === 'string') elements.push({ id, position, maps: maps!, index: elements.length })
   }
-  objects.forEach((registers, at) => {
-    registers.forEach((register, id) => {
-      // Skip the tag, and ids that an earlier one of the merged lists has already contributed.
-      if (id === TAG_KEY || (at > 0 && objects.findIndex((other) => other.has(id)) < at)) return
-      const isSingleMap = objects.length === 1 && register.length === 1 && isMap(register[0]!)
-      add(id, isSingleMap ? (register as readonly LiveMap[]) : visibleAt(objects, id)?.maps)
-    })
-  })
   // Elements are usually stored in order already, which saves the sort.
   if (elements.every((element, at) => at === 0 || compareElements(elements[at - 1]!, element) < 0)) return elements
   for (const [index, element] of elements.sort(compareElements).entries()) element.index = index
