@@ -5,7 +5,6 @@
  * the operations that it overwrites (its predecessors, `pred`). The author looks these up in the current document. An
  * edit whose object has been replaced or deleted since the caller read it is dropped, and reported.
  */
-import { SojournError } from '../errors/errors.js'
 import { contentOfElement, type Element, elementContent, elementsOf, fitsList, POSITION } from './arrays/list.js'
 import {
   addedByOthers,
@@ -40,7 +39,7 @@ import {
 } from './field-slot.js'
 import { FoldDraft } from './fold-draft.js'
 import { elementIdOf, tokenOf } from './identity.js'
-import { checkIncrementable, kindOfData } from './increment.js'
+import { checkIncrementable, notIncrementable } from './increment.js'
 import { clampCount, formatOpId, idOf, isList, type LiveMap, type Register, type Registers, TAG_KEY } from './live.js'
 import { childOf, type Pointer } from './pointer.js'
 import {
@@ -57,7 +56,7 @@ import {
   wholeData,
 } from './value.js'
 import { valueIn } from './view.js'
-import { MAX_MERGED_MAPS, sumAt, type VisibleContent, visibleAt } from './visible.js'
+import { MAX_MERGED_MAPS, scalarAt, sumAt, type VisibleContent, visibleAt } from './visible.js'
 
 export interface AuthorOptions extends Pick<Change, 'actor' | 'startOp' | 'time'> {
   /** True if new arrays are written as lists. */
@@ -77,8 +76,7 @@ export class Author {
   readonly ops: Op[] = []
   readonly #options: AuthorOptions
   readonly #draft: FoldDraft
-  readonly #readRegisters: ReadRegisters = (map) =>
-    map ? this.#draft.registersIn(map) : this.#draft.registersOf(undefined)!
+  readonly #readRegisters: ReadRegisters = (map) => (map ? this.#draft.registersIn(map) : this.#draft.root)
   /** Edited atomic objects (stored as one value). `finish` writes them, because a change may write a key only once. */
   readonly #editedAtomics = new Map<string, Field & { readonly data: Data }>()
 
@@ -113,7 +111,7 @@ export class Author {
     const fields = isOneValue
       ? new Map([[TAG_KEY, wholeData(asScalar(data))]])
       : new Map(Object.entries(data).map(([key, value]) => [key, asScalar(value)]))
-    for (const key of [...this.#readRegisters(undefined).keys()]) if (!fields.has(key)) this.#deleteIn(undefined, key)
+    for (const key of [...this.#draft.root.keys()]) if (!fields.has(key)) this.#deleteIn(undefined, key)
     for (const [key, value] of fields)
       this.#emit({ action: 'set', obj: undefined, key, value, pred: this.#registerAt(undefined, key).map(idOf) })
   }
@@ -313,8 +311,6 @@ export class Author {
 
   #increment(field: Field, { path, by }: Increment): void {
     const { objects, key, visible } = field
-    const registers = objects.map(this.#readRegisters)
-    checkIncrementable(registers, key, visible, path, by)
     if (visible === undefined) {
       const obj = objects[0] && idOf(objects[0])
       // The counter does not exist. In a map that this change creates, no other region can create it too, so it starts
@@ -324,8 +320,10 @@ export class Author {
       if (isNewMap && by !== 0) this.#emit({ action: 'inc', obj, key, value: by, pred: [createdId] })
       return
     }
+    const { winner, maps } = visible
+    const registers = objects.map(this.#readRegisters)
+    checkIncrementable(maps ? undefined : scalarAt(registers, key, winner), path, by)
     if (by === 0) return
-    const { winner } = visible
     const container = containingMapOf(field, this.#readRegisters)
     // The increments of one actor to one operation are stored as one sum. If that would exceed 2^53, the counter is
     // overwritten with its new value instead.
@@ -353,11 +351,6 @@ export const applyEditToData = (data: Data, [segment, ...rest]: readonly string[
   else if (edit.kind === 'list') copy[segment!] = edit.next
   else if (edit.kind !== 'increment') copy[segment!] = contentToValue(edit.value)
   else if (old === undefined || (isInteger(old) && isInteger(old + edit.by))) copy[segment!] = (old ?? 0) + edit.by
-  else
-    throw new SojournError(
-      'INVALID_DATA',
-      `${JSON.stringify(edit.path)} holds ${kindOfData(old)}, so it cannot be incremented`,
-      { path: edit.path },
-    )
+  else throw notIncrementable(edit.path, old)
   return copy
 }

@@ -7,7 +7,7 @@ import { isConversion, isConvertedList } from './arrays/conversion.js'
 import { keysIn, POSITION, registersOf, VALUE } from './arrays/list.js'
 import { type Change, compareOpIds, NO_TIME, type OpId } from './automerge/op.js'
 import { type Edit, isMiddlewareField, type SetEdit } from './edit.js'
-import { type EditScope, fieldSlotOf, patternOf, ROOT_SCOPE } from './field-slot.js'
+import { type EditScope, fieldSlotOf, patternOf, ROOT_SCOPE, readerOf } from './field-slot.js'
 import { type FoldedDocument, hasSeen, maxOpOf } from './fold.js'
 import { FoldDraft } from './fold-draft.js'
 import { isList, isMap, type LiveOp, latestTimeIn, type Register, type Registers } from './live.js'
@@ -56,14 +56,9 @@ export class ConflictSet {
   detectInCreations(edits: readonly Edit[], before: Registers, after: Registers): void {
     for (const edit of edits) {
       if (edit.kind !== 'set' || !edit.isNew || !isContentMap(edit.value)) continue
-      const [previous, merged] = [before, after].map((root) =>
-        fieldSlotOf(edit, (map) => map?.value.registers ?? root, ROOT_SCOPE),
-      )
+      const [previous, merged] = [before, after].map((root) => fieldSlotOf(edit, readerOf(root), ROOT_SCOPE))
       if (!previous?.visible?.maps?.some((map) => !includesOp(merged?.visible?.maps, map))) continue
-      const hidden = valueIn(
-        previous.objects.map((map) => map?.value.registers ?? before),
-        previous.key,
-      )
+      const hidden = valueIn(previous.objects.map(readerOf(before)), previous.key)
       if (!sameValue(hidden, contentToValue(edit.value))) this.add(edit.path, 'overwritten')
     }
   }

@@ -17,6 +17,12 @@ export type MergedMaps = readonly (LiveMap | undefined)[]
 /** Returns the fields of a map, or those of the root for undefined. */
 export type ReadRegisters = (map: LiveMap | undefined) => Registers
 
+/** Reads the maps of a document that no change is editing. */
+export const readerOf =
+  (root: Registers): ReadRegisters =>
+  (map) =>
+    map?.value.registers ?? root
+
 /** The root, or the list element, from which the paths of edits are resolved. */
 export interface EditScope {
   readonly objects: MergedMaps

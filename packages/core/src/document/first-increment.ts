@@ -7,9 +7,8 @@ import { hash } from 'node:crypto'
 import { encodeChange } from './automerge/change.js'
 import type { ActorId, Change, ChangeHash, OpId } from './automerge/op.js'
 import type { Increment } from './edit.js'
-import { fieldSlotOf, ROOT_SCOPE } from './field-slot.js'
+import { fieldSlotOf, ROOT_SCOPE, readerOf } from './field-slot.js'
 import type { FoldedDocument } from './fold.js'
-import { checkIncrementable } from './increment.js'
 import { formatOpId, idOf } from './live.js'
 
 /**
@@ -18,16 +17,14 @@ import { formatOpId, idOf } from './live.js'
  * the field, and each creation after a deletion is that actor's next change.
  */
 export const counterCreationFor = (fold: FoldedDocument, edit: Increment): Change | undefined => {
-  const slot = fieldSlotOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT_SCOPE)
+  const slot = fieldSlotOf(edit, readerOf(fold.registers), ROOT_SCOPE)
   if (slot === undefined || slot.visible !== undefined) return undefined
   const { objects, key } = slot
-  checkIncrementable([], key, undefined, edit.path, edit.by)
   const obj = objects[0] && idOf(objects[0])
   const actor = hash('sha256', `sojourn counter\0${obj ? formatOpId(obj) : ''}\0${key}`, 'hex').slice(0, 32)
   const seq = (fold.seen.get(actor)?.seq ?? 0) + 1
-  return seq <= MAX_CREATIONS
-    ? counterChange({ actor, obj, key }, seq, counterHash({ actor, obj, key }, seq - 1))
-    : undefined
+  const field = { actor, obj, key }
+  return seq <= MAX_CREATIONS ? counterChange(field, seq, counterHash(field, seq - 1)) : undefined
 }
 
 /**

@@ -26,8 +26,6 @@ export class FoldDraft {
   readonly #actor: ActorId
   readonly #time: number
   readonly #startOp: number
-  /** If the change converts an array to a list (conversion.ts): the operation that creates the list. */
-  readonly #conversionOp: number | undefined
   #nextCounter: number
   #writableRoot: Map<string, Register> | undefined
   /** The maps with copied registers. Each comes after its parent. */
@@ -41,7 +39,6 @@ export class FoldDraft {
     this.#originalRoot = registers
     this.#actor = actor
     this.#time = time
-    this.#conversionOp = isConversion({ actor }) ? startOp : undefined
     this.#startOp = startOp
     this.#nextCounter = startOp
   }
@@ -51,9 +48,13 @@ export class FoldDraft {
     return { counter: this.#nextCounter, actor: this.#actor }
   }
 
+  get root(): Registers {
+    return this.#writableRoot ?? this.#originalRoot
+  }
+
   /** The current registers of a map; undefined if it no longer exists. */
   registersOf(map: OpId | undefined): Registers | undefined {
-    if (map === undefined) return this.#writableRoot ?? this.#originalRoot
+    if (map === undefined) return this.root
     const found = this.#find(map)
     return found && (found.registers ?? found.live.value.registers)
   }
@@ -83,8 +84,8 @@ export class FoldDraft {
     this.#writableRoot ??= new Map(this.#originalRoot)
     const registers = map?.registers ?? this.#writableRoot
     const existing = registers.get(op.key) ?? EMPTY_REGISTER
-    // A conversion empties its array. If the array has been overwritten, the conversion has no effect.
-    const register = id.counter === this.#conversionOp ? withArrayEmptied(existing, id) : existing
+    // The first operation of a conversion empties its array. If that has been overwritten, the conversion has no effect.
+    const register = id.counter === this.#startOp && isConversion(id) ? withArrayEmptied(existing, id) : existing
     if (register === undefined) return id
     const after = op.action === 'inc' ? applyIncrement(register, op, id) : this.#overwrite(register, op, id, map)
     if (after.length === 0) registers.delete(op.key)
@@ -120,7 +121,7 @@ export class FoldDraft {
   #makeWritable(map: DraftMap | undefined): DraftMap | undefined {
     if (map === undefined || map.registers) return map
     const { live, parent, key } = map
-    const parentRegisters = parent ? this.#makeWritable(parent)?.registers : (this.#writableRoot ?? this.#originalRoot)
+    const parentRegisters = parent ? this.#makeWritable(parent)?.registers : this.root
     if (!parentRegisters?.get(key)?.includes(live)) return undefined
     map.registers = new Map(live.value.registers)
     this.#writableMaps.push(map)
@@ -176,7 +177,7 @@ export class FoldDraft {
       const rebuilt = liveOp(live.counter, live.actor, node, undefined, live.time)
       siblings.set(key, register.with(register.indexOf(live), rebuilt))
     }
-    return this.#writableRoot ?? this.#originalRoot
+    return this.root
   }
 }
 

@@ -106,19 +106,18 @@ const makesList = ({ actor, seq, startOp, ops: [make, tag] }: Change): boolean =
   tag.key === TAG_KEY &&
   isListTag(tag.value)
 
-/** Applies a change that is `ready`. */
-export const applyChange = (fold: FoldedDocument, change: Change, hash: ChangeHash): FoldedDocument => {
+const registersAfter = (fold: FoldedDocument, change: Change): Registers => {
   const draft = new FoldDraft(fold.registers, change)
   for (const op of change.ops) draft.apply(op)
-  return foldAfterChange(fold, change, hash, draft.finish())
+  return draft.finish()
 }
 
-/** Returns the fold after a change, given its new registers. */
-export const foldAfterChange = (
+/** Applies a change that is `ready`. @param registers the new fields, if the change's author has built them already */
+export const applyChange = (
   fold: FoldedDocument,
   change: Change,
   hash: ChangeHash,
-  registers: Registers,
+  registers = registersAfter(fold, change),
 ): FoldedDocument => {
   const seen = new Map(fold.seen)
   seen.set(change.actor, { seq: change.seq, maxOp: change.startOp + change.ops.length - 1 })

@@ -2,9 +2,9 @@
 import { type ErrorDetails, invalidOption, SojournError } from '../errors/errors.js'
 import { formatValue } from '../errors/wording.js'
 import { isBytes, isDate } from '../ports/platform.js'
-import { isInteger } from './automerge/op.js'
+import { isInteger, type Scalar } from './automerge/op.js'
 import type { Edit } from './edit.js'
-import { MAX_COUNT, type Registers } from './live.js'
+import { MAX_COUNT } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import {
   type ContentMap,
@@ -15,7 +15,6 @@ import {
   lengthFault,
   type Value,
 } from './value.js'
-import { scalarAt, type VisibleContent } from './visible.js'
 
 /** Checks the amount of an increment. @throws INVALID_OPTION if it is not an integer */
 export const checkIncrement = (by: number): number => {
@@ -60,17 +59,15 @@ export const incrementEdits = (data: Data, path: Pointer, by: number, limits: Pa
 
 type PathLimits = Partial<Pick<ContentOptions, 'maxDepth' | 'maxKeyBytes'>>
 
-/** @throws INVALID_DATA if the current value is not an integer, or the result would not be a safe integer */
-export const checkIncrementable = (
-  registers: readonly Registers[],
-  key: string,
-  visible: VisibleContent | undefined,
-  path: Pointer,
-  by: number,
-): void => {
-  const value = visible === undefined ? 0 : visible.maps ? undefined : scalarAt(registers, key, visible.winner)
-  if (!isInteger(value))
-    throw fieldError(path, `holds ${kindOfData(value && fromScalar(value))}, so it cannot be incremented`)
+export const notIncrementable = (path: Pointer, value: Value | undefined): SojournError =>
+  fieldError(path, `holds ${kindOfData(value)}, so it cannot be incremented`)
+
+/**
+ * @param value the visible scalar; undefined for a map
+ * @throws INVALID_DATA if the value is not an integer, or the result would not be a safe integer
+ */
+export const checkIncrementable = (value: Scalar | undefined, path: Pointer, by: number): void => {
+  if (!isInteger(value)) throw notIncrementable(path, value && fromScalar(value))
   // This checks the visible value, even if the exact sum is out of range, so that a counter can return into range.
   if (!Number.isSafeInteger(value + by))
     throw fieldError(path, 'would exceed 2^53, the limit of a counter. Only steps towards 0 are allowed', {
@@ -79,7 +76,7 @@ export const checkIncrementable = (
 }
 
 /** Describes the type of a value for an error message. It omits the content, because errors may be logged. */
-export const kindOfData = (value: Value | undefined): string => {
+const kindOfData = (value: Value | undefined): string => {
   if (value === null) return 'null'
   if (Array.isArray(value)) return 'an array'
   if (isDate(value)) return 'a date'

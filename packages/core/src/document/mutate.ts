@@ -16,12 +16,12 @@ import {
   type EditScope,
   fieldSlotOf,
   isVisibleArray,
-  type ReadRegisters,
   ROOT_SCOPE,
+  readerOf,
   scopeOf,
 } from './field-slot.js'
 import { counterCreationFor } from './first-increment.js'
-import { applyChange, type ChangeContext, type FoldedDocument, foldAfterChange, maxOpOf } from './fold.js'
+import { applyChange, type ChangeContext, type FoldedDocument, maxOpOf } from './fold.js'
 import { idOf, latestTimeIn, type Registers, singleValueIn } from './live.js'
 import { keysOf } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
@@ -88,9 +88,7 @@ const writeChange = (
     const context = needs ?? current.heads.filter((head) => change.deps.includes(head.hash))
     const { bytes, hash: changeHash } = encodeChange(change)
     changes.push({ bytes, context: context.map(({ actor: headActor, seq }) => ({ actor: headActor, seq })) })
-    current = registers
-      ? foldAfterChange(current, change, changeHash, registers)
-      : applyChange(current, change, changeHash)
+    current = applyChange(current, change, changeHash, registers)
   }
   const wholeData = wholeDataAfter(fold, edits)
   for (const edit of wholeData ? [] : edits) {
@@ -115,9 +113,7 @@ const writeChange = (
     throw new SojournError(
       'SESSION_TOO_LARGE',
       `the session has been changed too often: ${MAX_COUNTER} operations. Give the user a new one`,
-      {
-        limit: MAX_COUNTER,
-      },
+      { limit: MAX_COUNTER },
     )
   const seq = (current.seen.get(actor)?.seq ?? 0) + 1
   if (ops.length > 0) addChange({ ...header, seq, deps: current.heads.map(({ hash }) => hash), ops }, registers)
@@ -147,7 +143,7 @@ const nextConversion = (
   scope: EditScope,
   maxKeyBytes: number | undefined,
 ): PendingConversion | undefined => {
-  const read: ReadRegisters = (map) => map?.value.registers ?? fold.registers
+  const read = readerOf(fold.registers)
   for (const edit of edits) {
     if (edit.kind !== 'list') continue
     const slot = fieldSlotOf(edit, read, scope)
