@@ -54,9 +54,10 @@ interface Attempt {
 
 export class BatchSender {
   readonly #context: FetchContext
-  readonly #callJsons: readonly string[]
-  /** The unanswered calls, by their index in the request. */
-  readonly #pending: Map<number, PendingCall>
+  readonly #pending: Set<PendingCall>
+  /** The calls of the request, to which its answers refer by index. */
+  #sent: readonly PendingCall[] = []
+  readonly #timers: readonly Timer[]
   /** Identifies the request when it is retried. */
   readonly #requestName: string
   readonly #aborter = new AbortController()
@@ -68,8 +69,8 @@ export class BatchSender {
 
   constructor(context: FetchContext, calls: readonly PendingCall[]) {
     this.#context = context
-    this.#callJsons = calls.map(({ json }) => json)
-    this.#pending = new Map(calls.entries())
+    this.#pending = new Set(calls)
+    this.#timers = this.#startTimers()
     this.#requestName = Array.from(context.settings.random.bytes(REQUEST_NAME_BYTES), toHex).join('')
   }
 
@@ -78,13 +79,12 @@ export class BatchSender {
   }
 
   isPastDeadline(now: number): boolean {
-    return [...this.#pending.values()].every(({ deadline }) => deadline < now)
+    return [...this.#pending].every(({ deadline }) => deadline < now)
   }
 
   /** Sends the batch, and resolves when every call has been answered or has failed. */
   async run(): Promise<void> {
     const { settings, addresses } = this.#context
-    const timers = this.#startTimers()
     const backoff = new Backoff({ random: settings.random, ...BACKOFF })
     for (;;) {
       const failures: SojournError[] = []
@@ -97,14 +97,14 @@ export class BatchSender {
       if (this.#pending.size === 0) break
       await new Promise<void>((resolve) => settings.clock.after(backoff.next(), resolve))
     }
-    for (const timer of timers) timer.cancel()
+    for (const timer of this.#timers) timer.cancel()
   }
 
   #startTimers(): Timer[] {
     const { clock } = this.#context.settings
-    return [...this.#pending].flatMap(([index, { call, deadline }]) => {
-      if (call.ignoresTimeout) return []
-      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#failOverdueCall(index, call))
+    return [...this.#pending].flatMap((pending) => {
+      if (pending.call.ignoresTimeout) return []
+      const timer = clock.after(Math.max(0, pending.deadline - clock.monotonic()), () => this.#failOverdueCall(pending))
       // Keep the process alive while the call is pending.
       timer.hold()
       return timer
@@ -117,15 +117,17 @@ export class BatchSender {
     let failure: SojournError | undefined
     for (let attempt = 0; attempt < MAX_ATTEMPTS_PER_ADDRESS && this.#pending.size > 0; attempt++) {
       failure = await this.#attempt(address)
+      address.recordOutcome(startedAt, failure !== undefined)
       if (failure?.code !== 'CONNECTION_LOST') break
     }
-    address.recordOutcome(startedAt, failure !== undefined)
     return failure
   }
 
   async #attempt(address: ServerAddress): Promise<SojournError | undefined> {
     const firstUncertain = this.#firstUncertain
+    // A retry must be the same request. Until then, leave out the calls that have failed: they promised to write nothing.
     if (firstUncertain) this.#context.retryCount += this.#pending.size
+    else this.#sent = [...this.#pending]
     const sentAt = this.#context.settings.clock.monotonic()
     // Name the expected server, so that another one behind the address refuses the request and applies nothing.
     // Normally that is the address's only server, if known. After an uncertain attempt, it is that attempt's server,
@@ -133,7 +135,7 @@ export class BatchSender {
     const wasSentElsewhere = firstUncertain !== undefined && firstUncertain.address !== address
     const server = wasSentElsewhere ? undefined : (firstUncertain ?? address).server
     const ageMs = firstUncertain && Math.ceil(sentAt - firstUncertain.sentAt)
-    const request = { calls: this.#callJsons, name: this.#requestName, server, ageMs }
+    const request = { calls: this.#sent.map(({ json }) => json), name: this.#requestName, server, ageMs }
     this.#isRequestInFlight = true
     try {
       for await (const answer of address.post(request, this.#aborter.signal))
@@ -160,9 +162,8 @@ export class BatchSender {
 
   /** @param wasSentElsewhere true if another server may have applied the calls */
   #handleAnswer({ call: index, result, error }: JsonAnswer, wasSentElsewhere: boolean): void {
-    const pending = this.#pending.get(index)
-    if (pending === undefined) return
-    this.#pending.delete(index)
+    const pending = this.#sent[index]
+    if (!pending || !this.#pending.delete(pending)) return
     const mayHaveApplied = wasSentElsewhere && pending.call.changes
     if (error) pending.reject(errorOf(mayHaveApplied ? { ...error, mayHaveApplied } : error))
     else pending.resolve(result)
@@ -178,9 +179,9 @@ export class BatchSender {
     const isOutage = this.#context.addresses.every(({ failingSince = Infinity }) => failingSince <= since)
     const isFinal = this.#roundErrors.every(({ code }) => FINAL_CODES.includes(code))
     if (isFinal || (isOutage && whenUnavailable === 'fail'))
-      for (const [index, { call }] of this.#pending)
-        if (!this.#firstUncertain || !call.changes)
-          this.#fail(index, isFinal ? this.#roundErrors[0]! : this.#unavailableError())
+      for (const pending of this.#pending)
+        if (!this.#mayHaveApplied(pending))
+          this.#fail(pending, isFinal ? this.#roundErrors[0]! : this.#unavailableError())
   }
 
   #unavailableError(detail = ''): SojournError {
@@ -190,30 +191,32 @@ export class BatchSender {
     return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
 
-  #failOverdueCall(index: number, { name, changes }: CallDeclaration): void {
-    if (!this.#pending.has(index)) return
-    const mayHaveApplied = changes && (this.#isRequestInFlight || this.#firstUncertain !== undefined)
-    const details = mayHaveApplied ? { mayHaveApplied } : {}
-    if (this.#isRequestInFlight && this.#roundErrors.length === 0)
-      this.#fail(index, new SojournError('TIMEOUT', `${name}: ${TIMEOUT_TEXT}`, details))
-    else if (!mayHaveApplied) this.#fail(index, this.#unavailableError(` in time for ${name}`))
-    else this.#fail(index, unansweredError(name, 'and the client reached no server in time', details))
+  #mayHaveApplied({ call }: PendingCall): boolean {
+    return call.changes && (this.#isRequestInFlight || this.#firstUncertain !== undefined)
   }
 
-  #fail(index: number, error: SojournError): void {
-    this.#pending.get(index)?.reject(error)
-    this.#pending.delete(index)
+  #failOverdueCall(pending: PendingCall): void {
+    const [{ name }, mayHaveApplied] = [pending.call, this.#mayHaveApplied(pending)]
+    const details = mayHaveApplied ? { mayHaveApplied } : {}
+    if (this.#isRequestInFlight && this.#roundErrors.length === 0)
+      this.#fail(pending, new SojournError('TIMEOUT', `${name}: ${TIMEOUT_TEXT}`, details))
+    else if (!mayHaveApplied) this.#fail(pending, this.#unavailableError(` in time for ${name}`))
+    else this.#fail(pending, unansweredError(name, 'and the client reached no server in time', details))
+  }
+
+  #fail(pending: PendingCall, error: SojournError): void {
+    if (!this.#pending.delete(pending)) return
+    pending.reject(error)
     // Abort the request, because nobody is waiting for it any more.
     if (this.#pending.size === 0) this.#aborter.abort()
   }
 
   /** Fails all pending calls, because the client is closing. */
   close(error: SojournError): void {
-    for (const [index, { call }] of this.#pending)
-      this.#fail(
-        index,
-        call.changes ? unansweredError(call.name, 'the client was closed', { mayHaveApplied: true }) : error,
-      )
+    for (const pending of this.#pending) {
+      const unanswered = unansweredError(pending.call.name, 'the client was closed', { mayHaveApplied: true })
+      this.#fail(pending, this.#mayHaveApplied(pending) ? unanswered : error)
+    }
   }
 }
 

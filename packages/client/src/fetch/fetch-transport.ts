@@ -127,14 +127,17 @@ export class FetchTransport implements CallTransport {
 
   /** Sends the calls of this tick in order, in as few requests as the size limit allows. */
   async #sendQueued(): Promise<void> {
-    const calls = this.#queued
-    this.#queued = []
+    const calls = this.#queued.splice(0)
+    const senders: BatchSender[] = []
     for (let from = 0, to = 0; from < calls.length; from = to) {
       let bytes = 0
       do bytes += calls[to++]!.bytes
       while (to < calls.length && bytes + calls[to]!.bytes <= this.#maxBytes)
-      const sender = new BatchSender(this.#context, calls.slice(from, to))
-      this.#senders.add(sender)
+      senders.push(new BatchSender(this.#context, calls.slice(from, to)))
+    }
+    // A batch that waits for its turn counts as in flight, times out, and is closed with the client.
+    for (const sender of senders) this.#senders.add(sender)
+    for (const sender of senders) {
       await sender.run()
       this.#senders.delete(sender)
     }

@@ -103,6 +103,25 @@ describe('[EDGE-1] a client over fetch', () => {
     expect(made.map(({ data }) => data.n)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8])
     expect(await codeOf(client.create({ text: text.repeat(4) }))).toMatchObject({ code: 'SESSION_TOO_LARGE' })
   })
+
+  it('the later requests of a split batch count as in flight, and are not sent after close()', async () => {
+    const { replica, ...served } = await opened.serve({ limits: { maxFrameBytes: 64 * 1024 } })
+    let requests = 0
+    const client = await connectThrough(
+      (url, init, next) =>
+        ++requests === 2
+          ? new Promise((_, reject) => init.signal!.addEventListener('abort', () => reject(lostConnection())))
+          : next(url, init),
+      { url: httpOf(served as Served) },
+    )
+    await client.count()
+    const made = [0, 1].map((n) => codeOf(client.create({ n, text: 'x'.repeat(40_000) })))
+    await until(() => requests === 2, 'the first request')
+    expect(client.status().inFlight).toBe(2)
+    await client.close()
+    expect(await Promise.all(made)).toMatchObject([{ mayHaveApplied: true }, { code: 'CLIENT_CLOSED' }])
+    expect([requests, await replica.count()]).toEqual([2, 0])
+  })
 })
 
 describe('[EDGE-2] a fetch request that gets no response', () => {
@@ -237,6 +256,20 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     const error = (await codeOf((await connectThrough(refused, { url: 'http://away' })).create({}))) as SojournError
     expect(error).toMatchObject({ code: 'UNAVAILABLE' })
     expect(error.mayHaveApplied).toBeUndefined()
+  })
+
+  it('[NET-12] a write that has failed as not applied is not sent with the rest of its batch', async () => {
+    const { replica, ...served } = await opened.serve()
+    const { id } = await replica.create({})
+    let isDown = true
+    const client = await connectThrough(
+      (url, init, next) => (isDown ? Promise.reject(new Error('ECONNREFUSED')) : next(url, init)),
+      { url: httpOf(served as Served), timeout: 20, whenUnavailable: 'wait' },
+    )
+    const [short, long] = [client.update(id, { short: 1 }), client.update(id, { long: 1 }, { timeout: '1m' })]
+    expect(await short.catch(({ code, mayHaveApplied }) => [code, mayHaveApplied])).toEqual(['UNAVAILABLE', undefined])
+    isDown = false
+    expect((await long).data).toEqual({ long: 1 })
   })
 
   it('[NET-2] an unanswered fetch call times out at its deadline, and reports that a write may have been applied', async () => {
