@@ -30,7 +30,7 @@ const toJsonLine = (value: JsonServer | JsonAnswer): Buffer => Buffer.from(`${JS
 export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #host: ConnectionHost
   readonly #response: ServerResponse
-  readonly #principal: Bearer
+  #principal: Bearer
   readonly #token: string
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
@@ -199,8 +199,9 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   drain(): void {}
 
   recheckToken(): void {
-    if (this.#host.tokens.check(this.#token)?.name !== this.#principal.name)
-      this.refuse(new SojournError('TOKEN_REFUSED', 'the server no longer knows the token'))
+    const principal = this.#host.tokens.check(this.#token)
+    if (principal?.name === this.#principal.name) this.#principal = principal
+    else this.refuse(new SojournError('TOKEN_REFUSED', 'the server no longer knows the token'))
   }
 
   refuse({ code }: SojournError): void {

@@ -45,6 +45,23 @@ describe('[EDGE-3] POST /calls', () => {
     expect(served.listener.status().totals.refused).toEqual({ TOKEN_REFUSED: 3, SCOPE_REFUSED: 1 })
   })
 
+  it('[NET-6] a request whose body is still arriving gets the new scope of its token', async () => {
+    const tokens = new Tokens(parseTokens('shop:write:a-token-of-the-shop'))
+    const { listener } = await serve({ tokens })
+    const body = new TransformStream<Uint8Array, Uint8Array>()
+    const [writer, json] = [body.writable.getWriter(), Buffer.from('{"calls":[{"call":"create","data":{}}]}')]
+    const headers = { authorization: 'Bearer a-token-of-the-shop' }
+    const init = { method: 'POST', headers, body: body.readable, duplex: 'half' } as const
+    const response = fetch(`http://127.0.0.1:${listener.address.port}/calls`, init)
+    await writer.write(json.subarray(0, 1))
+    await until(() => listener.status().totals.accepted === 1, 'the headers')
+    tokens.replace(parseTokens('shop:read:a-token-of-the-shop'))
+    listener.recheck()
+    await writer.write(json.subarray(1))
+    await writer.close()
+    expect(await (await response).text()).toContain('SCOPE_REFUSED')
+  })
+
   it('POST /calls refuses a malformed body as a whole, but an invalid call in a valid body fails alone', async () => {
     const served = await serve()
     for (const body of ['', 'null', '[]', '{"calls":3}', { calls: [], other: 1 }, { calls: [], name: 'short' }])
