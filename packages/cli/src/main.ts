@@ -13,16 +13,9 @@ import { createProcessOutput, exitOnClosedPipe } from './terminal/output.js'
 /** Matches a session id that starts with a dash, as one in 64 does, in the current or the former format. */
 const DASHED_ID = /^-(?:[\w-]{21}\.[\w-]{22}|[\w-]{42})$/
 
-/**
- * Loads only the commands that the first word can name. The full table includes server code, which takes longer to load
- * than most commands take to run.
- */
-const loadCommandsFor = async (word: string | undefined): Promise<readonly CommandEntry[]> => {
-  if (word === '--version' || word === '-V') return []
-  const { QUICK_COMMANDS } = await import('./commands/quick-commands.js')
-  if (QUICK_COMMANDS.some(({ name }) => name === word)) return QUICK_COMMANDS
-  return (await import('./commands/table.js')).COMMANDS
-}
+/** Loads the commands, except for `--version`: loading them takes longer than most commands take to run. */
+const loadCommandsFor = async (word: string | undefined): Promise<readonly CommandEntry[]> =>
+  word === '--version' || word === '-V' ? [] : (await import('./commands/table.js')).COMMANDS
 
 /** Turns `sojourn help end` into `sojourn end --help`. An unknown command is left for the parser to report. */
 const withHelpLast = (argv: readonly string[], entries: readonly CommandEntry[]): readonly string[] => {

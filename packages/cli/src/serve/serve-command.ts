@@ -11,7 +11,7 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
   const { settings } = config
   const log = openLog(settings.log.level, settings.region)
   logWarnings(log, input.env)
-  // Imported here, so that other commands start in half the time.
+  // Imported here, so that other commands start faster.
   const { serve } = await import('@sojourn/server')
   const exit = (code: number): never => process.exit(code)
   const crash = (error: unknown): never => {
