@@ -10,6 +10,7 @@ import {
   type Invocation,
   isGroup,
 } from './commands/command.js'
+import { EXIT } from './exit-codes.js'
 import { invalidFlagError } from './flags/flags.js'
 import { outputFor, type ProcessOutput } from './terminal/output.js'
 
@@ -63,7 +64,7 @@ const defineCommand = (parser: Parser, command: CliCommand, options: ProgramOpti
   parser.action(async (...actionArgs: unknown[]) => {
     const args = actionArgs.slice(0, command.arguments.length) as (string | undefined)[]
     const code = await command.run(parseInvocation(command, args, parser.opts(), options.context))
-    if (code !== undefined) options.onExitCode(code)
+    if (!command.keepsRunning) options.onExitCode(code ?? EXIT.ok)
   })
 }
 

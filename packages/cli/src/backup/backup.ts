@@ -9,7 +9,6 @@ import { pipeline } from 'node:stream/promises'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { syncDirectory } from '@sojourn/server/parts'
 import type { AdminClient } from '../admin/admin-client.js'
-import { EXIT } from '../exit-codes.js'
 import { usageError } from '../flags/flags.js'
 import { countBytes, formatMegabytes, formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
@@ -45,12 +44,12 @@ export const rethrowBackupFailure = async (client: AdminClient, cause: unknown):
   throw new SojournError('STORE_CORRUPT', `the backup would lack corrupt records: ${corrupt}. ${remedy}`, { cause })
 }
 
-/** Backs up a region, prints a summary, and returns the exit code. */
+/** Backs up a region, and prints a summary. */
 export const backUp = async (
   client: AdminClient,
   { file, recipients, skipsCorrupt }: BackupOptions,
   out: Output,
-): Promise<number> => {
+): Promise<void> => {
   if (existsSync(file)) throw usageError('file', `${file} exists already. Give another name`)
   const tempFile = `${file}.part`
   // The file contains sessions, so only its owner may read it. A leftover file may have other permissions.
@@ -87,7 +86,6 @@ export const backUp = async (
     const ageNote = recipients ? `, encrypted to age recipients: ${recipients.count}` : ''
     if (out.isJson) out.json({ file, ...header, rows, bytes, ...(recipients && { recipients: recipients.count }) })
     else out.text(`${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${bytes} bytes${ringNote}${ageNote}`)
-    return EXIT.ok
   } catch (error) {
     progress.end()
     fileStream.destroy()

@@ -5,9 +5,9 @@
 import { ADMIN_FLAGS, type AdminClient, createAdminClients } from '../admin/admin-client.js'
 import { rethrowWithUserHint } from '../admin/directory-owner.js'
 import type { LocationClient, LocationInvocation } from '../admin/location-client.js'
-import { exitCodeOfSignal } from '../exit-codes.js'
+import { EXIT, exitCodeOfSignal } from '../exit-codes.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
-import { type CliCommand, command, type Flags, type Invocation } from './command.js'
+import { type CliCommand, type CommandResult, command, type Flags, type Invocation } from './command.js'
 
 const FLAGS = { ...ADMIN_FLAGS, ...LOCATION_FLAGS }
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
@@ -42,7 +42,7 @@ type Clients = readonly [AdminClient, ...AdminClient[]]
 export const adminCommand = <const F extends Flags>(
   declaration: Omit<Parameters<typeof command>[0], 'flags' | 'run'> & {
     readonly flags: F
-    run(invocation: Invocation<F & typeof FLAGS>, clients: Clients): Promise<number>
+    run(invocation: Invocation<F & typeof FLAGS>, clients: Clients): CommandResult
   },
 ): CliCommand =>
   command({
@@ -50,7 +50,8 @@ export const adminCommand = <const F extends Flags>(
     flags: { ...FLAGS, ...declaration.flags } as typeof FLAGS,
     run(invocation) {
       const { flags, env } = invocation
-      const run = (clients: readonly AdminClient[]) => declaration.run(invocation as never, clients as Clients)
+      const run = async (clients: readonly AdminClient[]) =>
+        (await declaration.run(invocation as never, clients as Clients)) ?? EXIT.ok
       if (flags.location === undefined && flags.locationFile === undefined) return run(createAdminClients(flags, env))
       return withLocationClients(invocation, (clients) =>
         run([...clients, ...(flags.admin ? createAdminClients(flags, env) : [])]),

@@ -6,7 +6,6 @@ import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { type Archive, type ArchiveEntry, openArchive } from '@sojourn/events'
 import { loadArchiveUrl } from '@sojourn/server/parts'
 import { parseTime } from '@sojourn/wire'
-import { EXIT } from '../exit-codes.js'
 import { countFlag, handleFlag, invalidFlagError, JSON_FLAG, secretFlag, textFlag, valueFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput } from '../flags/settings-flags.js'
 import { printable } from '../terminal/output.js'
@@ -67,7 +66,6 @@ const find = command({
     const hasMore = found.length > limit
     out.result({ entries, more: hasMore }, () => formatTable(HEADINGS, entries.map(toTableRow), out.paint))
     if (hasMore && !out.isJson) out.notice('sojourn: there are older entries. Raise --limit, or give --until')
-    return EXIT.ok
   },
 })
 
@@ -85,7 +83,6 @@ const forget = command({
     const subject = await readSubject(flags.subject, input)
     const erased = await withArchive(invocation, (archive) => archive.forget(subject))
     out.result({ erased }, () => `entries erased: ${erased}`)
-    return EXIT.ok
   },
 })
 

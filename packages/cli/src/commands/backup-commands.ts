@@ -3,7 +3,6 @@ import { refuseOption } from '@sojourn/core/internal'
 import { loadStoreSettings } from '@sojourn/server/parts'
 import { AgeIdentities, AgeRecipients } from '../backup/age.js'
 import { backUp } from '../backup/backup.js'
-import { EXIT } from '../exit-codes.js'
 import { JSON_FLAG, QUIET_FLAG, repeatedTextFlag, switchFlag, textFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { adminCommand } from './admin-command.js'
@@ -99,6 +98,5 @@ export const restoreCommand = command({
       await restore(source, { ...loadTarget(backupRegion), fromRegion }, identities, out)
     }
     if (location !== undefined && !out.isJson) out.text(nextStepText(location, servesAtOnce))
-    return EXIT.ok
   },
 })

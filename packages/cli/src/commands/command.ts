@@ -64,9 +64,13 @@ export interface CliCommand extends EntrySummary {
   readonly example: { readonly line: string; readonly does: string }
   /** The last lines of the help. */
   readonly helpFooter?: string
-  /** Runs the command. @returns a code of `exit-codes.ts`, or undefined if the command ends the process itself */
-  run(invocation: Invocation): Promise<number | undefined>
+  /** True if the command is still running when `run` resolves, and ends the process itself. */
+  readonly keepsRunning?: true
+  run(invocation: Invocation): CommandResult
 }
+
+/** A code of `exit-codes.ts`. A command that can only succeed or throw returns none. */
+export type CommandResult = Promise<number> | Promise<void>
 
 /** Commands with a common first word, such as `sojourn region add`. */
 export interface CommandGroup extends EntrySummary {
@@ -82,7 +86,7 @@ export const command = <const F extends Flags>(
   declaration: Omit<CliCommand, 'flags' | 'arguments' | 'run'> & {
     readonly arguments?: readonly Argument[]
     readonly flags: F
-    run(invocation: Invocation<F>): Promise<number | undefined>
+    run(invocation: Invocation<F>): CommandResult
   },
 ): CliCommand => ({ arguments: [], ...declaration, run: (invocation) => declaration.run(invocation as Invocation<F>) })
 

@@ -4,7 +4,6 @@
  */
 import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
 import { ADMIN_FLAGS, CERTIFICATE_FLAGS, createAdminClients } from '../admin/admin-client.js'
-import { EXIT } from '../exit-codes.js'
 import { countFlag, invalidFlagError, textFlag } from '../flags/flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { inspectSession } from '../sessions/session.js'
@@ -26,7 +25,6 @@ export const activity = adminCommand({
     if (answer.samples.length === 0 && (flags.location || flags.locationFile))
       answer = await systemPause(FIRST_SAMPLES_WAIT_MS).then(() => client.ask('activity', {}))
     out.result(answer, () => activityText(answer, out.paint))
-    return EXIT.ok
   },
 })
 
@@ -38,7 +36,6 @@ export const history = command({
   async run({ flags, env, out }) {
     const answer = await createAdminClients(flags, env)[0].ask('history', {})
     out.result(answer, () => historyText(answer, out.paint))
-    return EXIT.ok
   },
 })
 

@@ -208,7 +208,6 @@ const snapshot = adminCommand({
       await sink.close()
     }
     out.result({ region, ...counts }, () => `copied ${summary()}`)
-    return EXIT.ok
   },
 })
 

@@ -21,7 +21,6 @@ export const keygen = command({
 The output is secret, except for the id. Keep each key as long as any backup needs it: a backup or store cannot be read without its key.`,
   async run({ flags, out }) {
     out.text(newKeyLine(flags.id))
-    return EXIT.ok
   },
 })
 

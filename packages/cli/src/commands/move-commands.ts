@@ -5,7 +5,6 @@
 import { refuseOption } from '@sojourn/core/internal'
 import { dataPathsIn, loadStoreSettings } from '@sojourn/server/parts'
 import { actAsOwner } from '../admin/directory-owner.js'
-import { EXIT } from '../exit-codes.js'
 import { switchFlag, textFlag } from '../flags/flags.js'
 import { isDatabase } from '../flags/location-flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
@@ -48,7 +47,6 @@ const release = command({
     invocation.out.text(
       'The old location is released. The processes of the region erase it, and then report the move as done',
     )
-    return EXIT.ok
   },
 })
 
@@ -72,7 +70,6 @@ const undo = command({
       )
     await releaseOrUndo(invocation, 'undo')
     invocation.out.text('The region is in its old location again. Start it there, or move it to an empty location')
-    return EXIT.ok
   },
 })
 

@@ -2,7 +2,6 @@
 import { refuseOption } from '@sojourn/core/internal'
 import { settingsTable } from '@sojourn/server/parts'
 import { parseRegions } from '../dev/plan.js'
-import { EXIT } from '../exit-codes.js'
 import { countFlag, directoryFlag, JSON_FLAG, switchFlag, valueFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SECRETS_HELP, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { checkConfig } from '../serve/config-check.js'
@@ -38,11 +37,11 @@ export const serve = command({
     does: 'Run the server in the foreground until a signal stops it',
   },
   helpFooter: SERVE_FOOTER,
+  keepsRunning: true,
   async run({ flags, env, out }) {
     const { runServer } = await import('../serve/serve-command.js')
     out.markAsLog()
     await runServer(configInput(flags, env))
-    return undefined
   },
 })
 
@@ -92,7 +91,6 @@ export const settings = command({
   },
   async run({ out }) {
     out.text(settingsTable())
-    return EXIT.ok
   },
 })
 

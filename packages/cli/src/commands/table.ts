@@ -2,7 +2,6 @@
  * The table of all CLI commands, from which the parser, the help and shell completion are built. Commands with heavy
  * dependencies import them only when they run.
  */
-import { EXIT } from '../exit-codes.js'
 import { archive } from './archive-commands.js'
 import { backup, restoreCommand } from './backup-commands.js'
 import { type CommandEntry, command } from './command.js'
@@ -30,7 +29,6 @@ const completion = command({
   fish:  sojourn completion fish > ~/.config/fish/completions/sojourn.fish`,
   async run({ args, out }) {
     out.text(completionScript(args[0] as Shell, COMMANDS))
-    return EXIT.ok
   },
 })
 
