@@ -77,7 +77,6 @@ export const backUp = async (
     const { header, rows } = await copy
       .verify(readWithProgress(tempFile, onReadBack))
       .catch(rethrowIoError(`${tempFile} cannot be read back`))
-    progress.end()
     renameSync(tempFile, file)
     syncDirectory(dirname(file))
     if (corrupt > 0) out.notice(`the backup lacks corrupt records: ${corrupt}`)
@@ -87,7 +86,6 @@ export const backUp = async (
     if (out.isJson) out.json({ file, ...header, rows, bytes, ...(recipients && { recipients: recipients.count }) })
     else out.text(`${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${bytes} bytes${ringNote}${ageNote}`)
   } catch (error) {
-    progress.end()
     fileStream.destroy()
     await client.close()
     rmSync(tempFile, { force: true })

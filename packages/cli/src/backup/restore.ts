@@ -68,9 +68,9 @@ export const restore = async (
       readWithProgress(file, (bytes) => progress.report(() => `${file}: ${formatPercent(bytes, size)} ${phase}`)),
       identities,
     )
-  const { header, rows } = await checkBackup(readBackup('checked'), keys)
-    .catch(rethrowIoError(`${file} cannot be read`))
-    .finally(progress.end)
+  const { header, rows } = await checkBackup(readBackup('checked'), keys).catch(
+    rethrowIoError(`${file} cannot be read`),
+  )
   if (header.region !== fromRegion)
     throw usageError(
       'region',
@@ -81,7 +81,7 @@ export const restore = async (
   const { shards = 1, takenAt } = header
   const backup = await decodeBackup(readBackup('restored'), keys)
   const isForeign = fromRegion !== region
-  const destination = await fillTarget(target, { isForeign, shards, takenAt }, backup.rows).finally(progress.end)
+  const destination = await fillTarget(target, { isForeign, shards, takenAt }, backup.rows)
   if (out.isJson) out.json({ ...(location === undefined && { data }), ...header, rows })
   else out.text(`${destination}: ${rows} rows of ${JSON.stringify(region)}, as of ${new Date(takenAt).toISOString()}`)
 }

@@ -63,14 +63,10 @@ export const restoreTopic = async (url: string, target: RestoreTarget, out: Outp
   const records = new Map<SessionKey, Uint8Array>()
   const progress = out.progress()
   let events = 0
-  try {
-    for await (const batch of readKafka(url)) {
-      for (const event of batch) mergeEvent(records, event, takenAt)
-      events += batch.length
-      progress.report(() => `${events} events read`)
-    }
-  } finally {
-    progress.end()
+  for await (const batch of readKafka(url)) {
+    for (const event of batch) mergeEvent(records, event, takenAt)
+    events += batch.length
+    progress.report(() => `${events} events read`)
   }
   if (events === 0) refuseOption('from', 'the topic is empty')
   const destination = await fillTarget(target, { isForeign: true, shards, takenAt }, toBackupRows(records, shards))

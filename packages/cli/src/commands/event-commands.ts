@@ -204,7 +204,6 @@ const snapshot = adminCommand({
     } catch (error) {
       await rethrowBackupFailure(client, error)
     } finally {
-      progress.end()
       await sink.close()
     }
     out.result({ region, ...counts }, () => `copied ${summary()}`)

@@ -39,8 +39,7 @@ Earlier backups still need the key that they were encrypted with.`,
     const [client] = createAdminClients(flags, env)
     // This starts a rekey, or joins a running one. The region finishes even if the command is stopped.
     await client.ask('rekey', {})
-    const progress = out.progress()
-    const { region, active, ringKeys, failure } = await awaitRekey(client, progress).finally(progress.end)
+    const { region, active, ringKeys, failure } = await awaitRekey(client, out.progress())
     if (failure !== undefined) throw parseError(failure) ?? new SojournError('STORE_FAILED', failure)
     const otherKeys = ringKeys.filter((key) => key !== active).join(', ')
     const note = otherKeys

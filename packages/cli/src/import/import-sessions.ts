@@ -88,8 +88,6 @@ export const importSessions = async (
         `${counts.imported} sessions were imported before the error. Run the command again to import the others`,
       )
     throw error
-  } finally {
-    progress.end()
   }
   out.result({ dryRun: sessions === undefined, ...counts, problems }, () =>
     summaryText(counts, problems, sessions === undefined),

@@ -35,22 +35,17 @@ const receiptText = (receipt: AdminReceipt, { paint }: Output): string => {
 /** Waits for pending regions if `--wait` is given, prints the receipt, and returns the exit code. */
 const awaitAndPrintReceipt = async (
   client: AdminClient,
-  initialReceipt: AdminReceipt,
+  receipt: AdminReceipt,
   waitMs: number | undefined,
   out: Output,
 ): Promise<number> => {
-  let receipt = initialReceipt
   const progress = out.progress()
-  try {
-    if (waitMs !== undefined && exitCodeOfReceipt(initialReceipt) !== EXIT.ok)
-      for await (const line of client.askLines('receipt', { waitMs })) {
-        receipt = updateReceipt(receipt, line)
-        if (exitCodeOfReceipt(receipt) === EXIT.ok) break
-        progress.report(() => `waiting for ${regionsWith(receipt, 'pending')}`)
-      }
-  } finally {
-    progress.end()
-  }
+  if (waitMs !== undefined && exitCodeOfReceipt(receipt) !== EXIT.ok)
+    for await (const line of client.askLines('receipt', { waitMs })) {
+      receipt = updateReceipt(receipt, line)
+      if (exitCodeOfReceipt(receipt) === EXIT.ok) break
+      progress.report(() => `waiting for ${regionsWith(receipt, 'pending')}`)
+    }
   out.result(receipt, () => receiptText(receipt, out))
   return exitCodeOfReceipt(receipt)
 }
@@ -79,13 +74,9 @@ export const endAll = async (
 ): Promise<number> => {
   const progress = out.progress()
   let receipt: AdminReceipt | undefined
-  try {
-    for await (const line of client.askLines('endAll', request)) {
-      if ('left' in line) progress.report(() => `${line.left} sessions are left`)
-      else receipt = line
-    }
-  } finally {
-    progress.end()
+  for await (const line of client.askLines('endAll', request)) {
+    if ('left' in line) progress.report(() => `${line.left} sessions are left`)
+    else receipt = line
   }
   if (receipt === undefined)
     throw new SojournError('UNAVAILABLE', `${client.name} did not report the result. Run the command again`)

@@ -44,7 +44,7 @@ export const verify = async (
   if (!out.isJson) warnOfSkippedRegions(reports, out)
   const regions = reports.flatMap(({ region, client, status }) => (client && status ? [{ region, client }] : []))
   const progress = out.progress()
-  const verdict = toVerifyAnswer(await compareRegions(regions, options, progress).finally(progress.end), reports)
+  const verdict = toVerifyAnswer(await compareRegions(regions, options, progress), reports)
   if (out.isJson) out.json(verdict)
   else printVerdict(reports, verdict, out)
   if (!verdict.agree) return EXIT.negative

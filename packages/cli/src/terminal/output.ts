@@ -22,6 +22,7 @@ export interface ProcessOutput {
   onReaderClosed(listener: () => void): void
   /** Marks the output as a log: the command continues if it cannot be written. */
   markAsLog(): void
+  /** Starts to report progress. The next output of any kind, or the next reporter, clears its line. */
   progress(isQuiet: boolean): ProgressReporter
 }
 
@@ -62,10 +63,15 @@ const toSafeLine = (text: string): string =>
 
 export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
   const { stdout, stderr } = process
+  let progress = NO_PROGRESS
+  const print = (stream: NodeJS.WriteStream, text: string): void => {
+    progress.end()
+    stream.write(toSafeLine(text))
+  }
   return {
-    text: (text) => void stdout.write(toSafeLine(text)),
-    json: (value) => void stdout.write(toSafeLine(JSON.stringify(value))),
-    notice: (text) => void stderr.write(toSafeLine(text)),
+    text: (text) => print(stdout, text),
+    json: (value) => print(stdout, JSON.stringify(value)),
+    notice: (text) => print(stderr, text),
     isRedrawable: isRedrawable(stdout, env),
     paint: paintFor(stdout, env),
     paintNotice: paintFor(stderr, env),
@@ -75,17 +81,14 @@ export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
     markAsLog: () => {
       isLog = true
     },
-    progress: (isQuiet) =>
-      isQuiet
-        ? NO_PROGRESS
-        : openProgress(
-            {
-              isRedrawable: isRedrawable(stderr, env),
-              columns: stderr.columns || DEFAULT_COLUMNS,
-              write: (text) => void stderr.write(text),
-            },
-            systemClock,
-          ),
+    progress(isQuiet) {
+      progress.end()
+      const columns = stderr.columns || DEFAULT_COLUMNS
+      const write = (text: string) => void stderr.write(text)
+      const sink = { isRedrawable: isRedrawable(stderr, env), columns, write }
+      progress = isQuiet ? NO_PROGRESS : openProgress(sink, systemClock)
+      return progress
+    },
   }
 }
 
