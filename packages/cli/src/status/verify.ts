@@ -2,7 +2,7 @@
  * `sojourn verify` checks that all regions hold the same records, and prints those that differ. The comparison itself
  * is in @sojourn/server, because the console uses it too.
  */
-import { type CompareOptions, compareRegions, differingText, toVerifyAnswer } from '@sojourn/server/parts'
+import { type CompareOptions, compareRegions, differingText } from '@sojourn/server/parts'
 import type { AdminAnswer } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { fetchRegionReports, type RegionReport } from '../admin/regions.js'
@@ -43,8 +43,7 @@ export const verify = async (
   const reports = await fetchRegionReports(clients)
   if (!out.isJson) warnOfSkippedRegions(reports, out)
   const regions = reports.flatMap(({ region, client, status }) => (client && status ? [{ region, client }] : []))
-  const progress = out.progress()
-  const verdict = toVerifyAnswer(await compareRegions(regions, options, progress), reports)
+  const verdict = await compareRegions(regions, reports, options, out.progress())
   if (out.isJson) out.json(verdict)
   else printVerdict(reports, verdict, out)
   if (!verdict.agree) return EXIT.negative

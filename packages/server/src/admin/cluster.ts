@@ -8,7 +8,7 @@ import type { AdminAnswer, AdminRequest, MemberStatus, RegionUpdate } from '@soj
 import type { ServerSentEvent } from './answers.js'
 import type { AdminCaller } from './calls.js'
 import { AdminClient, type SettingNames } from './client.js'
-import { compareRegions, type RegionTarget, toVerifyAnswer } from './compare.js'
+import { compareRegions, type RegionTarget } from './compare.js'
 
 const SETTING_NAMES: SettingNames = { address: 'admin.peers', authorities: 'admin.tls.caFile' }
 /** How long `verify` waits by default for differences that may only be writes in flight. */
@@ -63,7 +63,7 @@ export const verifyCluster = async (
   const statuses = await Promise.all(regions.map(askStatus))
   const reachable = regions.filter((_, index) => index === 0 || statuses[index]!.status)
   const options = { repair, waitMs, clock, pause: (ms: number) => sleep(clock, ms) }
-  return toVerifyAnswer(await compareRegions(reachable, options, { report: () => {} }), statuses)
+  return compareRegions(reachable, statuses, options, { report: () => {} })
 }
 
 const fetchUpdate = async (target: RegionTarget, after: number): Promise<RegionUpdate> => {

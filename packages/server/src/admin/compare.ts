@@ -74,24 +74,17 @@ const compareOnce = async (regions: readonly RegionTarget[], progress: Progress)
 const haveSameVersions = (a: Versions, b: Versions | undefined): boolean =>
   a.size === b?.size && [...a].every(([region, version]) => b.get(region) === version)
 
-interface Comparison {
-  /** The records that stayed different. */
-  readonly differ: readonly (readonly [key: string, versions: Versions])[]
-  /** The number of records that differ, but are still being written. */
-  readonly moving: number
-  readonly records: PassResult['records']
-}
-
 /**
  * Compares the regions until they agree or `waitMs` has passed. The versions of a record that is being written change
  * from pass to pass. A record counts as different only if its versions are the same in the first and the last pass.
+ * @param reports all regions; `why` is set for those that did not answer
  */
 export const compareRegions = async (
   regions: readonly RegionTarget[],
-  options: CompareOptions,
+  reports: readonly { readonly region: string; readonly why?: string | undefined }[],
+  { waitMs, repair, clock, pause }: CompareOptions,
   progress: Progress,
-): Promise<Comparison> => {
-  const { waitMs, repair, clock, pause } = options
+): Promise<AdminAnswer<'verify'>> => {
   if (repair) {
     progress.report(() => `${regions.length} regions compare all keys with their peers`)
     await Promise.all(regions.map(({ client }) => client.ask('repair', {})))
@@ -111,24 +104,16 @@ export const compareRegions = async (
   const differ = [...lastPass.differing].filter(([key, versions]) =>
     haveSameVersions(versions, firstPass.differing.get(key)),
   )
-  return { differ, moving: lastPass.differing.size - differ.length, records: lastPass.records }
-}
-
-export const differingText = (records: number): string =>
-  records === 1 ? '1 record differs' : `${records} records differ`
-
-/** Builds the response of `verify`. @param reports all regions; `why` is set for those that did not answer */
-export const toVerifyAnswer = (
-  { differ, moving, records }: Comparison,
-  reports: readonly { readonly region: string; readonly why?: string | undefined }[],
-): AdminAnswer<'verify'> => {
   const absent = reports.flatMap(({ region, why }) => (why === undefined ? [] : [[region, why] as const]))
   return {
     agree: differ.length === 0,
     complete: absent.length === 0,
-    records,
+    records: lastPass.records,
     differ: differ.map(([key, versions]) => ({ key, versions: Object.fromEntries(versions) })),
-    moving,
+    moving: lastPass.differing.size - differ.length,
     absent: Object.fromEntries(absent),
   }
 }
+
+export const differingText = (records: number): string =>
+  records === 1 ? '1 record differs' : `${records} records differ`
