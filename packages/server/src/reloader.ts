@@ -8,57 +8,36 @@ import { optionError } from './errors.js'
 import type { IdentityKeys } from './identity/keys.js'
 import type { Part } from './part.js'
 
-export class Reloader implements Part {
-  readonly #server: ServerContext
-  readonly #keyFiles: IdentityKeys['files']
-  readonly #onTokensChanged: () => void
-  /** Detects changes of the tokens. */
-  #tokensJson: string
-  readonly #task: Task
-
-  constructor(server: ServerContext, keyFiles: IdentityKeys['files'], onTokensChanged: () => void) {
-    this.#server = server
-    this.#keyFiles = keyFiles
-    this.#onTokensChanged = onTokensChanged
-    this.#task = new Task(server.clock)
-    this.#tokensJson = JSON.stringify(server.config.readTokens())
-  }
-
-  start(): void {
-    this.#task.every(this.#server.config.settings.reloadInterval, () => this.reload())
-  }
-
-  stop(): void {
-    this.#task.close()
-  }
-
+export interface Reloader extends Part {
   /** Checks all files now. If a changed file is invalid, it logs an error and keeps the previous content. */
-  reload(): void {
-    const { tls, tokens } = this.#server
-    for (const [listener, files] of Object.entries(tls))
-      this.#tryReload(listener, 'certificates', () => files.reload() && { listener, expiresAt: files.expiresAt })
-    this.#tryReload('tokens', 'tokens', () => this.#reloadTokens() && { count: tokens.size })
-    for (const [file, reload] of this.#keyFiles) this.#tryReload(file, 'keys', () => reload() && { file })
-  }
+  reload(): void
+}
 
-  #reloadTokens(): boolean {
-    const entries = this.#server.config.readTokens()
+export const createReloader = (
+  { config, clock, tls, tokens, log, metrics }: ServerContext,
+  keyFiles: IdentityKeys['files'],
+  onTokensChanged: () => void,
+): Reloader => {
+  const task = new Task(clock)
+  /** Detects changes of the tokens. */
+  let tokensJson = JSON.stringify(config.readTokens())
+  const reloadTokens = (): boolean => {
+    const entries = config.readTokens()
     const json = JSON.stringify(entries)
-    if (json === this.#tokensJson) return false
+    if (json === tokensJson) return false
     // Some editors truncate a file before writing it, and an empty list would lock everybody out.
     if (entries.length === 0)
       throw optionError('tokensFile', 'tokensFile holds no token. Give one, or restart the server without any')
-    this.#tokensJson = json
-    this.#server.tokens.replace(entries)
-    this.#onTokensChanged()
+    tokensJson = json
+    tokens.replace(entries)
+    onTokensChanged()
     return true
   }
 
-  /** Logs and counts a reload. @param reload returns the fields of the log line, or false if nothing has changed */
-  #tryReload(file: string, content: 'certificates' | 'tokens' | 'keys', reload: () => object | false): void {
-    const { log, metrics } = this.#server
+  /** Logs and counts a reload. @param reloadFile returns the fields of the log line, or false if nothing has changed */
+  const tryReload = (file: string, content: 'certificates' | 'tokens' | 'keys', reloadFile: () => object | false) => {
     try {
-      const fields = reload()
+      const fields = reloadFile()
       if (!fields) return
       log.info(fields, `${content} reloaded`)
       metrics.countReload(file)
@@ -67,4 +46,12 @@ export class Reloader implements Part {
       log.error({ file, why: isSojournError(error) ? error.message : String(error) }, 'reload failed')
     }
   }
+
+  const reload = (): void => {
+    for (const [listener, files] of Object.entries(tls))
+      tryReload(listener, 'certificates', () => files.reload() && { listener, expiresAt: files.expiresAt })
+    tryReload('tokens', 'tokens', () => reloadTokens() && { count: tokens.size })
+    for (const [file, reloadKeys] of keyFiles) tryReload(file, 'keys', () => reloadKeys() && { file })
+  }
+  return { reload, start: () => void task.every(config.settings.reloadInterval, reload), stop: () => void task.close() }
 }

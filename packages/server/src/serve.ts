@@ -24,7 +24,7 @@ import { MembershipPart } from './members/membership.js'
 import { Metrics } from './metrics.js'
 import { type Part, startParts } from './part.js'
 import { ProtocolListeners } from './protocols/listeners.js'
-import { Reloader } from './reloader.js'
+import { createReloader, type Reloader } from './reloader.js'
 import { logMoves, logReplica, type ReplicaLog } from './replica-log.js'
 import { openServerRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
@@ -133,7 +133,7 @@ class Server implements ServerContext {
     this.#clientGate = new ClientGate(this, this.#protocols, onFatalError)
     this.#stateLog = new StateLog(this, this.#clientGate, () => this.#replicaLog?.update())
     this.#identity = new IdentityPart(this)
-    this.reloader = new Reloader(this, this.#identity.keys.files, () => {
+    this.reloader = createReloader(this, this.#identity.keys.files, () => {
       this.#clientGate.listener?.recheck()
       this.#protocols.recheckTokens()
     })

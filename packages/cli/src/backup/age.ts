@@ -5,7 +5,7 @@
 import { SojournError } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { keyRefused } from '@sojourn/store/keys'
-import type { Decrypter, Encrypter } from 'age-encryption'
+import type { Decrypter } from 'age-encryption'
 import { usageError } from '../flags/flags.js'
 
 type Bytes = AsyncIterable<Uint8Array>
@@ -77,125 +77,118 @@ const refuseMixedKeyTypes = (publicKeys: readonly RecipientKey[]): void => {
 }
 
 /** The public keys to which a backup is encrypted. */
-export class AgeRecipients {
+export interface AgeRecipients {
   readonly count: number
-  readonly #encrypter: Encrypter
-
-  private constructor(encrypter: Encrypter, count: number) {
-    this.#encrypter = encrypter
-    this.count = count
-  }
-
-  /**
-   * Validates and loads the recipients.
-   * @param keys public keys, `age1…`
-   * @param files files with one such key per line; `#` starts a comment line
-   * @returns undefined if neither is given
-   * @throws INVALID_OPTION
-   */
-  static async load(keys: readonly string[] = [], files: readonly string[] = []): Promise<AgeRecipients | undefined> {
-    if (keys.length + files.length === 0) return undefined
-    const { Encrypter } = await loadAge()
-    const encrypter = new Encrypter()
-    const publicKeys = keys.map((key, index) => ({ key, flag: '--age-recipient', where: `value ${index + 1}` }))
-    for (const file of files) {
-      const flag = '--age-recipients-file'
-      const lines = readKeyLines(file, flag)
-      if (lines.length === 0) throw keyFlagError(flag, `${file} holds no key`, RECIPIENT_HINT)
-      publicKeys.push(...lines.map(({ line, number }) => ({ key: line, flag, where: `line ${number} of ${file}` })))
-    }
-    refuseMixedKeyTypes(publicKeys)
-    for (const { key, flag, where } of publicKeys)
-      try {
-        // The library detects some invalid keys only when it encrypts with them.
-        const probe = new Encrypter()
-        probe.addRecipient(key)
-        await probe.encrypt(new Uint8Array())
-        encrypter.addRecipient(key)
-      } catch {
-        throw keyFlagError(flag, `${where} is not a public key of age`, RECIPIENT_HINT)
-      }
-    return new AgeRecipients(encrypter, publicKeys.length)
-  }
-
   /** Encrypts a stream in chunks of 64 KiB, with backpressure. */
-  async *encrypt(stream: Bytes): AsyncGenerator<Uint8Array> {
-    yield* await this.#encrypter.encrypt(ReadableStream.from(stream))
+  encrypt(stream: Bytes): Bytes
+}
+
+/**
+ * Validates and loads the recipients.
+ * @param keys public keys, `age1…`
+ * @param files files with one such key per line; `#` starts a comment line
+ * @returns undefined if neither is given
+ * @throws INVALID_OPTION
+ */
+export const loadRecipients = async (
+  keys: readonly string[] = [],
+  files: readonly string[] = [],
+): Promise<AgeRecipients | undefined> => {
+  if (keys.length + files.length === 0) return undefined
+  const { Encrypter } = await loadAge()
+  const encrypter = new Encrypter()
+  const publicKeys = keys.map((key, index) => ({ key, flag: '--age-recipient', where: `value ${index + 1}` }))
+  for (const file of files) {
+    const flag = '--age-recipients-file'
+    const lines = readKeyLines(file, flag)
+    if (lines.length === 0) throw keyFlagError(flag, `${file} holds no key`, RECIPIENT_HINT)
+    publicKeys.push(...lines.map(({ line, number }) => ({ key: line, flag, where: `line ${number} of ${file}` })))
+  }
+  refuseMixedKeyTypes(publicKeys)
+  for (const { key, flag, where } of publicKeys)
+    try {
+      // The library detects some invalid keys only when it encrypts with them.
+      const probe = new Encrypter()
+      probe.addRecipient(key)
+      await probe.encrypt(new Uint8Array())
+      encrypter.addRecipient(key)
+    } catch {
+      throw keyFlagError(flag, `${where} is not a public key of age`, RECIPIENT_HINT)
+    }
+  return {
+    count: publicKeys.length,
+    async *encrypt(stream) {
+      yield* await encrypter.encrypt(ReadableStream.from(stream))
+    },
   }
 }
 
 /** The private keys with which a backup can be decrypted. */
-export class AgeIdentities {
-  readonly #decrypter: Decrypter
+export type AgeIdentities = Decrypter
 
-  private constructor(decrypter: Decrypter) {
-    this.#decrypter = decrypter
-  }
-
-  /**
-   * Validates and loads the identities.
-   * @param files files with one identity per line; `#` starts a comment line
-   * @returns undefined if no file is given
-   * @throws INVALID_OPTION, with a message that shows no identity
-   */
-  static async load(files: readonly string[] = []): Promise<AgeIdentities | undefined> {
-    if (files.length === 0) return undefined
-    const { Decrypter } = await loadAge()
-    const decrypter = new Decrypter()
-    const flag = '--age-identity'
-    for (const file of files) {
-      const lines = readKeyLines(file, flag)
-      if (lines.length === 0) throw keyFlagError(flag, `${file} holds no identity`, IDENTITY_HINT)
-      for (const { line, number } of lines)
-        try {
-          decrypter.addIdentity(line)
-        } catch {
-          throw keyFlagError(flag, `line ${number} of ${file} is not an identity`, IDENTITY_HINT)
-        }
-    }
-    // The library tries this dummy identity last, when no real one has matched. It exists to throw a clear error.
-    decrypter.addIdentity({
-      unwrapFileKey: () => {
-        throw keyRefused(
-          `the backup is encrypted to other age recipients than the identities in ${files.join(', ')}. Give --age-identity ${IDENTITY_HINT}`,
-        )
-      },
-    })
-    return new AgeIdentities(decrypter)
-  }
-
-  /**
-   * Decrypts a stream, and yields each chunk once it is authenticated.
-   * @throws STORE_CORRUPT, ENCRYPTION_KEY, and the errors of the stream
-   */
-  async *decrypt(stream: Bytes): AsyncGenerator<Uint8Array> {
-    // Remember an error of the input, to tell it from the library's errors, which mean that the file is damaged.
-    let sourceError: unknown
-    let isPastHeader = false
-    const guardedSource = async function* (): AsyncGenerator<Uint8Array> {
-      let bytes = 0
+/**
+ * Validates and loads the identities.
+ * @param files files with one identity per line; `#` starts a comment line
+ * @returns undefined if no file is given
+ * @throws INVALID_OPTION, with a message that shows no identity
+ */
+export const loadIdentities = async (files: readonly string[] = []): Promise<AgeIdentities | undefined> => {
+  if (files.length === 0) return undefined
+  const { Decrypter } = await loadAge()
+  const decrypter = new Decrypter()
+  const flag = '--age-identity'
+  for (const file of files) {
+    const lines = readKeyLines(file, flag)
+    if (lines.length === 0) throw keyFlagError(flag, `${file} holds no identity`, IDENTITY_HINT)
+    for (const { line, number } of lines)
       try {
-        for await (const chunk of stream) {
-          bytes += chunk.length
-          if (!isPastHeader && bytes > MAX_HEADER_BYTES)
-            throw new SojournError('STORE_CORRUPT', 'the backup is damaged: its age header is too long')
-          yield chunk
-        }
-      } catch (error) {
-        sourceError = error
-        throw error
+        decrypter.addIdentity(line)
+      } catch {
+        throw keyFlagError(flag, `line ${number} of ${file} is not an identity`, IDENTITY_HINT)
       }
-    }
+  }
+  // The library tries this dummy identity last, when no real one has matched. It exists to throw a clear error.
+  decrypter.addIdentity({
+    unwrapFileKey: () => {
+      throw keyRefused(
+        `the backup is encrypted to other age recipients than the identities in ${files.join(', ')}. Give --age-identity ${IDENTITY_HINT}`,
+      )
+    },
+  })
+  return decrypter
+}
+
+/**
+ * Decrypts a stream, and yields each chunk once it is authenticated.
+ * @throws STORE_CORRUPT, ENCRYPTION_KEY, and the errors of the stream
+ */
+const decrypt = async function* (stream: Bytes, identities: AgeIdentities): AsyncGenerator<Uint8Array> {
+  // Remember an error of the input, to tell it from the library's errors, which mean that the file is damaged.
+  let sourceError: unknown
+  let isPastHeader = false
+  const guardedSource = async function* (): AsyncGenerator<Uint8Array> {
+    let bytes = 0
     try {
-      const plain = await this.#decrypter.decrypt(ReadableStream.from(guardedSource()))
-      isPastHeader = true
-      yield* plain
+      for await (const chunk of stream) {
+        bytes += chunk.length
+        if (!isPastHeader && bytes > MAX_HEADER_BYTES)
+          throw new SojournError('STORE_CORRUPT', 'the backup is damaged: its age header is too long')
+        yield chunk
+      }
     } catch (error) {
-      if (error === sourceError || error instanceof SojournError) throw error
-      throw new SojournError('STORE_CORRUPT', 'the backup is damaged: its age encryption was altered or truncated', {
-        cause: error,
-      })
+      sourceError = error
+      throw error
     }
+  }
+  try {
+    const plain = await identities.decrypt(ReadableStream.from(guardedSource()))
+    isPastHeader = true
+    yield* plain
+  } catch (error) {
+    if (error === sourceError || error instanceof SojournError) throw error
+    throw new SojournError('STORE_CORRUPT', 'the backup is damaged: its age encryption was altered or truncated', {
+      cause: error,
+    })
   }
 }
 
@@ -234,5 +227,5 @@ export const decryptIfAge = async function* (
     throw keyRefused(
       `the backup is encrypted with age, and no identity was given. Give --age-identity ${IDENTITY_HINT}`,
     )
-  else yield* identities.decrypt(withHead())
+  else yield* decrypt(withHead(), identities)
 }

@@ -1,7 +1,7 @@
 /** Declares `sojourn backup` and `sojourn restore`. The folder backup/ implements them. */
 import { refuseOption } from '@sojourn/core/internal'
 import { loadStoreSettings } from '@sojourn/server/parts'
-import { AgeIdentities, AgeRecipients } from '../backup/age.js'
+import { loadIdentities, loadRecipients } from '../backup/age.js'
 import { backUp } from '../backup/backup.js'
 import { JSON_FLAG, QUIET_FLAG, repeatedTextFlag, switchFlag, textFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
@@ -28,7 +28,7 @@ export const backup = adminCommand({
     does: 'Copy the region to a temporary file, verify it, and rename it to eu.backup',
   },
   async run({ args, flags, out }, [client]) {
-    const recipients = await AgeRecipients.load(flags.ageRecipient, flags.ageRecipientsFile)
+    const recipients = await loadRecipients(flags.ageRecipient, flags.ageRecipientsFile)
     return backUp(client, { file: args[0]!, recipients, skipsCorrupt: flags.skipCorrupt }, out)
   },
 })
@@ -93,7 +93,7 @@ export const restoreCommand = command({
       const { restoreTopic } = await import('../backup/topic-restore.js')
       await restoreTopic(source, loadTarget(), out)
     } else {
-      const identities = await AgeIdentities.load(flags.ageIdentity)
+      const identities = await loadIdentities(flags.ageIdentity)
       const backupRegion = fromRegion === undefined ? await readBackupRegion(source, identities) : undefined
       await restore(source, { ...loadTarget(backupRegion), fromRegion }, identities, out)
     }

@@ -12,7 +12,7 @@ import { guideJson, guideText } from './guide.js'
 import { consecutivePorts, createPlan, findFreePorts, type RegionPlan } from './plan.js'
 import { describeExit, type OutputLine, type ProcessExit, ServerProcess } from './region-process.js'
 import { LocalCluster } from './regions.js'
-import { Workload } from './workload.js'
+import { startWorkload } from './workload.js'
 
 export interface DevOptions {
   readonly regions: readonly string[]
@@ -56,7 +56,7 @@ export const runCluster = async (options: DevOptions, out: Output): Promise<numb
       const plan = await choosePlan(options, directory, attempt)
       const failure = await runPlan(plan, directory, options, out)
       if (failure === undefined) return EXIT.ok
-      const { end: exit, wasReady } = failure
+      const { exit, wasReady } = failure
       const isPortTaken = exit.code === EXIT.listen && !wasReady && options.port === undefined
       if (isPortTaken && attempt + 1 < MAX_ATTEMPTS) continue
       const name = JSON.stringify(exit.region)
@@ -77,7 +77,7 @@ const runPlan = async (
   directory: ClusterDirectory,
   options: DevOptions,
   out: Output,
-): Promise<{ readonly end: ProcessExit; readonly wasReady: boolean } | undefined> => {
+): Promise<{ readonly exit: ProcessExit; readonly wasReady: boolean } | undefined> => {
   const { isIdle, isVerbose, env } = options
   directory.writeConfigs(plan)
   const nameWidth = Math.max(...plan.map(({ name }) => name.length))
@@ -98,23 +98,23 @@ const runPlan = async (
   })
   const starting = cluster.startAll()
   const stopRequest = listenForStop(cluster, out)
-  let workload: Workload | undefined
+  let stopWorkload: (() => Promise<unknown>) | undefined
   let stopReading = () => {}
   try {
     const started = await Promise.race([starting, stopRequest.promise])
     if (started === 'ready') {
       isClusterUp = true
-      if (!isIdle) workload = new Workload(plan, directory.tokens.app, (name) => cluster.isUp(name))
+      if (!isIdle) stopWorkload = startWorkload(plan, directory.tokens.app, (name) => cluster.isUp(name))
       out.result(guideJson(plan, directory, cluster.pids), () => guideText(plan, directory, isIdle, out.paint))
       stopReading = readControls(cluster, out.notice)
     }
     const outcome = started === 'ready' ? await Promise.race([cluster.lastExit, stopRequest.promise]) : started
     if (outcome === 'asked') return undefined
-    return { end: outcome, wasReady: started === 'ready' }
+    return { exit: outcome, wasReady: started === 'ready' }
   } finally {
     isClusterUp = false
     stopReading()
-    await Promise.all([workload?.close(), cluster.stopAll()])
+    await Promise.all([stopWorkload?.(), cluster.stopAll()])
     stopRequest.release()
   }
 }

@@ -1,5 +1,6 @@
 /** Chooses the region names and ports for `sojourn dev`. The resulting list is called the plan. */
-import { type AddressInfo, createServer, type Server } from 'node:net'
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { invalidFlagError, usageError } from '../flags/flags.js'
 
 const MAX_REGIONS = 9
@@ -48,15 +49,9 @@ export const consecutivePorts = (first: number, regionCount: number): number[] =
 /** Returns ports that are free now. Another process may still take one before it is used. */
 export const findFreePorts = async (regionCount: number): Promise<number[]> => {
   // Hold all ports at the same time, so that none is chosen twice.
-  const servers = await Promise.all(Array.from({ length: regionCount * PORTS_PER_REGION }, listenOnFreePort))
+  const servers = Array.from({ length: regionCount * PORTS_PER_REGION }, () => createServer().listen(0, HOST))
+  await Promise.all(servers.map((server) => once(server, 'listening')))
   const ports = servers.map((server) => (server.address() as AddressInfo).port)
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
   return ports
 }
-
-const listenOnFreePort = (): Promise<Server> =>
-  new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, HOST, () => resolve(server))
-  })

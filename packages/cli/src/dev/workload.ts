@@ -39,64 +39,55 @@ const randomIndex = ({ length }: readonly unknown[]): number => Math.floor(rando
 const pick = <T>(choices: readonly T[]): T => choices[randomIndex(choices)]!
 const happens = (chance: number): boolean => randomFraction() < chance
 
-export class Workload {
-  readonly #isUp: (region: string) => boolean
-  readonly #clients: ReadonlyMap<string, Client>
-  readonly #task = new Task(systemClock)
+const createVisitor = async (home: string, sessions: Client): Promise<Visitor> => {
+  const device = pick(DEVICES)
+  const { id } = await sessions.create({ locale: pick(LOCALES), cart: {} }, { device, idleTimeout: IDLE_TIMEOUT })
+  return { id, home, device, isLoggedIn: false }
+}
+
+/** Makes one request of a visitor. Returns the visitor, or undefined if it has left. */
+const simulateRequest = async (visitor: Visitor, sessions: Client): Promise<Visitor | undefined> => {
+  const { id, device, isLoggedIn } = visitor
+  if (happens(CHANCE.leave) || (await sessions.touch(id)) === undefined) return undefined
+  if (happens(CHANCE.logout)) return void (await sessions.end(id))
+  if (happens(CHANCE.order)) await sessions.increment(id, `/cart/${pick(PRODUCTS)}`)
+  if (isLoggedIn || !happens(CHANCE.login)) return visitor
+  const login = { subject: `${pick(USERS)}@example.net`, device, auth: { amr: ['pwd'] } }
+  return { ...visitor, id: (await sessions.elevate(id, login)).id, isLoggedIn: true }
+}
+
+/** Starts the visitors. @returns a function that stops them */
+export const startWorkload = (plan: readonly RegionPlan[], token: string, isUp: (region: string) => boolean) => {
+  const connection = { maxReconnectDelay: '500ms' } as const
+  const clients = new Map(
+    plan.map(({ name, clients: port }) => [name, openClient({ url: `ws://${HOST}:${port}`, token, connection })]),
+  )
+  const task = new Task(systemClock)
   /** Visitors without a request in flight. */
-  readonly #idleVisitors: Visitor[] = []
+  const idleVisitors: Visitor[] = []
   /** Counts visitors with a request in flight, too, so that requests cannot pile up at a hung region. */
-  #visitorCount = 0
-
-  constructor(plan: readonly RegionPlan[], token: string, isUp: (region: string) => boolean) {
-    const connection = { maxReconnectDelay: '500ms' } as const
-    this.#isUp = isUp
-    this.#clients = new Map(
-      plan.map(({ name, clients }) => [name, openClient({ url: `ws://${HOST}:${clients}`, token, connection })]),
-    )
-    this.#task.every(REQUEST_INTERVAL_MS, () => this.#sendNextRequest())
-  }
-
-  async close(): Promise<void> {
-    await Promise.all([this.#task.close(), ...[...this.#clients.values()].map((client) => client.close())])
-  }
-
+  let visitorCount = 0
   /** Sends one request, from a new visitor or from a random idle one. */
-  #sendNextRequest(): void {
-    const runningRegions = [...this.#clients.keys()].filter(this.#isUp)
+  const sendNextRequest = (): void => {
+    const runningRegions = [...clients.keys()].filter(isUp)
     if (runningRegions.length === 0) return
     // Add a visitor if there are fewer than the target, which follows a sine wave between `min` and `max`.
     const wave = (1 + Math.sin((2 * Math.PI * systemClock.monotonic()) / VISITORS.periodMs)) / 2
-    const isNew = this.#visitorCount < VISITORS.min + wave * (VISITORS.max - VISITORS.min)
-    const [visitor] = isNew ? [] : this.#idleVisitors.splice(randomIndex(this.#idleVisitors), 1)
-    if (isNew) this.#visitorCount++
+    const isNew = visitorCount < VISITORS.min + wave * (VISITORS.max - VISITORS.min)
+    const [visitor] = isNew ? [] : idleVisitors.splice(randomIndex(idleVisitors), 1)
+    if (isNew) visitorCount++
     else if (visitor === undefined) return
     const isAtHome = visitor && runningRegions.includes(visitor.home) && !happens(CHANCE.travel)
     const region = isAtHome ? visitor.home : pick(runningRegions)
-    const request = visitor ? this.#simulateRequest(visitor, this.#clients.get(region)!) : this.#createVisitor(region)
+    const sessions = clients.get(region)!
+    const request = visitor ? simulateRequest(visitor, sessions) : createVisitor(region, sessions)
     // A Sojourn error means that the region has stopped or the session was ended. The visitor then leaves.
     const dropVisitor = (error: unknown) => (isSojournError(error) ? undefined : Promise.reject(error))
-    void this.#task.track(request.catch(dropVisitor)).then((remainingVisitor) => {
-      if (remainingVisitor) this.#idleVisitors.push(remainingVisitor)
-      else this.#visitorCount--
+    void task.track(request.catch(dropVisitor)).then((remainingVisitor) => {
+      if (remainingVisitor) idleVisitors.push(remainingVisitor)
+      else visitorCount--
     })
   }
-
-  async #createVisitor(home: string): Promise<Visitor> {
-    const device = pick(DEVICES)
-    const data = { locale: pick(LOCALES), cart: {} }
-    const { id } = await this.#clients.get(home)!.create(data, { device, idleTimeout: IDLE_TIMEOUT })
-    return { id, home, device, isLoggedIn: false }
-  }
-
-  /** Makes one request of a visitor. Returns the visitor, or undefined if it has left. */
-  async #simulateRequest(visitor: Visitor, sessions: Client): Promise<Visitor | undefined> {
-    const { id, device, isLoggedIn } = visitor
-    if (happens(CHANCE.leave) || (await sessions.touch(id)) === undefined) return undefined
-    if (happens(CHANCE.logout)) return void (await sessions.end(id))
-    if (happens(CHANCE.order)) await sessions.increment(id, `/cart/${pick(PRODUCTS)}`)
-    if (isLoggedIn || !happens(CHANCE.login)) return visitor
-    const login = { subject: `${pick(USERS)}@example.net`, device, auth: { amr: ['pwd'] } }
-    return { ...visitor, id: (await sessions.elevate(id, login)).id, isLoggedIn: true }
-  }
+  task.every(REQUEST_INTERVAL_MS, sendNextRequest)
+  return () => Promise.all([task.close(), ...[...clients.values()].map((client) => client.close())])
 }

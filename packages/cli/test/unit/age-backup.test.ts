@@ -11,7 +11,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { ringOf } from '../../../../test/support/stores/encrypted.js'
 import { BackupCipher } from '../../../server/src/backup/cipher.js'
 import { checkBackup, encodeBackup } from '../../../server/src/backup/format.js'
-import { AgeIdentities, AgeRecipients, decryptIfAge } from '../../src/backup/age.js'
+import { decryptIfAge, loadIdentities, loadRecipients } from '../../src/backup/age.js'
 import { encryptedCopy } from '../../src/backup/backup-copy.js'
 
 const ABOUT = { region: 'eu', takenAt: 1_700_000_000_000, version: '0.1.0' }
@@ -52,8 +52,8 @@ const keyPair = async (make: () => Promise<string> = generateX25519Identity) => 
   const file = join(directory, 'key')
   writeFileSync(file, `${identity}\n`)
   const [recipients, identities] = [
-    await AgeRecipients.load([await identityToRecipient(identity)]),
-    await AgeIdentities.load([file]),
+    await loadRecipients([await identityToRecipient(identity)]),
+    await loadIdentities([file]),
   ]
   return { recipients: recipients!, identities: identities! }
 }
@@ -221,9 +221,9 @@ it('[CRYPT-8] a mix of post-quantum and classic age recipients is rejected with 
     [safe, classic],
     [classic, safe],
   ])
-    await expect(AgeRecipients.load(keys)).rejects.toMatchObject({
+    await expect(loadRecipients(keys)).rejects.toMatchObject({
       code: 'INVALID_OPTION',
       message: expect.stringMatching(/value [12] of --age-recipient is a post-quantum key.* value [12] of .* classic/),
     })
-  expect((await AgeRecipients.load([safe, safe]))?.count).toBe(2)
+  expect((await loadRecipients([safe, safe]))?.count).toBe(2)
 })

@@ -80,20 +80,23 @@ export const answerCall = async (
   return 'line' in kind ? answerLines(answer as AsyncIterable<unknown>, options.onError) : { json: answer }
 }
 
-/** Creates the HTTP routes of admin calls, and limits the number of open event streams across them. */
-export class AdminCalls {
-  readonly #options: AdminCallOptions
-  #openStreams = 0
+export type CreateAdminRoute = (name: AdminCall, authorize: Authorize, handlers: AdminHandlers) => HttpRoute
 
-  constructor(options: AdminCallOptions) {
-    this.#options = options
+/** Returns a function that creates the HTTP routes of admin calls. They share the limit of open event streams. */
+export const adminRouteCreator = (options: AdminCallOptions): CreateAdminRoute => {
+  const { maxStreams: limit, onAudit } = options
+  let openStreams = 0
+  /** Counts an event stream until it closes. @throws OVERLOADED at the limit */
+  const countStream = (closeSignal: AbortSignal): void => {
+    if (openStreams >= limit)
+      throw new SojournError('OVERLOADED', `${limit} streams are open, which is admin.limits.maxStreams`, { limit })
+    openStreams++
+    closeSignal.addEventListener('abort', () => openStreams--)
   }
-
-  createRoute(name: AdminCall, authorize: Authorize, handlers: AdminHandlers): HttpRoute {
+  return (name, authorize, handlers) => {
     const route: AdminRoute = ADMIN_ROUTES[name]
     const { method, scope } = route
     const runHandler = handlers[name] as (request: unknown, caller: AdminCaller) => unknown
-    const { onAudit } = this.#options
     return {
       method,
       acceptsOptions: scope === 'open',
@@ -107,8 +110,8 @@ export class AdminCalls {
         const body = method === 'POST' ? parseJson(await readBody(request), 'the body') : undefined
         const input = adminRequest(route, url.searchParams, body)
         const run = async () => {
-          if (route.answer === 'events') this.#countStream(caller.signal)
-          return answerCall(route, await runHandler(input, caller), { ...this.#options, checkAccess })
+          if (route.answer === 'events') countStream(caller.signal)
+          return answerCall(route, await runHandler(input, caller), { ...options, checkAccess })
         }
         const pendingAnswer = run()
         if (route.isLogged) {
@@ -122,14 +125,5 @@ export class AdminCalls {
         return pendingAnswer
       },
     }
-  }
-
-  /** Counts an event stream until it closes. @throws OVERLOADED at the limit */
-  #countStream(closeSignal: AbortSignal): void {
-    const { maxStreams: limit } = this.#options
-    if (this.#openStreams >= limit)
-      throw new SojournError('OVERLOADED', `${limit} streams are open, which is admin.limits.maxStreams`, { limit })
-    this.#openStreams++
-    closeSignal.addEventListener('abort', () => this.#openStreams--)
   }
 }

@@ -11,7 +11,7 @@ import { ADMIN_ROUTES, CONSOLE_CALLS, type ConsoleUser } from '@sojourn/wire'
 import type { HttpRoute } from '../http-listener.js'
 import { type Authorize, authorizeToken, bearerTokenOf } from './access.js'
 import type { ServerSentEvent } from './answers.js'
-import type { AdminCallOptions, AdminCalls, AdminHandlers } from './calls.js'
+import type { AdminCallOptions, AdminHandlers, CreateAdminRoute } from './calls.js'
 import type { SignIns } from './sign-ins.js'
 
 const API_PREFIX = '/console/api'
@@ -56,7 +56,10 @@ const withoutSessionData = async function* (messages: AsyncIterable<ServerSentEv
   }
 }
 
-export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path: string, route: HttpRoute][] => {
+export const consoleRoutes = (
+  createRoute: CreateAdminRoute,
+  options: ConsoleOptions,
+): [path: string, route: HttpRoute][] => {
   const { region, tokens, signIns, onAudit, redeem } = options
   const handlers: AdminHandlers = {
     ...options.handlers,
@@ -70,7 +73,7 @@ export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path
   const authorize: Authorize = (scope, headers) => authorizeToken(tokens, requireToken(headers), scope)
   const routes: { readonly [path: string]: HttpRoute } = {
     ...Object.fromEntries(
-      CONSOLE_CALLS.map((name) => [ADMIN_ROUTES[name].path, calls.createRoute(name, authorize, handlers)]),
+      CONSOLE_CALLS.map((name) => [ADMIN_ROUTES[name].path, createRoute(name, authorize, handlers)]),
     ),
     '/sign-in': {
       method: 'POST',

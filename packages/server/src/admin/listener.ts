@@ -12,7 +12,7 @@ import { type HttpListener, listenForHttp } from '../http-listener.js'
 import type { MembershipPart } from '../members/membership.js'
 import { createApiAuthorizer } from './access.js'
 import { toErrorAnswer } from './answers.js'
-import { AdminCalls, type AdminHandlers, type AuditEntry } from './calls.js'
+import { type AdminHandlers, type AuditEntry, adminRouteCreator } from './calls.js'
 import { createPeerTargets } from './cluster.js'
 import { consoleRoutes, NOT_FOUND, pageOr404 } from './console.js'
 import { type AdminHost, createAdminHandlers, type HostHandlers } from './routes.js'
@@ -83,7 +83,7 @@ export const listenForAdmin = async (
   const onAudit = (entry: AuditEntry) => log.info(entry, 'admin call')
   const onError = (error: unknown) => throttle.unexpected(error)
   const handlers = createServerHandlers(server, membership, activity)
-  const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, onAudit, onError })
+  const createRoute = adminRouteCreator({ clock, maxStreams: limits.maxStreams, onAudit, onError })
   const authorize = createApiAuthorizer(tokens, admin)
   const callNames = Object.keys(ADMIN_ROUTES) as AdminCall[]
   const signIns = new SignIns(console, clock, systemRandom)
@@ -94,8 +94,8 @@ export const listenForAdmin = async (
     port,
     limits,
     routes: new Map([
-      ...callNames.map((name) => [ADMIN_ROUTES[name].path, calls.createRoute(name, authorize, handlers)] as const),
-      ...(console.enabled ? consoleRoutes(calls, { region, handlers, tokens, signIns, onAudit }) : []),
+      ...callNames.map((name) => [ADMIN_ROUTES[name].path, createRoute(name, authorize, handlers)] as const),
+      ...(console.enabled ? consoleRoutes(createRoute, { region, handlers, tokens, signIns, onAudit }) : []),
     ]),
     answerUnmatched: (_, request) => (console.enabled ? pageOr404(request) : NOT_FOUND),
     answerError: (error) => toErrorAnswer(error, onError),

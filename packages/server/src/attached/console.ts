@@ -8,7 +8,7 @@ import { TlsFiles } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { TLS_OPTIONS } from '@sojourn/replica/options'
 import { toErrorAnswer } from '../admin/answers.js'
-import { AdminCalls } from '../admin/calls.js'
+import { adminRouteCreator } from '../admin/calls.js'
 import { consoleRoutes, pageOr404 } from '../admin/console.js'
 import { SignIns } from '../admin/sign-ins.js'
 import { CONSOLE_OPTIONS } from '../config/schema.js'
@@ -49,7 +49,7 @@ export const serveConsole = async (
   const clock = systemClock
   const limits = defaultsOf(ADMIN_LIMITS)
   const onAudit = () => {}
-  const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, onAudit, onError })
+  const createRoute = adminRouteCreator({ clock, maxStreams: limits.maxStreams, onAudit, onError })
   const signIns = new SignIns({ ...defaultsOf(CONSOLE_OPTIONS), signInLifetime: SIGN_IN_MS }, clock, systemRandom)
   const { address, close } = await listenForHttp({
     name: 'console',
@@ -57,7 +57,7 @@ export const serveConsole = async (
     host: HOST,
     port,
     limits,
-    routes: new Map(consoleRoutes(calls, { region, handlers, tokens, signIns, onAudit, redeem })),
+    routes: new Map(consoleRoutes(createRoute, { region, handlers, tokens, signIns, onAudit, redeem })),
     answerUnmatched: (_, request) => pageOr404(request),
     answerError: (error) => toErrorAnswer(error, onError),
   })
