@@ -51,8 +51,6 @@ const parseInvocation = (
   return { ...context, args, flags: parsedFlags, out: outputFor(context.out, parsedFlags) }
 }
 
-const HELP_OPTION = ['-h, --help', 'Show the help'] as const
-
 const defineCommand = (parser: Parser, command: CliCommand, options: ProgramOptions): void => {
   for (const argument of command.arguments) parser.argument(argumentName(argument), argument.about)
   for (const [name, flag] of Object.entries(command.flags)) parser.addOption(createOption(name, flag))
@@ -89,10 +87,7 @@ const reportUsageErrors = (parser: Parser, path: string): void => {
 const addEntries = (parent: Parser, entries: readonly CommandEntry[], path: string, options: ProgramOptions): void => {
   for (const entry of entries) {
     const entryPath = `${path} ${entry.name}`
-    const parser = parent
-      .command(entry.name)
-      .description(`${entry.about}.`)
-      .helpOption(...HELP_OPTION)
+    const parser = parent.command(entry.name).description(`${entry.about}.`)
     reportUsageErrors(parser, entryPath)
     if (isGroup(entry)) addEntries(parser, entry.commands, entryPath, options)
     else defineCommand(parser, entry, options)
@@ -115,18 +110,16 @@ Run \`sojourn <command> --help\` for details on a command.
 `
 
 export const createProgram = (options: ProgramOptions): Parser => {
+  const bold = (text: string) => options.context.out.paint('bold', text)
+  const cyan = (text: string) => options.context.out.paint('cyan', text)
+  // Subcommands inherit the help flag and the styles.
   const root = new Parser('sojourn')
     .description('An active-active, multi-region session store.')
     .version(VERSION, '-V, --version', 'Show the version')
     .helpCommand('help [command]', 'Show the help of a command')
-    .helpOption(...HELP_OPTION)
+    .helpOption('-h, --help', 'Show the help')
     .addHelpText('after', HELP_FOOTER)
-    .configureHelp({
-      styleTitle: (text) => options.context.out.paint('bold', text),
-      styleCommandText: (text) => options.context.out.paint('cyan', text),
-      styleSubcommandText: (text) => options.context.out.paint('cyan', text),
-      styleOptionText: (text) => options.context.out.paint('cyan', text),
-    })
+    .configureHelp({ styleTitle: bold, styleCommandText: cyan, styleSubcommandText: cyan, styleOptionText: cyan })
   reportUsageErrors(root, 'sojourn')
   addEntries(root, options.entries, 'sojourn', options)
   return root

@@ -2,10 +2,6 @@
  * The entry point `@sojourn/server/parts`, for CLI commands that run no server and should not load one: the admin
  * client, settings, backups and the layout of data directories.
  */
-import { VERSION as BUILD } from '@sojourn/core/internal'
-
-export { fillRegion } from '@sojourn/region'
-export { syncDirectory, writeWhole } from '@sojourn/store'
 export { AdminClient } from './admin/client.js'
 export { type CompareOptions, compareRegions, differingText } from './admin/compare.js'
 export { checkBackup, decodeBackup } from './backup/format.js'
@@ -27,6 +23,3 @@ export { dataPathsIn } from './data-paths.js'
 export { checkKeyFiles } from './identity/keys.js'
 export { openLog } from './log.js'
 export { reportMemory, warnOfRiskySettings } from './warnings.js'
-
-/** The version of this build. */
-export const VERSION = BUILD

@@ -6,7 +6,8 @@
 import { createReadStream, existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Row, refuseOption, type StorageEngine, systemRandom } from '@sojourn/core/internal'
-import { checkBackup, dataPathsIn, decodeBackup, fillRegion, syncDirectory, writeWhole } from '@sojourn/server/parts'
+import { fillRegion } from '@sojourn/region'
+import { checkBackup, dataPathsIn, decodeBackup } from '@sojourn/server/parts'
 import {
   EncryptedEngine,
   IN_MEMORY,
@@ -14,7 +15,9 @@ import {
   lockDirectory,
   makePrivateDirectory,
   restoredNoteOf,
+  syncDirectory,
   tryOrUndefined,
+  writeWhole,
 } from '@sojourn/store'
 import { actAsCreator } from '../admin/directory-owner.js'
 import { usageError } from '../flags/flags.js'

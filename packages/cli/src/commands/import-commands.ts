@@ -98,10 +98,7 @@ const redis = command({
   },
   helpFooter: HELP_FOOTER,
   run: async (invocation) =>
-    runImport(
-      invocation,
-      openRedis(await readAddress(invocation, /^rediss?:\/\//), invocation.flags.prefix, systemClock),
-    ),
+    runImport(invocation, openRedis(await readAddress(invocation, /^rediss?:\/\//), invocation.flags.prefix)),
 })
 
 const postgres = command({

@@ -20,8 +20,6 @@ const CURRENT_LOCATION_FLAGS = {
   locationFile: SETTING_FLAGS.locationFile!,
 } as const
 
-const ORIGIN_FLAGS = { movedFrom: SETTING_FLAGS.movedFrom!, movedFromFile: SETTING_FLAGS.movedFromFile! } as const
-
 const releaseOrUndo = async (
   { flags, env }: Invocation<typeof CURRENT_LOCATION_FLAGS>,
   action: 'release' | 'undo',
@@ -55,7 +53,8 @@ const undo = command({
   about: 'Return a stopped region to its old location, if the new one has lost the sessions',
   flags: {
     ...CURRENT_LOCATION_FLAGS,
-    ...ORIGIN_FLAGS,
+    movedFrom: SETTING_FLAGS.movedFrom!,
+    movedFromFile: SETTING_FLAGS.movedFromFile!,
     dangerouslyDropChanges: switchFlag('Accept that the logins, writes and logouts since the switch are lost'),
   },
   example: {

@@ -8,8 +8,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { systemRandom } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
-import { writeWhole } from '@sojourn/server/parts'
-import { lockDirectory, makePrivateDirectory, tryOrUndefined } from '@sojourn/store'
+import { lockDirectory, makePrivateDirectory, tryOrUndefined, writeWhole } from '@sojourn/store'
 import { HOST, type RegionPlan } from './plan.js'
 
 const SECRET_BYTES = 24

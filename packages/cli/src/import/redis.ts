@@ -2,7 +2,7 @@
  * The import source for Redis, where connect-redis, @fastify/session and koa-session keep one key per session. It scans
  * the keys with the prefix, on every primary if the server is a cluster.
  */
-import type { Clock } from '@sojourn/core/internal'
+import { systemClock } from '@sojourn/core/internal'
 import { checkIdentityOr } from '@sojourn/net'
 import type { Redis } from 'ioredis'
 import { type ForeignSession, hostOf, type ImportSource, loadDriver, rethrowAsUnavailable } from './source.js'
@@ -20,7 +20,7 @@ interface RedisNode {
   readonly onError: (error: unknown) => never
 }
 
-export const openRedis = async (address: string, prefix: string, clock: Clock): Promise<ImportSource> => {
+export const openRedis = async (address: string, prefix: string): Promise<ImportSource> => {
   const { Redis } = await loadDriver('ioredis', import('ioredis'))
   const connections: Redis[] = []
   const close = async () => {
@@ -48,7 +48,7 @@ export const openRedis = async (address: string, prefix: string, clock: Clock): 
       servers.push(await connect(seed.redis.duplicate({ ...node, ...(tls && { tls }) }), name))
     const sizes = await Promise.all(servers.map(({ redis, onError }) => redis.dbsize().catch(onError)))
     const readAllServers = async function* () {
-      for (const server of servers) yield* readSessions(server, prefix, clock)
+      for (const server of servers) yield* readSessions(server, prefix)
       // If slots have moved, a key may have gone to a node that was already scanned.
       if (ranges.length > 0 && String(await fetchSlotRanges(seed, prefix)) !== String(ranges))
         seed.onError(new Error('slots of the cluster have moved, so sessions may be missing. Import again'))
@@ -76,11 +76,7 @@ const fetchSlotRanges = async ({ redis, onError }: RedisNode, prefix: string): P
   }
 }
 
-const readSessions = async function* (
-  { redis, onError }: RedisNode,
-  prefix: string,
-  clock: Clock,
-): AsyncGenerator<ForeignSession> {
+const readSessions = async function* ({ redis, onError }: RedisNode, prefix: string): AsyncGenerator<ForeignSession> {
   const pattern = `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`
   let cursor = '0'
   do {
@@ -96,7 +92,8 @@ const readSessions = async function* (
       // A value of another type, such as a hash, is reported later as invalid data. An expired key is skipped.
       if (error !== null && !error.message.startsWith('WRONGTYPE')) onError(error)
       if (error === null && data === null) continue
-      yield { id: key.slice(prefix.length), data, expiresAt: remainingMs < 0 ? undefined : clock.now() + remainingMs }
+      const expiresAt = remainingMs < 0 ? undefined : systemClock.now() + remainingMs
+      yield { id: key.slice(prefix.length), data, expiresAt }
     }
   } while (cursor !== '0')
 }

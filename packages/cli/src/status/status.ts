@@ -145,22 +145,14 @@ const printRefresh = (text: string, isFirst: boolean, out: Output): void =>
 
 /** Describes the encryption of the regions; empty if none is encrypted. */
 const encryptionTable = (reports: readonly RegionReport[], paint: Paint): string => {
-  const encrypted = reports.flatMap(({ region, status }) => {
-    const encryption = status?.replica.encryption
-    return encryption ? [{ region, ...encryption }] : []
+  const rows = reports.flatMap(({ region, status }) => {
+    if (!status?.replica.encryption) return []
+    const { active, ringKeys, dataKeys, waiting, isRekeying, failure } = status.replica.encryption
+    const waitingCell = styledCell(String(waiting), waiting === 0 ? 'green' : 'yellow')
+    const rekeyCell = failure === undefined ? (isRekeying ? 'running' : undefined) : styledCell(failure, 'red')
+    return [[region, active, ringKeys.join(', '), dataKeys, waitingCell, rekeyCell]]
   })
-  return tableIfAny(
-    ['ENCRYPTED', 'ACTIVE KEY', 'KEYS NEEDED', 'DATA KEYS', 'WAITING', 'REKEY'],
-    encrypted.map(({ region, active, ringKeys, dataKeys, waiting, isRekeying, failure }) => [
-      region,
-      active,
-      ringKeys.join(', '),
-      dataKeys,
-      styledCell(String(waiting), waiting === 0 ? 'green' : 'yellow'),
-      failure === undefined ? (isRekeying ? 'running' : undefined) : styledCell(failure, 'red'),
-    ]),
-    paint,
-  )
+  return tableIfAny(['ENCRYPTED', 'ACTIVE KEY', 'KEYS NEEDED', 'DATA KEYS', 'WAITING', 'REKEY'], rows, paint)
 }
 
 /** Returns the lines about one region, for one section of the status. */
