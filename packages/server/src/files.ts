@@ -1,9 +1,9 @@
 /** File helpers of the server: existence checks, the permission check for files of secrets, and atomic writes. */
-import { accessSync, constants, existsSync, type Stats, statSync } from 'node:fs'
+import { accessSync, constants, existsSync, statSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
-export const pathExists = (...paths: readonly string[]): boolean => paths.some((path) => existsSync(path))
+export const pathExists = (path: string): boolean => existsSync(path)
 
 /** The mode bits that give access to all users (`all`), or to all users and the file's group (`groupToo`). */
 export const ACCESS_MASK = { all: 0o007, groupToo: 0o077 } as const
@@ -19,10 +19,8 @@ export const exposureOf = (path: string, accessMask: number): 'private' | 'open'
   const stats = statSync(path)
   // Windows has no mode bits.
   if (process.platform === 'win32' || (stats.mode & accessMask) === 0) return 'private'
-  return isOwnedByProcess(stats) && !isReadOnly(path) && !isReadOnly(dirname(path)) ? 'open' : 'mounted'
+  return stats.uid === process.geteuid?.() && !isReadOnly(path) && !isReadOnly(dirname(path)) ? 'open' : 'mounted'
 }
-
-const isOwnedByProcess = ({ uid }: Stats): boolean => uid === process.geteuid?.()
 
 const isReadOnly = (path: string): boolean => {
   try {

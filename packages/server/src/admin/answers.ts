@@ -67,16 +67,13 @@ export const answerEvents = (
 ): HttpAnswer => {
   const encode = async function* (): AsyncGenerator<Uint8Array> {
     yield Buffer.from(`retry: ${RETRY_MS}\n\n`)
-    for await (const event of authorizedEvents()) yield event ? encodeEvent(event) : Buffer.from(':\n\n')
-  }
-  const authorizedEvents = async function* (): AsyncGenerator<ServerSentEvent | undefined> {
     try {
       for await (const event of withKeepAlives(events, clock)) {
         checkAccess()
-        yield event
+        yield event ? encodeEvent(event) : Buffer.from(':\n\n')
       }
     } catch (error) {
-      yield { event: 'failed', data: toErrorAnswer(error, onError).json }
+      yield encodeEvent({ event: 'failed', data: toErrorAnswer(error, onError).json })
     }
   }
   return { stream: encode(), type: 'text/event-stream', headers: NO_BUFFERING_HEADERS }

@@ -105,12 +105,8 @@ const callSession = async (
   sessions: SessionApi,
   { call, id, level, reason = ADMIN_END_REASON }: AdminRequest<'session'>,
 ): Promise<AdminAnswer<'session'>> => {
-  const write = level !== undefined && { write: level }
-  if (call === 'end') return { found: await sessions.end(id, { ...write, reason }) }
-  const session =
-    call === 'get'
-      ? await sessions.get(id, level === undefined ? {} : { read: level })
-      : await sessions.touch(id, { ...write })
+  if (call === 'end') return { found: await sessions.end(id, { write: level, reason }) }
+  const session = call === 'get' ? await sessions.get(id, { read: level }) : await sessions.touch(id, { write: level })
   if (session === undefined) return { found: false }
   const { data, createdAt, expiresAt, handle, lastUsedAt, subject, device, auth } = session
   return { found: true, session: { data, createdAt, expiresAt, handle, lastUsedAt, subject, device, auth } }

@@ -26,12 +26,9 @@ const TARGET_CHUNK_BYTES = 1024 * 1024
 const MAX_CHUNK_BYTES = 256 * 1024 * 1024
 const DIGEST_BYTES = 32
 
-export interface BackupSource extends BackupIdentity {
+export interface BackupHeader extends BackupIdentity {
   /** The number of shards, whose rows are stored one shard after the other. Default: 1. */
   readonly shards?: number | undefined
-}
-
-export interface BackupHeader extends BackupSource {
   /** Set if the backup is encrypted. The name is part of the file format. */
   readonly sealed?: EncryptionHeader | undefined
 }
@@ -60,7 +57,7 @@ const bigEndian = (width: 4 | 8, value: number): Buffer => {
 
 /** Encodes rows as a backup file. Without a cipher, the backup is not encrypted. */
 export const encodeBackup = async function* (
-  source: BackupSource,
+  source: Omit<BackupHeader, 'sealed'>,
   rows: AsyncIterable<readonly Row[]>,
   cipher?: BackupCipher,
 ): AsyncGenerator<Buffer> {
@@ -191,14 +188,10 @@ const readRows = async function* (
   if (cipher !== 'closed' && declaredRowCount !== rowCount) throwDamaged('rows are missing')
   const trailer = cipher && (await reader.take(ENCRYPTION_OVERHEAD_BYTES))
   if (trailer) decryptor?.verifyTrailer(declaredRowCount, trailer)
-  await verifyChecksum(reader)
-  return declaredRowCount
-}
-
-const verifyChecksum = async (reader: StreamReader): Promise<void> => {
-  const expected = reader.digest()
-  if (!(await reader.take(DIGEST_BYTES)).equals(expected)) throwDamaged('checksum mismatch')
+  const checksum = reader.digest()
+  if (!(await reader.take(DIGEST_BYTES)).equals(checksum)) throwDamaged('checksum mismatch')
   if (!(await reader.isAtEnd())) throwDamaged('bytes follow its end')
+  return declaredRowCount
 }
 
 /**

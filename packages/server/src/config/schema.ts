@@ -84,7 +84,10 @@ const KEYS_URL = textRule('an https:// address, or an http:// address of this ma
 
 const allowedOrigins = option(ORIGINS, [], 'Origins of web pages that may connect. Other programs send no origin')
 
-const HOST_HELP = 'The address to listen on'
+const ADDRESS_OPTIONS = {
+  host: option(HOST, '127.0.0.1', 'The address to listen on'),
+  port: optional(PORT, 'The port', 'no listener'),
+}
 
 const switchOption = (about: string) => option(FLAG_RULE, false, about)
 
@@ -105,8 +108,7 @@ const ALLOW_ANYONE_OPTION = switchOption(
 )
 
 const PROTOCOL_OPTIONS = group({
-  host: option(HOST, '127.0.0.1', HOST_HELP),
-  port: optional(PORT, 'The port', 'no listener'),
+  ...ADDRESS_OPTIONS,
   tls: group(TLS_OPTIONS),
   dangerouslyAllowAnyone: ALLOW_ANYONE_OPTION,
   limits: group(PROTOCOL_LIMITS),
@@ -209,15 +211,13 @@ export const SERVER_OPTIONS = {
     REPLICA_OPTIONS.archive.about,
   ),
   links: group({
-    host: option(HOST, '127.0.0.1', HOST_HELP),
-    port: optional(PORT, 'The port', 'no listener'),
+    ...ADDRESS_OPTIONS,
     tls: group(LINK_TLS_OPTIONS),
     allowedOrigins,
     ...LINK_OPTIONS,
   }),
   clients: group({
-    host: option(HOST, '127.0.0.1', HOST_HELP),
-    port: optional(PORT, 'The port', 'no listener'),
+    ...ADDRESS_OPTIONS,
     advertise: optional(
       textRule('an address with ws:// or wss://', isPeerUrl),
       'The address at which clients reach this server, for calls about the sessions that it runs',
@@ -237,7 +237,7 @@ export const SERVER_OPTIONS = {
   memcached: PROTOCOL_OPTIONS,
   keyspace: group(KEYSPACE_OPTIONS),
   admin: group({
-    host: option(HOST, '127.0.0.1', HOST_HELP),
+    host: ADDRESS_OPTIONS.host,
     port: option(PORT, 7402, 'The port'),
     tls: group(TLS_OPTIONS),
     dangerouslyAllowAnyone: switchOption(
@@ -257,8 +257,7 @@ export const SERVER_OPTIONS = {
   }),
   console: group(CONSOLE_OPTIONS),
   identity: group({
-    host: option(HOST, '127.0.0.1', HOST_HELP),
-    port: optional(PORT, 'The port', 'no listener'),
+    ...ADDRESS_OPTIONS,
     tls: group(TLS_OPTIONS),
     issuer: optional(ISSUER, 'The `iss` of the JWTs of your sessions', 'no JWT is accepted'),
     audience: option(AUDIENCES, [], 'The accepted `aud` values of these JWTs'),

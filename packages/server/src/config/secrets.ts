@@ -21,7 +21,11 @@ export const readKeyRing = ({
 }: KeySettings): KeyRing | undefined => {
   if (encryptionKeysFile !== undefined) {
     const text = readText(encryptionKeysFile, 'encryptionKeysFile')
-    checkKeysFile(encryptionKeysFile)
+    if (exposureOf(encryptionKeysFile, ACCESS_MASK.all) === 'open')
+      throw optionError(
+        'encryptionKeysFile',
+        `encryptionKeysFile is ${JSON.stringify(encryptionKeysFile)}, and every user can open it. Run chmod 600`,
+      )
     return parseKeys(text, encryptionActive, 'encryptionKeysFile')
   }
   if (encryptionKeys !== undefined) return parseKeys(encryptionKeys, encryptionActive)
@@ -30,15 +34,6 @@ export const readKeyRing = ({
   throw optionError(
     'encryptionActive',
     'encryptionActive is set, and there are no keys. Give SOJOURN_ENCRYPTION_KEYS or encryptionKeysFile',
-  )
-}
-
-/** @throws INVALID_OPTION if users other than owner and group can access a key file, and `chmod` could prevent it */
-const checkKeysFile = (path: string): void => {
-  if (exposureOf(path, ACCESS_MASK.all) !== 'open') return
-  throw optionError(
-    'encryptionKeysFile',
-    `encryptionKeysFile is ${JSON.stringify(path)}, and every user can open it. Run chmod 600`,
   )
 }
 

@@ -13,17 +13,14 @@ const PRIVATE_MEMBERS = ['d', 'p', 'q', 'dp', 'dq', 'qi', 'oth', 'k'] as const
  * @throws INVALID_OPTION, with a message that shows none of the file's content
  */
 export const readKeyFile = (path: string, option: string, maxBytes: number): Jwks => {
+  const refuse = (problem: string) => optionError(option, `${option} is ${quoted(path)}, which ${problem}`)
   const jwks = tryParseJson(readText(path, option, maxBytes, 'identity.limits.maxKeysBytes'))
   const keys = typeof jwks === 'object' && jwks !== null ? (jwks as { keys?: unknown }).keys : undefined
   if (!Array.isArray(keys) || keys.length === 0 || keys.some((key) => typeof key !== 'object' || key === null))
-    return refuse(option, path, 'is not a JSON Web Key Set; give { "keys": [{ "kty", "kid", "alg", … }] }')
+    throw refuse('is not a JSON Web Key Set; give { "keys": [{ "kty", "kid", "alg", … }] }')
   const hasPrivateKey = keys.some((key) => PRIVATE_MEMBERS.some((member) => Object.hasOwn(key, member)))
   if (hasPrivateKey && exposureOf(path, ACCESS_MASK.groupToo) === 'open')
-    refuse(
-      option,
-      path,
-      'contains a private key, and other users can read it; run chmod 600, or give the public halves',
-    )
+    throw refuse('contains a private key, and other users can read it; run chmod 600, or give the public halves')
   return { keys }
 }
 
@@ -43,8 +40,4 @@ export const verifyingKeys = ({ keys }: Jwks, option: string): TokenKeys => ({
 export const checkedIssuerKeys = (jwks: unknown, option: string): Jwks => {
   readIssuerKeys(jwks, option)
   return jwks as Jwks
-}
-
-const refuse = (option: string, path: string, problem: string): never => {
-  throw optionError(option, `${option} is ${quoted(path)}, which ${problem}`)
 }

@@ -17,11 +17,6 @@ import { errorAnswer, toOAuthErrorAnswer } from './oauth-errors.js'
 
 type EndpointName = 'jwks' | 'introspect' | 'revoke' | 'logout'
 
-interface EndpointResult {
-  readonly outcome: string
-  readonly answer: HttpAnswer
-}
-
 interface Endpoint extends HttpRoute {
   readonly name: EndpointName
 }
@@ -118,7 +113,7 @@ export class IdentityPart implements Part {
     name: EndpointName,
     scope: TokenScope | undefined,
     parameter: string,
-    handle: (value: string) => Promise<EndpointResult>,
+    handle: (value: string) => Promise<{ readonly outcome: string; readonly answer: HttpAnswer }>,
   ): Endpoint {
     const { config, opened, tokens, metrics } = this.#server
     const { maxBodyBytes } = config.settings.identity.limits

@@ -1,5 +1,5 @@
 /** Converts Sojourn errors to the error responses of OAuth 2.0 (RFC 6749, 5.2), for the identity listener. */
-import { httpStatusOf, isSojournError, messageOf, type SojournError } from '@sojourn/core/internal'
+import { httpStatusOf, isSojournError, messageOf } from '@sojourn/core/internal'
 import type { HttpAnswer } from '@sojourn/net'
 
 type OAuthError = 'invalid_request' | 'invalid_client' | 'insufficient_scope' | 'temporarily_unavailable'
@@ -35,14 +35,12 @@ export const errorAnswer = (status: number, error: OAuthError | 'server_error', 
 
 /** Converts an error to a response. @param onError called with unexpected errors */
 export const toOAuthErrorAnswer = (thrown: unknown, onError: (error: unknown) => void): HttpAnswer => {
-  // An invalid JWT gets 400, not 401: the JWT is only a parameter, and the caller has its own credentials.
-  const status = isSojournError(thrown, 'TOKEN_INVALID')
-    ? 400
-    : isSojournError(thrown)
-      ? httpStatusOf(thrown.code)
-      : 500
-  const oauthError = OAUTH_ERRORS[status]
-  if (oauthError !== undefined) return errorAnswer(status, oauthError, messageOf(thrown as SojournError))
+  if (isSojournError(thrown)) {
+    // An invalid JWT gets 400, not 401: the JWT is only a parameter, and the caller has its own credentials.
+    const status = thrown.code === 'TOKEN_INVALID' ? 400 : httpStatusOf(thrown.code)
+    const oauthError = OAUTH_ERRORS[status]
+    if (oauthError !== undefined) return errorAnswer(status, oauthError, messageOf(thrown))
+  }
   onError(thrown)
   return errorAnswer(500, 'server_error', 'the server failed. Its log has the error')
 }

@@ -104,12 +104,12 @@ export class Members {
   }
 
   /**
-   * Merges the list of another region, and applies the changes to the replica. Returns true if there were any.
+   * Merges the list of another region, and applies the changes to the replica.
    * @throws INVALID_OPTION, STORE_FAILED, OVERLOADED, with the list unchanged
    */
-  merge(entries: readonly MemberEntry[]): boolean {
+  merge(entries: readonly MemberEntry[]): void {
     const merged = mergeEntries(this.#entries, entries)
-    if (merged === undefined) return false
+    if (merged === undefined) return
     const oldEntries = this.#entries
     const oldPeers = this.peers
     this.#entries = merged
@@ -124,7 +124,6 @@ export class Members {
       throw error
     }
     this.#options.onChange([...merged.values()].filter((entry) => oldEntries.get(entry.region) !== entry))
-    return true
   }
 
   #applyToReplica(oldPeers: MembersOptions['peers'], newPeers: MembersOptions['peers']): void {
