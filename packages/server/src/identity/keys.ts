@@ -9,7 +9,6 @@ import {
   logoutTokens,
   type SessionTokens,
   sessionTokens,
-  type TokenKeys,
   type TokenSessions,
 } from '@sojourn/identity'
 import type { ServerSettings } from '../config/schema.js'
@@ -30,41 +29,33 @@ const KEYS_FILE_SETTING = 'identity.keysFile'
 const LOGOUT_FILE_SETTING = 'identity.logout.keysFile'
 const LOGOUT_URL_SETTING = 'identity.logout.keysUrl'
 
-export class IdentityKeys {
-  readonly #options: IdentityKeysOptions
+export interface IdentityKeys {
   /** Verifies the JWTs of our own sessions. Undefined without a key file. */
   readonly tokens: SessionTokens | undefined
   /** Verifies the provider's logout tokens. Undefined if they are not configured. */
   readonly logouts: LogoutTokens | undefined
   /** The files to check for changes, by the name of their setting. A reload returns true if the keys have changed. */
-  readonly files = new Map<string, () => boolean>()
+  readonly files: ReadonlyMap<string, () => boolean>
+}
 
-  /** @throws INVALID_OPTION if a file or its keys are invalid */
-  constructor(options: IdentityKeysOptions) {
-    this.#options = options
-    const { keysFile, logout } = options.settings
-    const sessionKeys = this.#loadFile(KEYS_FILE_SETTING, keysFile, verifyingKeys, (keys) =>
-      withOptionName(KEYS_FILE_SETTING, () => this.tokens!.replaceKeys(keys)),
-    )
-    const providerKeys = this.#loadFile(LOGOUT_FILE_SETTING, logout.keysFile, checkedIssuerKeys)
-    this.tokens = sessionKeys && this.#createTokenVerifier(sessionKeys())
-    this.logouts = logout.issuer === undefined ? undefined : this.#createLogoutVerifier(logout.issuer, providerKeys)
-  }
-
+/** @throws INVALID_OPTION if a file or its keys are invalid */
+export const loadIdentityKeys = (options: IdentityKeysOptions): IdentityKeys => {
+  const { issuer, audience, keysFile, logout, limits } = options.settings
+  const files = new Map<string, () => boolean>()
   /**
-   * Reads a key file, adds it to {@link files}, and returns a function that gives its current keys.
+   * Reads a key file, adds it to `files`, and returns a function that gives its current keys.
    * @param onChange called when a reload finds other keys. If it throws, the previous keys stay current
    */
-  #loadFile<K>(
+  const loadFile = <K>(
     option: string,
     path: string | undefined,
     parse: (jwks: Jwks, option: string) => K,
     onChange?: (keys: K) => void,
-  ): (() => K) | undefined {
+  ): (() => K) | undefined => {
     if (path === undefined) return undefined
-    const read = () => parse(readKeyFile(path, option, this.#options.settings.limits.maxKeysBytes), option)
+    const read = () => parse(readKeyFile(path, option, limits.maxKeysBytes), option)
     let current = read()
-    this.files.set(option, () => {
+    files.set(option, () => {
       const keys = read()
       if (JSON.stringify(keys) === JSON.stringify(current)) return false
       onChange?.(keys)
@@ -73,29 +64,35 @@ export class IdentityKeys {
     })
     return () => current
   }
+  const sessionKeys = loadFile(KEYS_FILE_SETTING, keysFile, verifyingKeys, (keys) =>
+    withOptionName(KEYS_FILE_SETTING, () => tokens!.replaceKeys(keys)),
+  )
+  const providerKeys = loadFile(LOGOUT_FILE_SETTING, logout.keysFile, checkedIssuerKeys)
+  const sessions = lazySessions(options.sessions)
+  // The configuration check guarantees an issuer and an audience if there is a key file.
+  const tokens: SessionTokens | undefined =
+    sessionKeys &&
+    withOptionName(KEYS_FILE_SETTING, () => sessionTokens({ issuer: issuer!, audience, keys: sessionKeys(), sessions }))
+  return { tokens, logouts: createLogoutVerifier(options, providerKeys), files }
+}
 
-  #createTokenVerifier(keys: TokenKeys): SessionTokens {
-    const { settings, sessions } = this.#options
-    // The configuration check guarantees an issuer and an audience if there is a key file.
-    const options = { issuer: settings.issuer!, audience: settings.audience, keys, sessions: lazySessions(sessions) }
-    return withOptionName(KEYS_FILE_SETTING, () => sessionTokens(options))
-  }
-
-  #createLogoutVerifier(issuer: string, fileKeys: (() => Jwks) | undefined): LogoutTokens {
-    const { settings, clock, sessions, onFetchError } = this.#options
-    const { audience, keysUrl, algorithms, maxAge } = settings.logout
-    const verifierOptions = { issuer, audience, algorithms, maxAge, clock: regionClock(clock, sessions) }
-    if (keysUrl === undefined) return logoutTokens({ ...verifierOptions, keys: fileKeys! })
-    const remoteKeys = new RemoteKeys({
-      url: new URL(keysUrl),
-      option: LOGOUT_URL_SETTING,
-      clock,
-      maxBytes: settings.limits.maxKeysBytes,
-      timeoutMs: settings.limits.maxKeysMs,
-      onFetched: (error) => error && onFetchError(LOGOUT_URL_SETTING, error),
-    })
-    return logoutTokens({ ...verifierOptions, keys: (request) => remoteKeys.get(request) })
-  }
+const createLogoutVerifier = (
+  { settings, clock, sessions, onFetchError }: IdentityKeysOptions,
+  fileKeys: (() => Jwks) | undefined,
+): LogoutTokens | undefined => {
+  const { issuer, audience, keysUrl, algorithms, maxAge } = settings.logout
+  if (issuer === undefined) return undefined
+  const verifierOptions = { issuer, audience, algorithms, maxAge, clock: regionClock(clock, sessions) }
+  if (keysUrl === undefined) return logoutTokens({ ...verifierOptions, keys: fileKeys! })
+  const remoteKeys = new RemoteKeys({
+    url: new URL(keysUrl),
+    option: LOGOUT_URL_SETTING,
+    clock,
+    maxBytes: settings.limits.maxKeysBytes,
+    timeoutMs: settings.limits.maxKeysMs,
+    onFetched: (error) => error && onFetchError(LOGOUT_URL_SETTING, error),
+  })
+  return logoutTokens({ ...verifierOptions, keys: (request) => remoteKeys.get(request) })
 }
 
 /** Checks the key files as a starting server would, without opening a store. @throws INVALID_OPTION */
@@ -103,7 +100,7 @@ export const checkKeyFiles = ({ identity }: ServerSettings): void => {
   const sessions = (): never => {
     throw new SojournError('REPLICA_CLOSED', 'no store is open')
   }
-  new IdentityKeys({ settings: identity, clock: systemClock, sessions, onFetchError: () => {} })
+  loadIdentityKeys({ settings: identity, clock: systemClock, sessions, onFetchError: () => {} })
 }
 
 /** A clock with the region's time, so that a wrong machine clock does not cause logout tokens to be rejected. */

@@ -12,7 +12,7 @@ import { type HttpListener, type HttpRoute, listenForHttp } from '../http-listen
 import type { Part } from '../part.js'
 import { authorizeCaller } from './callers.js'
 import { introspect, logOut, revoke } from './endpoints.js'
-import { IdentityKeys } from './keys.js'
+import { type IdentityKeys, loadIdentityKeys } from './keys.js'
 import { errorAnswer, toOAuthErrorAnswer } from './oauth-errors.js'
 
 type EndpointName = 'jwks' | 'introspect' | 'revoke' | 'logout'
@@ -39,7 +39,7 @@ export class IdentityPart implements Part {
   constructor(server: ServerContext) {
     const { config, clock, metrics, throttle } = server
     this.#server = server
-    this.keys = new IdentityKeys({
+    this.keys = loadIdentityKeys({
       settings: config.settings.identity,
       clock,
       sessions: () => server.opened.region,
