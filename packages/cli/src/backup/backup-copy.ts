@@ -24,10 +24,10 @@ export const plainCopy: BackupCopy = {
   verify: (file) => checkBackup(file, 'closed'),
 }
 
-/** Passes chunks through, and feeds a copy to `read`, with backpressure. `onResult` gets the result of `read`. */
-const tee = async function* <T>(source: Bytes, read: (copy: Bytes) => Promise<T>, onResult: (result: T) => void) {
+/** Passes a backup through, and verifies a copy of it, with backpressure. `onChecked` gets its summary. */
+const checkWhileCopying = async function* (source: Bytes, onChecked: (summary: BackupSummary) => void) {
   const copy = new PassThrough()
-  const pendingResult = read(copy)
+  const pendingResult = checkBackup(copy, 'closed')
   // If the stream fails, the reader fails too, and nobody awaits it.
   pendingResult.catch(() => {})
   try {
@@ -36,7 +36,7 @@ const tee = async function* <T>(source: Bytes, read: (copy: Bytes) => Promise<T>
       yield chunk
     }
     copy.end()
-    onResult(await pendingResult)
+    onChecked(await pendingResult)
   } finally {
     copy.destroy()
   }
@@ -51,7 +51,6 @@ export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
   let summary: BackupSummary | undefined
   return {
     async *toFileContent(source) {
-      const checkPlainStream = (copy: Bytes) => checkBackup(copy, 'closed')
       // `header.sealed` is set if the server has encrypted the stream itself.
       const onChecked = (result: BackupSummary): void => {
         if (result.header.sealed)
@@ -61,7 +60,7 @@ export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
           )
         summary = result
       }
-      for await (const chunk of recipients.encrypt(tee(source, checkPlainStream, onChecked))) {
+      for await (const chunk of recipients.encrypt(checkWhileCopying(source, onChecked))) {
         writtenHash.update(chunk)
         yield chunk
       }

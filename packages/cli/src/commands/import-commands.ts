@@ -58,8 +58,7 @@ const ADDRESS_ARGUMENT = {
  * @throws INVALID_OPTION, without the address, which may contain a password
  */
 const readAddress = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, protocol: RegExp): Promise<string> => {
-  const expected = { description: 'address', option: 'address', maxChars: MAX_ADDRESS_CHARS }
-  const address = await argumentOrStdin(args[0]!, input, expected)
+  const address = await argumentOrStdin(args[0]!, input, 'address', MAX_ADDRESS_CHARS)
   if (protocol.test(address)) return address
   throw usageError('address', 'the address is not a URL for this type of database. `--help` shows an example')
 }

@@ -43,10 +43,10 @@ const SUBJECT_FLAG = {
 const pipedIdExample = (name: string, does: string) => ({ line: `printf %s "$ID" | sojourn ${name} -`, does })
 
 const readId = (argument: string, input: Invocation['input']): Promise<string> =>
-  argumentOrStdin(argument, input, { description: 'session id', option: 'id', maxChars: MAX_ID_CHARS })
+  argumentOrStdin(argument, input, 'id', MAX_ID_CHARS, 'session id')
 
 export const readSubject = (argument: string, input: Invocation['input']): Promise<string> =>
-  argumentOrStdin(argument, input, { description: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
+  argumentOrStdin(argument, input, 'subject', MAX_SUBJECT_CHARS)
 
 export const get = adminCommand({
   name: 'get',

@@ -3,22 +3,17 @@ import { STANDARD_INPUT, usageError } from '../flags/flags.js'
 
 const MAX_UTF8_BYTES_PER_CHAR = 4
 
-export interface StdinValue {
-  /** Names the value in errors, such as `session id`. */
-  readonly description: string
-  /** The option that the error names. */
-  readonly option: string
-  readonly maxChars: number
-}
-
 /**
  * Returns the argument, or for `-` the first line of standard input.
+ * @param description names the value in errors, such as `session id`
  * @throws INVALID_OPTION, without the value
  */
 export const argumentOrStdin = async (
   given: string,
   input: AsyncIterable<Uint8Array>,
-  { description, option, maxChars }: StdinValue,
+  option: string,
+  maxChars: number,
+  description = option,
 ): Promise<string> => {
   if (given !== STANDARD_INPUT) return given
   const chunks: Uint8Array[] = []

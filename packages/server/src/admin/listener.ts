@@ -2,7 +2,6 @@
  * The admin listener of a server. It serves probes, metrics, the admin API and the web console on one port. This file
  * adds the handlers that only a server has to the shared ones of routes.ts.
  */
-import { systemRandom } from '@sojourn/core/internal'
 import { regionStatus } from '@sojourn/region/admin'
 import { ADMIN_ROUTES, type AdminAnswer, type AdminCall, type AdminRequest } from '@sojourn/wire'
 import type { ActivityPart } from '../activity/part.js'
@@ -86,7 +85,7 @@ export const listenForAdmin = async (
   const createRoute = adminRouteCreator({ clock, maxStreams: limits.maxStreams, onAudit, onError })
   const authorize = createApiAuthorizer(tokens, admin)
   const callNames = Object.keys(ADMIN_ROUTES) as AdminCall[]
-  const signIns = new SignIns(console, clock, systemRandom)
+  const signIns = new SignIns(console, clock)
   return listenForHttp({
     name: 'admin',
     createServer: tls.admin.createServer,

@@ -4,7 +4,7 @@
  */
 import { hash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Clock, Random } from '@sojourn/core/internal'
+import { type Clock, systemRandom } from '@sojourn/core/internal'
 import type { ServerSettings } from '../config/schema.js'
 
 const ID_BYTES = 32
@@ -33,14 +33,12 @@ const hashedIdOf = (headers: IncomingHttpHeaders): string =>
 export class SignIns {
   readonly #settings: ServerSettings['console']
   readonly #clock: Clock
-  readonly #random: Random
   /** In order of creation, which is also the order of expiry. */
   readonly #signIns = new Map<string, SignIn>()
 
-  constructor(settings: ServerSettings['console'], clock: Clock, random: Random) {
+  constructor(settings: ServerSettings['console'], clock: Clock) {
     this.#settings = settings
     this.#clock = clock
-    this.#random = random
   }
 
   /** Signs a browser in, replacing its previous sign-in. @returns the `Set-Cookie` header */
@@ -49,7 +47,7 @@ export class SignIns {
     this.signOut(headers)
     const sameTokenSignIns = [...this.#signIns].filter(([, signIn]) => signIn.name === name)
     if (sameTokenSignIns.length >= maxSignInsPerToken) this.#signIns.delete(sameTokenSignIns[0]![0])
-    const id = Buffer.from(this.#random.bytes(ID_BYTES)).toString('base64url')
+    const id = Buffer.from(systemRandom.bytes(ID_BYTES)).toString('base64url')
     this.#signIns.set(hashId(id), { token, name, expiresAt: this.#clock.monotonic() + signInLifetime })
     return formatSetCookie(headers, id, signInLifetime)
   }
