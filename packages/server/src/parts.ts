@@ -1,5 +1,5 @@
 /**
- * The entry point `@sojourn/server/parts`, for CLI commands that run no server and should not load one: the admin
+ * The internal entry point `@sojourn/server/parts`, for commands that run no server and should not load one: the admin
  * client, settings, backups and the layout of data directories.
  */
 export { AdminClient } from './admin/client.js'

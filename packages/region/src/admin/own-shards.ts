@@ -30,6 +30,11 @@ export class OwnShards {
     this.region = region
   }
 
+  /** The number of shards that this process runs. With several, `logReplica` logs their combined links. */
+  get shards(): number {
+    return this.region.replicas.size
+  }
+
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
     this.region.on(name, listener)
   }

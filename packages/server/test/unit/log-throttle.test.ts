@@ -4,6 +4,7 @@ import type { Clock, Timer } from '@sojourn/core/internal'
 import type { ReplicaEvents, ReplicaStatus } from '@sojourn/replica'
 import { LogThrottle, logReplica, openLog } from '@sojourn/server'
 import { describe, expect, it } from 'vitest'
+import { OwnShards } from '../../../region/src/admin/own-shards.js'
 
 /** Time that only passes on request. */
 const steppedTime = () => {
@@ -118,12 +119,9 @@ describe('[SRV-4] the log of links', () => {
     const lines: string[] = []
     const us = { state: 'live' }
     const events = new EventEmitter()
+    const ownShards = new OwnShards({ replicas: { size: shards }, on: events.on.bind(events) } as never)
     const log = logReplica(
-      {
-        shards,
-        on: (name, listener) => events.on(name, listener as () => void),
-        status: () => ({ links: { us } }) as unknown as ReplicaStatus,
-      },
+      Object.assign(ownShards, { status: () => ({ links: { us } }) as unknown as ReplicaStatus }),
       openLog('info', 'eu', { write: (line) => void lines.push(JSON.parse(line).msg) }),
       steppedTime().clock,
     )
@@ -137,6 +135,12 @@ describe('[SRV-4] the log of links', () => {
     change('down')
     change('up')
     expect(lines.slice(-2)).toEqual(['link down', 'link up'])
+  })
+
+  it("with several shards, the log shows the link's combined state, not that of each shard", () => {
+    const { lines, change } = linked(2)
+    for (const state of ['live', 'up', 'live'] as const) change(state)
+    expect(lines).toEqual(['link up', 'link live'])
   })
 
   it('"link up" is logged when the server gives up the only shard whose link was down', () => {
