@@ -130,7 +130,10 @@ export class TrustedClock implements Clock {
 
   /** How far the wall clock is ahead of the corrected time, in milliseconds. It is 0 if the clock is trusted. */
   get offByMs(): number {
-    return this.isTrusted ? 0 : Math.round(this.wall() - this.now())
+    if (this.isTrusted) return 0
+    // A clock that is behind its only peer is not corrected.
+    const [peerTime] = this.#plausibleRange?.min === Number.NEGATIVE_INFINITY ? this.timesAhead : []
+    return Math.round(this.wall() - (peerTime ?? this.now()))
   }
 
   /** True once a peer has reported its clock, if there are no peers, or if none has reported within a minute. */

@@ -172,9 +172,8 @@ export class SubjectCalls {
    * @throws INVALID_OPTION in that case, if the level is not `local`; CLOCK_UNTRUSTED
    */
   async #writeCutoffs(options: EndHandleOptions, ...scopes: readonly CutoffScope[]): Promise<EndReceipt> {
-    const { foreignLogins, settings, clock } = this.#runtime
-    // No valid cutoff is later than the logins of a peer that is so far ahead.
-    const isFarBehind = !clock.isTrusted && this.#stampsAhead().some((stamp) => isFarAhead({ stamp }, clock.now()))
+    const { foreignLogins, settings } = this.#runtime
+    const wasFarBehind = this.#isFarBehind()
     const writes: CutoffWrite[] = []
     for (const [scope, except] of scopes) writes.push(await this.#prepareCutoff(scope, except, options))
     const last = writes.pop()!
@@ -182,7 +181,9 @@ export class SubjectCalls {
     const receipt = await this.#withReceipt(options, (write, onCommit) =>
       this.#commits.commitAndWait(write, last.commit, ({ sequence }) => onCommit(sequence, last.ended)),
     )
-    if (isFarBehind) throw new SojournError('CLOCK_UNTRUSTED', FAR_BEHIND_TEXT, { mayHaveApplied: true })
+    // Just after a start, the peer's time may arrive during the call.
+    if (wasFarBehind || this.#isFarBehind())
+      throw new SojournError('CLOCK_UNTRUSTED', FAR_BEHIND_TEXT, { mayHaveApplied: true })
     if (!(await foreignLogins.areLive())) return receipt
     if ((options.write ?? settings.write) !== 'local')
       throw new SojournError('INVALID_OPTION', `subjectKey: ${FOREIGN_LOGINS_TEXT}`, {
@@ -211,6 +212,12 @@ export class SubjectCalls {
         ? UNREADABLE
         : addCutoff(reading.state === 'held' ? reading.record : undefined, subject, entry)
     return { commit: () => store.transact(cutoffKey(subject), decide), ended: ended + futureLogins.length }
+  }
+
+  /** True if the clock is wrong, and so far behind a peer's that no valid cutoff is later than that peer's logins. */
+  #isFarBehind(): boolean {
+    const { clock } = this.#runtime
+    return !clock.isTrusted && this.#stampsAhead().some((stamp) => isFarAhead({ stamp }, clock.now()))
   }
 
   /** Returns the stamps that peers with later clocks give to a login now. */

@@ -146,6 +146,7 @@ it('[CLOCK-2] a logout everywhere from a clock that is days behind its peer ends
   off.byMs = -3 * DAY
   await using eu = await openReplica({ ...common, region: 'eu', peers, ports: { clock } })
   await until(() => !eu.status().clock.isTrusted, "the peer's time")
+  expect(eu.status().clock.offBy / DAY).toBeCloseTo(-3)
   const here = await eu.create({}, { subject: 'ada' })
   await expect(eu.endSubject('ada')).rejects.toMatchObject({ code: 'CLOCK_UNTRUSTED', mayHaveApplied: true })
   expect(await eu.get(here.id)).toBeUndefined()
