@@ -158,10 +158,12 @@ export const restoreIdleTimeout = (
   actor: ActorId,
 ): IdleDeadline | undefined => {
   const { idleTimeoutMs } = before
-  if (idleTimeoutMs === merged.idleTimeoutMs || timeoutChosenAt(before) <= timeoutChosenAt(merged)) return undefined
+  if (timeoutChosenAt(before) <= timeoutChosenAt(merged)) return undefined
   const { time } = merged.stamp
+  // An equal timeout gets back only the time of its choice, or an earlier choice in a third region would win.
+  const renewed = idleTimeoutMs === merged.idleTimeoutMs ? merged.deadline : time + idleTimeoutMs
   // Never later than both deadlines, because that could revive the session.
-  const deadline = Math.max(before.deadline, Math.min(merged.deadline, time + idleTimeoutMs))
+  const deadline = Math.max(before.deadline, Math.min(merged.deadline, renewed))
   return { stamp: stampKeepingTimeout(before, time + 1, actor), idleTimeoutMs, deadline, horizon: merged.horizon }
 }
 

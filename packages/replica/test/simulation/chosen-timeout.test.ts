@@ -10,6 +10,7 @@ import {
 import { RegionWorld } from '@sojourn/sim'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { runs } from '../../../../test/support/runs.js'
 import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
 
 const MINUTE = 60_000
@@ -60,6 +61,16 @@ describe('[EXP-6] idle timeouts set by calls', () => {
     afterMs: fc.constantFrom(2, 1_000, 50_000),
   })
 
+  /** Region 0 sets the usual timeout again after region 2 has chosen another, and then region 1 renews. */
+  const CHOSEN_AND_SET_BACK = (
+    [
+      [0, SHORT],
+      [2, SHORT],
+      [0, USUAL],
+      [1, undefined],
+    ] as const
+  ).map(([at, idleTimeoutMs]) => ({ at, from: null, idleTimeoutMs, afterMs: 2 as const }))
+
   it('regions converge on the idle timeout that was set last, and agree even if one runs an earlier version', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), fc.option(region, { freq: 2 }), (steps, earlier) => {
@@ -86,6 +97,7 @@ describe('[EXP-6] idle timeouts set by calls', () => {
         expect(leases).toEqual(ACTORS.map(() => leases[0]))
         if (earlier === null) expect(leases[0]!.idleTimeoutMs).toBe(chosen)
       }),
+      { numRuns: runs(1_000), examples: [[CHOSEN_AND_SET_BACK, null]] },
     )
   })
 })
