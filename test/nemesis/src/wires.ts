@@ -46,6 +46,11 @@ export class Wires {
     ].filter((end): end is End => end.proxy !== undefined)
   }
 
+  /** The bytes that have passed in these directions. */
+  bytes(ways: readonly string[]): number {
+    return ways.flatMap((way) => this.#ends(way)).reduce((sum, { proxy, direction }) => sum + proxy.bytes[direction], 0)
+  }
+
   /** Adds a fault to the directions. Returns a function that removes it. */
   spoil(ways: readonly string[], fault: LaneFault): () => void {
     const undos = ways.flatMap((way) => this.#ends(way)).map(({ proxy, direction }) => proxy.spoil(direction, fault))
