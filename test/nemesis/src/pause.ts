@@ -17,6 +17,17 @@ export const pause = (ms: number, signal?: AbortSignal): Promise<void> =>
     signal?.addEventListener('abort', done)
   })
 
+/** Resolves with true as soon as the condition holds, and with false if it does not hold in time. */
+export const holdsWithin = async (
+  ms: number,
+  isSo: () => boolean | Promise<boolean>,
+  stepMs = 200,
+): Promise<boolean> => {
+  for (const end = performance.now() + ms; !(await isSo()); await pause(stepMs))
+    if (performance.now() > end) return false
+  return true
+}
+
 /** A signal for which any number of users can wait. */
 export const newSignal = (): AbortController => {
   const controller = new AbortController()

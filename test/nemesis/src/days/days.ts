@@ -26,10 +26,6 @@ export interface Day {
 const FAULT_MS = 20_000
 /** The proxy adds up to 30 %. */
 const SLOW_MS = 1_540
-/** A starved instance gets this much CPU time between its stalls, as under a small limit, unless it is idle. */
-const SLICE_CPU_MS = 40
-const MAX_SLICE_MS = 200
-const STALLS_MS = [300, 1_000, 500, 2_000, 700, 3_000]
 
 const during = async (end: () => unknown, ms = FAULT_MS): Promise<void> => {
   await pause(ms)
@@ -50,16 +46,7 @@ const inEachApp =
     Promise.all(apps.map(play))
 
 const starve = (app: Deployment) =>
-  Promise.all(
-    app.backends.map(async ({ instance }, number) => {
-      for (let step = 3 * number, end = Date.now() + 2 * FAULT_MS; Date.now() < end; step++) {
-        instance.signal('SIGSTOP')
-        await during(() => instance.signal('SIGCONT'), STALLS_MS[step % STALLS_MS.length])
-        const [cpuMs, sliceEnd] = [instance.cpuMs + SLICE_CPU_MS, Date.now() + MAX_SLICE_MS]
-        while (instance.cpuMs < cpuMs && Date.now() < sliceEnd) await pause(5)
-      }
-    }),
-  )
+  Promise.all(app.backends.map(({ instance }, number) => instance.starve(2 * FAULT_MS, 3 * number)))
 
 const SCRIPT = `
   import { openRegion } from '@sojourn/region'

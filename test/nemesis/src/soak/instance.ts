@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { pause } from '../pause.js'
-import type { Addresses, Usage } from './probe.js'
+import type { Addresses, ProbeCall, ProbeMethods, ProbeReply, Usage } from './probe.js'
 
 export const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
 const REGION_LINE = "region: 'eu',"
@@ -15,6 +15,10 @@ const PROCESSES_LINE = 'processes: { host: HOST },'
 const LOGIN_LINE = 'req.session.user = req.body.user'
 const TIMEOUT_MS = 30_000
 const HEALTH_EVERY_MS = 250
+/** A starved instance gets this much CPU time between its stalls, as under a small limit, unless it is idle. */
+const SLICE_CPU_MS = 40
+const MAX_SLICE_MS = 200
+const STALLS_MS = [300, 1_000, 500, 2_000, 700, 3_000]
 
 /**
  * Copies the app into an empty directory, adds the probe, and returns the file. The variable `PROCESSES` can add
@@ -60,7 +64,9 @@ export class Instance {
   // A shorter time than the server's, so that it never closes a connection that is about to be used.
   readonly #agent = new Agent({ keepAlive: true, timeout: 2000 })
   #addresses: Addresses | undefined
-  #onUsage: ((usage: Usage | undefined) => void) | undefined
+  /** The calls of the probe that wait for their replies, by id. */
+  readonly #calls = new Map<number, (value: unknown) => void>()
+  #lastCallId = 0
   #isHealthy = false
   #isRunning = true
 
@@ -75,14 +81,14 @@ export class Instance {
       detached: true,
     })
     for (const input of [this.#child.stdout!, this.#child.stderr!]) createInterface({ input }).on('line', print)
-    this.#child.on('message', (message: Addresses | Usage) => {
+    this.#child.on('message', (message: Addresses | ProbeReply) => {
       if ('port' in message) this.#addresses = message
-      else this.#onUsage?.(message)
+      else this.#calls.get(message.id)?.(message.value)
     })
     this.ended = new Promise((resolve) =>
       this.#child.once('close', (code, signal) => {
         this.#isRunning = this.#isHealthy = false
-        this.#onUsage?.(undefined)
+        for (const answer of this.#calls.values()) answer(undefined)
         this.#agent.destroy()
         resolve(code ?? signal!)
       }),
@@ -105,6 +111,20 @@ export class Instance {
 
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.#child.kill(signal)
+  }
+
+  /**
+   * Gives it about 3 % of a core for this long, in slices between stalls of up to 3 s. Linux only.
+   * @param firstStall lets several instances stall at different times
+   */
+  async starve(ms: number, firstStall = 0): Promise<void> {
+    for (let step = firstStall, end = Date.now() + ms; Date.now() < end; step++) {
+      this.signal('SIGSTOP')
+      await pause(STALLS_MS[step % STALLS_MS.length]!)
+      this.signal('SIGCONT')
+      const [cpuMs, sliceEnd] = [this.cpuMs + SLICE_CPU_MS, Date.now() + MAX_SLICE_MS]
+      while (this.cpuMs < cpuMs && Date.now() < sliceEnd) await pause(5)
+    }
   }
 
   get links(): Addresses['links'] {
@@ -144,12 +164,27 @@ export class Instance {
     })
   }
 
-  /** Resolves with undefined if it is not serving. */
-  measure(): Promise<Usage | undefined> {
+  /** Calls the probe. Resolves with undefined if the instance is not listening, or does not reply in time. */
+  call<K extends keyof ProbeMethods>(
+    method: K,
+    ...args: Parameters<ProbeMethods[K]>
+  ): Promise<ReturnType<ProbeMethods[K]> | undefined> {
+    if (!this.isListening) return Promise.resolve(undefined)
+    const id = ++this.#lastCallId
     return new Promise((resolve) => {
-      this.#onUsage = resolve
-      if (this.#isHealthy) this.#child.send('measure', (error) => error && resolve(undefined))
-      else resolve(undefined)
+      const answer = (value?: unknown) => {
+        clearTimeout(timer)
+        this.#calls.delete(id)
+        resolve(value as ReturnType<ProbeMethods[K]> | undefined)
+      }
+      const timer = setTimeout(answer, TIMEOUT_MS)
+      this.#calls.set(id, answer)
+      this.#child.send({ id, method, args } satisfies ProbeCall, (error) => error && answer())
     })
+  }
+
+  /** Resolves with undefined if it is not serving. */
+  async measure(): Promise<Usage | undefined> {
+    return this.#isHealthy ? this.call('measure') : undefined
   }
 }

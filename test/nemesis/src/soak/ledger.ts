@@ -55,6 +55,11 @@ export class Ledger {
     return known
   }
 
+  /** Call it when a region is removed: a new one of that name has shown nothing yet. */
+  forget(region: string): void {
+    this.#regions.delete(region)
+  }
+
   loginIn(region: string): Knowledge['login'] {
     return this.#of(region).login
   }

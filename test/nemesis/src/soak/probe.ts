@@ -1,4 +1,4 @@
-/** Runs inside an instance of the app: tells the soak its addresses, and measures the process on request. */
+/** Runs inside an instance of the app: reports its addresses, and answers calls about the process and its region. */
 import { readdirSync } from 'node:fs'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -29,10 +29,49 @@ const measure = (sessions: Region): Usage => {
   return { rssBytes: rss, heapBytes: heapUsed + external, memory, descriptors, cpuMs: (user + system) / 1000 }
 }
 
+/** The figures of one shard that show whether its links are level. */
+export interface ShardLinks {
+  readonly sessions: number
+  readonly links: {
+    readonly [peer: string]: {
+      readonly state: string
+      readonly unacked: number
+      readonly toReceive?: number | undefined
+    }
+  }
+}
+
+const methodsOf = (sessions: Region) => ({
+  measure: () => measure(sessions),
+  /** The shards that run in this process. */
+  shards: (): ShardLinks[] =>
+    sessions
+      .status()
+      .shards.flatMap(({ replica }) => (replica ? { sessions: replica.sessions, links: replica.links } : [])),
+  addPeer: (region: string, url: string) => sessions.addPeer(region, url),
+  removePeer: (region: string) => sessions.removePeer(region),
+})
+
+export type ProbeMethods = ReturnType<typeof methodsOf>
+
+export interface ProbeCall {
+  readonly id: number
+  readonly method: keyof ProbeMethods
+  readonly args: readonly unknown[]
+}
+
+export interface ProbeReply {
+  readonly id: number
+  readonly value: unknown
+}
+
 export const probe = (server: Server, sessions: Region): void => {
-  const tell = (message: Addresses | Usage) => process.send!(message)
+  const tell = (message: Addresses | ProbeReply) => process.send!(message)
   server.once('listening', () => tell({ port: (server.address() as AddressInfo).port, links: sessions.address }))
-  process.on('message', () => tell(measure(sessions)))
+  const methods = methodsOf(sessions)
+  process.on('message', ({ id, method, args }: ProbeCall) =>
+    tell({ id, value: Reflect.apply(methods[method], undefined, args) }),
+  )
   process.on('disconnect', () => process.exit(1))
   // The app must end by itself after an orderly stop.
   process.channel!.unref()

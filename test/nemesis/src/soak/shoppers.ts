@@ -16,7 +16,7 @@ const MARGIN_MS = 60_000
 const MAX_DEAD_COOKIES = 2000
 
 /** As large as those of an identity provider: with a cart, a session has about 4.5 kB. */
-const newTokens = () => ({
+export const newTokens = () => ({
   access: randomBytes(2_100).toString('base64url'),
   id: randomBytes(1_100).toString('base64url'),
 })
