@@ -1,0 +1,104 @@
+/** The judge of `npm run nemesis:links`: decides when links are level, and turns a situation's outcome into a row. */
+import type { ShardLinks } from '../soak/probe.js'
+import { percentile } from '../soak/trends.js'
+
+/** The shards that each region runs at one moment. */
+export type Survey = { readonly [region: string]: readonly ShardLinks[] }
+
+const sum = (values: readonly number[]): number => values.reduce((all, value) => all + value, 0)
+
+const pairsOf = (survey: Survey) =>
+  Object.entries(survey).flatMap(([region, shards]) =>
+    Object.keys(survey)
+      .filter((peer) => peer !== region)
+      .map((peer) => ({ region, peer, links: shards.map(({ links }) => links[peer]) })),
+  )
+
+/** Names a shard that does not run, or a link that is down. Undefined if there is none. */
+export const whyNotLinked = (survey: Survey, shardCount: number): string | undefined => {
+  for (const [region, { length }] of Object.entries(survey))
+    if (length !== shardCount) return `${region} runs ${length} of ${shardCount} shards`
+  for (const { region, peer, links } of pairsOf(survey)) {
+    const down = links.filter((link) => link === undefined || link.state === 'down').length
+    if (down > 0) return `${down} of ${shardCount} links from ${region} to ${peer} are down`
+  }
+  return undefined
+}
+
+/**
+ * Names a backlog. Undefined if all links are level.
+ *
+ * Under steady traffic, some commits are always in flight, so a link is level when few are missing. The arrival of a
+ * fresh write would prove nothing, because it can overtake a backlog. Nor would the state `live`, which only says how
+ * the sender reads its commits.
+ * @param slack the number of commits that may be missing
+ */
+export const whyNotLevel = (survey: Survey, shardCount: number, slack: number): string | undefined => {
+  const unlinked = whyNotLinked(survey, shardCount)
+  if (unlinked) return unlinked
+  for (const { region, peer, links } of pairsOf(survey)) {
+    const unacked = sum(links.map((link) => link!.unacked))
+    if (unacked > slack) return `${peer} has not acknowledged ${unacked} commits of ${region}`
+    const toReceive = sum(links.map((link) => link!.toReceive ?? Number.NaN))
+    if (Number.isNaN(toReceive)) return `${peer} has not reported to ${region}`
+    if (toReceive > slack) return `${region} lacks ${toReceive} commits of ${peer}`
+  }
+  const counts = Object.values(survey).map((shards) => sum(shards.map(({ sessions }) => sessions)))
+  return Math.max(...counts) - Math.min(...counts) > slack
+    ? `the regions have ${counts.join(', ')} sessions`
+    : undefined
+}
+
+export interface Outcome {
+  readonly name: string
+  readonly regions: number
+  readonly mbit: number
+  /** The longest wait for level links, and for a logout. */
+  readonly patienceMs: number
+  /** From the end of the fault. Undefined if the links did not get level. */
+  readonly levelMs: number | undefined
+  readonly wireBytes: number
+  /** The size of the changes, once for each region that had to receive them. */
+  readonly changedBytes: number
+  /** Infinite for a logout that did not arrive. */
+  readonly logoutsMs: readonly number[]
+  readonly requests: number
+  readonly failed: number
+  /** Answers that broke a promise, and sessions in which a region differed from the ledger afterwards. */
+  readonly wrong: number
+}
+
+/** A failed request is only counted: its user was told. */
+export const hasPassed = ({ levelMs, wrong }: Outcome): boolean => levelMs !== undefined && wrong === 0
+
+const line = (cells: readonly (string | number)[]): string => `| ${cells.join(' | ')} |`
+const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
+const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(bytes < 1e6 ? 2 : 1)} MB`
+
+const COLUMNS = [
+  'situation',
+  'regions',
+  'Mbit/s',
+  'level after',
+  'on the wire / changed',
+  'logout: median / slowest',
+  'failed requests',
+  'wrong',
+]
+
+export const HEADER = `${line(COLUMNS)}\n|${'---|'.repeat(COLUMNS.length)}`
+
+export const rowOf = (outcome: Outcome): string => {
+  const { name, regions, mbit, patienceMs, levelMs, wireBytes, changedBytes, logoutsMs } = outcome
+  const wait = (ms: number) => (Number.isFinite(ms) ? seconds(ms) : `> ${Math.round(patienceMs / 1_000)} s`)
+  return line([
+    name,
+    regions,
+    mbit,
+    wait(levelMs ?? Number.POSITIVE_INFINITY),
+    `${megabytes(wireBytes)} / ${megabytes(changedBytes)} (${(wireBytes / changedBytes).toFixed(1)}×)`,
+    logoutsMs.length > 0 ? [0.5, 1].map((share) => wait(percentile(logoutsMs, share))).join(' / ') : '–',
+    `${outcome.failed} of ${outcome.requests.toLocaleString('en-US')}`,
+    outcome.wrong,
+  ])
+}

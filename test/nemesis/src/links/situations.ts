@@ -1,0 +1,131 @@
+/** The list of bad links. Each situation resolves when its fault is over, and usually leaves a backlog. */
+import { holdsWithin, pause } from '../pause.js'
+import type { RegionName } from '../schedule.js'
+import { waysBetween } from '../wan.js'
+import type { Regions } from './regions.js'
+import type { Users } from './users.js'
+
+export interface Stage {
+  readonly regions: Regions
+  readonly users: Users
+  /** The usual number of sessions. Bursts of edits and logins grow with it. */
+  readonly sessions: number
+  readonly faultMs: number
+  /** Aborts when the links are level, or the wait for that is over. */
+  readonly signal: AbortSignal
+}
+
+export interface Situation {
+  readonly what: string
+  /** The number of regions at its start. Default: 2. */
+  readonly regions?: 3
+  /** The share of the usual bandwidth. Default: 1. */
+  readonly bandwidth?: number
+  /** The regions that have users. Default: all. */
+  readonly homes?: readonly RegionName[]
+  /** The sender and the receiver of the backlog, between which logouts are timed. Default: `eu` and `us`. */
+  readonly way?: readonly [from: RegionName, to: RegionName]
+  /** True if no logout can arrive before the fault is over. */
+  readonly isCut?: boolean
+  /** Runs before traffic and bytes count. */
+  readonly prepare?: (stage: Stage) => Promise<unknown>
+  readonly play: (stage: Stage) => Promise<unknown>
+}
+
+const EU_US = waysBetween('eu', 'us')
+const MAX_HANDOVER_MS = 60_000
+
+/** Lasts as long as a fault, during which the region's users edit as many carts as there are sessions. */
+const missEdits = ({ users, sessions, faultMs }: Stage, region: RegionName = 'eu') =>
+  Promise.all([users.edit(region, sessions), pause(faultMs)])
+
+const cutting =
+  (ways: readonly string[]): Situation['play'] =>
+  (stage) => {
+    const heal = stage.regions.wan.wires.cut(ways)
+    return missEdits(stage).finally(heal)
+  }
+
+/** Starts a second instance of `us` in a database, and waits until it runs its half of the shards. */
+const addInstance = async ({ regions }: Stage): Promise<void> => {
+  if (!regions.isInDatabase) return
+  const instance = await regions.start('us')
+  const hasShare = async () => ((await instance.call('shards'))?.length ?? 0) >= Math.floor(regions.shardCount / 2)
+  if (!(await holdsWithin(MAX_HANDOVER_MS, hasShare))) throw new Error('the second instance of us got too few shards')
+}
+
+const replaceSender = async ({ regions, users, sessions }: Stage): Promise<void> => {
+  await users.edit('us', sessions)
+  await regions.stop('us', regions.isInDatabase ? 'SIGKILL' : 'SIGTERM')
+  if (!regions.isInDatabase) await regions.start('us')
+}
+
+const keepResetting = async ({ regions, faultMs, signal }: Stage): Promise<void> => {
+  while (!signal.aborted) {
+    const heal = regions.wan.wires.cut(EU_US)
+    heal()
+    await pause(faultMs, signal)
+  }
+}
+
+export const SITUATIONS: { readonly [name: string]: Situation } = {
+  thin: {
+    what: 'Steady traffic, and then a burst of edits, on half the bandwidth',
+    bandwidth: 0.5,
+    async play({ users, sessions, faultMs }) {
+      await pause(faultMs / 2)
+      await users.edit('eu', sessions)
+    },
+  },
+  cut: { what: 'The link is cut, misses a burst of edits, and heals', isCut: true, play: cutting(EU_US) },
+  reset: {
+    what: 'The connections are reset every 30 s (--seconds), twice just after a wave of logins',
+    async play(stage) {
+      const { users, sessions, faultMs } = stage
+      await users.logIn('eu', sessions / 4)
+      void keepResetting(stage)
+      await Promise.all([pause(faultMs), pause(0.9 * faultMs).then(() => users.logIn('eu', sessions / 4))])
+    },
+  },
+  'one-way': {
+    what: 'One direction loses all bytes, and nobody is told',
+    isCut: true,
+    play(stage) {
+      const heal = stage.regions.wan.wires.spoil(['eu>us'], { kind: 'swallow' })
+      return missEdits(stage).finally(heal)
+    },
+  },
+  wave: {
+    what: 'A wave of logins adds half as many sessions again',
+    play: ({ users, sessions }) => users.logIn('eu', sessions / 2),
+  },
+  restart: {
+    what: 'During a cut, the sender restarts. On PostgreSQL, one of its two instances is killed instead',
+    way: ['us', 'eu'],
+    isCut: true,
+    prepare: addInstance,
+    play(stage) {
+      const heal = stage.regions.wan.wires.cut(EU_US)
+      return Promise.all([replaceSender(stage), pause(stage.faultMs)]).finally(heal)
+    },
+  },
+  starved: {
+    what: 'The receiver gets 3 % of a core, and stalls for up to 3 s. Its users have moved to the sender',
+    homes: ['eu'],
+    play: (stage) => Promise.all([stage.regions.instancesOf('us')[0]!.starve(stage.faultMs), missEdits(stage)]),
+  },
+  join: { what: 'A third region joins', way: ['eu', 'ap'], play: ({ regions }) => regions.add('ap') },
+  isolated: {
+    what: 'One of three regions is cut off from both others',
+    regions: 3,
+    way: ['eu', 'ap'],
+    isCut: true,
+    play: cutting(waysBetween('ap', 'eu', 'us')),
+  },
+  detour: {
+    what: 'Two of three regions reach each other only through the third',
+    regions: 3,
+    way: ['eu', 'ap'],
+    play: cutting(waysBetween('ap', 'eu')),
+  },
+}
