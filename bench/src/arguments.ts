@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ROOT } from './machine.js'
-import { FULL, QUICK } from './plan.js'
+import { FULL, LINK_PARTS, type LinkPart, QUICK } from './plan.js'
 import { SUITE_NAMES, type SuiteName } from './results.js'
 
 export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
@@ -12,10 +12,12 @@ export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they ar
   npm run bench -- [options]
 
   --only NAMES   some suites, with commas: ${SUITE_NAMES.join(', ')}
+  --rows NAMES   some rows of the suite links, with commas: ${LINK_PARTS.join(', ')}
+  --sessions N   the sessions of the usual store, and the users of an app (${FULL.sessions}; with --quick ${QUICK.sessions})
   --quick        few sessions and short rounds, to see that everything works
   --save         keep each suite's result in bench/results, and show it in the READMEs. Needs the active LTS of Node.js
-  --beside DIR   also measure the CPU time of another checkout, which must be built (suite process)
-  --profile DIR  show where the CPU time of each rate goes, and write the profiles there
+  --beside DIR   also measure the CPU time of another checkout, which must be built (suites process and links)
+  --profile DIR  show where the CPU time of each rate, or of a join, goes, and write the profiles there
   --patience S   seconds to wait before a suite until the machine is idle (5; with --quick 0)
   --json FILE    the file for the results of this run (bench/results/latest.json)
   --dir DIR      where stores are created and removed (the temporary directory)
@@ -43,6 +45,13 @@ const suiteOf = (name: string, warn: (text: string) => void): SuiteName => {
   return suite
 }
 
+const linkPartsOf = (list: string): LinkPart[] => {
+  const names = list.split(',').map((name) => name.trim())
+  const unknown = names.find((name) => !LINK_PARTS.some((part) => part === name))
+  if (unknown !== undefined) throw new Error(`--rows: there is no "${unknown}". Give ${LINK_PARTS.join(', ')}`)
+  return LINK_PARTS.filter((part) => names.includes(part))
+}
+
 /** The file of a checkout that exports `openRegion`. */
 export const regionModuleOf = (checkout: string): string => join(checkout, 'packages/region/dist/index.js')
 
@@ -51,6 +60,8 @@ export const readArguments = (args: readonly string[], warn: (text: string) => v
     args: [...args],
     options: {
       only: { type: 'string', multiple: true, default: [...SUITE_NAMES] },
+      rows: { type: 'string' },
+      sessions: { type: 'string' },
       quick: { type: 'boolean', default: false },
       save: { type: 'boolean', default: false },
       beside: { type: 'string' },
@@ -64,6 +75,12 @@ export const readArguments = (args: readonly string[], warn: (text: string) => v
   const names = values.only.flatMap((list) => list.split(',')).map((name) => name.trim())
   const patience = Number(values.patience ?? (values.quick ? 0 : 5))
   if (!(patience >= 0)) throw new Error(`--patience is "${values.patience}". Give a number of seconds`)
+  const plan = values.quick ? QUICK : FULL
+  const sessions = Number(values.sessions ?? plan.sessions)
+  if (!Number.isSafeInteger(sessions) || sessions < QUICK.sessions)
+    throw new Error(`--sessions is "${values.sessions}". Give a whole number from ${QUICK.sessions}`)
+  if (values.save && (values.rows ?? values.sessions) !== undefined)
+    throw new Error('--save: the pages show whole tables of the usual size. Leave out --rows and --sessions')
   const beside = values.beside === undefined ? undefined : resolve(values.beside)
   if (beside !== undefined && !existsSync(regionModuleOf(beside)))
     throw new Error(`--beside: ${regionModuleOf(beside)} is missing. Run "npm ci && npm run build" in that checkout`)
@@ -74,7 +91,8 @@ export const readArguments = (args: readonly string[], warn: (text: string) => v
     throw new Error(`--save: this is Node.js ${process.versions.node}. The pages show the active LTS, ${ACTIVE_LTS}`)
   return {
     suites: [...new Set(names.map((name) => suiteOf(name, warn)))],
-    plan: values.quick ? QUICK : FULL,
+    plan: { ...plan, sessions },
+    linkParts: values.rows === undefined ? LINK_PARTS : linkPartsOf(values.rows),
     isSaved: values.save,
     beside,
     profiles: values.profile === undefined ? undefined : resolve(values.profile),

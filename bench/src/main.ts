@@ -9,6 +9,7 @@ import type { Run } from './plan.js'
 import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
 import { containers } from './suites/containers.js'
 import { database } from './suites/database.js'
+import { links } from './suites/links.js'
 import { million } from './suites/million.js'
 import { oneProcess } from './suites/process.js'
 import { production } from './suites/production.js'
@@ -27,6 +28,7 @@ const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   server,
   database,
   regions,
+  links,
   million,
 }
 
@@ -48,7 +50,7 @@ const interrupted = new Promise<string>((resolve) => {
 
 const runSuite = async (
   suite: SuiteName,
-  { plan, beside, profiles, parent, patienceMs }: Arguments,
+  { plan, beside, profiles, linkParts, parent, patienceMs }: Arguments,
 ): Promise<Result> => {
   const machine = thisMachine()
   const commits = { commit: commitOf(ROOT), besideCommit: beside && commitOf(beside) }
@@ -65,6 +67,7 @@ const runSuite = async (
     hasRedis,
     beside,
     profiles: profiles && join(profiles, suite),
+    linkParts,
     say: (text) => say(`${suite}: ${text}`),
     note: (text) => void notes.push(text),
     defer: (stop) => void stops.push(stop),

@@ -62,6 +62,13 @@ export const QUICK: Plan = {
 /** The concurrent requests to an app, or callers of an API, unless a row says "one". */
 export const CALLERS = 64
 
+/**
+ * The parts of the suite `links`, in the order in which they run. The copies on loopback come first, while no write
+ * has changed the sessions.
+ */
+export const LINK_PARTS = ['loopback', 'cut', 'backlog', 'thin-join', 'join'] as const
+export type LinkPart = (typeof LINK_PARTS)[number]
+
 export interface Run {
   readonly plan: Plan
   /** An empty directory, which is removed after the suite. */
@@ -71,6 +78,7 @@ export interface Run {
   readonly beside: string | undefined
   /** The directory for CPU profiles; undefined for none. */
   readonly profiles: string | undefined
+  readonly linkParts: readonly LinkPart[]
   /** Reports progress. */
   say(text: string): void
   /** Adds a sentence below the suite's table, such as the reason for a missing figure. */

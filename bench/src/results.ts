@@ -13,6 +13,7 @@ export const SUITE_NAMES = [
   'server',
   'database',
   'regions',
+  'links',
   'million',
 ] as const
 export type SuiteName = (typeof SUITE_NAMES)[number]
@@ -22,8 +23,10 @@ export type Values = { readonly [column: string]: number | undefined }
 
 export interface Row {
   readonly name: string
-  readonly unit: '/s' | 'ms' | 'B' | '%'
+  readonly unit: '/s' | 'ms' | 'B' | '%' | '×'
   readonly values: Values
+  /** The columns whose wait was given up, so that their true figures are higher. */
+  readonly lowerBounds?: readonly string[]
   /** The figures of the single rounds, from which the ratios follow. */
   readonly rounds?: { readonly [column: string]: readonly number[] }
 }

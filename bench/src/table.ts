@@ -11,6 +11,8 @@ export const showFigure = (value: number | undefined, unit: Row['unit']): string
       return `${digits(value)}/s`
     case '%':
       return `${digits(value)} %`
+    case '×':
+      return `${value.toFixed(2)}×`
     case 'ms':
       if (value > 0 && value < 0.2) return `${digits(value * 1e3)} µs`
       return value < 1e3 ? `${digits(value)} ms` : `${digits(value / 1e3)} s`
@@ -19,6 +21,9 @@ export const showFigure = (value: number | undefined, unit: Row['unit']): string
       return value < 1e6 ? `${digits(value / 1e3)} kB` : `${digits(value / 1e6)} MB`
   }
 }
+
+/** The sign before a figure whose wait was given up. */
+export const boundSign = ({ lowerBounds }: Row, column: string): string => (lowerBounds?.includes(column) ? '> ' : '')
 
 export const showRatio = (ratio: number): string => `${digits(ratio)}×`
 
@@ -40,7 +45,9 @@ export const showTable = ({ columns, rows }: Table): string =>
     ...rows.map((row) => {
       const cells = columns.map((column, index) => {
         const ratio = index > 0 && (row.unit === '/s' || row.rounds) && ratioOf(row, column, columns[0]!)
-        return showFigure(row.values[column], row.unit) + (ratio ? ` (${showRange(ratio)})` : '')
+        return (
+          boundSign(row, column) + showFigure(row.values[column], row.unit) + (ratio ? ` (${showRange(ratio)})` : '')
+        )
       })
       return [row.name, ...cells]
     }),

@@ -1,7 +1,7 @@
 /** The project's targets for speed. They print in the terminal, and on no page. */
 import { BESIDE, type Result, ratioOf, type SuiteName } from './results.js'
 import { SIZES } from './session-data.js'
-import { markdown, showFigure, showRatio } from './table.js'
+import { boundSign, markdown, showFigure, showRatio } from './table.js'
 
 export type Target = {
   readonly suite: SuiteName
@@ -10,7 +10,7 @@ export type Target = {
 } & (
   | { readonly minRatio: number; readonly to: string }
   | { readonly maxRatio: number; readonly to: string }
-  | { readonly max: number; readonly unit: 'ms' | 'B' }
+  | { readonly max: number; readonly unit: 'ms' | 'B' | '×' }
 )
 
 const ratios = (suite: SuiteName, column: string, to: string, rows: Record<string, number>): Target[] =>
@@ -28,6 +28,23 @@ const MB = 2 ** 20
 
 /** A write that does not wait for a stopped worker can still meet a garbage collection. Milliseconds. */
 const NO_WAIT_MS = 50
+
+const ofLinks = (row: string) => ({ suite: 'links', row, column: 'Sojourn' }) as const
+
+const LINK_TARGETS: readonly Target[] = [
+  { ...ofLinks('a join on loopback'), maxRatio: 2, to: 'Redis' },
+  // Set for a checkout of commit b181262.
+  { ...ofLinks('CPU of a copied session: sender'), maxRatio: 1 / 2, to: BESIDE },
+  { ...ofLinks('CPU of a copied session: receiver'), maxRatio: 2 / 3, to: BESIDE },
+  { ...ofLinks('after a cut: bytes'), max: 2.5e6, unit: 'B' },
+  { ...ofLinks('after a cut: time until level, on 2 Mbit/s'), max: 12_000, unit: 'ms' },
+  ...['during that backlog', 'during a join on 2 Mbit/s'].flatMap((during) =>
+    ['logout', 'question', 'majority write'].map(
+      (call): Target => ({ ...ofLinks(`${during}: slowest ${call}`), max: 1_000, unit: 'ms' }),
+    ),
+  ),
+  { ...ofLinks("the same, against the records' time on the wire"), max: 1.1, unit: '×' },
+]
 
 export const TARGETS: readonly Target[] = [
   // Set for a checkout of commit 38f0220.
@@ -72,6 +89,7 @@ export const TARGETS: readonly Target[] = [
     'Redis port: `GET`': 0.8,
   }),
   ...ratios('database', 'Sojourn', 'connect-pg-simple', { updates: 4, 'updates of one caller': 1 }),
+  ...LINK_TARGETS,
   { suite: 'million', row: 'disk writes of an update', column: 'Sojourn', max: 8_000, unit: 'B' },
   { suite: 'million', row: 'start after a crash', column: 'Sojourn', max: 3_000, unit: 'ms' },
   { suite: 'million', row: 'stop under load, and start', column: 'Sojourn', max: 2_000, unit: 'ms' },
@@ -89,9 +107,10 @@ export const judge = (target: Target, result: Result): Verdict => {
   const row = result.rows.find(({ name }) => name === target.row)
   const figure = row && ('to' in target ? ratioOf(row, target.column, target.to)?.value : row.values[target.column])
   const value = figure ?? Number.NaN
+  const sign = row ? boundSign(row, target.column) : ''
   const verdict = (wanted: string, measured: string, isReached: boolean): Verdict =>
     Number.isFinite(value)
-      ? { wanted, measured, outcome: isReached ? 'reached' : 'missed' }
+      ? { wanted, measured: sign + measured, outcome: isReached && sign === '' ? 'reached' : 'missed' }
       : { wanted, measured: '–', outcome: 'not measured' }
   if ('minRatio' in target) return verdict(`≥ ${target.minRatio}×`, showRatio(value), value >= target.minRatio)
   if ('max' in target)

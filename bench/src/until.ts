@@ -1,13 +1,9 @@
 /** Waits for a condition that has no event. */
-import { setTimeout as pause } from 'node:timers/promises'
+import { holdsWithin } from '../../test/nemesis/dist/pause.js'
 
 const LIMIT_MS = 120_000
 const STEP_MS = 10
 
 export const until = async (what: string, isSo: () => boolean | Promise<boolean>): Promise<void> => {
-  const end = performance.now() + LIMIT_MS
-  while (!(await isSo())) {
-    if (performance.now() > end) throw new Error(`waited ${LIMIT_MS / 1_000} s for ${what}`)
-    await pause(STEP_MS)
-  }
+  if (!(await holdsWithin(LIMIT_MS, isSo, STEP_MS))) throw new Error(`waited ${LIMIT_MS / 1_000} s for ${what}`)
 }

@@ -35,6 +35,13 @@ describe('[BENCH-1] the benchmark pages', () => {
     )
   })
 
+  it('the benchmark pages mark a wait that was given up, and its target counts as missed', () => {
+    const rows = [{ name: 'row', unit: 'ms', values: { theirs: 20, ours: 30 }, lowerBounds: ['ours'] }] as const
+    expect(showTable({ columns: ['theirs', 'ours'], rows })).toMatch(/\| +20 ms \| > 30 ms \|/)
+    const target = { suite: 'links', row: 'row', column: 'ours', max: 1_000, unit: 'ms' } as const
+    expect(judge(target, { ...resultOf('links'), rows })).toMatchObject({ measured: '> 30 ms', outcome: 'missed' })
+  })
+
   it('the benchmark pages compare rates round by round, and show the middle half of those ratios', () => {
     const rounds = { theirs: [100, 200, 400, 100, 100], ours: [200, 380, 840, 900, 50] }
     const rows = [{ name: 'reads', unit: '/s', values: { theirs: 100, ours: 380 }, rounds }] as const
@@ -99,6 +106,9 @@ describe('the arguments of the benchmarks', () => {
     ['--only sinks', '"sinks" was removed'],
     ['--only worker', 'The suites are process, sizes, workers'],
     ['--patience long', 'Give a number of seconds'],
+    ['--rows cut,rain', 'there is no "rain"'],
+    ['--sessions 10', 'Give a whole number from 500'],
+    ['--save --rows cut', 'Leave out --rows and --sessions'],
     ['--beside docs', 'npm run build'],
   ])('the benchmarks refuse invalid arguments with the reason: %s', (line, reason) =>
     expect(() => readArguments(line.split(' '), () => {})).toThrow(reason),
