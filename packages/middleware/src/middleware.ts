@@ -208,8 +208,10 @@ export class SessionMiddleware {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isPositionToken(after)) return getSession(sessions, id)
       return sessions.get(id, { after }).catch((error: unknown) => {
-        // The region that made the write is unreachable, so settle for this region's state.
-        if (isSojournError(error, 'QUORUM_UNMET')) return sessions.get(id, { read: 'local' })
+        // Without a link to the region that made the write, settle for this region's state, so that a region can serve
+        // alone. A linked region that has not answered in time (`limit`) fails the request instead: its write is on the way.
+        if (isSojournError(error, 'QUORUM_UNMET') && error.limit === undefined)
+          return sessions.get(id, { read: 'local' })
         throw error
       })
     })

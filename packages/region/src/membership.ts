@@ -216,6 +216,7 @@ export class Membership {
         isOwner: () => this.shards.isOwner(shard),
         ...{ shard, shards: count, archive: settings.archive, formatHost: nonOwners },
         skipsLinkWait: isCutOff || reserved?.isStarting === false,
+        windows: links.windows,
         copiesEnded: () => this.#grants.allRevoked(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, onError),

@@ -98,6 +98,8 @@ export { eventSettings } from './outbox/settings.js'
 /** @internal */
 export { CertificateWatch } from './peering/certificate-watch.js'
 export type { LinkChange } from './peering/link-history.js'
+/** @internal */
+export { SendWindows } from './peering/send-window.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 export { Replica } from './replica.js'
 /** @internal */

@@ -30,6 +30,7 @@ import { TrustedClock } from './agreement/trusted-clock.js'
 import { optionFaults, withinLifetime } from './option-faults.js'
 import { ENCRYPTION_RULE, MIN_SECRET_CHARS, PEERS_RULE, REPLICA_OPTIONS } from './option-table.js'
 import { eventSettings } from './outbox/settings.js'
+import { SendWindows } from './peering/send-window.js'
 import { hashSharedOptions } from './peering/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 import type { FormatHost, MoveHost, ShardHost } from './shard-host.js'
@@ -154,7 +155,8 @@ const optionRequiringLinks = (
   { size }: ReadonlyMap<string, unknown>,
 ): string | undefined => (listen ? 'listen' : size > 0 ? 'peers' : undefined)
 
-const linkSettings = (links: ReturnType<typeof readSettings>['links']) => ({
+const linkSettings = (links: ReturnType<typeof readSettings>['links'], windows: SendWindows) => ({
+  windows,
   heartbeatMs: links.heartbeat,
   linkTimeoutMs: links.timeout,
   maxReconnectDelayMs: links.maxReconnectDelay,
@@ -174,6 +176,8 @@ export interface ShardRole extends LinkShard {
   readonly copiesEnded?: () => Promise<unknown> | undefined
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined
+  /** Paces the links to each peer, together with those of the other shards of the process. */
+  readonly windows?: SendWindows
   readonly formatHost?: FormatHost | undefined
   readonly host?: ShardHost | undefined
   readonly move?: MoveHost | undefined
@@ -242,7 +246,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     erasureIntervalMs: rest.erasureInterval,
     maxClockSkewMs: maxClockSkew,
     purgeGraceMs: rest.purgeGrace,
-    ...linkSettings(links),
+    ...linkSettings(links, role.windows ?? new SendWindows(clock, limits)),
     maxFormat: rest.maxFormat,
     ...{ isOwner, skipsLinkWait, copiesEnded, formatHost, host, move, limits },
     memory: rest.memory,

@@ -16,6 +16,7 @@ import { newTotals, type ReplicaContext } from './context.js'
 import { Events } from './events.js'
 import type { ReplicaSettings } from './options.js'
 import { Outbox } from './outbox/outbox.js'
+import { Backlogs } from './peering/backlogs.js'
 import { CertificateWatch } from './peering/certificate-watch.js'
 import { Intake } from './peering/intake.js'
 import type { LinkChange } from './peering/link-history.js'
@@ -38,6 +39,8 @@ export class Runtime implements ReplicaContext {
   readonly conflicts: Conflicts
   /** How far each region has replicated the writes of each other region. */
   readonly progress: ReplicationProgress
+  /** What each peer lacks of this replica's writes. */
+  readonly backlogs: Backlogs
   readonly writes: WriteQuorum
   /** Merges the writes of peers into the store. */
   readonly intake: Intake
@@ -76,6 +79,7 @@ export class Runtime implements ReplicaContext {
     this.conflicts = new Conflicts(this)
     this.writes = new WriteQuorum(this, () => this.#pumpLinks())
     this.progress = new ReplicationProgress(this)
+    this.backlogs = new Backlogs(this)
     this.intake = new Intake(this)
     this.reads = new QuorumReads(this)
     this.digests = new Digests(this)
@@ -109,6 +113,7 @@ export class Runtime implements ReplicaContext {
       limits: events.isOn ? { ...limits, maxHeldJournalBytes: events.retainBytes } : limits,
       maxLifetimeMs: settings.maxLifetimeMs,
       hasPeers: () => settings.peers.size > 0,
+      peerPositions: () => runtime?.backlogs.journalPositions ?? Array.from(settings.peers, () => undefined),
       committed: (commits) => runtime?.onCommitted(commits),
       refused: (keys) => runtime?.events.emit('refused', keys),
       failed: (error) => runtime?.reportFault(error),
@@ -173,7 +178,7 @@ export class Runtime implements ReplicaContext {
   }
 
   #pumpLinks(): void {
-    for (const link of this.links) link.outbound.pump()
+    for (const link of this.links) link.pump()
   }
 
   /** Stops answering at once, because another process owns the store. The replica must then be closed. */
@@ -219,7 +224,7 @@ export class Runtime implements ReplicaContext {
   async compareDigests(): Promise<void> {
     await this.digests.scrubAll()
     for (const link of this.links)
-      if (link.isLive && link.hasCapacity && link.can('digest')) link.send(this.digests.topLevelDigest(true))
+      if (link.isLive && link.hasCapacity && link.can('digest')) link.send(this.digests.topLevelDigest(true), 'bulk')
   }
 
   /** Reports what recovery found lost or corrupt. It waits for a later tick, so that the app can add listeners. */
@@ -239,8 +244,6 @@ export class Runtime implements ReplicaContext {
     this.#compareAfterSkew(change)
     if (change.code && change.code !== 'LINK_CLOSED' && change.state !== 'unreachable')
       refused[change.code] = (refused[change.code] ?? 0) + 1
-    if (change.state === 'lagging') this.totals.catchUps++
-    if (change.whole) this.totals.fullCatchUps++
     const link = change.state === 'up' ? this.links.get(change.region) : undefined
     if (link) this.healing.requestMissing(link)
     if (change.state === 'down') this.reads.onLinkLost(change.region)

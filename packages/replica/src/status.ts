@@ -9,6 +9,9 @@ const DOWN_LINK = {
   skew: 0,
   bufferedBytes: 0,
   toReceive: undefined,
+  toReceiveBytes: undefined,
+  receiveLag: undefined,
+  copied: undefined,
   held: undefined,
   differingOptions: undefined,
   version: undefined,
@@ -54,12 +57,8 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'is
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
     const history = links.historyOf(region)
-    if (link === undefined) {
-      const backlog = unackedBy(runtime, region)
-      return { ...DOWN_LINK, ...backlog, behind: backlog.unacked, ...history }
-    }
-    const { lagMs: lag, rttMs: rtt, skewMs: skew, ...rest } = link.status
-    return { ...rest, behind: rest.unacked, lag, rtt, skew, ...history }
+    const status = link?.status ?? { ...DOWN_LINK, ...unackedBy(runtime, region) }
+    return { ...status, behind: status.unacked, ...history }
   }
   return {
     region: settings.region,
@@ -88,12 +87,17 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'is
   }
 }
 
-/** Returns how many commits a region has not acknowledged, and the age of the oldest known one in milliseconds. */
-const unackedBy = ({ store, writes, clock }: Runtime, region: string) => {
-  const ackedThrough = writes.ackedBy(region)
-  const oldestCommitAt = store.tail.firstCommitTimeAfter(ackedThrough)
+/** Describes the commits that a region without a link has not acknowledged. */
+const unackedBy = ({ store, writes, backlogs }: Runtime, region: string) => {
+  const backlog = backlogs.of(region)
+  const acked = Math.min(store.committed, writes.ackedBy(region))
+  // A peer that has not linked since the start had at least the commits that the journal did not keep for it.
+  const held = backlog.feed === undefined ? store.feedLog.start : acked
+  const endsHeld = Math.max(acked, backlog.endsStoredThrough)
   return {
-    unacked: store.committed - Math.min(store.committed, ackedThrough),
-    lag: oldestCommitAt === undefined ? 0 : clock.monotonic() - oldestCommitAt,
+    unacked: store.committed - acked,
+    unackedBytes: backlog.bytesAfter(held),
+    lag: backlog.lagAfter(held),
+    endsHeld,
   }
 }

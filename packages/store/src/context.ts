@@ -53,6 +53,11 @@ export interface RecordStoreOptions {
   readonly handover?: () => Uint8Array | undefined
   /** While it returns false, no recent commits are kept for links. Default: true. */
   readonly hasPeers?: () => boolean
+  /**
+   * Returns for each peer the sequence after which it needs the commits of the journal, or undefined if it has not said
+   * so since the store was opened. Default: no peers.
+   */
+  readonly peerPositions?: () => readonly (number | undefined)[]
   /** Returns how much of the other regions' writes the replica has. The store journals it. */
   readonly vector: () => readonly VectorEntry[]
 }

@@ -20,6 +20,7 @@ export { type CompleteStorage, completeStorage, withOverrides } from './engines/
 export { IN_MEMORY, levelEngine, reportingLevelEngine } from './engines/level.js'
 export { loadLevel } from './engines/level-module.js'
 export type { FeedCursor } from './index/feed-order.js'
+export type { FeedSnapshot } from './index/feed-snapshot.js'
 export type { IndexView } from './index/index-view.js'
 export { type Origin, RANGE_BITS } from './index/session-index.js'
 export type { VersionSum } from './index/version-sums.js'
@@ -30,6 +31,7 @@ export type {
   CommitResult as Committed,
   TransactOptions,
 } from './journal/commit.js'
+export type { JournalCommit } from './journal/entry.js'
 export type { NotedEntry } from './journal/notes.js'
 export type { JournalPart, JournalReader, ReaderPositions } from './journal/readers.js'
 export type { JournalTail } from './journal/tail.js'

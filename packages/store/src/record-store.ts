@@ -39,6 +39,7 @@ import {
   purgeCommit,
   type TransactOptions,
 } from './journal/commit.js'
+import type { FeedLog } from './journal/feed-log.js'
 import type { JournalReaders } from './journal/readers.js'
 import { JournalTail } from './journal/tail.js'
 import { closeParts, openParts, type StoreParts } from './opening/parts.js'
@@ -63,6 +64,8 @@ export class RecordStore {
   readonly inherited: Uint8Array | undefined
   /** The latest commits, for links to peers. */
   readonly tail: JournalTail
+  /** The earlier commits that peers may still need. */
+  readonly feedLog: Pick<FeedLog, 'start' | 'recordBytes' | 'sizeAfter' | 'read'>
   readonly notes: StoreParts['writer']['notes']
   readonly writeIds: Pick<StoreParts['writeIds'], 'has' | 'markIncomplete'>
   readonly unverified: StoreParts['unverified']
@@ -86,6 +89,7 @@ export class RecordStore {
     this.recovered = recovered
     this.inherited = parts.inherited
     this.notes = parts.writer.notes
+    this.feedLog = parts.feedLog
     ;({ writeIds: this.writeIds, readers: this.readers } = parts)
     ;({ unverified: this.unverified, format: this.format } = parts)
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
@@ -147,10 +151,11 @@ export class RecordStore {
 
   /** Sizes and counters for the replica's status. */
   get figures() {
-    const { checkpoint, storage } = this.#parts
+    const { checkpoint, storage, feedLog } = this.#parts
     return {
       indexBytes: this.#index.bytes,
       journalBytes: storage.journal.bytes,
+      backlogBytes: feedLog.keptBytes,
       bufferBytes: storage.rows.bufferBytes?.() ?? 0,
       uncheckpointed: { records: checkpoint.count, bytes: checkpoint.bytes },
       checkpoints: { ...checkpoint.totals },
@@ -271,7 +276,7 @@ export class RecordStore {
       if (options.writeId) this.#parts.writer.addWriteId(options.writeId)
       const entry = reading.state === 'held' ? reading : undefined
       const [sequence, bytes] = [entry?.sequence ?? 0, entry?.size ?? 0]
-      return { decision, entry, sequence, bytes, done: this.whenJournaled(key) }
+      return { key, decision, entry, sequence, bytes, done: this.whenJournaled(key) }
     }
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1)
     options.checkSize?.(encoded.length, next, reading, entry.view)
@@ -294,7 +299,12 @@ export class RecordStore {
       done: undefined,
     }
     this.notes.annotator?.(commit, reading, options)
-    return { decision, entry, sequence: entry.sequence, bytes: entry.size, done: this.#enqueueCommit(commit) }
+    return { key, decision, entry, sequence: entry.sequence, bytes: entry.size, done: this.#enqueueCommit(commit) }
+  }
+
+  /** Returns the state that a decision would lead to, without committing it. Undefined if it changes nothing. */
+  preview(key: SessionKey, reading: RecordRead, decision: Decision): Entry | undefined {
+    return decision.next && nextState(key, reading, decision, decision.next, 0).entry
   }
 
   #enqueueCommit(commit: Commit): Promise<void> {
@@ -309,7 +319,9 @@ export class RecordStore {
     if (origin === undefined || reading.state === 'absent') return origin
     const pending = this.#reader.pending(key)
     const previous = pending ? pending.origin : this.#index.originOf(key)
-    return previous?.feed === origin.feed ? origin : undefined
+    if (previous?.feed !== origin.feed) return undefined
+    // The previous commit is the later one in that feed if it has overtaken this one.
+    return previous.sequence > origin.sequence ? previous : origin
   }
 
   /** Resolves when the result of {@link read} is in the journal; undefined if it already is. */
@@ -338,6 +350,8 @@ export class RecordStore {
     const { clock } = this.#options
     const committedAt = clock.monotonic()
     const now = clock.now()
+    const { feedLog, writer } = this.#parts
+    feedLog.add(writer.head, commits)
     for (const commit of commits) {
       const { key, sequence, row, item, origin } = commit
       this.#journaledThrough = Math.max(this.#journaledThrough, sequence)
@@ -346,6 +360,7 @@ export class RecordStore {
         if (!this.#index.put(key, indexChangeOf(row, now))) this.#parts.erasure.onDataReplaced()
         this.#parts.checkpoint.put(key, row)
         this.tail.push({ key, sequence, origin, committedAt, item })
+        feedLog.addRecord(row.encoded.length)
       } else {
         if (this.#index.has(key)) this.#parts.erasure.onDataReplaced()
         this.#index.remove(key)

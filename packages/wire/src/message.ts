@@ -6,6 +6,8 @@
  * 2. Replication: each side streams its feed one `segment` at a time, and gets `acks`. A feed is a store's numbered
  *    sequence of commits, and has a new id each time the store is opened.
  * 3. Repair: `digest`, `versions`, `want` and `records` find and mend differences. `ask` and `tell` serve quorum reads.
+ * 4. Lanes: `mark` and `reached` pace the large messages, so that small ones can pass them. `ahead` carries the ends
+ *    and the awaited writes that must not wait for their segment.
  */
 import { ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
 import { readMessage, writeMessage } from './frame.js'
@@ -29,7 +31,7 @@ import {
 /** The versions of the link protocol, and the version that introduced each capability. */
 export const LINK_DIALECT = {
   oldest: 1,
-  newest: 3,
+  newest: 4,
   capabilities: {
     /** Compares checksums with the messages `digest` and `versions`. */
     digest: 2,
@@ -43,6 +45,8 @@ export const LINK_DIALECT = {
     split: 3,
     /** Sends and accepts `subjectKey`. */
     subjectKey: 3,
+    /** Sends and accepts `mark`, `reached`, `part`, `ahead`, `stored`, `seek` and `backlog`. */
+    lanes: 4,
   },
 } as const satisfies Dialect<string>
 export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
@@ -52,6 +56,10 @@ export const LINK_PROTOCOL = 'sojourn-link'
 
 /** "sojn": the first bytes of a connection, which distinguish a peer of any version from unrelated traffic. */
 export const LINK_MAGIC = 0x736f6a6e
+
+/** The kinds of paced data on a link. Each has its own queue, so that none waits behind another. */
+export const LANES = ['ends', 'writes', 'answers', 'bulk'] as const
+export type Lane = (typeof LANES)[number]
 
 export const NONCE_BYTES = 32
 const PROOF_BYTES = 32
@@ -119,8 +127,8 @@ const messages = union({
       through: uint,
       /**
        * `live`: deltas as they were committed. `prompt`: the same, but a caller is waiting for the acknowledgement.
-       * `catchup`: records from a scan of the feed. Records may move to a later position during the scan, so the
-       * receiver acknowledges the feed only after the last part, `caughtup`.
+       * `catchup`: records from a scan of the feed. A commit is sent with the latest state of its record, which may
+       * come later in the scan. So the receiver acknowledges the feed only after the last part, `caughtup`.
        */
       mode: word(['live', 'prompt', 'catchup', 'caughtup']),
       /** Entries that were left out because the receiver gets them over its own links. */
@@ -229,6 +237,48 @@ const messages = union({
 
   /** Sent just before `hello` by a side that has a key for subjects. Regions with different keys do not link. */
   subjectKey: [20, { fingerprint: hash }],
+
+  /** Follows paced data. The marks of a link are numbered from 1. */
+  mark: [21, { number: uint }],
+
+  /** Answers a `mark` at once: everything before it has left the network. It may not be stored yet. */
+  reached: [22, { number: uint }],
+
+  /** A piece of a large frame, which has `total` bytes. Frames of other lanes may pass between its pieces. */
+  part: [23, { lane: word(LANES), offset: uint, total: uint, bytes }],
+
+  /** Commits that overtake their segments. They count for no acknowledgement of the feed, and arrive again in it. */
+  ahead: [
+    24,
+    {
+      number: uint,
+      /** The sender's feed through this sequence includes the items. */
+      through: uint,
+      items: list(bytes),
+      /** The versions that the sender's records have, for those that are not sent whole. */
+      versions: list(struct({ key, version: hash })),
+    },
+  ],
+
+  /** Answers `ahead` when its items are on disk. `differing`: the records that do not have the sender's version. */
+  stored: [25, { number: uint, differing: list(key) }],
+
+  /** Replaces `resume`. */
+  seek: [
+    26,
+    {
+      epoch: uint,
+      from: uint,
+      /** An unfinished scan can continue after this number. */
+      scanned: uint,
+      linked,
+      /** True if the receiver gets this feed's past from another peer, and wants no segment until the next `seek`. */
+      isPaused: flag,
+    },
+  ],
+
+  /** Follows a heartbeat while the receiver is behind, and once after that: the sender's estimate of what it lacks. */
+  backlog: [27, { bytes: uint, lagMs: uint, isLagging: flag }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -240,6 +290,13 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   delivered: 'events',
   format: 'format',
   split: 'split',
+  mark: 'lanes',
+  reached: 'lanes',
+  part: 'lanes',
+  ahead: 'lanes',
+  stored: 'lanes',
+  seek: 'lanes',
+  backlog: 'lanes',
 }
 
 type MessageOfType<T extends Message['type']> = Extract<Message, { type: T }>
@@ -254,6 +311,10 @@ export type Records = MessageOfType<'records'>
 export type DeliveryReport = MessageOfType<'delivered'>
 export type Digest = MessageOfType<'digest'>
 export type Versions = MessageOfType<'versions'>
+export type FramePart = MessageOfType<'part'>
+export type AheadItems = MessageOfType<'ahead'>
+export type AheadReply = MessageOfType<'stored'>
+export type BacklogReport = MessageOfType<'backlog'>
 
 const writer = new ByteWriter(64 * 1024)
 

@@ -14,6 +14,7 @@ import {
   protocolOfferOf,
 } from '@sojourn/wire'
 import { WebSocket } from 'ws'
+import { PartJoiner } from '../../../packages/replica/src/peering/lanes.js'
 import { SECRET } from '../regions/region.js'
 import { until } from '../until.js'
 
@@ -38,7 +39,15 @@ export const attend = (socket: WebSocket): Remote => {
   const received: Message[] = []
   let ended: Remote['ended']
   socket.on('error', () => {})
-  socket.on('message', (data: Buffer) => received.push(decodeMessage(new Uint8Array(data), MAX_FRAME_BYTES)))
+  const parts = new PartJoiner(MAX_FRAME_BYTES)
+  /** Answers marks and joins parts, as every peer must, so that a test sees only whole messages. */
+  const receive = (frame: Uint8Array | undefined): void => {
+    const message = frame && decodeMessage(frame, MAX_FRAME_BYTES)
+    if (message?.type === 'mark') socket.send(encodeMessage({ type: 'reached', number: message.number }))
+    else if (message?.type === 'part') receive(parts.add(message))
+    else if (message) received.push(message)
+  }
+  socket.on('message', (data: Buffer) => receive(new Uint8Array(data)))
   socket.on('close', (code, reason) => {
     ended = { code, reason: reason.toString() }
   })

@@ -59,8 +59,9 @@ export const verdictOf = (tally: QuorumTally): QuorumVerdict =>
  * Builds the QUORUM_UNMET error.
  * @param isWrite true for a write, which is durable in this region despite the error
  * @param result the result of the write; if it is a session, it is attached to the error
+ * @param limit the timeout in milliseconds, for a read with `after` that a linked region has not answered
  */
-export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unknown): SojournError =>
+export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unknown, limit?: number): SojournError =>
   new SojournError(
     'QUORUM_UNMET',
     `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${
@@ -71,6 +72,7 @@ export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unkno
       got: tally.answered.length,
       regions: tally.answered,
       mayHaveApplied: isWrite,
+      ...(limit !== undefined && { limit }),
       session: typeof result === 'object' ? result : undefined,
     },
   )

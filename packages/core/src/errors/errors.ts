@@ -91,7 +91,10 @@ export interface ErrorDetails {
    * the journal, but may be lost in a power failure.
    */
   readonly mayHaveApplied?: boolean
-  /** SESSION_TOO_LARGE, FRAME_TOO_LARGE, OVERLOADED, INVALID_DATA of a counter: the limit that was reached. */
+  /**
+   * SESSION_TOO_LARGE, FRAME_TOO_LARGE, OVERLOADED, INVALID_DATA of a counter: the limit that was reached. QUORUM_UNMET
+   * of a read with `after`: the timeout in milliseconds, if a region was linked and did not answer within it.
+   */
   readonly limit?: number
   /** SESSION_EXISTS: the state of the existing session. */
   readonly state?: 'live' | 'ended' | 'expired'

@@ -39,6 +39,10 @@ export const LIMITS = {
     256 * MB,
     'Bytes of the journal kept for its named readers. Beyond it, the slowest reader misses entries',
   ),
+  maxBacklogBytes: limit(
+    256 * MB,
+    'Bytes of the journal kept for peers that are behind. Beyond it, the slowest one gets whole records',
+  ),
   maxPendingQuorums: limit(20_000, 'Calls waiting for other regions. Beyond it: `OVERLOADED`'),
   maxPendingQuorumBytes: limit(
     8 * MB,
@@ -49,7 +53,7 @@ export const LIMITS = {
   maxTimeoutMs: limit(60_000, 'Milliseconds: the longest `timeout` that a call may give'),
   maxPendingFrames: limit(1_024, 'Received frames of one link whose acknowledgements are tracked one by one'),
   maxRecentCommits: budgeted(
-    limit(8_192, 'Recent commits kept in memory for links. A link that lags further gets whole records'),
+    limit(8_192, 'Recent commits kept in memory for links. A link that lags further reads the journal'),
     1_024,
   ),
   maxRecentBytes: budgeted(limit(8 * MB, 'Bytes of those commits'), 256 * KB),

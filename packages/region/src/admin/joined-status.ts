@@ -29,6 +29,7 @@ const farthestFromZero = (numbers: readonly number[]): number =>
 const LINK_RULE: Rule = {
   state: (states: string[]) => ['down', 'lagging', 'live'].find((state) => states.includes(state)),
   lag: max,
+  receiveLag: max,
   rtt: max,
   skew: farthestFromZero,
   version: min,

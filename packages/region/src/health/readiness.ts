@@ -155,7 +155,7 @@ export class Readiness {
   /** Returns a link's backlog as a list of one, or an empty list once the link has caught up. */
   #backlogOf(linkKey: string, link: LinkStatus | undefined): { readonly isDown: boolean; readonly commits: number }[] {
     const isDown = link === undefined || link.state === 'down'
-    const commits = isDown ? undefined : this.#commitsToTarget(linkKey, link.toReceive, link.held)
+    const commits = isDown ? undefined : this.#commitsToTarget(linkKey, link)
     if (commits === 0) this.#caughtUpLinks.add(linkKey)
     return this.#caughtUpLinks.has(linkKey) ? [] : [{ isDown, commits: commits ?? 0 }]
   }
@@ -164,12 +164,13 @@ export class Readiness {
    * Returns the number of commits left until the link's target, or undefined if the peer has not reported yet. The
    * target is fixed, because under continuous writes there are always commits in flight.
    */
-  #commitsToTarget(linkKey: string, toReceive: number | undefined, lastReceived = 0): number | undefined {
+  #commitsToTarget(linkKey: string, { toReceive, held = 0, copied = 0 }: LinkStatus): number | undefined {
     if (toReceive === undefined) return undefined
     // The target drops if the peer has lost its store and started again.
-    const target = Math.min(this.#targetSequences.get(linkKey) ?? Number.POSITIVE_INFINITY, lastReceived + toReceive)
+    const target = Math.min(this.#targetSequences.get(linkKey) ?? Number.POSITIVE_INFINITY, held + copied + toReceive)
     this.#targetSequences.set(linkKey, target)
-    return Math.max(0, target - lastReceived)
+    // An unfinished copy counts down, but only its end makes the commits ours.
+    return held >= target ? 0 : Math.max(1, target - held - copied)
   }
 }
 

@@ -5,7 +5,7 @@
 import { createHmac } from 'node:crypto'
 import type { Connection, ConnectionHandler, Transport } from '@sojourn/core/internal'
 import { interceptClose } from '@sojourn/net'
-import type { ReplicaOptions } from '@sojourn/replica'
+import { type ReplicaOptions, SendWindows } from '@sojourn/replica'
 import {
   type LinkShard,
   parseLinkShard,
@@ -36,6 +36,8 @@ interface LinksOptions extends MemberSettings, LinkHooks {
 }
 
 export class RegionLinks {
+  /** The links of all shards to one region share the network, and so are paced together. */
+  readonly windows: SendWindows
   readonly #options: LinksOptions
   readonly #shards: () => Shards
   /** The accept function of each replica in this process, by its shard. */
@@ -48,6 +50,7 @@ export class RegionLinks {
     const { transportOptions } = options.links
     this.#options = options
     this.#shards = shards
+    this.windows = new SendWindows(clock, limits)
     this.#token = processToken('links', options)
     this.#relayHost = {
       clock,

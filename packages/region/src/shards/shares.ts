@@ -131,6 +131,7 @@ const DIVIDED_LIMITS = {
   maxUncheckpointedBytes: 2 * 1024 * 1024,
   maxWriteBufferBytes: 8 * 1024 * 1024,
   maxHeldJournalBytes: 4 * 1024 * 1024,
+  maxBacklogBytes: 8 * 1024 * 1024,
 } as const satisfies Partial<Limits>
 
 /** Returns one replica's share of the limits of its process. */

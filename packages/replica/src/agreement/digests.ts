@@ -4,17 +4,19 @@
  * 1. Every heartbeat carries the sum of the version hashes of all records.
  * 2. If the sums differ, the regions take turns to send a *digest*, the sums of the subranges of each differing range.
  * 3. For a small range, one region lists the version of each record instead.
- * 4. The other waits briefly, and then exchanges the records that still differ.
+ * 4. The other waits until the commits that were in flight have arrived, and exchanges the records that still differ.
+ *
+ * Regions compare only while their link is level. Behind a backlog, every record in it would look damaged.
  *
  * A background *scrub* also reads all records, to find corrupt ones before they are needed.
  */
 import { createHash } from 'node:crypto'
 import type { SessionKey } from '@sojourn/core/internal'
 import { invisibleEverywhereAt, recordVersion, SojournError, sleep, Task } from '@sojourn/core/internal'
-import { RANGE_BITS } from '@sojourn/store'
+import { RANGE_BITS, type VersionSum } from '@sojourn/store'
 import { DIGEST_SLICES, type Digest, type Versions } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
-import type { Peer } from '../peering/peer.js'
+import type { Peer, PeerLink } from '../peering/peer.js'
 import type { ReplicationProgress } from '../peering/replication-progress.js'
 import { scanRecords } from '../record-scan.js'
 
@@ -84,8 +86,7 @@ export class Digests {
   }
 
   get sum(): string {
-    const { high, low } = this.#context.store.index.sum
-    return hexOf(high, low)
+    return versionText(this.#context.store.index.sum)
   }
 
   #comparisonWith(peer: Peer): Comparison {
@@ -178,8 +179,8 @@ export class Digests {
   /** Lists the versions of our records for as many whole ranges as fit into a message. */
   #listVersions(ranges: readonly number[], bits: number): Versions {
     const byRange = new Map<number, KeyVersion[]>(ranges.map((range) => [range, []]))
-    for (const { key, high, low } of this.#context.store.index.versionsIn(new Set(ranges), bits))
-      byRange.get(rangeOf(key, bits))!.push({ key, version: hexOf(high, low) })
+    for (const { key, ...version } of this.#context.store.index.versionsIn(new Set(ranges), bits))
+      byRange.get(rangeOf(key, bits))!.push({ key, version: versionText(version) })
     const maxEntries = this.#maxEntries
     const listed: { ranges: number[]; versions: KeyVersion[] } = { ranges: [], versions: [] }
     for (const [range, versions] of byRange) {
@@ -195,7 +196,7 @@ export class Digests {
    * @throws FRAME_INVALID
    */
   async compareVersions(peer: Peer, { bits, ranges, versions }: Versions): Promise<SessionKey[] | undefined> {
-    const { store, clock } = this.#context
+    const { store, progress } = this.#context
     checkRanges(bits, ranges)
     const theirs = new Map(versions.map(({ key, version }) => [key, version]))
     const ours = this.#versionsOf(ranges, bits)
@@ -204,38 +205,48 @@ export class Digests {
       (key) => ours.get(key) !== theirs.get(key) && !store.index.isDue(key),
     )
     if (differing.length === 0) return undefined
-    const ackedBefore = this.#ackedBy(peer) ?? 0
-    await sleep(clock, RECHECK_MS)
-    const ackedAfter = this.#ackedBy(peer)
-    if (this.#task.isClosed || ackedAfter === undefined) return undefined
+    const acked = progress.ackedBy(peer.feed, store.actor)
+    if (!(await this.#awaitCommitsOf(peer))) return undefined
     const oursAfterDelay = this.#versionsOf(ranges, bits)
     const keysToRepair: SessionKey[] = []
     for (const key of differing) {
-      if (oursAfterDelay.get(key) !== ours.get(key) || (await this.#isTransient(key, ackedBefore, ackedAfter))) continue
+      if (oursAfterDelay.get(key) !== ours.get(key) || (await this.#isTransient(key, acked))) continue
       if (this.#tryClaimRepair(peer, key)) keysToRepair.push(key)
     }
     return keysToRepair.length > 0 ? keysToRepair : undefined
   }
 
-  /** Returns the sequence through which a peer has acknowledged our feed, or undefined if it is not linked. */
-  #ackedBy(peer: Peer): number | undefined {
-    const { links, progress, store } = this.#context
-    return links.get(peer.region)?.peer === peer ? progress.ackedBy(peer.feed, store.actor) : undefined
+  /** Waits for all commits that a peer has now. Returns false if they do not arrive with its next heartbeat. */
+  async #awaitCommitsOf(peer: Peer): Promise<boolean> {
+    const { clock, settings } = this.#context
+    const askedAt = clock.monotonic()
+    for (let waitedMs = 0; waitedMs <= settings.heartbeatMs + RECHECK_MS; waitedMs += RECHECK_MS) {
+      await sleep(clock, RECHECK_MS)
+      const link = this.#linkTo(peer)
+      if (this.#task.isClosed || link === undefined) return false
+      if (link.peerHead.isCompleteAt(askedAt)) return true
+    }
+    return false
+  }
+
+  #linkTo(peer: Peer): PeerLink | undefined {
+    const link = this.#context.links.get(peer.region)
+    return link?.peer === peer ? link : undefined
   }
 
   #versionsOf(ranges: readonly number[], bits: number): Map<SessionKey, string> {
     const versions = this.#context.store.index.versionsIn(new Set(ranges), bits)
-    return new Map(versions.map(({ key, high, low }) => [key, hexOf(high, low)]))
+    return new Map(versions.map(({ key, ...version }) => [key, versionText(version)]))
   }
 
   /** Returns true if a record differed only because it was in flight, or because it is about to be purged. */
-  async #isTransient(key: SessionKey, ackedBefore: number, ackedAfter: number): Promise<boolean> {
+  async #isTransient(key: SessionKey, acked: number): Promise<boolean> {
     const { store, clock } = this.#context
     if (store.index.isDue(key)) return true
     const reading = await store.journaled(key)
     // `held` means that the record exists and is readable.
     if (reading.state !== 'held') return false
-    const wasInFlight = reading.sequence > ackedBefore && reading.sequence <= ackedAfter
+    const wasInFlight = reading.sequence > acked
     return wasInFlight || invisibleEverywhereAt(reading.record) <= clock.now() + PURGE_MARGIN_MS
   }
 
@@ -281,7 +292,8 @@ export class Digests {
   }
 }
 
-const hexOf = (high: number, low: number): string =>
+/** Returns a version hash, or a sum of them, as messages carry it. */
+export const versionText = ({ high, low }: VersionSum): string =>
   high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0')
 
 /** Returns the number of a key's range: its first `bits` bits. */

@@ -1,21 +1,18 @@
 /**
- * Repairs single records between regions, for quorum reads and anti-entropy. A peer sends `ask` with the version of its
+ * Repairs single records between regions, for quorum reads and lookups. A peer sends `ask` with the version of its
  * record, and gets a `tell` with our record if that differs. It merges ours, and sends the result back if we lack part
- * of it. A `want` requests several records at once.
+ * of it.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { decodeRecord, recordVersion } from '@sojourn/core/internal'
 import type { JournaledRead } from '@sojourn/store'
-import type { RecordRequest, Records, VersionQuery, VersionReply } from '@sojourn/wire'
+import type { Records, VersionQuery, VersionReply } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Intake } from '../peering/intake.js'
 
 export interface RepairContext extends ReplicaContext {
   readonly intake: Intake
 }
-
-/** The approximate size of a key in a request for records. */
-const REQUESTED_KEY_BYTES = 20
 
 /** The version of a record; undefined if there is none or it cannot be read. */
 export const versionOf = (stored: JournaledRead): string | undefined =>
@@ -57,42 +54,4 @@ export const mergeAnswer = async (
   if (stored.state !== 'held' || versionOf(stored) === theirVersion) return undefined
   totals.repaired.read++
   return { type: 'records', records: [{ key, record: stored.encoded }], absent: [] }
-}
-
-/** Yields the records of `keys` in frame-sized messages. Each is read only after the previous one was sent. */
-export async function* supplyRecords(
-  { settings, store }: ReplicaContext,
-  keys: readonly SessionKey[],
-): AsyncIterable<Records> {
-  let records: { key: SessionKey; record: Uint8Array }[] = []
-  let absent: SessionKey[] = []
-  let bytes = 0
-  for (const [index, key] of keys.entries()) {
-    store.readAhead(keys, index)
-    const stored = await store.journaled(key)
-    if (stored.state === 'held') {
-      records.push({ key, record: stored.encoded })
-      bytes += stored.encoded.length
-    } else absent.push(key)
-    if (bytes < settings.limits.targetFrameBytes) continue
-    yield { type: 'records', records, absent }
-    records = []
-    absent = []
-    bytes = 0
-  }
-  if (records.length + absent.length > 0) yield { type: 'records', records, absent }
-}
-
-/** Exchanges the records of keys that differ from those of a peer. */
-export async function* exchangeRecords(
-  context: ReplicaContext,
-  keys: readonly SessionKey[],
-): AsyncIterable<RecordRequest | Records> {
-  context.totals.repaired.digest += keys.length
-  const keysPerFrame = Math.max(1, Math.floor(context.settings.limits.targetFrameBytes / REQUESTED_KEY_BYTES))
-  for (let start = 0; start < keys.length; start += keysPerFrame)
-    yield { type: 'want', keys: keys.slice(start, start + keysPerFrame) }
-  // The peer did not ask, so missing records are not reported.
-  for await (const message of supplyRecords(context, keys))
-    if (message.records.length > 0) yield { ...message, absent: [] }
 }

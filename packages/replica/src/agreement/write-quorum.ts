@@ -1,15 +1,23 @@
 /**
  * Makes a write above the level `local` wait until enough regions have acknowledged it. Each commit has a sequence
- * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes.
+ * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes. A peer
+ * that is behind confirms each write by itself instead, which its link sends ahead (`peering/overtaking.ts`).
  */
-import type { QuorumTally, Timer } from '@sojourn/core/internal'
+import type { QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
 import { withAnswer as addAnswer, quorumUnmet, type SojournError, startTally, verdictOf } from '@sojourn/core/internal'
 import type { CommitResult } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import { tooManyWaiting } from '../options.js'
 
-interface PendingWrite {
+/** A write that waits for other regions. */
+export interface AwaitedWrite {
   readonly sequence: number
+  /** The records that it has changed. */
+  readonly keys: readonly SessionKey[]
+}
+
+interface PendingWrite extends AwaitedWrite {
+  readonly commit: CommitResult
   /** The regions that have the write so far, and how many are needed. */
   tally: QuorumTally
   readonly timer: Timer
@@ -31,6 +39,8 @@ export class WriteQuorum {
   #pendingCount = 0
   /** Encoded size of the results, which are kept for QUORUM_UNMET errors. */
   #pendingBytes = 0
+  /** The regions that had a write when its wait ended, for receipts. */
+  readonly #holders = new WeakMap<CommitResult, readonly string[]>()
   readonly #disconnectedCallers = new WeakSet<object>()
 
   /** @param onWaitStarted called when a write starts to wait for acks */
@@ -71,7 +81,7 @@ export class WriteQuorum {
       this.#pendingBytes += resultBytes
       const value = toResult(committed)
       await committed.done
-      await this.#waitForAcks(committed.sequence, need, timeoutMs, value, caller)
+      await this.#waitForAcks(committed, need, timeoutMs, value, caller)
       return value
     } finally {
       this.#pendingCount--
@@ -80,13 +90,14 @@ export class WriteQuorum {
   }
 
   #waitForAcks(
-    sequence: number,
+    commit: CommitResult,
     need: number,
     timeoutMs: number,
     result: unknown,
     caller: object | undefined,
   ): Promise<void> {
     const { settings, clock } = this.#context
+    const { sequence, key, otherKeys = [] } = commit
     let tally = startTally(need, settings.members, settings.region)
     for (const [region, through] of this.#ackedThrough) if (through >= sequence) tally = addAnswer(tally, region)
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
@@ -96,7 +107,17 @@ export class WriteQuorum {
     return new Promise((resolve, reject) => {
       const timer = clock.after(timeoutMs, () => this.#settle(write, quorumUnmet(write.tally, true, result)))
       timer.hold()
-      const write: PendingWrite = { sequence, tally, timer, result, caller, resolve, reject }
+      const write: PendingWrite = {
+        sequence,
+        keys: [key, ...otherKeys],
+        commit,
+        tally,
+        timer,
+        result,
+        caller,
+        resolve,
+        reject,
+      }
       this.#waitingWrites.add(write)
       this.#onWaitStarted()
     })
@@ -106,6 +127,16 @@ export class WriteQuorum {
   isAwaitingRange(after: number, through: number): boolean {
     for (const { sequence } of this.#waitingWrites) if (sequence > after && sequence <= through) return true
     return false
+  }
+
+  /** Yields the writes that wait for a region, oldest first. */
+  *awaiting(region: string): Iterable<AwaitedWrite> {
+    for (const write of this.#waitingWrites) if (!write.tally.answered.includes(region)) yield write
+  }
+
+  /** Returns true if a region is known to have a commit. */
+  isHeldBy(region: string, commit: CommitResult): boolean {
+    return this.ackedBy(region) >= commit.sequence || this.#holders.get(commit)?.includes(region) === true
   }
 
   /** Returns the sequence through which a region has acknowledged this replica's feed, even while it is offline. */
@@ -121,15 +152,20 @@ export class WriteQuorum {
   recordAck(region: string, through: number): void {
     if (through <= (this.#ackedThrough.get(region) ?? 0)) return
     this.#ackedThrough.set(region, through)
-    for (const write of this.#waitingWrites) {
-      if (write.sequence > through) continue
-      write.tally = addAnswer(write.tally, region)
-      if (verdictOf(write.tally) === 'met') this.#settle(write)
-    }
+    for (const write of this.#waitingWrites) if (write.sequence <= through) this.recordStored(region, write)
+  }
+
+  /** Counts a region that has the records of a waiting write. */
+  recordStored(region: string, awaited: AwaitedWrite): void {
+    const write = awaited as PendingWrite
+    if (!this.#waitingWrites.has(write) || !this.#context.settings.peers.has(region)) return
+    write.tally = addAnswer(write.tally, region)
+    if (verdictOf(write.tally) === 'met') this.#settle(write)
   }
 
   #settle(write: PendingWrite, error?: SojournError): void {
     this.#waitingWrites.delete(write)
+    this.#holders.set(write.commit, write.tally.answered)
     write.timer.cancel()
     if (error) write.reject(error)
     else write.resolve()

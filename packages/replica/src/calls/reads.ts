@@ -84,14 +84,17 @@ export class Reads {
     const hasWrite = () =>
       (feed === store.actor ? store.head : Math.max(inheritedThrough, progress.through(feed))) >= sequence
     if (hasWrite()) return
-    const deadline = clock.monotonic() + callTimeoutMs(settings, options.timeout)
-    await links.firstLinks.waitForLinks(settings.members - 1, deadline)
+    const allowedMs = callTimeoutMs(settings, options.timeout)
+    const deadline = clock.monotonic() + allowedMs
+    // The other half of the time is for the answers.
+    await links.firstLinks.waitForLinks(settings.members - 1, deadline - allowedMs / 2)
     if (hasWrite()) return
     const timeoutMs = Math.max(0, deadline - clock.monotonic())
     const tally = await reads.askRegions(key, 'linked', timeoutMs, callerOf(options))
     const { answered } = tally
     const region = progress.regionOf(feed)
     if (answered.length === settings.members || (region && answered.includes(region)) || hasWrite()) return
-    throw quorumUnmet({ ...tally, need: settings.members }, false)
+    const hasSilentPeer = answered.length + tally.failed.length < settings.members
+    throw quorumUnmet({ ...tally, need: settings.members }, false, undefined, hasSilentPeer ? allowedMs : undefined)
   }
 }

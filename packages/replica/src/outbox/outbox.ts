@@ -5,9 +5,9 @@
  * 3. Every region records all events, but delivers only its own. It sends its peers a *report* of its progress, and
  *    they take over its events if it goes silent.
  */
-import type { EventKind, EventSink, SessionKey, Timer } from '@sojourn/core/internal'
+import type { EndedRecord, EventKind, EventSink, Item, SessionKey, Timer } from '@sojourn/core/internal'
 import { quoted, quotedList, refuseOption } from '@sojourn/core/internal'
-import type { Entry } from '@sojourn/store'
+import type { Entry, Origin, RecordRead } from '@sojourn/store'
 import type { DeliveryReport, EventsStatus } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { PeerLink } from '../peering/peer.js'
@@ -146,6 +146,19 @@ export class Outbox {
     if (notes.annotator === undefined) return undefined
     this.#recorder.recordExpiry(key, entry)
     return notes.write()
+  }
+
+  /** Called before an end is committed that a peer has sent ahead of the session's earlier writes. */
+  rememberOvertaken(key: SessionKey, before: RecordRead, tombstone: EndedRecord, end: Origin): void {
+    if (this.#context.store.notes.annotator) this.#recorder.rememberOvertaken(key, before, tombstone, end)
+  }
+
+  /** Records the events of the items that their session's end has overtaken. Resolves when the journal has them. */
+  recordOvertaken(items: readonly Item[], origin: Origin): Promise<void> | undefined {
+    const { notes } = this.#context.store
+    if (notes.annotator === undefined) return undefined
+    const recorded = items.filter((item) => this.#recorder.recordOvertaken(item, origin))
+    return recorded.length > 0 ? notes.write() : undefined
   }
 
   /** Records the use of a superseded secret. */

@@ -3,12 +3,13 @@
  * that neither can exist without the other. Every region records all facts. One that another region must deliver names
  * that region as its `sender`.
  */
-import type { EventKind, FeedId, LiveRecord, SessionKey } from '@sojourn/core/internal'
-import { dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
-import type { Commit, Entry, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
+import type { EndedRecord, EventKind, FeedId, Item, LiveRecord, SessionKey } from '@sojourn/core/internal'
+import { applyItem, dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
+import type { Commit, Entry, Origin, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import { writeFact } from './fact-codec.js'
 import { expiryFact, type Fact, factOf, type Sender, stateOf, transitionFacts } from './facts.js'
+import { OvertakenSessions } from './overtaken.js'
 import { acceptsKind, type Selection, select, selectionOf } from './selection.js'
 
 /** The reuse of an old secret is recorded once per session in this period, so that a thief cannot fill the journal. */
@@ -20,6 +21,7 @@ export class Recorder {
   readonly #ownFeeds: ReadonlySet<FeedId>
   /** The store had no sessions before this time. 0 if it is unknown. */
   readonly #storeCreatedAt: number
+  readonly #overtaken: OvertakenSessions
   #recentReuses = { period: 0, keys: new Set<SessionKey>() }
 
   constructor(context: ReplicaContext) {
@@ -31,6 +33,7 @@ export class Recorder {
       EVENT_KINDS.map((kind) => [kind, selectionOf(...filters.filter((filter) => acceptsKind(filter, kind)))]),
     )
     this.#ownFeeds = new Set([store.actor, ...store.lineage.map(({ feed }) => feed)])
+    this.#overtaken = new OvertakenSessions(settings.limits.maxRecentBytes)
     this.#storeCreatedAt = store.lineage.length === 0 ? clock.now() : 0
   }
 
@@ -84,6 +87,42 @@ export class Recorder {
     const mayBeRevived = Math.max(record.limit.createdAt, this.#storeCreatedAt) + settings.purgeGraceMs <= now
     if (mayBeRevived || catchUpSender)
       this.#writeFact(stateOf(key, record, now), entry, mayBeRevived ? undefined : catchUpSender)
+  }
+
+  /** Remembers a session whose end is about to be committed before its earlier writes. See `overtaken.ts`. */
+  rememberOvertaken(key: SessionKey, before: RecordRead, tombstone: EndedRecord, end: Origin): void {
+    const entry = before.state === 'held' ? before : undefined
+    if (entry?.record.kind !== 'ended') this.#overtaken.set(key, { tombstone, end, entry })
+  }
+
+  /**
+   * Records the facts of an item that its session's end has overtaken. The end is repeated after them, so that it stays
+   * the last event, and now has the session's details. Returns false if nothing was recorded.
+   * @throws CHANGE_INVALID, RECORD_INVALID
+   */
+  recordOvertaken(item: Item, origin: Origin): boolean {
+    const { key } = item
+    const overtaken = this.#overtaken.get(key)
+    if (overtaken === undefined) return false
+    const { store, settings, clock } = this.#context
+    const { tombstone, end, entry: before } = overtaken
+    const decision = applyItem(before?.record, item, { limits: settings.limits, now: clock.now() })
+    const after = store.preview(key, before ?? { state: 'absent' }, decision)
+    if (after === undefined) return false
+    // The end has now arrived in its order, so nothing of this session is left in that feed.
+    if (after.record.kind === 'ended') {
+      this.#overtaken.delete(key)
+      return false
+    }
+    this.#overtaken.set(key, { ...overtaken, entry: after })
+    const facts = transitionFacts(key, before?.record, after.record)
+    if (facts.length === 0) return false
+    const sender = { feed: origin.feed, at: origin.sequence }
+    for (const fact of facts) this.#writeFact(fact, after, sender)
+    // One region delivers both, so that the end follows even if the facts came from a third region.
+    const endSender = origin.feed === end.feed ? { ...sender, at: Math.max(sender.at, end.sequence) } : undefined
+    for (const fact of transitionFacts(key, after.record, tombstone)) this.#writeFact(fact, after, endSender)
+    return true
   }
 
   /** Records an expiry. Every region does so, but only the region of the last renewal delivers it. */

@@ -8,6 +8,9 @@ import type { Heartbeat } from '@sojourn/wire'
 import type { ClockReport } from '../agreement/trusted-clock.js'
 import type { ReplicaContext } from '../context.js'
 
+/** Clocks are reported in whole milliseconds. */
+const SKEW_STEP_MS = 1
+
 export class LinkHeartbeat {
   readonly #context: ReplicaContext
   readonly #region: string
@@ -20,7 +23,8 @@ export class LinkHeartbeat {
   /** The send time of our latest heartbeat that the peer has echoed. */
   #echoedAt = Number.NEGATIVE_INFINITY
   #rttMs: number | undefined
-  #skewMs = 0
+  /** The skew, and the age of the reading that it came from, which is twice its largest error. */
+  #skew = { ms: 0, ageMs: Number.POSITIVE_INFINITY }
 
   /** @param helloAgeMs the maximum age of the peer's first message, which a pause of this process may have delayed */
   constructor(context: ReplicaContext, region: string, helloAgeMs: number) {
@@ -37,7 +41,7 @@ export class LinkHeartbeat {
 
   /** How far the peer's clock is ahead of ours, milliseconds. */
   get skewMs(): number {
-    return this.#skewMs
+    return this.#skew.ms
   }
 
   get ageMs(): number {
@@ -96,11 +100,14 @@ export class LinkHeartbeat {
     const { maxClockSkewMs } = this.#context.settings
     clock.recordPeerClock(this.#region, peerReport, ageMs)
     const aheadMs = peerReport.clock - clock.wall()
-    this.#skewMs = aheadMs + ageMs / 2
+    // The true skew is between `aheadMs` and `aheadMs + ageMs`. A reading that has waited in one direction of a full link
+    // says less than an earlier, quicker one, so it counts only if it contradicts that.
+    const isContradicted = this.#skew.ms < aheadMs - SKEW_STEP_MS || this.#skew.ms > aheadMs + ageMs + SKEW_STEP_MS
+    if (ageMs <= this.#skew.ageMs || isContradicted) this.#skew = { ms: aheadMs + ageMs / 2, ageMs }
     if (aheadMs > maxClockSkewMs || aheadMs + ageMs < -maxClockSkewMs)
       throw new SojournError(
         'LINK_SKEW',
-        `the clock of ${this.#region} is off by ${Math.round(this.#skewMs)} ms. The limit maxClockSkew is ${maxClockSkewMs} ms. Run NTP on both machines`,
+        `the clock of ${this.#region} is off by ${Math.round(aheadMs + ageMs / 2)} ms. The limit maxClockSkew is ${maxClockSkewMs} ms. Run NTP on both machines`,
       )
   }
 }

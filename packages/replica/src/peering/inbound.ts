@@ -29,7 +29,7 @@ interface PendingAck {
   readonly holds: Map<FeedId, number>
   /** True if the sender waits for the ack, which must then not be delayed for batching. */
   isUrgent: boolean
-  /** False during a catch-up scan. Records may move to a later sequence meanwhile, so only its end is acked. */
+  /** False during a catch-up scan. The records that come later in it have earlier commits, so only its end is acked. */
   coversWholeFeed: boolean
 }
 
@@ -61,6 +61,7 @@ export class Inbound {
   #queuedSegments: Segment[] = []
   #queuedBytes = 0
   #isLoadingRecords = false
+  #isPaused = false
 
   constructor(context: LinkContext, options: InboundOptions) {
     this.#context = context
@@ -95,7 +96,7 @@ export class Inbound {
       region,
       items: segment.items,
       origin: { feed, sequence: segment.through },
-      isCatchUp: segment.mode === 'catchup' || segment.mode === 'caughtup',
+      arrival: segment.mode === 'catchup' || segment.mode === 'caughtup' ? 'scan' : 'feed',
     })
     const applied = andThen(committed, (result) => this.#afterCacheInvalidation(result))
     if (!(applied instanceof Promise)) {
@@ -254,9 +255,30 @@ export class Inbound {
     const { progress } = this.#context
     const { link, host, from } = this.#options
     this.#pendingAcks = []
-    progress.forgetScan(this.feed)
-    this.#receivedThrough = Math.max(from, progress.through(this.feed))
-    link.send({ type: 'resume', epoch: ++this.#epoch, from: this.#receivedThrough, linked: host.directFeeds })
+    // An earlier version cannot be asked to continue a scan.
+    if (!link.can('lanes')) progress.forgetScan(this.feed)
+    const request = {
+      epoch: ++this.#epoch,
+      from: Math.max(from, progress.through(this.feed)),
+      linked: host.directFeeds,
+    }
+    const scanned = Math.max(request.from, progress.scannedThrough(this.feed))
+    this.#receivedThrough = scanned
+    link.send(
+      link.can('lanes')
+        ? { type: 'seek', ...request, scanned, isPaused: this.#isPaused }
+        : { type: 'resume', ...request },
+    )
+  }
+
+  /** True while the peer is asked to send no segments, because another one supplies its past. See `sources.ts`. */
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  /** Changes {@link isPaused}. The peer learns of it from the next {@link restart}. */
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused
   }
 }
 

@@ -17,20 +17,25 @@ import type { Records } from '@sojourn/wire'
 import type { Actors } from '../actors.js'
 import type { Conflicts } from '../conflicts.js'
 import type { ReplicaContext } from '../context.js'
+import type { Outbox } from '../outbox/outbox.js'
 
 interface IntakeContext extends ReplicaContext {
   readonly actors: Actors
   readonly conflicts: Conflicts
+  readonly outbox: Pick<Outbox, 'rememberOvertaken' | 'recordOvertaken'>
 }
 
-/** The items of one segment of a peer's feed. */
+/** The items of one message of a peer. */
 export interface ReceivedItems {
   readonly region: string
   readonly items: readonly Uint8Array[]
   /** The peer's feed, and the sequence at which the segment ends. */
   readonly origin: Origin
-  /** True during a catch-up, whose many records must not displace the cache. */
-  readonly isCatchUp: boolean
+  /**
+   * `feed`: commits in their order. `scan`: whole records, which are many and must not displace the cache. `ahead`:
+   * commits that overtake earlier ones.
+   */
+  readonly arrival: 'feed' | 'scan' | 'ahead'
 }
 
 export interface AppliedItems {
@@ -76,15 +81,16 @@ export class Intake {
     const items = received.items.map(decodeItem)
     const keys = items.map(({ key }) => key)
     const commitItems = (readings: readonly RecordRead[]) => this.#commitItems(received, items, readings)
-    return this.#context.store.load(keys, commitItems, received.isCatchUp ? 'scan' : 'decision')
+    return this.#context.store.load(keys, commitItems, received.arrival === 'scan' ? 'scan' : 'decision')
   }
 
   #commitItems(
-    { region, items: encoded, origin, isCatchUp }: ReceivedItems,
+    { region, items: encoded, origin, arrival }: ReceivedItems,
     items: readonly Item[],
     readings: readonly RecordRead[],
   ) {
-    const { store } = this.#context
+    const { store, outbox } = this.#context
+    const isCatchUp = arrival === 'scan'
     const mergeOptions = this.#mergeOptions
     const changedRecords = new Map<SessionKey, SessionRecord>()
     const missingRecords = new Set<SessionKey>()
@@ -110,9 +116,13 @@ export class Intake {
     for (const { key, decision, reading, bytes } of accepted) {
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
       const current = reading ?? (store.read(key) as RecordRead)
+      const { next } = decision
+      if (arrival === 'ahead' && next?.kind === 'ended') outbox.rememberOvertaken(key, current, next, origin)
       const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp })
       if (written) writes.add(written)
     }
+    const recorded = arrival === 'ahead' ? undefined : outbox.recordOvertaken(items, origin)
+    if (recorded) writes.add(recorded)
     for (const written of this.#restoreChosenTimeouts()) writes.add(written)
     // Backpressure: while the store is overloaded, delay the acknowledgement, which makes the peer pause.
     const writable = store.whenWritable()

@@ -9,6 +9,7 @@ import type { WriteQuorum } from '../agreement/write-quorum.js'
 import type { ReplicaContext } from '../context.js'
 import type { SplitGate } from '../moving/split-gate.js'
 import type { Outbox } from '../outbox/outbox.js'
+import type { Backlogs } from './backlogs.js'
 import type { FormatGate } from './format-gate.js'
 import type { Intake } from './intake.js'
 import type { ReplicationProgress } from './replication-progress.js'
@@ -16,6 +17,7 @@ import type { FrameCache } from './segments.js'
 
 export interface LinkContext extends ReplicaContext {
   readonly progress: ReplicationProgress
+  readonly backlogs: Backlogs
   readonly writes: WriteQuorum
   readonly intake: Intake
   readonly reads: QuorumReads
@@ -28,7 +30,7 @@ export interface LinkHost<Link> {
   readonly frameCache: FrameCache
   readonly format: FormatGate
   readonly split: SplitGate
-  /** The feeds that we receive over our own links, except those of stalled peers. Other peers need not relay them. */
+  /** The feeds that we receive over our own links, except stalled and paused ones. Other peers need not relay them. */
   readonly directFeeds: readonly FeedId[]
   /** Called when a link has learned that a region has replicated more, which the other links may have to relay. */
   onPeerProgress(from: Link): void
@@ -36,6 +38,6 @@ export interface LinkHost<Link> {
   settleAcks(): void
   /** Called when we have everything that the peer has sent, which shows that it is not stalled. */
   onFullyReceived(link: Link): void
-  /** Called when a link changes between sending new commits (`live`) and catching its peer up (`lagging`). */
+  /** Called when a link changes between keeping up in both directions (`live`) and catching up in one (`lagging`). */
   onStateChange(link: Link, state: 'live' | 'lagging'): void
 }

@@ -1,7 +1,9 @@
 /**
  * An established link to one peer. Each side sends its *feed* (its writes, numbered by sequence) through `Outbound`,
- * and receives the peer's through `Inbound`. This file connects the two, sends heartbeats, and dispatches all other
- * messages. The *head* of a feed is its last sequence, and a *vector* says how far a region has each feed.
+ * and receives the peer's through `Inbound`. `Overtaking` sends what must not wait behind a backlog, and `Lanes` paces
+ * them. This file connects these parts, sends heartbeats, and dispatches all other messages.
+ *
+ * The *head* of a feed is its last sequence, and a *vector* says how far a region has each feed.
  */
 import type { Connection, FeedId, Timer } from '@sojourn/core/internal'
 import {
@@ -16,28 +18,38 @@ import {
 import {
   type Acks,
   type Agreement,
+  type AheadItems,
   decodeMessage,
   encodeMessage,
   type Heartbeat,
+  type Lane,
   type LinkCapability,
   type Message,
   NEEDED_CAPABILITIES,
   type Records,
+  type VersionQuery,
   type Versions,
 } from '@sojourn/wire'
-import { answerQuestion, exchangeRecords, supplyRecords } from '../agreement/record-repair.js'
+import { answerQuestion } from '../agreement/record-repair.js'
+import type { Backlog } from './backlogs.js'
 import type { AuthenticatedPeer } from './handshake.js'
 import { LinkHeartbeat } from './heartbeat.js'
 import { Inbound } from './inbound.js'
+import { Lanes, PartJoiner } from './lanes.js'
 import type { LinkContext, LinkHost } from './link-host.js'
 import { Outbound } from './outbound.js'
+import { Overtaking, storeAhead } from './overtaking.js'
 import type { Peer } from './peer.js'
+import { PeerHead } from './peer-head.js'
+import { KEY_WIRE_BYTES, RecordSupply } from './record-supply.js'
 import { AckReporter } from './replication-progress.js'
 import { differingOptions, type OptionHashes } from './shared-options.js'
-import { SocketCapacity } from './socket-capacity.js'
 
 /** The reason for closing the links of a replica that may have lost its shard. */
 export const LEASE_LAPSED = 'the process cannot renew its lease in the database'
+
+/** An acknowledgement is late if it takes this much longer than a round trip. */
+const LATE_ACK_MS = 200
 
 export class Link {
   readonly peer: Peer
@@ -47,18 +59,27 @@ export class Link {
   readonly #context: LinkContext
   readonly #host: LinkHost<Link>
   readonly #connection: Connection
-  readonly outbound: Outbound
+  readonly #lanes: Lanes
+  readonly #parts: PartJoiner
+  readonly #backlog: Backlog
+  readonly #outbound: Outbound
+  /** Undefined for a peer of an earlier version. */
+  readonly #overtaking: Overtaking | undefined
+  readonly #supply: RecordSupply
   readonly inbound: Inbound
+  readonly peerHead: PeerHead
   /** The sequence through which the peer had our feed, according to its hello. */
   readonly #peerResumeSequence: number
   readonly #acks: AckReporter
-  readonly #capacity: SocketCapacity
   #heartbeatTimer: Timer | undefined
   readonly heartbeat: LinkHeartbeat
-  /** The head of the peer's feed in its latest heartbeat. */
-  #peerHead: number | undefined
-  /** The head in the peer's first heartbeat. The latest head would never be reached while the peer keeps writing. */
-  #catchUpTarget = Number.POSITIVE_INFINITY
+  /** The `ahead` messages of the peer that are not stored yet. */
+  #storingAhead = 0
+  /** The state that the host was last told. */
+  #reportedState: 'live' | 'lagging' | undefined
+  /** True if the peer's last `backlog` message from us said that it lacks nothing. */
+  #hasReportedLevel = false
+  #isPumping = false
   /** The shared options that differ at the peer. Undefined until it has sent its hashes. */
   #differingOptions: readonly string[] | undefined
   #isClosed = false
@@ -73,7 +94,7 @@ export class Link {
     helloAgeMs: number,
   ) {
     const { hello } = peer
-    const { store, progress } = context
+    const { store, progress, settings, backlogs } = context
     this.#context = context
     this.#host = host
     this.#connection = connection
@@ -88,7 +109,13 @@ export class Link {
     progress.advance(hello.feed, from)
     progress.retireFeeds(peer.region, hello.feed, hello.lineage)
     this.#acks = new AckReporter(context, this, () => host.directFeeds)
-    this.#capacity = new SocketCapacity(context, connection, (error) => this.close(error))
+    this.peerHead = new PeerHead(context, hello.feed)
+    const window = this.can('lanes') ? settings.windows.to(peer.region) : undefined
+    const lanes = new Lanes({ connection, window, limits: settings.limits, onIdle: () => this.pump() })
+    const listener = { onProgress: () => this.pump(), onError: (error: unknown) => this.#fail(error) }
+    this.#lanes = lanes
+    this.#parts = new PartJoiner(settings.limits.maxFrameBytes)
+    this.#supply = new RecordSupply(context, lanes, listener)
     this.inbound = new Inbound(context, {
       link: this,
       host,
@@ -97,17 +124,26 @@ export class Link {
         this.#acks.scheduleReport(isUrgent)
         if (coversWholeFeed) host.onFullyReceived(this)
       },
-      onError: (error) => this.#fail(error),
+      onError: listener.onError,
     })
     this.#peerResumeSequence = this.#compareWithOwnFeed(hello.vector)
-    this.outbound = new Outbound(context, {
+    this.#backlog = backlogs.of(peer.region, hello.feed)
+    const scanned = hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0
+    const sending = { lanes, peer: this.peer, backlog: this.#backlog }
+    this.#outbound = new Outbound(context, {
+      ...sending,
       frameCache: host.frameCache,
-      connection,
-      peer: this.peer,
-      from: this.#peerResumeSequence,
-      scannedThrough: Math.min(hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0, store.committed),
-      onStateChange: (state) => host.onStateChange(this, state),
+      start: { from: this.#peerResumeSequence, scanned, isPaused: false },
+      mustYield: () => this.#supply.isBusy || this.#overtaking?.hasEarlierEnds === true,
+      onStateChange: () => this.#onOutboundChange(),
     })
+    const overtakingOptions = {
+      ...sending,
+      isDelayed: () => this.#outbound.isDelayed,
+      isLate: () => this.#areAcksLate,
+      ...listener,
+    }
+    this.#overtaking = window && new Overtaking(context, overtakingOptions, this.#peerResumeSequence)
   }
 
   /** Returns the sequence through which the peer has this store's feed, and notices commits that the store has lost. */
@@ -120,23 +156,45 @@ export class Link {
   }
 
   get status() {
-    const { store, progress, clock } = this.#context
-    const unacked = this.outbound.unacked
-    const oldestUnackedAt =
-      unacked > 0 ? store.tail.firstCommitTimeAfter(progress.ackedBy(this.peer.feed, store.actor)) : undefined
     return {
-      state: this.outbound.state,
-      unacked,
-      lagMs: oldestUnackedAt === undefined ? 0 : Math.max(0, clock.monotonic() - oldestUnackedAt),
-      rttMs: this.heartbeat.rttMs,
-      skewMs: this.heartbeat.skewMs,
+      state: this.#state,
+      unacked: this.#outbound.unacked,
+      unackedBytes: this.#outbound.unackedBytes,
+      lag: this.#outbound.lagMs,
+      endsHeld: this.#overtaking?.endsStoredThrough ?? this.#backlog.acked,
+      rtt: this.heartbeat.rttMs,
+      skew: this.heartbeat.skewMs,
       bufferedBytes: this.#connection.bufferedBytes,
-      toReceive:
-        this.#peerHead === undefined ? undefined : Math.max(0, this.#peerHead - progress.through(this.peer.feed)),
-      held: progress.through(this.peer.feed),
+      ...this.peerHead.status,
       differingOptions: this.#differingOptions,
       ...this.#agreement,
     }
+  }
+
+  /** `lagging` while either side reads its feed from the storage, or is more than `links.timeout` behind. */
+  get #state(): 'live' | 'lagging' {
+    const { report, waitedMs } = this.peerHead
+    const isReceiverLagging = report?.isLagging ?? waitedMs > this.#context.settings.linkTimeoutMs
+    return this.#isSenderLagging || isReceiverLagging ? 'lagging' : 'live'
+  }
+
+  get #isSenderLagging(): boolean {
+    return !this.#outbound.isLive || this.#outbound.lagMs > this.#context.settings.linkTimeoutMs
+  }
+
+  /** True if the peer is not acknowledging our commits as they are made. */
+  get #areAcksLate(): boolean {
+    return !this.#outbound.isLive || this.#outbound.lagMs > (this.heartbeat.rttMs ?? 0) + LATE_ACK_MS
+  }
+
+  /** True if each side has what the other has, except for the commits of the last moment. */
+  get isLevel(): boolean {
+    return !this.#areAcksLate && this.peerHead.waitedMs <= this.#context.settings.heartbeatMs + LATE_ACK_MS
+  }
+
+  /** True if a write that waits for this peer needs about a round trip, and not the time of a catch-up. */
+  get confirmsPromptly(): boolean {
+    return this.can('lanes') || this.#outbound.isLive
   }
 
   /** Returns true if both sides have the capability. Otherwise it must not be used. */
@@ -148,13 +206,14 @@ export class Link {
     return this.#isClosed
   }
 
+  /** True if our commits go out as they are made. */
   get isLive(): boolean {
-    return this.outbound.state === 'live'
+    return this.#outbound.isLive
   }
 
   /** True if this replica has everything that the peer had when the link opened. */
   get hasCaughtUp(): boolean {
-    return this.#context.progress.through(this.peer.feed) >= this.#catchUpTarget
+    return this.peerHead.hasCaughtUp
   }
 
   /** Starts to send. Call it after the link was registered with the host. */
@@ -173,22 +232,41 @@ export class Link {
     if (this.can('options')) this.send({ type: 'options', hashes: this.#context.settings.sharedOptions })
     this.#context.outbox.greet(this)
     this.#host.split.sendState(this)
-    this.outbound.pump()
+    this.pump()
     this.#heartbeatTick()
   }
 
-  /** Sends a response or notification. A peer that requests more than it reads is disconnected. */
-  send(message: Message): void {
+  /** Sends whatever the link has room for. It is called after each commit, and whenever there may be more room. */
+  pump(): void {
+    // A lane that becomes idle during a pump calls it again.
+    if (this.#isPumping || this.#isClosed) return
+    this.#isPumping = true
+    try {
+      this.#supply.pump()
+      this.#outbound.pump()
+      this.#overtaking?.pump()
+    } finally {
+      this.#isPumping = false
+    }
+  }
+
+  /**
+   * Sends a response or notification. A peer that requests more than it reads is disconnected.
+   * @param lane for a message that can be large. Without one, it passes all that wait
+   */
+  send(message: Message, lane?: Lane): void {
     if (this.#isClosed) return
     const { maxBufferedBytes, maxFrameBytes } = this.#context.settings.limits
     const limit = maxBufferedBytes + maxFrameBytes
-    if (this.#connection.bufferedBytes > limit)
+    if (this.#connection.bufferedBytes + (lane ? this.#lanes.waitingBytes : 0) > limit)
       this.close(new SojournError('LINK_OVERLOADED', `${limit} bytes wait for a peer that does not read`, { limit }))
+    else if (lane) this.#lanes.send(lane, encodeMessage(message))
     else this.#connection.send(encodeMessage(message))
   }
 
+  /** True if the socket's buffer is below its limit, or the link is closed. */
   get hasCapacity(): boolean {
-    return this.#capacity.hasCapacity
+    return this.#isClosed || this.#connection.bufferedBytes <= this.#context.settings.limits.maxBufferedBytes
   }
 
   /** Handles a frame. @throws an error after which the connection must be closed */
@@ -198,11 +276,15 @@ export class Link {
   }
 
   #dispatch(message: Message): void {
-    const host = this.#host
-    const { settings, store, reads, digests, outbox } = this.#context
     const needed = NEEDED_CAPABILITIES[message.type]
     if (needed && !this.can(needed))
       throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame without an agreed capability ${needed}`)
+    if (!this.#dispatchFeedMessage(message) && !this.#dispatchOtherMessage(message))
+      throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame on an established link`)
+  }
+
+  /** Handles the messages that carry the two feeds and pace them. Returns false for any other. */
+  #dispatchFeedMessage(message: Message): boolean {
     switch (message.type) {
       case 'segment':
         this.inbound.received(message)
@@ -214,62 +296,129 @@ export class Link {
         this.#handleHeartbeat(message)
         break
       case 'received':
-        this.outbound.handleReceipt(message.through, message.epoch)
+        this.#outbound.handleReceipt(message.through, message.epoch)
+        this.pump()
         break
       case 'resume':
+      case 'seek':
         this.#setDirectFeeds(message.linked)
-        this.outbound.resume(Math.min(message.from, store.committed), message.epoch)
+        this.#outbound.resume({ scanned: 0, isPaused: false, ...message }, message.epoch)
+        this.pump()
         break
+      case 'mark':
+        this.send({ type: 'reached', number: message.number })
+        break
+      case 'reached':
+        this.#lanes.reached(message.number)
+        break
+      case 'part':
+        this.#handleJoined(this.#parts.add(message))
+        break
+      case 'ahead':
+        this.#handleAhead(message)
+        break
+      case 'stored':
+        this.#overtaking!.stored(message)
+        this.pump()
+        break
+      case 'backlog':
+        this.peerHead.report = message
+        this.#reportState()
+        break
+      default:
+        return false
+    }
+    return true
+  }
+
+  /** Handles the messages of questions, repairs and the other parts of a replica. Returns false for any other. */
+  #dispatchOtherMessage(message: Message): boolean {
+    const { reads, digests, outbox } = this.#context
+    switch (message.type) {
       case 'ask':
-        // `ask` requests our copy of a record, and `tell` is the response. If we may have lost the shard, we stay
-        // silent, and the peer asks again when the next owner has linked.
-        this.#sendWhenReady(
-          answerQuestion(this.#context, message).then((reply) => (settings.isOwner() ? reply : undefined)),
-        )
+        this.#closeOnFailure(this.#answer(message))
         break
       case 'tell':
-        this.#sendWhenReady(reads.handleResponse(this.peer, message))
+        this.#closeOnFailure(
+          reads.handleResponse(this.peer, message).then((repair) => this.#sendIfAny(repair, 'answers')),
+        )
         break
       case 'want':
-        this.#closeOnFailure(this.#sendAll(supplyRecords(this.#context, message.keys)))
+        this.#supply.add(message.keys, true)
         break
       case 'records':
         this.#handleRecords(message)
         break
       case 'digest':
-        // Do not respond to a peer that has not read our earlier messages. It will compare again.
-        if (this.hasCapacity) this.#sendIfAny(digests.compareDigest(this.peer, message))
+        // Do not respond to a peer that is behind, or has not read our earlier messages. It will compare again.
+        if (this.isLevel && this.#lanes.isIdle('bulk'))
+          this.#sendIfAny(digests.compareDigest(this.peer, message), 'bulk')
         break
       case 'versions':
-        this.#handleVersions(message)
+        this.#closeOnFailure(this.#repairDifferences(message))
         break
       case 'options':
         this.#compareOptions(message.hashes)
         break
       case 'format':
-        host.format.received(this, message)
+        this.#host.format.received(this, message)
         break
       case 'split':
-        host.split.received(this, message)
+        this.#host.split.received(this, message)
         break
       case 'delivered':
         outbox.received(this, message)
         break
       default:
-        throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame on an established link`)
+        return false
     }
+    return true
+  }
+
+  #handleJoined(frame: Uint8Array | undefined): void {
+    const message = frame && decodeMessage(frame, frame.length)
+    if (message?.type === 'part') throw new SojournError('FRAME_UNEXPECTED', 'a part within a part')
+    if (message) this.#dispatch(message)
+  }
+
+  /** @throws LINK_OVERLOADED */
+  #handleAhead(message: AheadItems): void {
+    const limit = this.#context.settings.limits.maxPendingFrames
+    if (++this.#storingAhead > limit)
+      throw new SojournError('LINK_OVERLOADED', `${limit} frames wait for the disk (limits.maxPendingFrames)`, {
+        limit,
+      })
+    const confirming = storeAhead(this.#context, this.peer, message).then((reply) => {
+      this.#storingAhead--
+      this.send(reply)
+    })
+    this.#closeOnFailure(confirming)
+  }
+
+  /** Answers a question with our copy of a record. */
+  async #answer(question: VersionQuery): Promise<void> {
+    const reply = await answerQuestion(this.#context, question)
+    // If we may have lost the shard, we stay silent, and the peer asks again when the next owner has linked.
+    if (this.#context.settings.isOwner()) this.send(reply, reply.record && 'answers')
   }
 
   #handleAcks(holdings: Acks['holdings']): void {
     const { progress } = this.#context
     const advanced = holdings.filter((report) => progress.recordProgress(report))
     if (advanced.length > 0) this.#host.onPeerProgress(this)
-    this.outbound.handleAck(progress.ackedBy(this.peer.feed, this.#context.store.actor))
+    this.#outbound.handleAck(this.#backlog.acked)
+    this.pump()
   }
 
-  #handleVersions(message: Versions): void {
-    const comparing = this.#context.digests.compareVersions(this.peer, message)
-    this.#closeOnFailure(comparing.then((keys) => keys && this.#sendAll(exchangeRecords(this.#context, keys))))
+  /** Exchanges the records that differ from the peer's list. */
+  async #repairDifferences(message: Versions): Promise<void> {
+    const { digests, totals, settings } = this.#context
+    const keys = (await digests.compareVersions(this.peer, message)) ?? []
+    const keysPerFrame = Math.max(1, Math.floor(settings.limits.targetFrameBytes / KEY_WIRE_BYTES))
+    totals.repaired.digest += keys.length
+    for (let start = 0; start < keys.length; start += keysPerFrame)
+      this.send({ type: 'want', keys: keys.slice(start, start + keysPerFrame) }, 'bulk')
+    this.#supply.add(keys, false)
   }
 
   #handleRecords(message: Records): void {
@@ -288,21 +437,8 @@ export class Link {
     this.#context.reportFault(new SojournError('OPTIONS_DIFFER', text))
   }
 
-  #sendIfAny(message: Message | undefined): void {
-    if (message) this.send(message)
-  }
-
-  #sendWhenReady(message: Promise<Message | undefined>): void {
-    this.#closeOnFailure(message.then((reply) => this.#sendIfAny(reply)))
-  }
-
-  /** Sends messages one at a time, waiting for the socket to drain in between. */
-  async #sendAll(messages: AsyncIterable<Message>): Promise<void> {
-    for await (const message of messages) {
-      this.send(message)
-      await this.#capacity.wait()
-      if (this.#isClosed) return
-    }
+  #sendIfAny(message: Message | undefined, lane: Lane): void {
+    if (message) this.send(message, lane)
   }
 
   /** Closes the link if the work that a frame started fails. */
@@ -313,7 +449,7 @@ export class Link {
   /** Called when this replica has more of a feed, which the peer may need to know. */
   onFeedAdvanced(feed: FeedId): void {
     if (feed !== this.peer.feed) {
-      this.outbound.onFeedAdvanced(feed)
+      this.#outbound.onFeedAdvanced(feed)
       if (!this.peer.directFeeds.has(feed)) this.#acks.scheduleReport(false)
     }
   }
@@ -345,7 +481,9 @@ export class Link {
       this.close(new SojournError('LINK_TIMEOUT', `the peer was silent for ${linkTimeoutMs} ms`))
     else if (!isOwner()) this.close(new SojournError('LINK_CLOSED', LEASE_LAPSED))
     else {
+      this.#lanes.tick()
       this.sendHeartbeat()
+      this.#reportState()
       this.#heartbeatTimer = this.#context.clock.after(heartbeatMs, () => this.#heartbeatTick())
     }
   }
@@ -355,7 +493,7 @@ export class Link {
     const { store, progress } = this.#context
     // Do not add heartbeats to a full send buffer.
     if (!this.hasCapacity) return
-    this.outbound.flushLeftOut()
+    this.#outbound.flushLeftOut()
     this.send({
       type: 'heartbeat',
       ...this.heartbeat.timingFields(),
@@ -364,6 +502,39 @@ export class Link {
       vector: progress.vectorEntries(),
       linked: this.#host.directFeeds,
     })
+    this.#reportBacklog()
+  }
+
+  /** Tells the peer how much it lacks, which only we know. A level link says so once. */
+  #reportBacklog(): void {
+    if (!this.can('lanes') || this.#isStarting) return
+    const isLevel = !this.#areAcksLate
+    if (isLevel && this.#hasReportedLevel) return
+    const { unackedBytes: bytes, lagMs } = isLevel ? { unackedBytes: 0, lagMs: 0 } : this.#outbound
+    this.#hasReportedLevel = isLevel
+    this.send({ type: 'backlog', bytes, lagMs: Math.round(lagMs), isLagging: this.#isSenderLagging })
+  }
+
+  /** True while a new link sends a few commits from memory, which is not worth a report that it lags. */
+  get #isStarting(): boolean {
+    return !this.#outbound.hasStarted && this.heartbeat.ageMs < this.#context.settings.heartbeatMs
+  }
+
+  #onOutboundChange(): void {
+    this.#reportBacklog()
+    this.#reportState()
+  }
+
+  #reportState(): void {
+    const state = this.#state
+    if (state === this.#reportedState || this.#isStarting) return
+    this.#reportedState = state
+    this.#host.onStateChange(this, state)
+  }
+
+  /** True if the peer has none of our feed yet. */
+  get needsWholeFeed(): boolean {
+    return !this.#outbound.isLive && this.#backlog.acked === 0
   }
 
   #handleHeartbeat(message: Heartbeat): void {
@@ -372,11 +543,11 @@ export class Link {
     this.#setDirectFeeds(message.linked)
     const { region, feed: holder } = this.peer
     this.#handleAcks(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
-    this.#peerHead = message.head
-    this.#catchUpTarget = Math.min(this.#catchUpTarget, message.head)
+    this.peerHead.announce(message.head)
     this.inbound.receivedHead(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.onFullyReceived(this)
-    if (this.isLive && this.can('digest')) this.#sendIfAny(this.#context.digests.receivedSum(this.peer, message.sum))
+    if (this.isLevel && this.can('digest'))
+      this.#sendIfAny(this.#context.digests.receivedSum(this.peer, message.sum), 'bulk')
   }
 
   #fail(error: unknown): void {
@@ -388,8 +559,8 @@ export class Link {
   }
 
   drained(): void {
-    this.outbound.pump()
-    this.#capacity.drained()
+    this.#lanes.resume()
+    this.pump()
   }
 
   close(error: SojournError): void {
@@ -407,10 +578,12 @@ export class Link {
   /** Called when the connection is closed or about to be. */
   stop(): void {
     this.#isClosed = true
-    this.outbound.close()
+    this.#outbound.close()
+    this.#overtaking?.close()
+    this.#supply.close()
     this.inbound.close()
     this.#acks.close()
     this.#heartbeatTimer?.cancel()
-    this.#capacity.close()
+    this.#lanes.close()
   }
 }

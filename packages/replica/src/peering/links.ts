@@ -18,6 +18,7 @@ import { type LinkChange, LinkHistory } from './link-history.js'
 import type { LinkContext, LinkHost } from './link-host.js'
 import { type ConnectionEnd, PendingLink } from './pending-link.js'
 import { FrameCache } from './segments.js'
+import { linksToPause } from './sources.js'
 import { StallDetector } from './stalls.js'
 import type { Succession } from './succession.js'
 
@@ -83,6 +84,25 @@ export class Links implements LinkHost<Link> {
     const inbounds = [...this.#links.values()].map((link) => link.inbound)
     settleAcknowledgements(inbounds, this.#context.progress)
     this.#stalls.watchBlockedAcks()
+    if (inbounds.some(({ isPaused }) => isPaused)) this.#chooseSources()
+  }
+
+  /** Pauses the links whose past another peer supplies, and continues the others. See `sources.ts`. */
+  #chooseSources(): void {
+    const links = [...this.#links.values()].filter(({ isClosed }) => !isClosed)
+    const candidates = links.map((link) => ({
+      link,
+      feed: link.peer.feed,
+      canPause: link.can('lanes'),
+      isStalled: this.#stalls.isStalled(link),
+    }))
+    const paused = new Set(linksToPause(candidates, this.#context.progress).map(({ link }) => link))
+    const changed = links.filter((link) => link.inbound.isPaused !== paused.has(link))
+    if (changed.length === 0) return
+    for (const link of changed) link.inbound.setPaused(paused.has(link))
+    // The other peers may have left out entries that were due over a link that is now paused.
+    const hasNewPause = changed.some((link) => paused.has(link))
+    for (const link of links) link.linksChanged(hasNewPause || changed.includes(link))
   }
 
   onFullyReceived(link: Link): void {
@@ -95,7 +115,7 @@ export class Links implements LinkHost<Link> {
 
   onStateChange(link: Link, state: 'live' | 'lagging'): void {
     if (this.#links.get(link.peer.region) !== link) return
-    const whole = state === 'lagging' && { whole: link.outbound.position === 0 }
+    const whole = state === 'lagging' && { whole: link.needsWholeFeed }
     this.#onChange({ region: link.peer.region, state, ...whole })
   }
 
@@ -109,6 +129,7 @@ export class Links implements LinkHost<Link> {
   remove(region: string): void {
     this.#dropDialer(region)
     this.#history.forget(region)
+    this.#context.backlogs.forget(region)
     this.#duplicates.forget(region)
     this.#links.get(region)?.close(new SojournError('LINK_REGION', `${quoted(region)} was removed from the regions`))
   }
@@ -120,7 +141,9 @@ export class Links implements LinkHost<Link> {
   }
 
   get directFeeds(): FeedId[] {
-    return [...this.#links.values()].filter((link) => !this.#stalls.isStalled(link)).map((link) => link.peer.feed)
+    return [...this.#links.values()]
+      .filter((link) => !this.#stalls.isStalled(link) && !link.inbound.isPaused)
+      .map((link) => link.peer.feed)
   }
 
   [Symbol.iterator](): IterableIterator<Link> {
@@ -363,6 +386,7 @@ export class Links implements LinkHost<Link> {
       reads.onLinkReplaced(current.peer, link.peer)
       healing.requestMissing(link)
     }
+    this.#chooseSources()
     const hasFeedChanged = current !== undefined && current.peer.feed !== link.peer.feed
     for (const other of this.#links.values()) if (other !== link) other.linksChanged(hasFeedChanged)
     return link
@@ -375,6 +399,7 @@ export class Links implements LinkHost<Link> {
     // A replaced connection ends after its replacement was registered.
     if (this.#links.get(region) !== link) return
     this.#links.delete(region)
+    this.#chooseSources()
     for (const other of this.#links.values()) other.linksChanged(true)
     const { reason } = this.#recordFailure({ region, code, fault, why })
     this.#onChange({ region, state: 'down', ...(code && { code }), reason, why })

@@ -1,19 +1,23 @@
 /**
- * The sending side of a link. It sends this replica's *feed* (its writes, numbered by sequence) to one peer. Recent
- * commits go out as deltas from the *tail*, the end of the journal that is kept in memory. A peer that is further
- * behind gets whole records, from a *scan* of the store.
+ * The sending side of a link. It sends this replica's *feed* (its writes, numbered by sequence) to one peer, from the
+ * first of three sources that reaches back to the peer's position (ADR 81):
+ * 1. the *tail*, the end of the journal that is kept in memory;
+ * 2. the journal in the storage, which has the same deltas;
+ * 3. a *scan*, which sends each changed record once and whole. The writes since its start follow as deltas.
  *
- * Both go out in consecutive *segments*, one frame each. Besides its items, a segment has two lists about other feeds:
+ * All go out in consecutive *segments*, one frame each. Besides its items, a segment has two lists about other feeds:
  * - `needs`: entries were left out because the peer gets them directly. It must have them before it acknowledges.
  * - `holds`: the peer has no link to these feeds, but with this segment it has them as far as we do.
  */
-import type { Connection, FeedId, Timer } from '@sojourn/core/internal'
+import type { FeedId, Timer, VectorEntry } from '@sojourn/core/internal'
 import { encodeItem, yieldToLoop } from '@sojourn/core/internal'
-import type { FeedCursor, Origin } from '@sojourn/store'
+import type { JournalCommit, Origin } from '@sojourn/store'
 import type { Segment } from '@sojourn/wire'
+import type { Backlog, Scan } from './backlogs.js'
+import type { Lanes } from './lanes.js'
 import type { LinkContext } from './link-host.js'
 import type { Peer } from './peer.js'
-import { type FrameCache, NeedList } from './segments.js'
+import { type FrameCache, NeedList, RECEIVED_ITEM_BYTES } from './segments.js'
 
 /**
  * The minimum interval between segments. A quiet link sends at once; a busy one combines the commits of this interval,
@@ -21,68 +25,85 @@ import { type FrameCache, NeedList } from './segments.js'
  */
 const MIN_SEND_INTERVAL_MS = 4
 
-const SCAN_RETRY_MS = 1_000
+const READ_RETRY_MS = 1_000
 
-const RECORDS_PER_TICK = 64
+/** The records or journal entries that are read before other work gets a turn. */
+const READS_PER_TICK = 256
 
-/** The memory that the peer needs for a decoded item until it is on disk, in addition to its encoded size. */
-const RECEIVED_ITEM_BYTES = 2_048
+/** A backlog in the journal is sent as it is up to this size. A larger one is compared with the size of a scan. */
+const SMALL_BACKLOG_BYTES = 1024 * 1024
 
 export interface OutboundOptions {
   readonly frameCache: FrameCache
-  readonly connection: Connection
+  readonly lanes: Lanes
   readonly peer: Peer
-  /** The sequence through which the peer already has the feed. */
+  readonly backlog: Backlog
+  /** Where the peer's hello asks us to begin. */
+  readonly start: FeedRequest
+  /** Returns true while other bulk data goes first: the ends of the backlog, or records that the peer waits for. */
+  readonly mustYield: () => boolean
+  /** Called when {@link Outbound.isLive} has changed, and when it is first known. */
+  readonly onStateChange: () => void
+}
+
+/** The position at which a peer wants the feed to continue. */
+export interface FeedRequest {
+  /** The sequence through which it already has the feed. */
   readonly from: number
-  /** The sequence that an earlier, interrupted scan has reached. */
-  readonly scannedThrough: number
-  /** Called when the link changes between sending new commits and reading the feed from the disk. */
-  readonly onStateChange: (state: 'live' | 'lagging') => void
+  /** The sequence that an interrupted scan has reached, if that is higher. */
+  readonly scanned: number
+  /** True if it wants nothing until its next request. */
+  readonly isPaused: boolean
 }
 
 /**
  * The state of the sender.
  *
  *     behind ──▶ live                   the end of the feed is reached
- *     behind, live ──▶ scanning         the tail does not reach back to the position
- *     scanning ──▶ behind               the scan is complete, or the peer requested another position
- *     scanning ──▶ pausing ──▶ behind   the store could not be read
- *
- * `isPartial` means that an unfinished scan has brought us to the position, so only another scan may continue. A record
- * that was written during the scan may have moved to a later sequence, where the tail has only a delta, and the peer
- * never got the state to which that delta applies.
+ *     behind, live ──▶ reading          the tail does not reach back to the position
+ *     reading ──▶ behind                the journal or the scan has been sent
+ *     reading ──▶ retrying ──▶ behind   the store could not be read
+ *     any ──▶ behind, paused            the peer has requested another position, or a pause
  */
 type SenderState =
-  | { readonly name: 'behind'; readonly isPartial: boolean }
-  | { readonly name: 'live' }
-  | ScanningState
-  | { readonly name: 'pausing'; readonly isPartial: boolean; readonly timer: Timer }
-  | { readonly name: 'closed' }
+  | { readonly name: 'behind' | 'live' | 'paused' | 'closed' }
+  | ReadingState
+  | { readonly name: 'retrying'; readonly timer: Timer }
 
-interface ScanningState {
-  readonly name: 'scanning'
-  isPartial: boolean
-  /** Set while the scan waits for capacity on the link. */
+interface ReadingState {
+  readonly name: 'reading'
+  /** Set while the reader waits for room on the link. */
   wake: (() => void) | undefined
 }
 
 export class Outbound {
   readonly #context: LinkContext
   readonly #options: OutboundOptions
-  #state: SenderState
-  /** Everything up to this sequence was sent, or left out because the peer gets it elsewhere. */
-  #position: number
+  #state: SenderState = { name: 'behind' }
+  /** Everything up to this sequence was sent, is in `#items`, or was left out because the peer gets it elsewhere. */
+  #position = 0
   /** The end of the last segment. */
-  #sentThrough: number
+  #sentThrough = 0
+  /**
+   * True if an unfinished scan has brought us to the position, so that only a scan may continue. The peer still lacks
+   * the earlier commits of the records that come later in it.
+   */
+  #isInScan = false
+  /** The items and needs of the next segment. */
+  #items: Uint8Array[] = []
+  #itemBytes = 0
   #needs = new NeedList()
-  /** The epoch of the peer's last `resume`. It does not acknowledge segments of earlier epochs. */
+  /** The epoch of the peer's last request. It does not acknowledge segments of earlier epochs. */
   #epoch = 0
-  /** Unacknowledged segments, oldest first, for flow control. */
+  /** Unacknowledged segments, oldest first. They bound the memory that the peer needs. */
   #unackedSegments: { readonly through: number; readonly bytes: number }[] = []
-  #unackedBytes = 0
+  #bytesAtPeer = 0
+  /** The peer has everything through this sequence that we had to send, though it may not have said so for the rest. */
+  #settledThrough = 0
   /** True if the peer has yet to learn, through `holds`, of our progress on the feeds to which it has no link. */
   #mustReportHolds = true
-  #reportedState: 'live' | 'lagging' | undefined
+  /** Undefined until the first segment or the end of the feed has shown it. */
+  #isLive: boolean | undefined
   /** The monotonic time when deltas were last sent. */
   #lastSentAt = Number.NEGATIVE_INFINITY
   #batchTimer: Timer | undefined
@@ -90,116 +111,151 @@ export class Outbound {
   constructor(context: LinkContext, options: OutboundOptions) {
     this.#context = context
     this.#options = options
-    this.#position = Math.max(options.from, options.scannedThrough)
-    this.#sentThrough = this.#position
-    this.#state = { name: 'behind', isPartial: options.scannedThrough > options.from }
+    this.#moveTo(options.start)
   }
 
   /** The number of commits that the peer has not acknowledged, except those that it gets from other regions. */
   get unacked(): number {
-    const { store, progress } = this.#context
-    const acked = progress.ackedBy(this.#options.peer.feed, store.actor)
+    const { acked } = this.#options.backlog
     // Once the peer has acknowledged the last segment, the entries that were left out after it do not count.
-    return store.committed - (acked >= this.#sentThrough ? Math.max(acked, this.#position) : acked)
+    const hasAllSent = acked >= this.#sentThrough && this.#items.length === 0 && !this.#isInScan
+    return this.#context.store.committed - (hasAllSent ? Math.max(acked, this.#position) : acked)
   }
 
-  get position(): number {
-    return this.#position
+  /** The approximate bytes of those commits. */
+  get unackedBytes(): number {
+    return this.#options.backlog.bytesAfter(this.#lastHeld)
   }
 
-  get state(): 'live' | 'lagging' {
-    return this.#reportedState === 'live' && this.#state.name !== 'closed' ? 'live' : 'lagging'
+  /** The age of the oldest of those commits. */
+  get lagMs(): number {
+    return this.#options.backlog.lagAfter(this.#lastHeld)
+  }
+
+  get #lastHeld(): number {
+    return Math.max(this.#context.store.committed - this.unacked, this.#settledThrough)
+  }
+
+  /** True if commits go out as they are made. False while the feed is read from the storage, or the peer has paused it. */
+  get isLive(): boolean {
+    return this.#isLive === true && this.#state.name !== 'closed'
+  }
+
+  /** False until the sender has reached the end of the feed, or has found that it must read the storage. */
+  get hasStarted(): boolean {
+    return this.#isLive !== undefined
+  }
+
+  /** True if some commits wait in this process for their turn on the link. */
+  get isDelayed(): boolean {
+    const hasUnsent = this.#position < this.#context.store.committed
+    return !this.#options.lanes.isIdle('bulk') || (hasUnsent && (this.#state.name !== 'live' || this.#isFull))
   }
 
   /** Continues at the position that the peer requested. Segments carry the new `epoch`, so it can ignore older ones. */
-  resume(from: number, epoch: number): void {
-    this.#position = from
-    this.#sentThrough = from
+  resume(request: FeedRequest, epoch: number): void {
     this.#epoch = epoch
-    this.#needs = new NeedList()
-    this.#unackedSegments = []
-    this.#unackedBytes = 0
-    const state = this.#state
-    if (state.name === 'scanning' || state.name === 'behind') this.#state = { name: 'behind', isPartial: false }
-    else if (state.name === 'pausing') this.#state = { ...state, isPartial: false }
-    if (state.name === 'scanning') state.wake?.()
-    this.pump()
+    this.#moveTo(request)
+    if (request.isPaused) this.#setLive(false)
   }
 
-  /** Called when the peer has stored segments that it cannot acknowledge yet. This frees the send window. */
+  #moveTo({ from, scanned, isPaused }: FeedRequest): void {
+    const { store } = this.#context
+    const { backlog } = this.#options
+    this.#position = Math.min(Math.max(from, scanned), store.committed)
+    this.#isInScan = scanned > from
+    this.#rewindTo(this.#position)
+    this.#settledThrough = 0
+    this.#needs = new NeedList()
+    this.#unackedSegments = []
+    this.#bytesAtPeer = 0
+    backlog.pause(isPaused)
+    this.#enter({ name: isPaused ? 'paused' : 'behind' })
+  }
+
+  #rewindTo(sequence: number): void {
+    this.#position = sequence
+    this.#sentThrough = sequence
+    this.#items = []
+    this.#itemBytes = 0
+  }
+
+  /** Changes the state, and ends the waits of the previous one. */
+  #enter(state: SenderState): void {
+    const previous = this.#state
+    if (previous.name === 'closed') return
+    this.#state = state
+    if (previous.name === 'retrying') previous.timer.cancel()
+    if (previous.name === 'reading') previous.wake?.()
+  }
+
+  /** Called when the peer has stored segments that it cannot acknowledge yet. This makes room for further ones. */
   handleReceipt(through: number, epoch: number): void {
-    if (epoch === this.#epoch) this.handleAck(through)
+    if (epoch !== this.#epoch) return
+    const { scan } = this.#options.backlog
+    if (scan) scan.storedThrough = through
+    this.handleAck(through)
   }
 
   handleAck(through: number): void {
     let count = 0
     for (const segment of this.#unackedSegments) {
       if (segment.through > through) break
-      this.#unackedBytes -= segment.bytes
+      this.#bytesAtPeer -= segment.bytes
       count++
     }
     if (count > 0) this.#unackedSegments.splice(0, count)
-    this.pump()
   }
 
   /** Called when this replica has more of another feed. If the peer has no link to it, an empty segment says so. */
   onFeedAdvanced(feed: FeedId): void {
     if (this.#options.peer.directFeeds.has(feed) || this.#mustReportHolds) return
     this.#mustReportHolds = true
-    this.#context.clock.soon(() => {
-      if (this.#mustReportHolds && this.state === 'live') this.#sendSegment([], this.#position, 'live')
-    })
+    this.#context.clock.soon(() => this.pump())
   }
 
   close(): void {
-    const state = this.#state
-    this.#state = { name: 'closed' }
+    this.#enter({ name: 'closed' })
     this.#batchTimer?.cancel()
-    if (state.name === 'pausing') state.timer.cancel()
-    if (state.name === 'scanning') state.wake?.()
   }
 
-  /** Returns true if the socket's buffer or the unacknowledged data has reached its limit. */
-  #isWindowFull(): boolean {
-    const { limits } = this.#context.settings
-    return (
-      this.#options.connection.bufferedBytes > limits.maxBufferedBytes || this.#unackedBytes > limits.maxUnackedBytes
-    )
+  /** True if the next segment must wait: for the link, or for the peer's disk. */
+  get #isFull(): boolean {
+    const { lanes, mustYield } = this.#options
+    return !lanes.isIdle('bulk') || this.#bytesAtPeer > this.#context.settings.limits.maxUnackedBytes || mustYield()
   }
 
-  /** Sends as much as possible now. It is called after each commit, ack and socket drain. */
+  /** Sends as much as possible now. It is called after each commit and ack, and when the link has room again. */
   pump(): void {
     const { store } = this.#context
     for (;;) {
       const state = this.#state
-      if (state.name === 'scanning' && !this.#isWindowFull()) state.wake?.()
+      if (state.name === 'reading' && !this.#isFull) state.wake?.()
       if (state.name !== 'live' && state.name !== 'behind') return
-      if (this.#position >= store.committed) {
+      if (this.#position >= store.committed && !this.#isInScan) {
         this.#onAllSent()
         return
       }
-      if (this.#isWindowFull()) return
-      const isPartial = state.name === 'behind' && state.isPartial
-      if (isPartial || !store.tail.covers(this.#position)) void this.#scan(isPartial)
-      else if (state.name === 'live' && this.#deferForBatching()) return
+      if (this.#isInScan || !store.tail.covers(this.#position)) void this.#readStorage()
+      else if (this.#isFull || (state.name === 'live' && this.#deferForBatching())) return
       else this.#sendFromTail()
     }
   }
 
   #onAllSent(): void {
-    if (this.#state.name === 'behind') this.#state = { name: 'live' }
-    this.#reportState('live')
-    if (this.#isWindowFull()) return
+    if (this.#state.name === 'behind') this.#enter({ name: 'live' })
+    this.#setLive(true)
+    if (this.#isFull) return
     // Left-out entries are normally reported with the next segment, but at once if a write waits for the peer's ack.
     if (this.#position > this.#sentThrough && this.#context.writes.isAwaitingRange(this.#sentThrough, this.#position))
-      this.#sendSegment([], this.#position, 'prompt')
-    else if (this.#mustReportHolds) this.#sendSegment([], this.#position, 'live')
+      this.#sendSegment('prompt')
+    else if (this.#mustReportHolds) this.#sendSegment('live')
   }
 
-  #reportState(state: 'live' | 'lagging'): void {
-    if (state === this.#reportedState) return
-    this.#reportedState = state
-    this.#options.onStateChange(state)
+  #setLive(isLive: boolean): void {
+    if (isLive === this.#isLive) return
+    this.#isLive = isLive
+    this.#options.onStateChange()
   }
 
   /** Returns true if the next commits should wait briefly to share a segment, and sets a timer that sends them. */
@@ -215,100 +271,124 @@ export class Outbound {
   }
 
   #sendFromTail(): void {
-    const { store, settings, writes, clock } = this.#context
-    const items: Uint8Array[] = []
-    let bytes = 0
-    let through = this.#position
+    const { store, writes, clock } = this.#context
+    const { frameBytes } = this.#options.lanes
     this.#lastSentAt = clock.monotonic()
+    this.#settledThrough = this.#lastHeld
     for (const commit of store.tail.after(this.#position)) {
-      through = commit.sequence
-      if (this.#tryLeaveOut(commit.sequence, commit.origin)) continue
-      this.#needs.endRun()
-      items.push(commit.item)
-      bytes += commit.item.length
-      if (bytes >= settings.limits.targetFrameBytes) break
+      this.#addCommit(commit)
+      if (this.#itemBytes >= frameBytes) break
     }
-    this.#position = bytes >= settings.limits.targetFrameBytes ? through : Math.max(through, store.committed)
+    if (this.#itemBytes < frameBytes) this.#position = store.committed
     // If all entries were left out, send nothing. The next segment or heartbeat reports them.
-    if (items.length > 0) this.#sendSegment(items, this.#position, writes.pending > 0 ? 'prompt' : 'live')
+    if (this.#items.length > 0) this.#sendSegment(writes.pending > 0 ? 'prompt' : 'live')
+  }
+
+  #addCommit({ sequence, origin, item }: Pick<JournalCommit, 'sequence' | 'origin' | 'item'>): void {
+    this.#position = sequence
+    if (!this.#tryLeaveOut(sequence, origin)) this.#addItem(item!)
+  }
+
+  #addItem(item: Uint8Array): void {
+    this.#needs.endRun()
+    this.#items.push(item)
+    this.#itemBytes += item.length
+  }
+
+  /** Sends the commits that the tail does not have, from the journal or as a scan. */
+  async #readStorage(): Promise<void> {
+    const { reportFault, clock, totals } = this.#context
+    const reading: ReadingState = { name: 'reading', wake: undefined }
+    const isContinued = this.#isLive === false && this.#position > 0
+    if (!isContinued) totals.catchUps++
+    if (this.#position === 0) totals.fullCatchUps++
+    this.#enter(reading)
+    this.#setLive(false)
+    try {
+      if (this.#needsScan) await this.#sendScan(reading, this.#options.backlog.scanAfter(this.#position))
+      else await this.#sendJournal(reading)
+      if (this.#state === reading) this.#enter({ name: 'behind' })
+      clock.soon(() => this.pump())
+    } catch (error) {
+      if (this.#state === reading) this.#retryLater()
+      reportFault(error)
+    }
+  }
+
+  /** True if the journal lacks the next commits, or if they have changed a few records so often that those are smaller. */
+  get #needsScan(): boolean {
+    const { feedLog, index } = this.#context.store
+    const logged = feedLog.sizeAfter(this.#position)
+    if (this.#isInScan || this.#position === 0 || logged === undefined) return true
+    if (logged.bytes <= SMALL_BACKLOG_BYTES) return false
+    // The size of records is a rough average, so a scan must win clearly.
+    return 2 * index.snapshotFeed(this.#position).length * feedLog.recordBytes < logged.bytes
+  }
+
+  #retryLater(): void {
+    // Rewind, because the items that were read since the last segment were not sent.
+    this.#rewindTo(this.#sentThrough)
+    const timer = this.#context.clock.after(READ_RETRY_MS, () => {
+      this.#enter({ name: 'behind' })
+      this.pump()
+    })
+    this.#enter({ name: 'retrying', timer })
+  }
+
+  /** Sends deltas from the journal, until the tail has the rest. */
+  async #sendJournal(reading: ReadingState): Promise<void> {
+    const { store, clock } = this.#context
+    let entryCount = 0
+    for await (const commits of store.feedLog.read(this.#position)) {
+      if (++entryCount % READS_PER_TICK === 0) await yieldToLoop(clock)
+      for (const commit of commits) {
+        if (this.#state !== reading) return
+        this.#addCommit(commit)
+        if (this.#itemBytes >= this.#options.lanes.frameBytes) await this.#sendWhenRoom(reading, 'live')
+      }
+      if (store.tail.covers(this.#position)) break
+    }
+    if (this.#items.length > 0) await this.#sendWhenRoom(reading, 'live')
   }
 
   /**
-   * Sends whole records in feed order. It continues to the very end, because a record that is written during the scan
-   * moves there, and must also be sent whole.
+   * Sends the records of a scan that follow the position. Each is sent in its current state, which may be later than the
+   * scan's end. The deltas that follow the scan then change nothing.
    */
-  async #scan(isPartial: boolean): Promise<void> {
-    const { store, reportFault, clock } = this.#context
-    const scan: ScanningState = { name: 'scanning', isPartial, wake: undefined }
-    this.#state = scan
-    this.#reportState('lagging')
-    const cursor = store.index.openFeed(this.#position)
-    try {
-      await this.#sendScanned(scan, cursor)
-      if (this.#state === scan) this.#state = { name: 'behind', isPartial: scan.isPartial }
-      clock.soon(() => this.pump())
-    } catch (error) {
-      if (this.#state === scan) this.#retryScanLater(scan)
-      reportFault(error)
-    } finally {
-      store.index.closeFeed(cursor)
-    }
-  }
-
-  #retryScanLater({ isPartial }: ScanningState): void {
-    // Rewind, because the records that were read since the last segment were not sent.
-    this.#position = this.#sentThrough
-    const timer = this.#context.clock.after(SCAN_RETRY_MS, () => {
-      const state = this.#state
-      if (state.name === 'pausing') this.#state = { name: 'behind', isPartial: state.isPartial }
-      this.pump()
-    })
-    this.#state = { name: 'pausing', isPartial, timer }
-  }
-
-  async #sendScanned(scan: ScanningState, cursor: FeedCursor): Promise<void> {
-    const { store, settings, clock } = this.#context
-    const startSequence = this.#sentThrough
-    let items: Uint8Array[] = []
-    let bytes = 0
-    for (let count = 1; ; count++) {
-      store.readAhead(cursor, count - 1)
-      const row = store.index.nextInFeed(cursor)
-      if (row === undefined) break
-      scan.isPartial = true
-      this.#position = Math.max(this.#position, row.sequence)
-      if (count % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
-      if (this.#state !== scan) return
-      if (this.#tryLeaveOut(row.sequence, row.origin)) continue
-      const reading = store.journaled(row.key)
-      const stored = reading instanceof Promise ? await reading : reading
-      if (this.#state !== scan) return
-      // Skip corrupt records. Once a peer has supplied a copy, they are committed and sent again.
-      if (stored.state !== 'held') continue
-      const item = encodeItem({ type: 'record', key: row.key, record: stored.encoded })
-      this.#needs.endRun()
-      items.push(item)
-      bytes += item.length
-      if (bytes < settings.limits.targetFrameBytes) continue
-      this.#sendSegment(items, row.sequence, 'catchup')
-      items = []
-      bytes = 0
-      if (this.#isWindowFull()) await this.#waitForCapacity(scan)
-      if (this.#state !== scan) return
-    }
-    this.#position = Math.max(this.#position, store.committed)
-    scan.isPartial = false
-    // `caughtup` marks the end of the scan, after which the peer may acknowledge the feed.
-    if (items.length > 0 || this.#sentThrough > startSequence) this.#sendSegment(items, this.#position, 'caughtup')
-  }
-
-  #waitForCapacity(scan: ScanningState): Promise<void> {
-    return new Promise((resolve) => {
-      scan.wake = () => {
-        scan.wake = undefined
-        resolve()
+  async #sendScan(reading: ReadingState, { records, end, vector }: Scan): Promise<void> {
+    const { store, clock } = this.#context
+    this.#isInScan = true
+    for (let start = records.indexAfter(this.#position); start < records.length; start += READS_PER_TICK) {
+      const keys = records.keys(start, READS_PER_TICK)
+      store.readAhead(keys, 0)
+      for (const [offset, key] of keys.entries()) {
+        const sequence = records.sequenceAt(start + offset)
+        const journaled = this.#tryLeaveOut(sequence, store.index.originOf(key)) ? undefined : store.journaled(key)
+        const stored = journaled instanceof Promise ? await journaled : journaled
+        if (this.#state !== reading) return
+        // Skip corrupt records. Once a peer has supplied a copy, they are committed and sent again.
+        if (stored?.state === 'held') this.#addItem(encodeItem({ type: 'record', key, record: stored.encoded }))
+        this.#position = sequence
+        if (this.#itemBytes < this.#options.lanes.frameBytes || sequence === end) continue
+        await this.#sendWhenRoom(reading, 'catchup')
+        if (this.#state !== reading) return
       }
-    })
+      await yieldToLoop(clock)
+      if (this.#state !== reading) return
+    }
+    this.#position = end
+    // `caughtup` marks the end of the scan, after which the peer may acknowledge the feed.
+    await this.#sendWhenRoom(reading, 'caughtup', vector)
+    if (this.#state === reading) this.#isInScan = false
+  }
+
+  /** Sends the collected items once the link has room, unless the state has changed by then. */
+  async #sendWhenRoom(reading: ReadingState, mode: Segment['mode'], vector?: readonly VectorEntry[]): Promise<void> {
+    while (this.#state === reading && this.#isFull)
+      await new Promise<void>((resolve) => {
+        reading.wake = resolve
+      })
+    if (this.#state === reading) this.#sendSegment(mode, vector)
   }
 
   /**
@@ -325,11 +405,18 @@ export class Outbound {
     return true
   }
 
-  #sendSegment(items: Uint8Array[], through: number, mode: Segment['mode']): void {
-    const { connection, frameCache, peer } = this.#options
+  /**
+   * Sends the collected items as the segment that ends at the position.
+   * @param vectorAtPosition our progress on other feeds when the position was the end of the feed, if it was saved
+   */
+  #sendSegment(mode: Segment['mode'], vectorAtPosition: readonly VectorEntry[] = []): void {
+    const { lanes, frameCache, peer } = this.#options
     const { progress, store } = this.#context
-    // Our vector applies to the peer only once it has our feed up to the current end.
-    const reachesHead = mode !== 'catchup' && mode !== 'caughtup' && through === store.committed
+    const through = this.#position
+    const items = this.#items
+    // Our vector applies to the peer only once it has our whole feed.
+    const reachesHead = through >= store.committed && mode !== 'catchup'
+    const vector = reachesHead ? progress.vectorEntries() : vectorAtPosition
     const frame = frameCache.encode({
       type: 'segment',
       epoch: this.#epoch,
@@ -337,21 +424,20 @@ export class Outbound {
       through,
       mode,
       needs: this.#needs.take(),
-      holds: reachesHead ? progress.vectorEntries(peer.directFeeds) : [],
+      holds: vector.filter(({ feed }) => !peer.directFeeds.has(feed)),
       items,
     })
     if (reachesHead) this.#mustReportHolds = false
-    this.#sentThrough = through
+    this.#rewindTo(through)
     const bytes = frame.length + items.length * RECEIVED_ITEM_BYTES
     this.#unackedSegments.push({ through, bytes })
-    this.#unackedBytes += bytes
-    connection.send(frame)
+    this.#bytesAtPeer += bytes
+    lanes.send('bulk', frame)
   }
 
   /** Called with each heartbeat. Reports the entries left out since the last segment, so that the peer can ack them. */
   flushLeftOut(): void {
-    const state = this.#state
-    const isStreaming = state.name === 'live' || (state.name === 'behind' && !state.isPartial)
-    if (isStreaming && this.#position > this.#sentThrough) this.#sendSegment([], this.#position, 'live')
+    const isStreaming = (this.#state.name === 'live' || this.#state.name === 'behind') && !this.#isInScan
+    if (isStreaming && this.#position > this.#sentThrough) this.#sendSegment('live')
   }
 }

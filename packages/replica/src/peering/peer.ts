@@ -15,6 +15,8 @@ export interface Peer {
 export interface PeerLink {
   readonly peer: Peer
   readonly hasCapacity: boolean
+  /** How far this replica has the peer's feed. */
+  readonly peerHead: { isCompleteAt(time: number): boolean }
   can(capability: LinkCapability): boolean
   send(message: Message): void
 }

@@ -53,10 +53,8 @@ export class ReplicationProgress {
     return this.#vector
   }
 
-  vectorEntries(except: ReadonlySet<FeedId> = new Set()): VectorEntry[] {
-    const entries: VectorEntry[] = []
-    for (const [feed, through] of this.#vector) if (!except.has(feed)) entries.push({ feed, through })
-    return entries
+  vectorEntries(): VectorEntry[] {
+    return Array.from(this.#vector, ([feed, through]) => ({ feed, through }))
   }
 
   /** Returns the sequence through which this replica has a feed on disk. */
@@ -77,7 +75,7 @@ export class ReplicationProgress {
     return [...this.#scanProgress].map(([feed, through]) => ({ feed, through }))
   }
 
-  /** Records a scan's progress apart from the vector, because records that moved to a later sequence may be missing. */
+  /** Records a scan's progress apart from the vector, because the records that come later in it have earlier commits, too. */
   recordScan(feed: FeedId, through: number): void {
     if (through <= this.through(feed) || !raiseEntry(this.#scanProgress, feed, through)) return
     this.#trimVector(this.#scanProgress)
@@ -178,7 +176,7 @@ export class ReplicationProgress {
 
   /** Returns the sequence through which a peer has a feed. */
   ackedBy(holder: FeedId, feed: FeedId): number {
-    return heldThrough(this.#holders.get(holder)?.vector ?? new Map(), feed)
+    return this.#holders.get(holder)?.vector.get(feed) ?? 0
   }
 
   /**

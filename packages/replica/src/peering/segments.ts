@@ -3,6 +3,9 @@ import type { FeedId } from '@sojourn/core/internal'
 import type { Origin } from '@sojourn/store'
 import { encodeMessage, type Omission, type Segment } from '@sojourn/wire'
 
+/** The memory that the peer needs for a decoded item until it is on disk, in addition to its encoded size. */
+export const RECEIVED_ITEM_BYTES = 2_048
+
 /**
  * Collects the `needs` of a segment. For each run of left-out entries and each origin feed, it keeps the first sequence
  * in our feed (`at`) and the last one in the origin feed (`through`).

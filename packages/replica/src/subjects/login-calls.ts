@@ -302,8 +302,8 @@ export class LoginCalls {
   }
 
   /**
-   * Commits the successor and the end of the old session in one journal entry. The successor comes first, so that every
-   * region that sees the end also has the successor.
+   * Commits the successor and the end of the old session in one journal entry. The successor comes first, so that a
+   * region that keeps up never sees the end without it.
    */
   #commitSuccessor(
     id: ResolvedId,
@@ -336,6 +336,7 @@ export class LoginCalls {
       const endCommit = store.commitDecision(id.key, before!, ending, { isAdmitted: true })
       return {
         ...successorCommit,
+        otherKeys: [id.key],
         sequence: endCommit.sequence,
         done: endCommit.done,
         bytes: successorCommit.bytes + endCommit.bytes,

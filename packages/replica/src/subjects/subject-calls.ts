@@ -19,6 +19,7 @@ import type {
 } from '@sojourn/core/internal'
 import {
   addCutoff,
+  andThen,
   checkHandle,
   compareStamps,
   cutoffKey,
@@ -54,6 +55,8 @@ type CutoffScope = readonly [scope: SubjectHash, except: readonly SessionKey[]]
 
 interface CutoffWrite {
   readonly commit: () => CommitResult | Promise<CommitResult>
+  /** The records that it changes: sessions that no cutoff could end, and then the cutoff. */
+  readonly keys: readonly SessionKey[]
   /** The number of live sessions that it ends. */
   readonly ended: number
 }
@@ -81,9 +84,7 @@ export class SubjectCalls {
     this.#commits.fetchIfCatchingUp(handle, options)
     return this.#commits.order.runUntilCommitted([handle], options, (orderedOptions) =>
       this.#withReceipt(orderedOptions, (write, onCommit) =>
-        this.#ends.endByKey(handle, reason, write, (commit) =>
-          onCommit(commit.sequence, commit.decision.wasVisible ? 1 : 0),
-        ),
+        this.#ends.endByKey(handle, reason, write, (commit) => onCommit(commit, commit.decision.wasVisible ? 1 : 0)),
       ),
     )
   }
@@ -178,8 +179,10 @@ export class SubjectCalls {
     for (const [scope, except] of scopes) writes.push(await this.#prepareCutoff(scope, except, options))
     const last = writes.pop()!
     for (const { commit } of writes) await (await commit()).done
+    const otherKeys = [...writes, last].flatMap(({ keys }) => keys).slice(0, -1)
+    const commitLast = () => andThen(last.commit(), (commit) => ({ ...commit, otherKeys }))
     const receipt = await this.#withReceipt(options, (write, onCommit) =>
-      this.#commits.commitAndWait(write, last.commit, ({ sequence }) => onCommit(sequence, last.ended)),
+      this.#commits.commitAndWait(write, commitLast, (commit) => onCommit(commit, last.ended)),
     )
     // Just after a start, the peer's time may arrive during the call.
     if (wasFarBehind || this.#isFarBehind())
@@ -211,7 +214,11 @@ export class SubjectCalls {
       reading.state === 'corrupt'
         ? UNREADABLE
         : addCutoff(reading.state === 'held' ? reading.record : undefined, subject, entry)
-    return { commit: () => store.transact(cutoffKey(subject), decide), ended: ended + futureLogins.length }
+    return {
+      commit: () => store.transact(cutoffKey(subject), decide),
+      keys: [...futureLogins.map(({ key }) => key), cutoffKey(subject)],
+      ended: ended + futureLogins.length,
+    }
   }
 
   /** True if the clock is wrong, and so far behind a peer's that no valid cutoff is later than that peer's logins. */
@@ -258,31 +265,32 @@ export class SubjectCalls {
   /**
    * Commits an end, and returns its *receipt*: how many sessions it ended, and which regions have it. It waits for all
    * linked regions within the call's timeout, but fails only if the requested level is not met.
-   * @param end commits, and reports the sequence and the number of ended sessions
+   * @param end commits, and reports the commit and the number of ended sessions
    */
   async #withReceipt(
     options: EndHandleOptions,
-    end: (write: WriteOptions, onCommit: (sequence: number, ended: number) => void) => unknown,
+    end: (write: WriteOptions, onCommit: (commit: CommitResult, ended: number) => void) => unknown,
   ): Promise<EndReceipt> {
     const { settings, links } = this.#runtime
     const requiredRegions = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
-    const linkedRegions = 1 + [...links].filter(({ isLive }) => isLive).length
-    let [commitSequence, endedCount] = [0, 0]
+    const linkedRegions = 1 + [...links].filter(({ confirmsPromptly }) => confirmsPromptly).length
+    let committed: CommitResult | undefined
+    let endedCount = 0
     try {
-      await end({ ...options, write: Math.max(requiredRegions, linkedRegions) }, (sequence, ended) => {
-        commitSequence = sequence
+      await end({ ...options, write: Math.max(requiredRegions, linkedRegions) }, (commit, ended) => {
+        committed = commit
         endedCount = ended
       })
     } catch (error) {
       if (!isSojournError(error, 'QUORUM_UNMET') || (error.got ?? 0) < requiredRegions) throw error
     }
-    return { ended: endedCount, regions: this.#regionStates(commitSequence) }
+    return { ended: endedCount, regions: this.#regionStates(committed!) }
   }
 
-  #regionStates(sequence: number): EndReceipt['regions'] {
+  #regionStates(commit: CommitResult): EndReceipt['regions'] {
     const { settings, writes } = this.#runtime
     const regions: Record<string, 'held' | 'pending'> = { [settings.region]: 'held' }
-    for (const peer of settings.peers.keys()) regions[peer] = writes.ackedBy(peer) >= sequence ? 'held' : 'pending'
+    for (const peer of settings.peers.keys()) regions[peer] = writes.isHeldBy(peer, commit) ? 'held' : 'pending'
     return regions
   }
 }

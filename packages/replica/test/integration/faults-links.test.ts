@@ -189,7 +189,7 @@ describe('rings and meshes of regions', () => {
     const needs = [{ at: 1, feed: regions.c.status().replica, through: 1_000 }]
     b.send({ ...segment, epoch: 0, needs })
     await regions.cut('a', 'c')
-    const { epoch, from } = await b.next('resume')
+    const { epoch, from } = await b.next('seek')
     expect(from).toBe(0)
     // This one was sent before the resume arrived, and is still accepted.
     b.send({ ...segment, epoch: 0, needs })

@@ -144,7 +144,7 @@ describe('unauthenticated callers', () => {
   test('[HOST-1] a region refuses a caller without a common protocol version, and names both ranges of versions', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greeting('b'), min: 7, max: 9 }))
-    expect(remote.ended?.reason).toContain('the other side speaks versions 7 to 9, this side versions 1 to 3')
+    expect(remote.ended?.reason).toContain('the other side speaks versions 7 to 9, this side versions 1 to 4')
   })
 
   test("[HOST-2] a region refuses a caller that sends the region's own proof back", async () => {
@@ -281,7 +281,7 @@ describe('slow callers', () => {
     await until(() => (a.status().totals.refused.OVERLOADED ?? 0) >= 8, 'them to be counted')
     await until(() => remotes.every(({ ended }) => ended), 'the silent ones to be given up')
     const peer = await linkAs(a, 'b')
-    await until(() => a.status().links.b?.state === 'live', 'room for a peer')
+    await until(() => a.status().links.b?.state !== 'down', 'room for a peer')
     peer.socket.terminate()
     await expectService()
   })

@@ -185,8 +185,9 @@ describe('hostile authenticated peers', () => {
     test('[BOUND-1] a region answers a request for 15,000 keys that do not exist, and keeps serving', async () => {
       const keys = Array.from({ length: 15_000 }, () => hex(16))
       peer.send({ type: 'want', keys })
-      const { absent } = await peer.next('records')
-      expect(absent).toHaveLength(keys.length)
+      const absent = () => peer.received.flatMap((message) => (message.type === 'records' ? message.absent : []))
+      await until(() => absent().length >= keys.length, 'an answer for each key')
+      expect(absent()).toEqual(keys)
       await expectService()
     })
     test('[BOUND-1] a region limits its buffers when a peer floods it with pings', () =>

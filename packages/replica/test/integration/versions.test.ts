@@ -18,7 +18,7 @@ describe('links', () => {
   it('[WIRE-4] a link uses the latest protocol version that both sides support, and reports it in the status', async () => {
     expect(a.status().links.c).toMatchObject({
       version: LINK_DIALECT.newest,
-      capabilities: ['digest', 'options', 'events', 'format', 'split', 'subjectKey'],
+      capabilities: ['digest', 'options', 'events', 'format', 'split', 'subjectKey', 'lanes'],
     })
     expect(a.status().links.b).toMatchObject({ version: undefined, capabilities: [] })
     const peers = { a: `ws://127.0.0.1:${a.address!.port}`, c: null }
@@ -38,7 +38,7 @@ describe('links', () => {
       'a later version',
       { max: 9 },
       LINK_DIALECT.newest,
-      ['digest', 'options', 'events', 'format', 'split', 'subjectKey'],
+      ['digest', 'options', 'events', 'format', 'split', 'subjectKey', 'lanes'],
     ],
     ['an unknown capability', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],
@@ -59,7 +59,8 @@ describe('links', () => {
     ] as const) {
       const peer = await linkAs(a, 'b', {}, protocolOffer)
       const beats = () => peer.received.filter(({ type }) => type === 'heartbeat').length
-      const timer = setInterval(() => peer.beat({ sum: 'ff'.repeat(8) }), 5)
+      const vector = [{ feed: peer.hello.feed, through: a.status().head }]
+      const timer = setInterval(() => peer.beat({ sum: 'ff'.repeat(8), vector }), 5)
       if (isSent) await peer.next('digest')
       else await until(() => beats() > 10, 'some heartbeats, each of which would be followed by a digest')
       clearInterval(timer)

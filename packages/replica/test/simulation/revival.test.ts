@@ -14,9 +14,10 @@ const options = {
 
 const CALM = calmPlan(REGIONS, options)
 // ap purges at once and keeps only one recent commit, so it cannot relay the edit of a purged record.
+const KEEPS_NOTHING = { maxRecentCommits: 1, maxBacklogBytes: 1, checkpointBytes: 1 }
 const PLAN = {
   ...CALM,
-  options: { ...CALM.options, ap: { ...options, purgeGrace: 1, limits: { maxRecentCommits: 1 } } },
+  options: { ...CALM.options, ap: { ...options, purgeGrace: 1, limits: KEEPS_NOTHING } },
 }
 
 describe('revived sessions', () => {

@@ -11,6 +11,7 @@ const PEER = { region: 'us', feed: 'f'.repeat(32), directFeeds: new Set() } as n
 /** Our copy of the record, and the peer's progress on our feed. */
 const ours: { high: number; sequence: number; deadline: number; isDue: boolean; held: number } = {} as never
 let isHere = true
+let hasPeersCommits = true
 let later: (() => void)[]
 
 const recordHere = () => {
@@ -19,6 +20,8 @@ const recordHere = () => {
   const idle = { stamp: { time: NOW, count: 0, actor: 'a' }, idleTimeoutMs: HOUR, deadline, horizon: deadline }
   return { state: 'held', sequence, record: { kind: 'live', idle, limit } }
 }
+
+const peerHead = { isCompleteAt: () => hasPeersCommits }
 
 const digests = () =>
   new Digests({
@@ -30,14 +33,15 @@ const digests = () =>
       journaled: () => (isHere ? recordHere() : { state: 'absent' }),
     },
     clock: { now: () => NOW, monotonic: () => 0, after: (_: number, run: () => void) => void later.push(run) },
-    settings: { region: 'eu', digestIntervalMs: 1_000 },
-    links: { get: () => (ours.held === undefined ? undefined : { peer: PEER }) },
+    settings: { region: 'eu', digestIntervalMs: 1_000, heartbeatMs: 1_000 },
+    links: { get: () => (ours.held === undefined ? undefined : { peer: PEER, peerHead }) },
     progress: { ackedBy: () => ours.held },
   } as never)
 
 beforeEach(() => {
   Object.assign(ours, { high: 1, sequence: 10, deadline: NOW + HOUR, isDue: false, held: 10 })
   isHere = true
+  hasPeersCommits = true
   later = []
 })
 
@@ -46,7 +50,10 @@ const compare = async (theirs: number | undefined, meanwhile = () => {}) => {
   const versions = theirs === undefined ? [] : [{ key: KEY, version: `0000000${theirs}00000000` }]
   const work = digests().compareVersions(PEER, { type: 'versions', bits: 10, ranges: [3], versions })
   meanwhile()
-  for (const run of later) run()
+  while (later.length > 0) {
+    later.shift()!()
+    await new Promise((resolve) => setImmediate(resolve))
+  }
   return (await work) ?? []
 }
 
@@ -65,6 +72,14 @@ describe('[ROT-2] anti-entropy', () => {
       2,
       () => Object.assign(ours, { held: 10 }),
       () => Object.assign(ours, { held: 9 }),
+    ],
+    ['because a write waits in the backlog to the peer', 2, () => {}, () => Object.assign(ours, { held: 9 })],
+    [
+      'while writes of the peer wait in its backlog',
+      2,
+      () => {
+        hasPeersCommits = false
+      },
     ],
     ['while the link is down', 2, () => Object.assign(ours, { held: undefined })],
     ['because it is written continuously', 2, () => Object.assign(ours, { high: 3, sequence: 12 })],

@@ -39,6 +39,7 @@ class Receiver extends StoreMachine {
     const listeners = {
       actors: { retireActorIn: nothing },
       conflicts: { reportLostEdits: nothing },
+      outbox: { recordOvertaken: nothing },
       reportFault: nothing,
     }
     return new Intake({
@@ -69,7 +70,7 @@ const WAYS: Record<string, (intake: Intake, ...records: SessionRecord[]) => Prom
   'a catch-up': async (intake, ...records) => {
     const items = encoded(records).map((each) => encodeItem({ type: 'record', ...each }))
     const origin = { feed: actorOf(4), sequence: 1 }
-    return Promise.all((await intake.applyItems({ region: 'us', items, origin, isCatchUp: true })).writes)
+    return Promise.all((await intake.applyItems({ region: 'us', items, origin, arrival: 'scan' })).writes)
   },
   'a repair': (intake, ...records) => intake.mergeRecords(encoded(records), 'us'),
 }

@@ -1,6 +1,6 @@
 /**
  * Tells an operator which regions a logout has reached. It notes each shard's last commit, and polls the links until
- * each peer has acknowledged it. The result, a receipt, marks each region as `held` (it has the commits) or `pending`.
+ * each peer has the ends up to it. The result, a receipt, marks each region as `held` (it has them) or `pending`.
  */
 import { type SessionApi, sleep } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, type AdminLine, type AdminReceipt, type AdminRequest } from '@sojourn/wire'
@@ -33,11 +33,12 @@ const pollDeliveries = async function* (
     // After a split, the new shards contain all earlier commits, so their heads become the target.
     if (current.size !== baseline.size) baseline = current
     const links = [...current].flatMap(([shard, { head, links }]) =>
-      Object.entries(links).map(([peer, { state, unacked }]) => ({
+      Object.entries(links).map(([peer, { state, unacked, endsHeld = 0 }]) => ({
         peer,
         state,
         // `head` is the shard's last commit, so `head - unacked` is the last one that the peer has acknowledged.
-        isHeld: head - unacked >= baseline.get(shard)!.head,
+        // Behind a backlog, the ends arrive long before that.
+        isHeld: Math.max(head - unacked, endsHeld) >= baseline.get(shard)!.head,
       })),
     )
     const pendingLinks = links.filter(({ isHeld }) => !isHeld)

@@ -1,6 +1,6 @@
 /**
- * Keeps the order of the store's *feed*: each record occurs once, at the sequence number of its latest commit. Backups,
- * and links to peers that lag behind, walk it with cursors while writes continue.
+ * Keeps the order of the store's *feed*: each record occurs once, at the sequence number of its latest commit. Backups
+ * and moves walk it with cursors while writes continue.
  */
 import { copyInto } from './columns.js'
 

@@ -14,6 +14,7 @@ export type IndexView = Pick<
   | 'keysWithSubject'
   | 'cutoffKeys'
   | 'latestLive'
+  | 'snapshotFeed'
   | 'openFeed'
   | 'nextInFeed'
   | 'nextKeys'

@@ -9,6 +9,7 @@ import type { SessionKey, SubjectHash } from '@sojourn/core/internal'
 import { Columns, DUE_AT, FLAGS_AT, type Origin, SLOT_BYTES, SUBJECT_AT } from './columns.js'
 import { DueHeap } from './due-heap.js'
 import { type FeedCursor, FeedOrder, sortedBySequence } from './feed-order.js'
+import { FeedSnapshot } from './feed-snapshot.js'
 import { FLAG, type IndexChange, type IndexEntry } from './index-entry.js'
 import { keysInOrder } from './key-slices.js'
 import { KEY_WORDS, KeyTable, writeKeyWords } from './key-table.js'
@@ -384,6 +385,27 @@ export class SessionIndex {
     let slot = this.#order.last
     while (slot >= 0 && this.#columns.sequences[slot]! > after) slot = this.#order.before(slot)
     return this.#order.open(slot)
+  }
+
+  /**
+   * Lists the records that were last committed after a sequence. It takes time linear in their number.
+   * @param kind `ends` lists only tombstones and cutoffs
+   */
+  snapshotFeed(after: number, kind: 'all' | 'ends' = 'all'): FeedSnapshot {
+    const { sequences, flags } = this.#columns
+    const flag = kind === 'ends' ? FLAG.ended : FLAG.used
+    const visitBackwards = (visit: (slot: number) => void) => {
+      for (let slot = this.#order.last; slot >= 0 && sequences[slot]! > after; slot = this.#order.before(slot))
+        if (flags[slot]! & flag) visit(slot)
+    }
+    let count = 0
+    visitBackwards(() => count++)
+    const slots = new Int32Array(count)
+    if (count > 0)
+      visitBackwards((slot) => {
+        slots[--count] = slot
+      })
+    return new FeedSnapshot(this.#columns, slots)
   }
 
   /** Returns up to `count` live sessions whose sequence is below `before`, latest first. */

@@ -3,13 +3,14 @@
  * 1. Write the latest state of each *dirty* record (changed, and so far kept in memory) to its row, in batches.
  *    The saved index follows with each batch (`saved-index.ts`).
  * 2. Write the state row, which names the last journal entry that the rows cover.
- * 3. Drop the journal through that entry.
+ * 3. Drop the journal through that entry, except for the entries that sinks and peers have yet to read.
  */
 import type { RowWrite, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, Task, yieldToLoop } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import { encodeState } from '../opening/state.js'
 import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
+import type { FeedLog } from './feed-log.js'
 import type { JournalReaders } from './readers.js'
 import type { JournalWriter } from './writer.js'
 
@@ -30,7 +31,11 @@ const MAX_RETRY_MS = 10_000
 /** The memory that a dirty row needs in addition to its record. */
 const ROW_OVERHEAD_BYTES = 256
 
-export type CheckpointContext = StoreContext & { readonly writer: JournalWriter; readonly readers: JournalReaders }
+export type CheckpointContext = StoreContext & {
+  readonly writer: JournalWriter
+  readonly readers: JournalReaders
+  readonly feedLog: FeedLog
+}
 
 /** The new row of a key, or `undefined` to delete it. */
 interface DirtyRow {
@@ -162,8 +167,9 @@ export class Checkpoint {
     this.#running = run.then(() => {
       this.#running = undefined
       this.#wakeBlockedWriters()
-      // The changes made during this checkpoint may already call for the next one.
-      if (this.#dirty.size > 0) this.poll()
+      // The changes made during this checkpoint may already call for the next one. Entries that are kept for a peer
+      // need one, too, which drops them once they are acknowledged or too old.
+      if (this.#dirty.size > 0 || this.#context.feedLog.keptBytes > 0) this.poll()
     })
   }
 
@@ -208,10 +214,11 @@ export class Checkpoint {
   }
 
   async #run(): Promise<void> {
-    const { journal, index, savedIndex, clock, writer, readers, stateAt } = this.#context
+    const { journal, index, savedIndex, clock, writer, readers, feedLog, stateAt } = this.#context
     const through = writer.head
+    feedLog.dropOld()
     // Capture the state before writing, because a later one could claim changes that the rows lack.
-    const capturedState = stateAt(through)
+    const capturedState = { ...stateAt(through), feedLog: feedLog.toStored(through) }
     const extraWrites = this.#context.extraWrites(through)
     this.#baselineBytes = journal.bytes
     savedIndex.begin(this.#dirty.size)

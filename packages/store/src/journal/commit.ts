@@ -61,6 +61,9 @@ export const purgeCommit = (key: SessionKey, sequence: number): Commit => ({
 
 /** The result of committing a decision. */
 export interface CommitResult {
+  readonly key: SessionKey
+  /** The other records that the same call has changed before. A quorum must have those, too. */
+  readonly otherKeys?: readonly SessionKey[]
   readonly decision: Decision
   /** The current record; undefined if there is none. */
   readonly entry: Entry | undefined

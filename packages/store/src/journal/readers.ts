@@ -64,6 +64,8 @@ interface ReaderPosition {
 interface ReadersContext extends StoreContext {
   /** Its `head` is the last entry that is as durable as configured. */
   readonly writer: { readonly head: number }
+  /** The entries that peers need. See `feed-log.ts`. */
+  readonly feedLog: { readonly neededAfter: number; dropThrough(entry: number): void }
 }
 
 /** Yields the entries after `after` and through `through`, in chunks. One entry without bytes stands for each gap. */
@@ -191,22 +193,30 @@ export class JournalReaders {
     await this.#context.rows.write([positionsWrite(this.#positions)], sync)
   }
 
-  /** True if the last {@link drop} kept entries for a reader. */
+  /** True if the last {@link drop} kept entries for a reader or a peer. */
   get isRetaining(): boolean {
     return this.#isRetaining
   }
 
   /**
-   * Drops the journal through an entry, except for entries that readers still need. If those exceed the size limit, the
-   * oldest are dropped anyway.
+   * Drops the journal through an entry, except for entries that readers or peers still need. If those exceed their size
+   * limit, the oldest are dropped anyway.
    * @throws STORE_FAILED
    */
   async drop(through: number): Promise<void> {
-    const { journal, limits } = this.#context
+    const { journal, limits, feedLog } = this.#context
     for (let stepsLeft = DROP_STEPS; ; stepsLeft = Math.max(1, stepsLeft - 1)) {
       const [slowest = through, ...otherPositions] = this.#positionsBehind(through)
-      await journal.drop(slowest)
-      this.#isRetaining = slowest < through
+      const dropped = Math.min(slowest, feedLog.neededAfter)
+      feedLog.dropThrough(dropped)
+      await journal.drop(dropped)
+      this.#isRetaining = dropped < through
+      if (dropped < slowest) {
+        // A peer is further behind than all readers, so its limit applies.
+        if (journal.bytes <= limits.maxBacklogBytes) return
+        feedLog.dropThrough(dropped + 1)
+        continue
+      }
       if (!this.#isRetaining || journal.bytes <= limits.maxHeldJournalBytes) return
       // Still too large: give up the next step of the slowest reader's backlog, but do not pass the next reader.
       const nextSlowest = otherPositions.find((position) => position > slowest) ?? through
@@ -234,7 +244,7 @@ export class JournalReaders {
    * moment to catch up.
    */
   async release(through: number): Promise<void> {
-    const { clock, writer } = this.#context
+    const { clock, writer, feedLog } = this.#context
     for (
       let waitedMs = 0;
       waitedMs < RELEASE_WAIT_MS && this.#positionsBehind(through).length > 0;
@@ -242,5 +252,6 @@ export class JournalReaders {
     )
       await sleep(clock, RELEASE_POLL_MS)
     this.#releasedThrough = Math.max(this.#releasedThrough, Math.min(through, writer.head))
+    feedLog.dropThrough(this.#releasedThrough)
   }
 }

@@ -15,7 +15,7 @@ export interface TailCommit {
 
 type TailLimits = Pick<Limits, 'maxRecentCommits' | 'maxRecentBytes'>
 
-/** A bounded queue of commits. A link that lags further behind sends whole records from the store instead. */
+/** A bounded queue of commits. A link that lags further behind reads them from the journal (`feed-log.ts`). */
 export class JournalTail {
   readonly #limits: TailLimits
   readonly #isNeeded: () => boolean

@@ -8,18 +8,19 @@ import { completeStorage } from '../engines/complete.js'
 import { SavedIndex } from '../index/saved-index.js'
 import { SessionIndex } from '../index/session-index.js'
 import { Checkpoint } from '../journal/checkpoint.js'
+import { FeedLog } from '../journal/feed-log.js'
 import { JournalReaders } from '../journal/readers.js'
 import { WriteIds } from '../journal/write-ids.js'
 import { JournalWriter } from '../journal/writer.js'
 import { checkAndHideMoveMarker, removeMoveMarker } from '../moving/move-marker.js'
 import { WriteGate } from '../moving/write-gate.js'
-import { Erasure } from '../records/erasure.js'
+import { ERASURE_INTERVAL_MS, Erasure } from '../records/erasure.js'
 import { FORMAT_KEY, putOf, STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
 import { UnverifiedRecords } from '../records/unverified.js'
 import { decodeFormatRow, formatRows, StoreFormat } from './format.js'
 import { consumeHandover, handoverWrites } from './handover.js'
 import { decodeStoredState, recover } from './recovery.js'
-import { encodeState, nextIncarnation } from './state.js'
+import { encodeState, nextIncarnation, type StoredFeedLog } from './state.js'
 
 export type StoreParts = Readonly<Awaited<ReturnType<typeof assembleParts>>>
 
@@ -59,10 +60,13 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   const stored = { journal, rows, index, savedIndex, unverified, writeIds, format, extraWrites }
   const context: StoreContext = { ...options, ...owner, ...stored }
   const writer = new JournalWriter(context)
-  const readers = await JournalReaders.open({ ...context, writer })
+  // Half of the erasure's interval leaves the other half for a checkpoint to drop an entry that was kept for a peer.
+  const maxAgeMs = (options.erasureIntervalMs ?? ERASURE_INTERVAL_MS) / 2
+  const feedLog = new FeedLog({ ...context, maxAgeMs }, state ? state.feedLog : logOfNewStore(clock.now()))
+  const readers = await JournalReaders.open({ ...context, writer, feedLog })
   await unverified.load()
-  const checkpoint = new Checkpoint({ ...context, writer, readers }, state?.checkpoint ?? 0)
-  const parts = { ...context, writer, readers, checkpoint }
+  const checkpoint = new Checkpoint({ ...context, writer, readers, feedLog }, state?.checkpoint ?? 0)
+  const parts = { ...context, writer, readers, feedLog, checkpoint }
   const isIndexed = index === unmarked.index
   const recovered = await recover({ ...parts, storage: unmarked.storage, isIndexed, state, now: clock.now() })
   if (unmarked.hadMarker) await removeMoveMarker(rows)
@@ -76,6 +80,12 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   return { ...parts, storage, gate, erasure, recovered, incarnation, inherited }
 }
 
+/** Before its first checkpoint, a store's journal has all its commits. */
+const logOfNewStore = (time: number): StoredFeedLog => ({
+  marks: [{ entry: 0, sequence: 0, allBytes: 0, ownBytes: 0, time }],
+  recordBytes: 0,
+})
+
 /** Writes pending commits, makes a checkpoint, saves the handover data, and closes the storage. */
 export const closeParts = async (parts: StoreParts): Promise<void> => {
   const { storage, index, writer, checkpoint, unverified, extraWrites, erasure, incarnation, stateAt, handover } = parts
@@ -85,7 +95,7 @@ export const closeParts = async (parts: StoreParts): Promise<void> => {
     index.confirmExpiries()
     await checkpoint.close()
     await unverified.save()
-    const state = { ...stateAt(writer.head), isClosed: true }
+    const state = { ...stateAt(writer.head), feedLog: parts.feedLog.toStored(writer.head), isClosed: true }
     const handoverRows = handoverWrites(storage, index, incarnation.actor, writer.head, handover?.())
     await storage.rows.write(
       [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...extraWrites(writer.head), ...handoverRows],

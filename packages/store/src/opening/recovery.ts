@@ -18,6 +18,7 @@ import {
 import type { StoreContext } from '../context.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
 import { decodeEntry, type EntryContent, type JournalCommit } from '../journal/entry.js'
+import type { FeedLog } from '../journal/feed-log.js'
 import { ReadAhead } from '../records/read-ahead.js'
 import {
   decodeRecordRow,
@@ -63,7 +64,8 @@ export const decodeStoredState = (row: Uint8Array | undefined, journal: Journal)
   if (state === undefined) return undefined
   // A journal that has lost its tail reuses those numbers. Move the checkpoint back, so that they get replayed.
   const checkpoint = Math.min(state.checkpoint, journal.head)
-  return { ...state, checkpoint, lostTailEntries: state.checkpoint - checkpoint }
+  const lostTailEntries = state.checkpoint - checkpoint
+  return { ...state, checkpoint, lostTailEntries, feedLog: lostTailEntries > 0 ? undefined : state.feedLog }
 }
 
 /** Disables the clock check during replay, because entries were checked when they were committed. */
@@ -94,6 +96,7 @@ interface RecoveryContext extends StoreContext {
   /** True if the index has all records of the rows already. */
   readonly isIndexed: boolean
   readonly checkpoint: Checkpoint
+  readonly feedLog: FeedLog
   readonly state: RecoveredState | undefined
   readonly now: number
 }
@@ -110,7 +113,9 @@ export const recover = async (context: RecoveryContext): Promise<RecoveryResult>
   await recovery.correctState()
   context.index.sortFeed()
   const { result } = recovery
-  if (result.isStateLost || result.lostEntries > 0) context.writeIds.markIncomplete()
+  const isIntact = !result.isStateLost && result.lostEntries === 0
+  if (!isIntact) context.writeIds.markIncomplete()
+  context.feedLog.finishRecovery(result.head, isIntact)
   return result
 }
 
@@ -219,7 +224,7 @@ class Recovery {
           this.#recordLostEntries(number - (expectedNumber ?? number))
           expectedNumber = number + 1
           const content = contents[index]
-          if (content) await this.#replayEntry(content)
+          if (content) await this.#replayEntry(number, content)
           else this.#recordLostEntries(1)
         }
       }
@@ -260,7 +265,9 @@ class Recovery {
     if (writes.length > 0) await storage.rows.write(writes, Boolean(state?.lostTailEntries))
   }
 
-  async #replayEntry({ format = 0, incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
+  async #replayEntry(number: number, content: EntryContent): Promise<void> {
+    const { format = 0, incarnation, commits, writeIds = [], progress } = content
+    this.#context.feedLog.addReplayed(number, commits)
     this.#context.format.raise(format)
     for (const id of writeIds) this.#context.writeIds.add(id, true)
     this.#incarnation = incarnation ?? this.#incarnation

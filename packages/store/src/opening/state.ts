@@ -29,6 +29,26 @@ export interface StoreProgress {
   readonly expiredThrough: number
 }
 
+/** A position in the journal and in the feed. See `feed-log.ts`. */
+export interface FeedMark {
+  /** The entries after this one have exactly the commits after {@link sequence}. */
+  readonly entry: number
+  readonly sequence: number
+  /** The bytes of all commits so far, from an arbitrary start. */
+  readonly allBytes: number
+  /** The same for the commits without an origin, which peers get from this store. */
+  readonly ownBytes: number
+  /** When the next commit was made, or earlier, milliseconds since the epoch. */
+  readonly time: number
+}
+
+/** The part of the journal that is kept for peers. The last mark is at the checkpoint. */
+export interface StoredFeedLog {
+  readonly marks: readonly FeedMark[]
+  /** The average size of a record. */
+  readonly recordBytes: number
+}
+
 /** The state row. A checkpoint writes it once the rows contain everything through a journal entry. */
 export interface StoreState extends Incarnation, StoreProgress {
   /** Defaults to the first format that this version writes. */
@@ -39,6 +59,11 @@ export interface StoreState extends Incarnation, StoreProgress {
   readonly checkpoint: number
   /** True if the store was closed cleanly, so that no entry follows {@link checkpoint}. */
   readonly isClosed?: boolean
+  /**
+   * Undefined in a copy of the store, which has another journal. It comes last in the row. Earlier versions do not read
+   * that far, and leave it out when they write the row, so it never outlives the entries that they drop.
+   */
+  readonly feedLog?: StoredFeedLog | undefined
 }
 
 /**
@@ -73,6 +98,23 @@ export const readProgress = (reader: ByteReader): StoreProgress => ({
   vector: readFeedPositions(reader),
 })
 
+const writeFeedLog = (writer: ByteWriter, { marks, recordBytes }: StoredFeedLog): void => {
+  writer.uint(recordBytes).uint(marks.length)
+  for (const { entry, sequence, allBytes, ownBytes, time } of marks)
+    writer.uint(entry).uint(sequence).uint(allBytes).uint(ownBytes).f64(time)
+}
+
+const readFeedLog = (reader: ByteReader): StoredFeedLog => ({
+  recordBytes: reader.uint(),
+  marks: Array.from({ length: reader.uint(reader.left) }, () => ({
+    entry: reader.uint(),
+    sequence: reader.uint(),
+    allBytes: reader.uint(),
+    ownBytes: reader.uint(),
+    time: reader.f64(),
+  })),
+})
+
 export const encodeState = (state: StoreState): Uint8Array => {
   const { format = FORMATS.first } = state
   const writer = new ByteWriter()
@@ -82,6 +124,7 @@ export const encodeState = (state: StoreState): Uint8Array => {
     .uint(state.isClosed ? RUN_STATE.closed : RUN_STATE.open)
   writeIncarnation(writer, state)
   writeProgress(writer, state)
+  if (state.feedLog) writeFeedLog(writer, state.feedLog)
   return withChecksum(STATE_KEY, writer.finish())
 }
 
@@ -92,7 +135,8 @@ export const decodeState = (row: Uint8Array): StoreState => {
   const reader = new ByteReader(body, 'STORE_CORRUPT')
   const format = checkFormat(reader.uint(), 'the directory')
   const header = { format, head: reader.uint(), checkpoint: reader.uint(), isClosed: reader.uint() >= RUN_STATE.closed }
-  return { ...header, ...readIncarnation(reader), ...readProgress(reader) }
+  const state = { ...header, ...readIncarnation(reader), ...readProgress(reader) }
+  return reader.left > 0 ? { ...state, feedLog: readFeedLog(reader) } : state
 }
 
 /** Creates the next incarnation, whose feed continues after `head`. */

@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter, isSojournError, Task } from '@sojourn/core/inte
 import type { Checkpoint, CheckpointContext } from '../journal/checkpoint.js'
 import { checkedWrite, ERASED_KEY, verifyChecksum } from './row.js'
 
-const ERASURE_INTERVAL_MS = 12 * 3_600_000
+export const ERASURE_INTERVAL_MS = 12 * 3_600_000
 
 /** The shortest delay after opening, so that an erasure does not slow down the start. */
 const MIN_DELAY_MS = 60_000

@@ -6,15 +6,7 @@
  * 4. the engine's rows, which a remote database returns asynchronously.
  */
 import type { MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import {
-  Cache,
-  decodeRecord,
-  decodeTrustedRecord,
-  documentOf,
-  encodeRecord,
-  isSojournError,
-  NO_RECORD_LIMITS,
-} from '@sojourn/core/internal'
+import { Cache, decodeTrustedRecord, documentOf, encodeRecord, isSojournError } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import type { FeedCursor } from '../index/feed-order.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
@@ -288,9 +280,9 @@ type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
 const entryOf = ({ encoded, sequence }: Pick<RecordRow, 'encoded' | 'sequence'>): Entry =>
   new Entry(decodeTrustedRecord(encoded), sequence, encoded.length)
 
-/** Decodes the record at once, so that damaged bytes are never sent to a peer. */
+/** The row's checksum is right, so its bytes can go to a peer as they are. */
 const journaledRecordOf: FromRow<JournaledRecord> = ({ encoded, sequence }) =>
-  new JournaledRecord(sequence, decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT'), encoded)
+  new JournaledRecord(sequence, undefined, encoded)
 
 /** A record as an object, as bytes, or both. The missing form is computed on first use. */
 class JournaledRecord {
@@ -306,7 +298,7 @@ class JournaledRecord {
   }
 
   get record(): SessionRecord {
-    this.#record ??= decodeRecord(this.#encoded!, NO_RECORD_LIMITS, 'STORE_CORRUPT')
+    this.#record ??= decodeTrustedRecord(this.#encoded!)
     return this.#record
   }
 

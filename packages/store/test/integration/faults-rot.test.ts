@@ -56,7 +56,8 @@ const expectWhole = async (regions: { all: readonly Replica[] }) => {
 
 describe('corrupt records', () => {
   test('[QUO-3] a record repaired by a lagging peer counts for no majority until all peers have answered', async () => {
-    await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
+    // The journal of a must not have the writes that c lacks, or c would get them from there.
+    await using regions = await openRegions(['a', 'b', 'c'], { disk: true, limits: { maxBacklogBytes: 1 } })
     const [updated, ended] = (await make(regions.a, 2)) as [string, string]
     await regions.settled()
     await regions.shut('c')

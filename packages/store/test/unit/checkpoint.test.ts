@@ -41,6 +41,7 @@ const slow = () => {
       writer: { head: 1, fenceError: undefined, fence: (error: unknown) => expect.unreachable(String(error)) },
       unverified: { save: () => undefined },
       readers: { isRetaining: false, checkpointWrites: () => [], drop: async () => {} },
+      feedLog: { keptBytes: 0, dropOld() {}, toStored: () => undefined },
       extraWrites: () => [],
       stateAt: (through: number) => ({
         ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },

@@ -140,7 +140,11 @@ describe('[STORE-8] named journal readers', () => {
       clock: systemClock,
       limits: { maxHeldJournalBytes: 1_000 },
     } as unknown as StoreContext
-    const readers = await JournalReaders.open({ ...context, writer: { head: 4 } })
+    const readers = await JournalReaders.open({
+      ...context,
+      writer: { head: 4 },
+      feedLog: { neededAfter: Infinity, dropThrough() {} },
+    })
     const parts: JournalPart[] = []
     for await (const part of (await readers.follow('events')).read()) parts.push(part)
     expect(parts).toEqual([

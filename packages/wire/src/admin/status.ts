@@ -43,12 +43,16 @@ const linkFailure = struct({
 })
 
 const link = struct({
-  /** `live`: commits are sent as they are made. `lagging`: the feed is read from the disk. `down`: no link. */
+  /** `live`: commits travel as they are made. `lagging`: one of the two sides is catching up. `down`: no link. */
   state: oneOf('live', 'lagging', 'down'),
   /** Commits that the peer has not acknowledged. */
   unacked: count,
   /** @deprecated The former name of `unacked`. */
   behind: maybe(count),
+  /** The approximate bytes of those commits; undefined for earlier versions. */
+  unackedBytes: maybe(count),
+  /** The number of our last commit through which the peer has all ends, which overtake other commits. */
+  endsHeld: maybe(count),
   /** Age of the oldest unacknowledged commit in milliseconds, as far as it is known. */
   lag: finiteNumber,
   /** The round-trip time in milliseconds; undefined until it has been measured. */
@@ -59,6 +63,12 @@ const link = struct({
   bufferedBytes: count,
   /** Commits of the peer that are missing here; undefined until the peer has reported its feed. */
   toReceive: maybe(count),
+  /** The approximate bytes of those commits; undefined if the peer does not report them. */
+  toReceiveBytes: maybe(count),
+  /** Age of the oldest of those commits in milliseconds; undefined until the peer has reported its feed. */
+  receiveLag: maybe(finiteNumber),
+  /** Commits after `held` that an unfinished copy of the peer's records has passed. They are not in `toReceive`. */
+  copied: maybe(count),
   /** The number of the peer's last commit that is stored here; undefined without a link. */
   held: maybe(count),
   /** The agreed version of the link protocol; undefined without a link. */
@@ -139,6 +149,8 @@ const replica = struct({
     /** The memory of the engine's buffers. */
     bufferBytes: maybe(count),
     journalBytes: count,
+    /** The bytes of the commits that the journal keeps for the slowest peer. */
+    backlogBytes: maybe(count),
     uncheckpointed: struct({ records: count, bytes: count }),
     checkpoints: struct({ checkpoints: count, rows: count, failed: count }),
   }),

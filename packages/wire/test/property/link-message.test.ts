@@ -1,6 +1,6 @@
 /** Encoding and decoding of the messages between regions. */
 import { isSojournError } from '@sojourn/core/internal'
-import { decodeMessage, encodeMessage, type Message } from '@sojourn/wire'
+import { decodeMessage, encodeMessage, LANES, type Message } from '@sojourn/wire'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { array, bin, HOSTILE_VALUES, spoiled } from '../../../../test/support/hostile/values.js'
@@ -93,6 +93,18 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
     lineage: held,
     sinks: few(fc.record({ name: region, after: mark, through: mark })),
   }),
+  mark: message('mark', { number }),
+  reached: message('reached', { number }),
+  part: message('part', { lane: fc.constantFrom(...LANES), offset: number, total: number, bytes }),
+  ahead: message('ahead', {
+    number,
+    through: number,
+    items: few(bytes),
+    versions: few(fc.record({ key: id, version: hash })),
+  }),
+  stored: message('stored', { number, differing: few(id) }),
+  seek: message('seek', { epoch: number, from: number, scanned: number, linked: few(id), isPaused: fc.boolean() }),
+  backlog: message('backlog', { bytes: number, lagMs: number, isLagging: fc.boolean() }),
 }
 const any = fc.oneof(...Object.values(MESSAGES))
 const read = (frame: Uint8Array) => decodeMessage(frame, 1_000_000)

@@ -20,6 +20,8 @@ export class Outbox implements Omit<RealOutbox, 'start' | 'status' | 'purgeGate'
   greet(): void {}
   received(): void {}
   recordExpiry(): undefined {}
+  rememberOvertaken(): void {}
+  recordOvertaken(): undefined {}
   async recordReuse(): Promise<void> {}
   async stop(): Promise<void> {}
   async close(): Promise<void> {}

@@ -1,0 +1,132 @@
+/**
+ * What each peer lacks of this replica's *feed* (its numbered writes). This outlives single links: the journal keeps
+ * commits for a peer that is cut off, the status shows its backlog, and a new link continues the work of the last one.
+ */
+import type { FeedId, VectorEntry } from '@sojourn/core/internal'
+import type { FeedSnapshot } from '@sojourn/store'
+import type { ReplicaContext } from '../context.js'
+import type { ReplicationProgress } from './replication-progress.js'
+
+/** A copy of whole records, for a peer whose commits the journal does not have. Its end is fixed when it begins. */
+export interface Scan {
+  /** It has the records that were last committed after `from`, and up to `end`. */
+  readonly from: number
+  readonly end: number
+  readonly records: FeedSnapshot
+  /** Our progress on the other feeds at `end`, which the peer shares once it has the whole scan. */
+  readonly vector: readonly VectorEntry[]
+  /** The peer has stored the records up to this sequence. */
+  storedThrough: number
+}
+
+interface BacklogContext extends Pick<ReplicaContext, 'settings' | 'store' | 'clock'> {
+  readonly progress: ReplicationProgress
+}
+
+/** The part of the feed that one run of one peer lacks. */
+export class Backlog {
+  readonly #context: BacklogContext
+  /** The feed of that run. Undefined until the peer has linked. */
+  readonly feed: FeedId | undefined
+  #scan: Scan | undefined
+  /**
+   * Set while the peer copies the past from another region, which will bring it to a position that we do not know yet.
+   * The journal then keeps all that it had when the wait began.
+   */
+  #keptAfter: number | undefined
+  /** The peer has stored all ends up to this sequence, which may be far beyond its acknowledgement. */
+  endsStoredThrough = 0
+  /** When the oldest commit that the peer lacks was made, as far as it is known (monotonic). */
+  #oldestAt: number
+
+  constructor(context: BacklogContext, feed: FeedId | undefined) {
+    this.#context = context
+    this.feed = feed
+    this.#oldestAt = context.clock.monotonic()
+  }
+
+  /** The sequence through which the peer has acknowledged our feed. */
+  get acked(): number {
+    const { progress, store } = this.#context
+    return this.feed === undefined ? 0 : progress.ackedBy(this.feed, store.actor)
+  }
+
+  /** The scan that the peer has not acknowledged yet. */
+  get scan(): Scan | undefined {
+    if (this.#scan && this.#scan.end <= this.acked) this.#scan = undefined
+    return this.#scan
+  }
+
+  /** Returns a scan that has the records after a position: the unfinished one if it does, and otherwise a new one. */
+  scanAfter(position: number): Scan {
+    const { store, progress } = this.#context
+    const unfinished = this.scan
+    if (unfinished && unfinished.from <= position && position < unfinished.end) return unfinished
+    const records = store.index.snapshotFeed(position)
+    const vector = progress.vectorEntries()
+    this.#scan = { from: position, end: store.committed, records, vector, storedThrough: position }
+    return this.#scan
+  }
+
+  /** Notes whether the peer has paused our feed. It then needs no scan of ours. */
+  pause(isPaused: boolean): void {
+    this.#keptAfter = isPaused ? (this.#keptAfter ?? this.#context.store.feedLog.start) : undefined
+    if (isPaused) this.#scan = undefined
+  }
+
+  /** The sequence after which the journal should keep the commits. Undefined until the peer has linked. */
+  get journalPosition(): number | undefined {
+    return this.feed === undefined ? undefined : (this.scan?.end ?? Math.max(this.acked, this.#keptAfter ?? 0))
+  }
+
+  /** Estimates the bytes of the commits after a sequence. Where the journal lacks them, each counts as a whole record. */
+  bytesAfter(after: number): number {
+    const { feedLog, index, committed } = this.#context.store
+    const { scan } = this
+    const bytesOf = (records: number) => Math.round(records * feedLog.recordBytes)
+    if (scan === undefined)
+      return feedLog.sizeAfter(after)?.bytes ?? bytesOf(Math.min(index.size, Math.max(0, committed - after)))
+    const recordsLeft = scan.records.length - scan.records.indexAfter(scan.storedThrough)
+    return bytesOf(recordsLeft) + (feedLog.sizeAfter(scan.end)?.bytes ?? 0)
+  }
+
+  /** Returns the age of the first commit after a sequence. If the journal lacks it, the last known age grows on. */
+  lagAfter(after: number): number {
+    const { store, clock } = this.#context
+    const now = clock.monotonic()
+    if (store.tail.covers(after)) this.#oldestAt = store.tail.firstCommitTimeAfter(after) ?? now
+    else {
+      const logged = store.feedLog.sizeAfter(after)
+      if (logged) this.#oldestAt = now - Math.max(0, clock.now() - logged.since)
+    }
+    return now - this.#oldestAt
+  }
+}
+
+export class Backlogs {
+  readonly #context: BacklogContext
+  readonly #byRegion = new Map<string, Backlog>()
+
+  constructor(context: BacklogContext) {
+    this.#context = context
+    for (const region of context.settings.peers.keys()) this.of(region)
+  }
+
+  /** Returns the backlog of a region. @param feed its current feed, if a link has just shown it */
+  of(region: string, feed?: FeedId): Backlog {
+    const known = this.#byRegion.get(region)
+    if (known && (feed === undefined || known.feed === feed)) return known
+    const backlog = new Backlog(this.#context, feed)
+    this.#byRegion.set(region, backlog)
+    return backlog
+  }
+
+  /** For the store, which keeps the journal for the slowest peer. */
+  get journalPositions(): (number | undefined)[] {
+    return [...this.#context.settings.peers.keys()].map((region) => this.of(region).journalPosition)
+  }
+
+  forget(region: string): void {
+    this.#byRegion.delete(region)
+  }
+}

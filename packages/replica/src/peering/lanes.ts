@@ -1,0 +1,177 @@
+/**
+ * The way from a link to its socket, for all messages that can be large or many. Each *lane* (ends, awaited writes,
+ * answers, bulk data) has its own queue, and the `SendWindow` decides when the next frame of a lane may go. Small
+ * messages, such as questions, acknowledgements and heartbeats, use no lane, and so pass them all.
+ *
+ * Paced data is followed by a `mark`, which the peer answers on arrival. A frame that would fill the window by itself
+ * travels in parts, so that other lanes can pass it, and so that the peer sees a slow link alive.
+ */
+import type { Connection, Limits } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
+import { encodeMessage, type FramePart, LANES, type Lane } from '@sojourn/wire'
+import { type Flight, MIN_WINDOW_BYTES, type SendWindow, type WindowUser } from './send-window.js'
+
+/** On a free link, frames get a mark only after this many bytes, because a mark for each would double the frames. */
+const UNMARKED_BYTES = 2 * 1024
+
+export interface LanesOptions {
+  readonly connection: Connection
+  /** Undefined for a peer of an earlier version, which answers no marks. Its frames go out at once. */
+  readonly window: SendWindow | undefined
+  readonly limits: Pick<Limits, 'maxBufferedBytes' | 'targetFrameBytes'>
+  /** Called when a lane has sent its last waiting frame. */
+  readonly onIdle: () => void
+}
+
+interface WaitingFrame {
+  readonly frame: Uint8Array
+  /** The bytes that have left as parts. */
+  sentBytes: number
+}
+
+export class Lanes implements WindowUser {
+  readonly #options: LanesOptions
+  readonly #queues = new Map<Lane, WaitingFrame[]>(LANES.map((lane) => [lane, []]))
+  #waitingBytes = 0
+  /** One for each unanswered mark, oldest first. */
+  readonly #flights: Flight[] = []
+  #lastMark = 0
+  #unmarkedBytes = 0
+  #isClosed = false
+
+  constructor(options: LanesOptions) {
+    this.#options = options
+  }
+
+  /** The size at which a sender should begin the next frame. */
+  get frameBytes(): number {
+    return this.#options.window?.frameBytes ?? this.#options.limits.targetFrameBytes
+  }
+
+  /** The bytes that wait in the lanes. */
+  get waitingBytes(): number {
+    return this.#waitingBytes
+  }
+
+  /** True if the lane has no waiting frame, and the socket's buffer has room. Senders then build their next frame. */
+  isIdle(lane: Lane): boolean {
+    return this.#isClosed || (this.#queues.get(lane)!.length === 0 && !this.#isSocketFull)
+  }
+
+  get #isSocketFull(): boolean {
+    return this.#options.connection.bufferedBytes > this.#options.limits.maxBufferedBytes
+  }
+
+  /** True while this link must wait, even if the window has room. */
+  get #isBlocked(): boolean {
+    const [oldest] = this.#flights
+    return this.#isSocketFull || (oldest !== undefined && this.#options.window!.isStuck(oldest))
+  }
+
+  /** Sends a frame after the earlier ones of its lane. */
+  send(lane: Lane, frame: Uint8Array): void {
+    const { connection, window } = this.#options
+    if (this.#isClosed) return
+    if (window === undefined) connection.send(frame)
+    else if (this.#waitingBytes === 0 && window.isFree && !this.#isBlocked && !this.#needsParts(frame)) {
+      connection.send(frame)
+      this.#unmarkedBytes += frame.length
+      if (this.#unmarkedBytes >= UNMARKED_BYTES) this.#mark()
+    } else {
+      this.#queues.get(lane)!.push({ frame, sentBytes: 0 })
+      this.#waitingBytes += frame.length
+      window.request(this, lane)
+    }
+  }
+
+  #needsParts(frame: Uint8Array): boolean {
+    return frame.length > MIN_WINDOW_BYTES + 2 * this.frameBytes
+  }
+
+  sendNext(lane: Lane): number {
+    const { connection, window, onIdle } = this.#options
+    const queue = this.#queues.get(lane)!
+    const [next] = queue
+    // `resume` asks for another turn.
+    if (next === undefined || this.#isBlocked) return 0
+    const { frame, sentBytes: offset } = next
+    const isWhole = offset === 0 && !this.#needsParts(frame)
+    const bytes = isWhole ? frame : frame.subarray(offset, offset + Math.max(this.frameBytes, MIN_WINDOW_BYTES / 2))
+    connection.send(isWhole ? frame : encodeMessage({ type: 'part', lane, offset, total: frame.length, bytes }))
+    next.sentBytes += bytes.length
+    this.#waitingBytes -= bytes.length
+    this.#unmarkedBytes += bytes.length
+    this.#mark()
+    if (next.sentBytes === frame.length) queue.shift()
+    if (queue.length > 0) window!.request(this, lane)
+    else onIdle()
+    return bytes.length
+  }
+
+  #mark(): void {
+    this.#flights.push(this.#options.window!.depart(this.#unmarkedBytes))
+    this.#unmarkedBytes = 0
+    this.#options.connection.send(encodeMessage({ type: 'mark', number: ++this.#lastMark }))
+  }
+
+  /** Handles the answer to a mark, which also answers the earlier ones. @throws FRAME_INVALID */
+  reached(mark: number): void {
+    if (mark > this.#lastMark) throw new SojournError('FRAME_INVALID', `mark ${mark} was answered but never sent`)
+    const arrived = this.#flights.splice(0, this.#flights.length - (this.#lastMark - mark))
+    for (const flight of arrived) this.#options.window!.arrive(flight)
+    this.resume()
+  }
+
+  /** Asks for a turn for each lane with waiting frames. Call it when the socket has drained. */
+  resume(): void {
+    const { window } = this.#options
+    if (this.#waitingBytes > 0)
+      for (const [lane, queue] of this.#queues) if (queue.length > 0) window!.request(this, lane)
+    window?.grant()
+  }
+
+  /** Called with each heartbeat. Repeats the last mark if it is overdue, in case a transport has lost it. */
+  tick(): void {
+    this.resume()
+    if (this.#isBlocked && !this.#isSocketFull)
+      this.#options.connection.send(encodeMessage({ type: 'mark', number: this.#lastMark }))
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    for (const queue of this.#queues.values()) queue.length = 0
+    this.#waitingBytes = 0
+    this.#options.window?.leave(this, this.#flights.splice(0))
+  }
+}
+
+/** Joins the parts of the frames that a peer's `Lanes` have cut. */
+export class PartJoiner {
+  readonly #maxFrameBytes: number
+  readonly #unfinished = new Map<Lane, { readonly frame: Buffer; filledBytes: number }>()
+
+  constructor(maxFrameBytes: number) {
+    this.#maxFrameBytes = maxFrameBytes
+  }
+
+  /**
+   * Returns the frame that a part completes. A part that does not continue its frame is ignored: the frame then counts
+   * as lost, like any other.
+   * @throws FRAME_TOO_LARGE, FRAME_INVALID
+   */
+  add({ lane, offset, total, bytes }: FramePart): Uint8Array | undefined {
+    const limit = this.#maxFrameBytes
+    if (total > limit)
+      throw new SojournError('FRAME_TOO_LARGE', `a frame has ${total} bytes, and maxFrameBytes is ${limit}`, { limit })
+    if (offset + bytes.length > total) throw new SojournError('FRAME_INVALID', 'a part ends after its frame')
+    if (offset === 0) this.#unfinished.set(lane, { frame: Buffer.allocUnsafe(total), filledBytes: 0 })
+    const unfinished = this.#unfinished.get(lane)
+    if (unfinished?.filledBytes !== offset || unfinished.frame.length !== total) return undefined
+    unfinished.frame.set(bytes, offset)
+    unfinished.filledBytes += bytes.length
+    if (unfinished.filledBytes < total) return undefined
+    this.#unfinished.delete(lane)
+    return unfinished.frame
+  }
+}

@@ -1,0 +1,303 @@
+/**
+ * Sends ends and awaited writes *ahead* of a link's backlog, so that a logout or a write at `majority` takes a round
+ * trip, however far the peer is behind (ADR 82). Records merge in any order and any number of times, so this needs no
+ * rule of its own. The commits still follow in their segments, and only those are acknowledged in the vector.
+ *
+ * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting.
+ */
+import type { SessionKey } from '@sojourn/core/internal'
+import { encodeItem, SojournError, Task } from '@sojourn/core/internal'
+import type { FeedSnapshot, RecordStore } from '@sojourn/store'
+import { type AheadItems, type AheadReply, encodeMessage, type Lane } from '@sojourn/wire'
+import { versionText } from '../agreement/digests.js'
+import type { AwaitedWrite } from '../agreement/write-quorum.js'
+import type { Backlog } from './backlogs.js'
+import type { Lanes } from './lanes.js'
+import type { LinkContext } from './link-host.js'
+import type { Peer } from './peer.js'
+import { RECEIVED_ITEM_BYTES } from './segments.js'
+import { MIN_WINDOW_BYTES } from './send-window.js'
+
+/** How often a waiting write is checked for a late acknowledgement. */
+const CHECK_MS = 50
+/** The usual size of a tombstone as an item. */
+const END_BYTES = 64
+/** The share of `limits.maxUnackedBytes` that each lane may have unconfirmed. */
+const UNCONFIRMED_SHARE = 1 / 8
+
+export interface OvertakingOptions {
+  readonly peer: Peer
+  readonly lanes: Lanes
+  readonly backlog: Backlog
+  /** Returns true if some commits wait in this process for their turn on the link. */
+  readonly isDelayed: () => boolean
+  /** Returns true if the peer's acknowledgements are late, or cannot be expected soon. */
+  readonly isLate: () => boolean
+  /** Called when a frame was built, which may have ended the wait of the backlog. */
+  readonly onProgress: () => void
+  readonly onError: (error: unknown) => void
+}
+
+/** An `ahead` message that the peer has not confirmed. */
+interface Unconfirmed {
+  readonly lane: Lane
+  readonly through: number
+  /** The memory that the peer needs for it. */
+  readonly bytes: number
+  /** @param differing the records that the peer does not have in our version */
+  readonly onStored: (differing: ReadonlySet<SessionKey>) => void
+}
+
+/** The ends in a range of the feed, and how far they were sent and stored. */
+class EndRange {
+  /** The records that are still to be sent, if any. */
+  waiting: { readonly ends: FeedSnapshot; next: number; readonly through: number } | undefined
+  /** All ends through this sequence were sent, or are in `waiting`. */
+  listedThrough: number
+  /** For each unconfirmed message, the sequence through which the earlier ones reach. */
+  readonly unconfirmed = new Set<{ readonly after: number }>()
+  sentThrough: number
+
+  constructor(after: number) {
+    this.listedThrough = after
+    this.sentThrough = after
+  }
+
+  /** Lists the ends that were committed since the last call, except those that the peer has acknowledged. */
+  list({ index, committed }: RecordStore, acked: number): void {
+    if (this.waiting || this.listedThrough >= committed) return
+    const ends = index.snapshotFeed(Math.max(this.listedThrough, acked), 'ends')
+    this.listedThrough = committed
+    if (ends.length > 0) this.waiting = { ends, next: 0, through: committed }
+    else this.sentThrough = committed
+  }
+
+  /** The peer has stored the ends of this range up to this sequence. */
+  get storedThrough(): number {
+    const [oldest] = this.unconfirmed
+    return oldest?.after ?? this.sentThrough
+  }
+}
+
+export class Overtaking {
+  readonly #context: LinkContext
+  readonly #options: OvertakingOptions
+  /** The ends that the peer lacked when the link opened. They go before the other commits of the backlog. */
+  readonly #earlierEnds: EndRange
+  /** The ends since then. They have their own lane, so that a fresh logout also passes a million old ones. */
+  readonly #freshEnds: EndRange
+  readonly #headAtOpening: number
+  /** How each waiting write was sent. It goes as a delta first, and whole if the peer lacks what that builds on. */
+  readonly #sentWrites = new WeakMap<AwaitedWrite, 'delta' | 'needsRecords' | 'records'>()
+  readonly #unconfirmed = new Map<number, Unconfirmed>()
+  readonly #unconfirmedBytes = new Map<Lane, number>()
+  /** The lanes whose next frame is being read from the store. */
+  readonly #readingLanes = new Set<Lane>()
+  #lastNumber = 0
+  readonly #task: Task
+
+  /** @param from the sequence through which the peer has our feed, or at least the ends in it */
+  constructor(context: LinkContext, options: OvertakingOptions, from: number) {
+    const { store, clock } = context
+    const { backlog } = options
+    const after = Math.max(from, backlog.endsStoredThrough)
+    this.#context = context
+    this.#options = options
+    this.#task = new Task(clock)
+    this.#earlierEnds = new EndRange(after)
+    // A backlog that fits into the first window arrives as fast as its ends would, so they stay in their order.
+    const isSmall = store.tail.covers(from) && backlog.bytesAfter(from) < MIN_WINDOW_BYTES
+    if (!isSmall) this.#earlierEnds.list(store, 0)
+    this.#headAtOpening = this.#earlierEnds.listedThrough
+    this.#freshEnds = new EndRange(this.#headAtOpening)
+  }
+
+  /** True until the ends of the backlog have been sent. */
+  get hasEarlierEnds(): boolean {
+    return this.#earlierEnds.waiting !== undefined
+  }
+
+  /** The peer has stored all our ends through this sequence. */
+  get endsStoredThrough(): number {
+    const earlier = Math.max(this.#options.backlog.acked, this.#earlierEnds.storedThrough)
+    return earlier < this.#headAtOpening ? earlier : Math.max(earlier, this.#freshEnds.storedThrough)
+  }
+
+  /** Sends whatever must not wait. Call it after `Outbound.pump`. */
+  pump(): void {
+    const { store, writes } = this.#context
+    const { backlog, isDelayed, isLate } = this.#options
+    const { acked } = backlog
+    if (this.#task.isClosed) return
+    this.#confirmThrough(acked)
+    if (acked >= store.committed && !this.hasEarlierEnds) return
+    const hasLateAcks = isLate()
+    if (hasLateAcks || isDelayed()) this.#freshEnds.list(store, acked)
+    if (this.#freshEnds.waiting) this.#fillLane('ends', () => this.#sendEnds('ends', this.#freshEnds))
+    if (this.#earlierEnds.waiting) this.#fillLane('bulk', () => this.#sendEnds('bulk', this.#earlierEnds))
+    if (writes.pending === 0) return
+    if (hasLateAcks && this.#nextWrite) this.#fillLane('writes', () => this.#sendWrites())
+    else if (!hasLateAcks && !this.#task.timer) this.#task.after(CHECK_MS, () => this.pump())
+  }
+
+  /** Builds the next frame of a lane if that has room. */
+  #fillLane(lane: Lane, sendFrame: () => Promise<void>): void {
+    const { lanes, onProgress, onError } = this.#options
+    const isPeerBusy = (this.#unconfirmedBytes.get(lane) ?? 0) >= this.#maxUnconfirmedBytes
+    if (this.#readingLanes.has(lane) || !lanes.isIdle(lane) || isPeerBusy) return
+    this.#readingLanes.add(lane)
+    sendFrame().then(() => {
+      this.#readingLanes.delete(lane)
+      onProgress()
+    }, onError)
+  }
+
+  get #maxUnconfirmedBytes(): number {
+    return this.#context.settings.limits.maxUnackedBytes * UNCONFIRMED_SHARE
+  }
+
+  get #maxItemsPerFrame(): number {
+    return Math.ceil(
+      Math.min(this.#options.lanes.frameBytes / END_BYTES, this.#maxUnconfirmedBytes / RECEIVED_ITEM_BYTES),
+    )
+  }
+
+  async #sendEnds(lane: Lane, range: EndRange): Promise<void> {
+    const { store, progress } = this.#context
+    const { peer, lanes } = this.#options
+    const waiting = range.waiting!
+    const { ends, through } = waiting
+    const keys = ends.keys(waiting.next, this.#maxItemsPerFrame)
+    const items: Uint8Array[] = []
+    let bytes = 0
+    store.readAhead(keys, 0)
+    for (const key of keys) {
+      if (bytes >= lanes.frameBytes) break
+      waiting.next++
+      const origin = store.index.originOf(key)
+      const isAtPeer =
+        origin && (origin.feed === peer.feed || progress.ackedBy(peer.feed, origin.feed) >= origin.sequence)
+      const item = isAtPeer ? undefined : await this.#wholeRecord(key)
+      if (item) items.push(item)
+      bytes += item?.length ?? 0
+    }
+    if (items.length > 0) {
+      const message = { after: range.sentThrough }
+      range.unconfirmed.add(message)
+      this.#send(lane, items, [], () => range.unconfirmed.delete(message))
+    }
+    const isLast = waiting.next >= ends.length
+    range.sentThrough = isLast ? through : ends.sequenceAt(waiting.next - 1)
+    if (isLast) range.waiting = undefined
+  }
+
+  /** Returns a record as an item, or undefined if it was purged or is corrupt. */
+  async #wholeRecord(key: SessionKey): Promise<Uint8Array | undefined> {
+    const stored = await this.#context.store.journaled(key)
+    return stored.state === 'held' ? encodeItem({ type: 'record', key, record: stored.encoded }) : undefined
+  }
+
+  /** Yields the waiting writes that this link has yet to send, or must send again. */
+  *#unsentWrites(): Generator<AwaitedWrite, undefined> {
+    for (const write of this.#context.writes.awaiting(this.#options.peer.region))
+      if ((this.#sentWrites.get(write) ?? 'needsRecords') === 'needsRecords') yield write
+  }
+
+  get #nextWrite(): AwaitedWrite | undefined {
+    return this.#unsentWrites().next().value
+  }
+
+  async #sendWrites(): Promise<void> {
+    const { store, writes } = this.#context
+    const { peer, lanes } = this.#options
+    const sent: AwaitedWrite[] = []
+    const items: Uint8Array[] = []
+    const versions = new Map<SessionKey, string>()
+    let bytes = 0
+    for (const write of this.#unsentWrites()) {
+      if (bytes >= lanes.frameBytes || items.length >= this.#maxItemsPerFrame) break
+      const isFirstAttempt = !this.#sentWrites.has(write)
+      this.#sentWrites.set(write, isFirstAttempt ? 'delta' : 'records')
+      sent.push(write)
+      for (const key of write.keys) {
+        const delta = isFirstAttempt ? this.#deltaOf(key, write.sequence) : undefined
+        const item = delta ?? (await this.#wholeRecord(key))
+        if (delta) versions.set(key, versionText(store.index.get(key)!.version))
+        if (item) items.push(item)
+        bytes += item?.length ?? 0
+      }
+    }
+    const listed = Array.from(versions, ([key, version]) => ({ key, version }))
+    this.#send('writes', items, listed, (differing) => {
+      for (const write of sent) {
+        const isStored = this.#sentWrites.get(write) === 'records' || !write.keys.some((key) => differing.has(key))
+        if (isStored) writes.recordStored(peer.region, write)
+        else this.#sentWrites.set(write, 'needsRecords')
+      }
+    })
+  }
+
+  /** Returns the item of a commit if it is in the tail, and belongs to this record, which must still be live. */
+  #deltaOf(key: SessionKey, sequence: number): Uint8Array | undefined {
+    const { tail, index } = this.#context.store
+    const [commit] = tail.after(sequence - 1)
+    return commit?.sequence === sequence && commit.key === key && index.get(key)?.isEnded === false
+      ? commit.item
+      : undefined
+  }
+
+  #send(lane: Lane, items: Uint8Array[], versions: AheadItems['versions'], onStored: Unconfirmed['onStored']): void {
+    const number = ++this.#lastNumber
+    const through = this.#context.store.committed
+    const frame = encodeMessage({ type: 'ahead', number, through, items, versions })
+    const bytes = frame.length + items.length * RECEIVED_ITEM_BYTES
+    this.#unconfirmed.set(number, { lane, through, bytes, onStored })
+    this.#unconfirmedBytes.set(lane, (this.#unconfirmedBytes.get(lane) ?? 0) + bytes)
+    this.#options.lanes.send(lane, frame)
+  }
+
+  /** Handles the peer's confirmation. Call {@link pump} afterwards. @throws FRAME_INVALID */
+  stored({ number, differing }: AheadReply): void {
+    if (number > this.#lastNumber)
+      throw new SojournError('FRAME_INVALID', `commits ${number} were confirmed but never sent ahead`)
+    this.#confirm(number, new Set(differing))
+  }
+
+  /** An acknowledgement also confirms the messages that it includes, even if a transport has lost them. */
+  #confirmThrough(acked: number): void {
+    for (const [number, { through }] of this.#unconfirmed) {
+      if (through > acked) return
+      this.#confirm(number, new Set())
+    }
+  }
+
+  #confirm(number: number, differing: ReadonlySet<SessionKey>): void {
+    const message = this.#unconfirmed.get(number)
+    if (message === undefined) return
+    this.#unconfirmed.delete(number)
+    this.#unconfirmedBytes.set(message.lane, this.#unconfirmedBytes.get(message.lane)! - message.bytes)
+    message.onStored(differing)
+  }
+
+  close(): void {
+    if (this.#task.isClosed) return
+    void this.#task.close()
+    this.#options.backlog.endsStoredThrough = this.endsStoredThrough
+  }
+}
+
+/** Commits the items that a peer has sent ahead, and returns the confirmation once they count as stored in this region. */
+export const storeAhead = async (
+  { intake, store, settings }: LinkContext,
+  { region, feed }: Peer,
+  { number, through, items, versions }: AheadItems,
+): Promise<AheadReply> => {
+  const { writes } = await intake.applyItems({ region, items, origin: { feed, sequence: through }, arrival: 'ahead' })
+  await Promise.all(writes)
+  await settings.copiesEnded?.()
+  const differs = ({ key, version }: AheadItems['versions'][number]) => {
+    const ours = store.index.get(key)
+    return ours === undefined || store.index.isCorrupt(key) || versionText(ours.version) !== version
+  }
+  return { type: 'stored', number, differing: versions.filter(differs).map(({ key }) => key) }
+}

@@ -1,0 +1,82 @@
+/**
+ * Tracks how far this replica is behind one peer. Each heartbeat names the *head*, the last sequence of the peer's feed.
+ * Once we have that, we have everything that the peer had when it sent the heartbeat.
+ */
+import type { FeedId } from '@sojourn/core/internal'
+import type { BacklogReport } from '@sojourn/wire'
+import type { LinkContext } from './link-host.js'
+
+/** A head, and when its heartbeat arrived (monotonic). */
+interface Announcement {
+  readonly head: number
+  readonly at: number
+}
+
+export class PeerHead {
+  readonly #context: Pick<LinkContext, 'progress' | 'clock'>
+  readonly #feed: FeedId
+  /** The head in the first heartbeat. The latest head would never be reached while the peer keeps writing. */
+  #target = Number.POSITIVE_INFINITY
+  #latest: Announcement | undefined
+  /** An earlier announcement that we have not reached yet. */
+  #awaited: Announcement | undefined
+  #completeAt = Number.NEGATIVE_INFINITY
+  /** The peer's latest estimate of what we lack. It alone knows the size, and how old the commits were at first. */
+  report: BacklogReport | undefined
+
+  constructor(context: Pick<LinkContext, 'progress' | 'clock'>, feed: FeedId) {
+    this.#context = context
+    this.#feed = feed
+  }
+
+  get #held(): number {
+    return this.#context.progress.through(this.#feed)
+  }
+
+  announce(head: number): void {
+    this.#target = Math.min(this.#target, head)
+    this.#advance()
+    this.#latest = { head, at: this.#context.clock.monotonic() }
+    this.#awaited ??= this.#latest
+  }
+
+  #advance(): void {
+    while (this.#awaited && this.#held >= this.#awaited.head) {
+      this.#completeAt = this.#awaited.at
+      this.#awaited = this.#awaited === this.#latest ? undefined : this.#latest
+    }
+  }
+
+  /** True if this replica has everything that the peer had when the link opened. */
+  get hasCaughtUp(): boolean {
+    return this.#held >= this.#target
+  }
+
+  /** True if this replica has everything that the peer had sent or committed before a time (monotonic). */
+  isCompleteAt(time: number): boolean {
+    this.#advance()
+    return this.#completeAt >= time
+  }
+
+  /** For how long we have known of a commit that is still missing. */
+  get waitedMs(): number {
+    this.#advance()
+    return this.#awaited ? this.#context.clock.monotonic() - this.#awaited.at : 0
+  }
+
+  /** The receiving side's part of a link's status. */
+  get status() {
+    const held = this.#held
+    const head = this.#latest?.head
+    const isBehind = head !== undefined && held < head
+    // A scan counts only when it is complete, so its last commit remains to be received.
+    const copied = isBehind ? Math.min(this.#context.progress.scannedThrough(this.#feed), head - 1) - held : 0
+    return {
+      held,
+      copied,
+      toReceive: head === undefined ? undefined : Math.max(0, head - held - copied),
+      toReceiveBytes: this.report && (isBehind ? this.report.bytes : 0),
+      receiveLag: head === undefined ? undefined : isBehind ? this.report?.lagMs || this.waitedMs : 0,
+    }
+  }
+}

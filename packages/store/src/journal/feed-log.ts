@@ -1,0 +1,206 @@
+/**
+ * The journal as peers read it. A peer that has fallen behind gets the commits that it lacks from here, so that a cut
+ * costs what has changed, and not a whole record for each change (ADR 81).
+ *
+ * Peers know their position as a sequence in the *feed* (the numbered commits), while the journal is read by the number
+ * of an entry. *Marks* connect the two: about once a second, the log notes the entry at which a sequence begins. The
+ * marks also give the size and the age of a backlog. Each checkpoint stores them, so they survive a restart.
+ *
+ * Checkpoints keep the entries that the slowest peer still needs, up to a size and an age. Beyond either, that peer's
+ * entries are given up altogether, because the rest would be of no use to it. It then gets whole records.
+ */
+import type { StoreContext } from '../context.js'
+import type { FeedMark, StoredFeedLog } from '../opening/state.js'
+import { decodeCommits, type JournalCommit } from './entry.js'
+import { entriesBetween } from './readers.js'
+
+/** The time, or the bytes of commits, after which the next entry gets a mark. */
+const MARK_INTERVAL_MS = 1_000
+const MARK_INTERVAL_BYTES = 256 * 1024
+/** Beyond this number, the mark that is closest to its neighbours is removed. */
+const MAX_MARKS = 128
+/** The weight of each new record in the average size of records. */
+const RECORD_WEIGHT = 1 / 64
+
+/** The commits after a sequence. */
+export interface BacklogSize {
+  /** The approximate bytes that a peer must be sent. */
+  readonly bytes: number
+  /** The earliest time at which the first of them can have been made, milliseconds since the epoch. */
+  readonly since: number
+}
+
+type FeedLogContext = Pick<StoreContext, 'journal' | 'clock' | 'peerPositions'> & {
+  /** The longest time for which an entry is kept for a peer. */
+  readonly maxAgeMs: number
+}
+
+export class FeedLog {
+  readonly #context: FeedLogContext
+  /** Oldest first. The journal has all entries after the first one. */
+  #marks: FeedMark[]
+  /** The position after the last entry with commits. Its `time` is that of the last mark. */
+  readonly #end: { -readonly [field in keyof FeedMark]: number }
+  #recordBytes: number
+  /** The position that is assumed for a peer that has not linked since the store was opened. */
+  #startAtOpening = 0
+
+  /** @param stored undefined if the journal is not known to have every commit since the last checkpoint */
+  constructor(context: FeedLogContext, stored: StoredFeedLog | undefined) {
+    this.#context = context
+    this.#marks = [...(stored?.marks ?? [])]
+    this.#end = { entry: 0, sequence: 0, ownBytes: 0, allBytes: 0, time: 0, ...this.#marks.at(-1) }
+    this.#recordBytes = stored?.recordBytes ?? 0
+  }
+
+  /**
+   * Ends the recovery, which has passed the entries since the last checkpoint to {@link addReplayed}.
+   * @param isIntact false if recovery found a loss, after which the marks may name other entries than they did
+   */
+  finishRecovery(head: number, isIntact: boolean): void {
+    const isComplete = isIntact && this.#end.sequence === head
+    this.#marks = isComplete ? this.#marks.filter(({ sequence }) => sequence < head) : []
+    this.#end.sequence = head
+    this.#startAtOpening = this.start
+  }
+
+  /** The log has all commits after this sequence. */
+  get start(): number {
+    return this.#marks[0]?.sequence ?? this.#end.sequence
+  }
+
+  /** The average size of the records that were committed lately. 0 if there were none. */
+  get recordBytes(): number {
+    return this.#recordBytes
+  }
+
+  /** Notes an entry that the journal has just accepted. */
+  add(entry: number, commits: readonly JournalCommit[]): void {
+    if (!this.#context.journal.readsAnytime) {
+      this.#count(entry, commits)
+      return
+    }
+    const now = this.#context.clock.now()
+    const last = this.#marks.at(-1)
+    const isMarkDue =
+      last === undefined ||
+      Math.abs(now - last.time) >= MARK_INTERVAL_MS ||
+      this.#end.allBytes - last.allBytes >= MARK_INTERVAL_BYTES
+    // An entry with nothing but purges adds nothing to the feed.
+    if (isMarkDue && commits.some(({ item }) => item !== undefined)) {
+      this.#end.time = now
+      this.#marks.push({ ...this.#end, entry: entry - 1 })
+      if (this.#marks.length > MAX_MARKS) this.#removeClosestMark()
+    }
+    this.#count(entry, commits)
+  }
+
+  /** Notes an entry that recovery replays. It gets no mark, because its time is unknown. */
+  addReplayed(entry: number, commits: readonly JournalCommit[]): void {
+    this.#count(entry, commits)
+  }
+
+  /** Notes the size of a committed record. */
+  addRecord(bytes: number): void {
+    this.#recordBytes += (bytes - this.#recordBytes) * (this.#recordBytes === 0 ? 1 : RECORD_WEIGHT)
+  }
+
+  #count(entry: number, commits: readonly JournalCommit[]): void {
+    const end = this.#end
+    end.entry = entry
+    for (const { sequence, item, origin } of commits) {
+      if (item === undefined) continue
+      end.sequence = sequence
+      end.allBytes += item.length
+      if (origin === undefined) end.ownBytes += item.length
+    }
+  }
+
+  #removeClosestMark(): void {
+    const marks = this.#marks
+    const spanAround = (index: number) => marks[index + 1]!.allBytes - marks[index - 1]!.allBytes
+    let closest = 1
+    for (let index = 2; index < marks.length - 1; index++) if (spanAround(index) < spanAround(closest)) closest = index
+    marks.splice(closest, 1)
+  }
+
+  /** Returns the index of the mark from which the commits after a sequence are read, or -1 if there is none. */
+  #markIndexFor(after: number): number {
+    return after >= this.#end.sequence ? -1 : this.#marks.findLastIndex(({ sequence }) => sequence <= after)
+  }
+
+  /** Describes the commits after a sequence. Undefined if there are none, or if the log lacks some of them. */
+  sizeAfter(after: number): BacklogSize | undefined {
+    const mark = this.#marks[this.#markIndexFor(after)]
+    return mark && { bytes: this.#bytesAfter(after, 'ownBytes'), since: mark.time }
+  }
+
+  /** Estimates the bytes after a sequence, as if all commits between two marks had the same size. */
+  #bytesAfter(after: number, measure: 'ownBytes' | 'allBytes'): number {
+    const index = this.#markIndexFor(after)
+    const mark = this.#marks[index]
+    if (mark === undefined) return 0
+    const next = this.#marks[index + 1] ?? this.#end
+    const shareBefore = (after - mark.sequence) / (next.sequence - mark.sequence)
+    return Math.round(this.#end[measure] - mark[measure] - shareBefore * (next[measure] - mark[measure]))
+  }
+
+  /**
+   * Yields the commits after a sequence in their order, through the last one at the time of the call. If entries turn
+   * out to be corrupt or dropped, it ends early, and the log then starts after them.
+   * @throws STORE_FAILED
+   */
+  async *read(after: number): AsyncIterable<readonly JournalCommit[]> {
+    const mark = this.#marks[this.#markIndexFor(after)]
+    if (mark === undefined) return
+    for await (const entries of entriesBetween(this.#context.journal, mark.entry, this.#end.entry))
+      for (const { number, bytes } of entries) {
+        const commits = bytes && decodeCommits(bytes)
+        if (commits === undefined) return this.dropThrough(number)
+        const later = commits.filter(({ sequence, item }) => item !== undefined && sequence > after)
+        if (later.length > 0) yield later
+      }
+  }
+
+  /** The positions of the peers that lack commits which the log has, lowest first. */
+  get #positionsBehind(): number[] {
+    return (this.#context.peerPositions?.() ?? [])
+      .map((position) => position ?? this.#startAtOpening)
+      .filter((position) => this.#markIndexFor(position) >= 0)
+      .sort((a, b) => a - b)
+  }
+
+  /** The bytes of the commits that are kept for the slowest peer. */
+  get keptBytes(): number {
+    const [slowest] = this.#positionsBehind
+    return slowest === undefined ? 0 : this.#bytesAfter(slowest, 'allBytes')
+  }
+
+  /** The last entry that no peer needs. Infinity if they need none. */
+  get neededAfter(): number {
+    const [slowest] = this.#positionsBehind
+    return slowest === undefined ? Number.POSITIVE_INFINITY : this.#marks[this.#markIndexFor(slowest)]!.entry
+  }
+
+  /** Gives up the entries that have reached the age limit. */
+  dropOld(): void {
+    const oldestTime = this.#context.clock.now() - this.#context.maxAgeMs
+    this.#marks.splice(0, this.#marks.findLastIndex(({ time }) => time <= oldestTime) + 1)
+  }
+
+  /** Forgets the entries through a number, because the journal drops them or cannot read them. */
+  dropThrough(entry: number): void {
+    this.#marks = this.#marks.filter((mark) => mark.entry >= entry)
+  }
+
+  /**
+   * Returns what a checkpoint stores: the marks that peers need, and one at the end, where recovery continues.
+   * @param head the journal's last entry
+   */
+  toStored(head: number): StoredFeedLog {
+    const { neededAfter } = this
+    const end = { ...this.#end, entry: head, time: this.#context.clock.now() }
+    const marks = [...this.#marks.filter(({ entry }) => entry >= neededAfter), end]
+    return { marks, recordBytes: Math.round(this.#recordBytes) }
+  }
+}
