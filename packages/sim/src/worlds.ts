@@ -5,6 +5,7 @@
 import { clientPlanOf } from './clients/swarm.js'
 import { runDirectories } from './directories/world.js'
 import { runEvents } from './events/world.js'
+import { runLinks } from './links/world.js'
 import { runLogouts } from './logins/logout-world.js'
 import { runLogins } from './logins/world.js'
 import { withMishap } from './moves/mishap-swarm.js'
@@ -40,6 +41,7 @@ export const UNPLANNED_WORLDS = {
   logins: runLogins,
   logouts: runLogouts,
   events: runEvents,
+  links: runLinks,
   directories: runDirectories,
 } as const
 

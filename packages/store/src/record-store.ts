@@ -292,6 +292,7 @@ export class RecordStore {
       row: rowOf(key, entry.record, encoded, entry.sequence, origin),
       item: item ?? this.#itemEncoder.encode(key, decision, encoded, options.bytes),
       origin,
+      itemOrigin: options.bytes && decision.item && !decision.isRevived ? options.origin : origin,
       event: decision.event,
       source: options.source ?? 'local',
       isCatchUp: options.isCatchUp ?? false,
@@ -353,7 +354,7 @@ export class RecordStore {
     const { feedLog, writer } = this.#parts
     feedLog.add(writer.head, commits)
     for (const commit of commits) {
-      const { key, sequence, row, item, origin } = commit
+      const { key, sequence, row, item, itemOrigin: origin } = commit
       this.#journaledThrough = Math.max(this.#journaledThrough, sequence)
       if (row && item) {
         // `put` returns false if it replaces a record, whose old data must be erased from the files in time.

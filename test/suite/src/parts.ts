@@ -23,6 +23,7 @@ const WORLDS = {
   ' --moves': 60,
   ' --logins': 200,
   ' --events': 60,
+  ' --links': 60,
   ' --directories': 30,
 }
 

@@ -28,6 +28,7 @@ export class Backlog {
   readonly #context: BacklogContext
   /** The feed of that run. Undefined until the peer has linked. */
   readonly feed: FeedId | undefined
+  #resumedAt = 0
   #scan: Scan | undefined
   /**
    * Set while the peer copies the past from another region, which will bring it to a position that we do not know yet.
@@ -48,7 +49,12 @@ export class Backlog {
   /** The sequence through which the peer has acknowledged our feed. */
   get acked(): number {
     const { progress, store } = this.#context
-    return this.feed === undefined ? 0 : progress.ackedBy(this.feed, store.actor)
+    return this.feed === undefined ? 0 : Math.max(this.#resumedAt, progress.ackedBy(this.feed, store.actor))
+  }
+
+  /** Notes the position in a hello. After our restart, that follows from an earlier feed, and is in no vector yet. */
+  resumeAt(sequence: number): void {
+    this.#resumedAt = sequence
   }
 
   /** The scan that the peer has not acknowledged yet. */

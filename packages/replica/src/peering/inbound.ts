@@ -134,7 +134,7 @@ export class Inbound {
     if (missingRecords.length > 0) link.send({ type: 'want', keys: missingRecords })
     if (segment.epoch !== this.#epoch) return
     // A gap means that a segment was lost.
-    if (segment.from > this.#receivedThrough) {
+    if (segment.from > Math.max(this.#receivedThrough, this.#context.progress.through(this.feed))) {
       this.restart()
       return
     }

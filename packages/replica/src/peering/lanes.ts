@@ -9,7 +9,8 @@
 import type { Connection, Limits } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { encodeMessage, type FramePart, LANES, type Lane } from '@sojourn/wire'
-import { type Flight, MIN_WINDOW_BYTES, type SendWindow, type WindowUser } from './send-window.js'
+import type { SendWindow, WindowUser } from './send-window.js'
+import { type Flight, MIN_WINDOW_BYTES } from './window-size.js'
 
 /** On a free link, frames get a mark only after this many bytes, because a mark for each would double the frames. */
 const UNMARKED_BYTES = 2 * 1024

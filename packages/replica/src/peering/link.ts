@@ -128,6 +128,7 @@ export class Link {
     })
     this.#peerResumeSequence = this.#compareWithOwnFeed(hello.vector)
     this.#backlog = backlogs.of(peer.region, hello.feed)
+    this.#backlog.resumeAt(this.#peerResumeSequence)
     const scanned = hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0
     const sending = { lanes, peer: this.peer, backlog: this.#backlog }
     this.#outbound = new Outbound(context, {
@@ -179,7 +180,9 @@ export class Link {
   }
 
   get #isSenderLagging(): boolean {
-    return !this.#outbound.isLive || this.#outbound.lagMs > this.#context.settings.linkTimeoutMs
+    const { heartbeatMs, linkTimeoutMs } = this.#context.settings
+    // The commits of a cut are old when a link opens, however few they are.
+    return !this.#outbound.isLive || (this.heartbeat.ageMs >= heartbeatMs && this.#outbound.lagMs > linkTimeoutMs)
   }
 
   /** True if the peer is not acknowledging our commits as they are made. */
@@ -508,11 +511,12 @@ export class Link {
   /** Tells the peer how much it lacks, which only we know. A level link says so once. */
   #reportBacklog(): void {
     if (!this.can('lanes') || this.#isStarting) return
-    const isLevel = !this.#areAcksLate
+    const isLagging = this.#isSenderLagging
+    const isLevel = !isLagging && !this.#areAcksLate
     if (isLevel && this.#hasReportedLevel) return
     const { unackedBytes: bytes, lagMs } = isLevel ? { unackedBytes: 0, lagMs: 0 } : this.#outbound
     this.#hasReportedLevel = isLevel
-    this.send({ type: 'backlog', bytes, lagMs: Math.round(lagMs), isLagging: this.#isSenderLagging })
+    this.send({ type: 'backlog', bytes, lagMs: Math.round(lagMs), isLagging })
   }
 
   /** True while a new link sends a few commits from memory, which is not worth a report that it lags. */

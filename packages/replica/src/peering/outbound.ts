@@ -194,10 +194,16 @@ export class Outbound {
     if (epoch !== this.#epoch) return
     const { scan } = this.#options.backlog
     if (scan) scan.storedThrough = through
-    this.handleAck(through)
+    this.#releaseSegments(through)
   }
 
+  /** Called when the peer has acknowledged our feed. It can be ahead of us, if another region has relayed our commits. */
   handleAck(through: number): void {
+    if (through > this.#position) this.#moveTo({ from: through, scanned: 0, isPaused: this.#state.name === 'paused' })
+    else this.#releaseSegments(through)
+  }
+
+  #releaseSegments(through: number): void {
     let count = 0
     for (const segment of this.#unackedSegments) {
       if (segment.through > through) break

@@ -16,7 +16,7 @@ import type { Lanes } from './lanes.js'
 import type { LinkContext } from './link-host.js'
 import type { Peer } from './peer.js'
 import { RECEIVED_ITEM_BYTES } from './segments.js'
-import { MIN_WINDOW_BYTES } from './send-window.js'
+import { MIN_WINDOW_BYTES } from './window-size.js'
 
 /** How often a waiting write is checked for a late acknowledgement. */
 const CHECK_MS = 50

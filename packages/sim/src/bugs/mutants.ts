@@ -8,6 +8,7 @@ import { promisify } from 'node:util'
 import { ARRAY_MUTATIONS } from '../arrays/mutations.js'
 import { CLIENT_MUTATIONS } from '../clients/mutations.js'
 import { EVENT_MUTATIONS } from '../events/mutations.js'
+import { LINK_MUTATIONS } from '../links/mutations.js'
 import { LOGIN_MUTATIONS } from '../logins/mutations.js'
 import { MOVE_MUTATIONS } from '../moves/mutations.js'
 import { PROCESS_MUTATIONS } from '../processes/mutations.js'
@@ -22,6 +23,7 @@ export const ALL_MUTATIONS: readonly SeededBug[] = [
   ...PROCESS_MUTATIONS,
   ...MOVE_MUTATIONS,
   ...EVENT_MUTATIONS,
+  ...LINK_MUTATIONS,
 ]
 
 /** The first violation that a seeded bug caused, and the seed of that run. `what` is the violation's message. */

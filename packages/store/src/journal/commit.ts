@@ -32,6 +32,8 @@ export interface Commit extends JournalCommit {
   readonly bookmark: RecordBookmark | undefined
   /** The encoded row, built early while the record is still in the CPU cache. Undefined for a purge. */
   readonly row: RecordRow | undefined
+  /** Where the item came from, if it is as a peer sent it. Unlike `origin`, this says nothing about the whole record. */
+  readonly itemOrigin: Origin | undefined
   /** The change in the session's lifecycle, if there is one. */
   readonly event: Transition | undefined
   /** `'local'`, or the region that sent the change. */
@@ -52,6 +54,7 @@ export const purgeCommit = (key: SessionKey, sequence: number): Commit => ({
   row: undefined,
   item: undefined,
   origin: undefined,
+  itemOrigin: undefined,
   event: undefined,
   source: 'local',
   isCatchUp: false,

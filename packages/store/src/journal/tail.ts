@@ -8,6 +8,7 @@ export interface TailCommit {
   readonly key: SessionKey
   /** The encoded delta or record. */
   readonly item: Uint8Array
+  /** The peer's feed from which the item came. Links do not send it to regions that get that feed. */
   readonly origin: Origin | undefined
   /** The monotonic time of the commit, milliseconds. */
   readonly committedAt: number

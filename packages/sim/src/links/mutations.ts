@@ -1,0 +1,36 @@
+/**
+ * Seeded bugs that show only on a full link. Each is a deliberate edit of the compiled code, which the simulated runs of
+ * links/world.ts must detect (see bugs/mutations.ts).
+ */
+import { mutation, type SeededBug } from '../bugs/mutations.js'
+
+const linkBug = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'links' })
+
+const PEERING = 'replica/dist/peering'
+
+export const LINK_MUTATIONS: readonly SeededBug[] = [
+  linkBug(
+    'records-instead-of-deltas',
+    'a peer beyond the tail gets whole records, although the journal has its commits',
+    `${PEERING}/outbound.js`,
+    'logged === undefined)',
+    'true)',
+    20,
+  ),
+  linkBug(
+    'ends-wait-in-line',
+    'an end waits behind the backlog',
+    `${PEERING}/overtaking.js`,
+    'this.#freshEnds.list(store, acked);',
+    ';',
+    20,
+  ),
+  linkBug(
+    'fill-the-network',
+    'bulk data is not paced, so that nothing can pass it',
+    `${PEERING}/send-window.js`,
+    'this.#flyingBytes < MIN_WINDOW_BYTES)',
+    'true)',
+    20,
+  ),
+]
