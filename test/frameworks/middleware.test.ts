@@ -94,6 +94,19 @@ describe('the session middleware of every framework', () => {
     }
   })
 
+  it('[QUO-8] with `follow`, a request fails while a linked region does not answer, and is served without a link', async () => {
+    regions = await openRegions(['eu', 'us'], { each: { us: { consistency: { timeout: 100 } } } })
+    const browser = browse({ sessions: regions.eu, follow: true })
+    await browser.visit((session) => Object.assign(session, { cart: { tea: 1 } }))
+    await regions.settled()
+    regions.stall('eu', 'us')
+    await browser.visit((session) => Object.assign(session, { cart: { tea: 2 } }))
+    browser.move(regions.us)
+    await expect(browser.visit(all)).rejects.toMatchObject({ code: 'QUORUM_UNMET', status: 503 })
+    await regions.cut('eu', 'us')
+    expect(await browser.visit(all)).toEqual({ cart: { tea: 1 } })
+  })
+
   it('[WEB-3] removing the user from a session ends it, and the other data moves to a new session', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, subject: (session) => session.user })

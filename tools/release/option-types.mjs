@@ -53,14 +53,14 @@ const docstring = (text, indent) => {
   return [`${indent}/**`, ...lines, `${indent} */`]
 }
 
-/** Programs build complete objects of ports, so a port that came later stays optional. */
-const LATER_PORTS = ['movedFrom']
+/** Programs build complete objects of ports and of limits, so a member that came later stays optional. */
+const LATER_MEMBERS = ['movedFrom', 'maxBacklogBytes']
 
 /** @param isComplete true if all members are present, as in settings */
 const membersOf = (options, indent, isComplete = false) =>
   Object.entries(options).flatMap(([name, option]) => {
     const inside = optionsOfGroup(option)
-    const mark = (isComplete && !LATER_PORTS.includes(name)) || option.isRequired ? '' : '?'
+    const mark = (isComplete && !LATER_MEMBERS.includes(name)) || option.isRequired ? '' : '?'
     const orNone = mark === '' ? '' : ' | undefined'
     const doc = docstring(docOf(option), indent)
     const { type = 'unknown' } = option

@@ -10,7 +10,9 @@ import {
 } from '@sojourn/core/internal'
 import { EVENT_NAMES, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { type MoveStatus, moveText } from '@sojourn/wire'
+import { joinStatuses } from './admin/joined-status.js'
 import type { RegionHost } from './host.js'
+import { LinkNotices } from './links/link-notices.js'
 import type { RegionSettings } from './options.js'
 import type { Probes } from './probes.js'
 
@@ -39,6 +41,7 @@ export class RegionEvents {
   #lastMoveSummary = ''
   /** The monotonic time at which each kind of fault was printed. */
   readonly #printedAt = new Map<string, number>()
+  readonly #linkNotices: LinkNotices
 
   /** @param replicas returns the replicas that run now. Call {@link watch} for each later one */
   constructor(settings: RegionSettings, host: RegionHost, probes: Probes, replicas: () => Iterable<Replica>) {
@@ -46,6 +49,12 @@ export class RegionEvents {
     this.#host = host
     this.#probes = probes
     this.#replicas = replicas
+    const statuses = () => Array.from(replicas(), (replica) => replica.status())
+    this.#linkNotices = new LinkNotices({
+      clock: settings.clock,
+      links: () => joinStatuses(settings.region, statuses()).links,
+      print: (text) => this.#print('SOJOURN_LINK', text),
+    })
   }
 
   on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
@@ -64,6 +73,10 @@ export class RegionEvents {
 
   watch(replica: Replica): void {
     replica.on('fault', this.#recordFault)
+    if (!this.#host.isCommand) {
+      replica.on('link', this.#linkNotices.watch)
+      this.#linkNotices.watch()
+    }
     for (const [name, listener] of this.#listeners) if (name !== 'move') replica.on(name, listener as never)
   }
 
@@ -83,8 +96,16 @@ export class RegionEvents {
     const kind = message.replace(/[\w-]*\d[\w-]*/g, '')
     if (this.#printedAt.has(kind) || this.#printedAt.size >= MAX_PRINTED_FAULTS) return
     this.#printedAt.set(kind, now)
-    const { notice = (text) => printWarning('SOJOURN_FAULT', text) } = this.#host
+    this.#print('SOJOURN_FAULT', message)
+  }
+
+  #print(code: string, message: string): void {
+    const { notice = (text) => printWarning(code, text) } = this.#host
     notice(`region ${quoted(this.#settings.region)}: ${message}`)
+  }
+
+  close(): void {
+    this.#linkNotices.close()
   }
 
   /** Calls the listeners asynchronously, and rethrows their errors outside the region's code, as a replica does. */

@@ -218,6 +218,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */
   close(): Promise<void> {
     this.#healthCheck?.close()
+    this.#events.close()
     this.#closing ??= this.#close()
     return this.#closing
   }

@@ -278,7 +278,7 @@ export class RecordStore {
       const [sequence, bytes] = [entry?.sequence ?? 0, entry?.size ?? 0]
       return { key, decision, entry, sequence, bytes, done: this.whenJournaled(key) }
     }
-    const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1)
+    const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1, options.bytes)
     options.checkSize?.(encoded.length, next, reading, entry.view)
     // A session that had expired here and is live again has no origin, so that every peer receives it.
     const origin = decision.isRevived ? undefined : this.#originAfter(key, reading, options.origin)

@@ -5,6 +5,7 @@ import type { AdminClient } from '../admin/admin-client.js'
 import { fetchRegionReports, isLocationClient, type RegionReport } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
 import type { Paint, Style } from '../terminal/colour.js'
+import { formatMegabytes } from '../terminal/counted.js'
 import { type Output, printable } from '../terminal/output.js'
 import { type Cell, formatDuration, formatTable, tableIfAny } from '../terminal/table.js'
 
@@ -65,16 +66,24 @@ const linkStateText = ({ state, lastError, nextTryAt }: Link): string => {
   return `down: ${lastError.reason} (${sanitize(lastError.why)})${retryText}`
 }
 
+/** A smaller backlog would show as 0.0 MB. */
+const MIN_SHOWN_BYTES = 50_000
+
+/** Returns a number of commits, with their size if that is worth showing. */
+const backlogCell = (commits: number | undefined, bytes = 0): Cell =>
+  bytes < MIN_SHOWN_BYTES ? commits : `${commits} (${formatMegabytes(bytes)})`
+
 const linkTable = (reports: readonly RegionReport[], paint: Paint): string =>
   tableIfAny(
-    ['LINK', 'STATE', 'UNACKED', 'LAG', 'TO RECEIVE', 'ROUND TRIP', 'SKEW', 'VERSION'],
+    ['LINK', 'STATE', 'UNACKED', 'LAG', 'TO RECEIVE', 'BEHIND', 'ROUND TRIP', 'SKEW', 'VERSION'],
     reports.flatMap(({ region, status }) =>
       Object.entries(status?.replica.links ?? {}).map(([peer, link]) => [
         `${region} → ${peer}`,
         styledCell(linkStateText(link), link.state === 'live' ? 'green' : link.state === 'down' ? 'red' : 'yellow'),
-        link.unacked,
-        link.state === 'down' ? undefined : formatDuration(link.lag),
-        link.toReceive,
+        backlogCell(link.unacked, link.unackedBytes),
+        link.state === 'down' && link.unacked === 0 ? undefined : formatDuration(link.lag),
+        backlogCell(link.toReceive, link.toReceiveBytes),
+        formatDuration(link.receiveLag),
         formatDuration(link.rtt),
         link.state === 'down' ? undefined : formatDuration(link.skew),
         link.version,

@@ -7,6 +7,7 @@ import { formatValue } from '../errors/wording.js'
 import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
 import { type Allowance, FIELD_BYTES } from './allowance.js'
 import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
+import { isPlainJson } from './plain-json.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 
 export type Value = null | boolean | string | number | Date | Uint8Array | readonly Value[] | Data
@@ -314,6 +315,8 @@ export const scalarFault = (scalar: Scalar): string | undefined => {
   if (!(scalar instanceof Uint8Array)) return undefined
   const [tag] = scalar
   if (tag === TAG_BYTES || tag === TAG_LIST) return undefined
+  if ((tag === TAG_ARRAY || tag === TAG_OBJECT) && isPlainJson(scalar, 1, tag === TAG_ARRAY ? 'array' : 'object'))
+    return undefined
   if (tag === TAG_CONVERTED)
     return ARRAY_HASH.test(String.fromCharCode(...scalar.subarray(1, 18)))
       ? undefined

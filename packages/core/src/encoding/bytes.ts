@@ -6,6 +6,7 @@
  * shortest encoding of an integer.
  */
 import { type ErrorCode, SojournError } from '../errors/errors.js'
+import { isUtf8 } from '../ports/platform.js'
 import { nibble } from './hex.js'
 
 /** Up to this length, strings are first tried as ASCII, which is faster than the native UTF-8 codec. */
@@ -355,6 +356,11 @@ export class ByteReader {
     return value
   }
 
+  /** A view of the unread bytes. */
+  get rest(): Uint8Array {
+    return this.#buffer.subarray(this.#at, this.#end)
+  }
+
   /** Reads `count` bytes as a view of the input. */
   raw(count: number): Uint8Array {
     const at = this.#at
@@ -386,6 +392,14 @@ export class ByteReader {
   /** Reads length-prefixed, valid UTF-8 of at most `max` bytes. */
   text(max: number): string {
     return this.rawText(this.uint(max))
+  }
+
+  /** Checks a text as {@link text} does, and returns an empty one in its place. */
+  skipText(): '' {
+    const size = this.uint(this.left)
+    if (size <= SHORT_TEXT_CHARS || isUtf8 === undefined) this.rawText(size)
+    else if (!isUtf8(this.raw(size))) this.fail('a text is not well-formed UTF-8')
+    return ''
   }
 
   /** Reads `size` bytes of valid UTF-8. */

@@ -65,7 +65,7 @@ export const LIMITS = {
   maxHandshakesPerAddress: limit(64, 'Unauthenticated connections from one address (IPv6: one /64 network)'),
 }
 
-export const DEFAULT_LIMITS: Limits = defaultsOf(LIMITS)
+export const DEFAULT_LIMITS: { readonly [Name in keyof Limits]-?: number } = defaultsOf(LIMITS)
 
 /** The bytes of a frame in addition to its record. */
 const FRAME_OVERHEAD = 1_024

@@ -14,8 +14,8 @@ import { scalarFault } from '../document/value.js'
 import { isSojournError, SojournError } from '../errors/errors.js'
 import { compareAuthentications, sameIdentity } from '../logins/identity.js'
 import { providerSubjectOf } from '../logins/provider-session.js'
-import { decodeRecord, type RecordLimits } from './codec.js'
-import { CompactRecord, sharesDocument, withIdleDeadline } from './compact-record.js'
+import type { RecordLimits } from './codec.js'
+import { CompactRecord, decodeCompactRecord, sharesDocument, withIdleDeadline } from './compact-record.js'
 import { type Decision, type Transition, UNCHANGED } from './decide.js'
 import type { Item } from './item.js'
 import { joinRecords } from './join.js'
@@ -40,7 +40,7 @@ const MAX_DEPS = 1_024
 export const applyItem = (current: SessionRecord | undefined, item: Item, { limits, now }: MergeContext): Decision => {
   if (item.type === 'record') {
     if (item.record.length > limits.maxRecordBytes) return REFUSED
-    return mergeRecord(current, decodeRecord(item.record, limits), now, item)
+    return mergeRecord(current, decodeCompactRecord(item.record, limits), now, item)
   }
   if (item.type === 'end') return mergeRecord(current, { kind: 'ended', end: item.end }, now, item)
   if (item.idle && isFarAhead(item.idle, now)) return REFUSED

@@ -139,7 +139,7 @@ export const limitsOfShard = (limits: Limits, replicaCount: number): Limits => (
   ...limits,
   ...Object.fromEntries(
     Object.entries(DIVIDED_LIMITS).map(([name, minimum]) => {
-      const total = limits[name as keyof typeof DIVIDED_LIMITS]
+      const total = limits[name as keyof typeof DIVIDED_LIMITS]!
       return [name, Math.min(total, Math.max(minimum, Math.floor(total / replicaCount)))]
     }),
   ),

@@ -10,7 +10,7 @@ import type { Connection, Limits } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { encodeMessage, type FramePart, LANES, type Lane } from '@sojourn/wire'
 import type { SendWindow, WindowUser } from './send-window.js'
-import { type Flight, MIN_WINDOW_BYTES } from './window-size.js'
+import { type FlyingBatch, MIN_WINDOW_BYTES } from './window-size.js'
 
 /** On a free link, frames get a mark only after this many bytes, because a mark for each would double the frames. */
 const UNMARKED_BYTES = 2 * 1024
@@ -35,7 +35,7 @@ export class Lanes implements WindowUser {
   readonly #queues = new Map<Lane, WaitingFrame[]>(LANES.map((lane) => [lane, []]))
   #waitingBytes = 0
   /** One for each unanswered mark, oldest first. */
-  readonly #flights: Flight[] = []
+  readonly #flights: FlyingBatch[] = []
   #lastMark = 0
   #unmarkedBytes = 0
   #isClosed = false

@@ -10,14 +10,14 @@
  * - `holds`: the peer has no link to these feeds, but with this segment it has them as far as we do.
  */
 import type { FeedId, Timer, VectorEntry } from '@sojourn/core/internal'
-import { encodeItem, yieldToLoop } from '@sojourn/core/internal'
+import { yieldToLoop } from '@sojourn/core/internal'
 import type { JournalCommit, Origin } from '@sojourn/store'
 import type { Segment } from '@sojourn/wire'
 import type { Backlog, Scan } from './backlogs.js'
 import type { Lanes } from './lanes.js'
 import type { LinkContext } from './link-host.js'
 import type { Peer } from './peer.js'
-import { type FrameCache, NeedList, RECEIVED_ITEM_BYTES } from './segments.js'
+import { type FrameCache, NeedList, RECEIVED_ITEM_BYTES, recordItem } from './segments.js'
 
 /**
  * The minimum interval between segments. A quiet link sends at once; a busy one combines the commits of this interval,
@@ -373,7 +373,7 @@ export class Outbound {
         const stored = journaled instanceof Promise ? await journaled : journaled
         if (this.#state !== reading) return
         // Skip corrupt records. Once a peer has supplied a copy, they are committed and sent again.
-        if (stored?.state === 'held') this.#addItem(encodeItem({ type: 'record', key, record: stored.encoded }))
+        if (stored?.state === 'held') this.#addItem(recordItem(key, stored.encoded))
         this.#position = sequence
         if (this.#itemBytes < this.#options.lanes.frameBytes || sequence === end) continue
         await this.#sendWhenRoom(reading, 'catchup')

@@ -6,7 +6,7 @@
  * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting.
  */
 import type { SessionKey } from '@sojourn/core/internal'
-import { encodeItem, SojournError, Task } from '@sojourn/core/internal'
+import { SojournError, Task } from '@sojourn/core/internal'
 import type { FeedSnapshot, RecordStore } from '@sojourn/store'
 import { type AheadItems, type AheadReply, encodeMessage, type Lane } from '@sojourn/wire'
 import { versionText } from '../agreement/digests.js'
@@ -15,7 +15,7 @@ import type { Backlog } from './backlogs.js'
 import type { Lanes } from './lanes.js'
 import type { LinkContext } from './link-host.js'
 import type { Peer } from './peer.js'
-import { RECEIVED_ITEM_BYTES } from './segments.js'
+import { RECEIVED_ITEM_BYTES, recordItem } from './segments.js'
 import { MIN_WINDOW_BYTES } from './window-size.js'
 
 /** How often a waiting write is checked for a late acknowledgement. */
@@ -194,7 +194,7 @@ export class Overtaking {
   /** Returns a record as an item, or undefined if it was purged or is corrupt. */
   async #wholeRecord(key: SessionKey): Promise<Uint8Array | undefined> {
     const stored = await this.#context.store.journaled(key)
-    return stored.state === 'held' ? encodeItem({ type: 'record', key, record: stored.encoded }) : undefined
+    return stored.state === 'held' ? recordItem(key, stored.encoded) : undefined
   }
 
   /** Yields the waiting writes that this link has yet to send, or must send again. */

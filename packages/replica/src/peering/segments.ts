@@ -1,10 +1,17 @@
 /** Helpers for building *segments*, the frames in which `Outbound` sends a *feed* (the numbered writes) to a peer. */
-import type { FeedId } from '@sojourn/core/internal'
+import { ByteWriter, type FeedId, type SessionKey, writeItem } from '@sojourn/core/internal'
 import type { Origin } from '@sojourn/store'
 import { encodeMessage, type Omission, type Segment } from '@sojourn/wire'
 
 /** The memory that the peer needs for a decoded item until it is on disk, in addition to its encoded size. */
 export const RECEIVED_ITEM_BYTES = 2_048
+
+/** The items of whole records share blocks of memory, because they live only until their frame is encoded. */
+const itemWriter = new ByteWriter(128 * 1024)
+
+/** Encodes a whole record as an item. */
+export const recordItem = (key: SessionKey, record: Uint8Array): Uint8Array =>
+  writeItem(itemWriter, { type: 'record', key, record }).take()
 
 /**
  * Collects the `needs` of a segment. For each run of left-out entries and each origin feed, it keeps the first sequence

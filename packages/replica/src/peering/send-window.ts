@@ -8,7 +8,7 @@
  */
 import type { Clock, Limits } from '@sojourn/core/internal'
 import { LANES, type Lane } from '@sojourn/wire'
-import { type Flight, WindowSize } from './window-size.js'
+import { type FlyingBatch, WindowSize } from './window-size.js'
 
 /** A frame is this share of the window, so that the room for the next one comes often. */
 const FRAMES_PER_WINDOW = 8
@@ -40,7 +40,7 @@ export class SendWindow {
   #turnBytes = 0
   #isGranting = false
   /** Oldest first, without the stuck ones. */
-  readonly #flights = new Set<Flight>()
+  readonly #flights = new Set<FlyingBatch>()
   #flyingBytes = 0
   readonly #size: WindowSize
 
@@ -98,7 +98,7 @@ export class SendWindow {
   }
 
   /** Counts bytes that were just sent. */
-  depart(bytes: number): Flight {
+  depart(bytes: number): FlyingBatch {
     this.#flyingBytes += bytes
     const flight = { bytes, sentAt: this.#clock.monotonic(), flyingBytes: this.#flyingBytes }
     this.#flights.add(flight)
@@ -106,13 +106,13 @@ export class SendWindow {
   }
 
   /** Counts the arrival of a flight. Call {@link grant} afterwards. */
-  arrive(flight: Flight): void {
+  arrive(flight: FlyingBatch): void {
     this.#release(flight)
     this.#size.measure(flight)
   }
 
   /** True if a flight has taken so long that the window has given its room to others. Its own link must still wait. */
-  isStuck(flight: Flight): boolean {
+  isStuck(flight: FlyingBatch): boolean {
     return !this.#flights.has(flight)
   }
 
@@ -125,12 +125,12 @@ export class SendWindow {
     }
   }
 
-  #release(flight: Flight): void {
+  #release(flight: FlyingBatch): void {
     if (this.#flights.delete(flight)) this.#flyingBytes -= flight.bytes
   }
 
   /** Removes a closed link with its flights. */
-  leave(user: WindowUser, flights: readonly Flight[]): void {
+  leave(user: WindowUser, flights: readonly FlyingBatch[]): void {
     for (const { users } of this.#queues) users.delete(user)
     for (const flight of flights) this.#release(flight)
     // The next connection may take a slower way than the one that has broken.

@@ -29,7 +29,7 @@ const MAX_PAUSE_MS = 2_000
 const MAX_DETOUR_MS = 1_000
 
 /** Bytes that were sent, and whose arrival the peer will confirm. */
-export interface Flight {
+export interface FlyingBatch {
   readonly bytes: number
   /** On the monotonic clock. */
   readonly sentAt: number
@@ -81,7 +81,7 @@ export class WindowSize {
   }
 
   /** Adjusts the window to a flight whose arrival has just been confirmed. */
-  measure({ bytes, sentAt, flyingBytes }: Flight): void {
+  measure({ bytes, sentAt, flyingBytes }: FlyingBatch): void {
     const now = this.#clock.monotonic()
     const size = this.bytes
     const tripMs = now - sentAt

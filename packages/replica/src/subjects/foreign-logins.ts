@@ -11,6 +11,7 @@ import type { SubjectKeys } from './subject-keys.js'
 /** Just after a change of the key, every login is foreign. After a change back, only the latest are. */
 const SESSIONS_SAMPLED_AT_START = 8
 const SESSIONS_SAMPLED_AT_LOGOUT = 256
+const SCANNED_LOGINS_PER_SAMPLE = 32
 
 export const FOREIGN_LOGINS_TEXT =
   'live sessions were stored under another subjectKey, so sessionsOf and endSubject miss them. Set subjectKey to the previous key, ' +
@@ -22,6 +23,7 @@ export class ForeignLogins {
   /** The session of the last foreign login that was found. */
   #found: SessionKey | undefined
   #hasSampledAtLogout = false
+  #scannedLogins = 0
 
   constructor(context: ReplicaContext, keys: SubjectKeys | undefined) {
     this.#context = context
@@ -57,11 +59,13 @@ export class ForeignLogins {
     if (this.#found === previous) this.#found = undefined
   }
 
-  /** Checks the logins that arrive from peers. */
+  /** Checks the logins that arrive from peers. Of a scan's many, it checks a sample, as it does of the stored ones. */
   onCommitted(commits: readonly Commit[]): void {
-    for (const { key, entry, event, source } of commits)
-      if (source !== 'local' && entry && (event?.name === 'created' || event?.name === 'elevated'))
+    for (const { key, entry, event, source, isCatchUp } of commits) {
+      const isLogin = source !== 'local' && entry && (event?.name === 'created' || event?.name === 'elevated')
+      if (isLogin && (!isCatchUp || this.#scannedLogins++ % SCANNED_LOGINS_PER_SAMPLE === 0))
         this.#check(key, entry.record)
+    }
   }
 
   #check(key: SessionKey, record: SessionRecord): boolean {

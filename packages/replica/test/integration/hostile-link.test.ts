@@ -34,6 +34,23 @@ afterEach(closeBoth)
 describe('hostile authenticated peers', () => {
   linkPeerForEach()
 
+  describe('lanes', () => {
+    const part = { type: 'part', lane: 'bulk', offset: 0, total: 10, bytes: new Uint8Array(4) } as const
+    const whole = (bytes: Uint8Array) => ({ ...part, total: bytes.length, bytes })
+    const ahead = { type: 'ahead', number: 1, through: 1, versions: [] } as const
+    test.each<[string, string, Message]>([
+      ['answers a mark that was never sent', 'FRAME_INVALID', { type: 'reached', number: 1_000 }],
+      ['confirms commits that were never sent ahead', 'FRAME_INVALID', { type: 'stored', number: 9, differing: [] }],
+      ['announces a frame above the limit', 'FRAME_TOO_LARGE', { ...part, total: 2 ** 40 }],
+      ['sends a part that ends after its frame', 'FRAME_INVALID', { ...part, offset: 8 }],
+      ['sends parts that form no message', 'FRAME_INVALID', whole(Uint8Array.of(0xc1))],
+      ['sends a part within a part', 'FRAME_UNEXPECTED', whole(encodeMessage(part))],
+      ['sends a malformed item ahead', 'FRAME_INVALID', { ...ahead, items: [encodeItem(record()), Uint8Array.of(9)] }],
+    ])('[HOST-11] a region disconnects a peer that %s', (_what, code, message) =>
+      refused(code, () => peer.send(message)),
+    )
+  })
+
   describe('false acknowledgements', () => {
     const lie = (how: string, act: (through: number) => Promise<Remote>) =>
       test(`[HOST-11] a region disconnects a peer that acknowledges writes that were never sent: ${how}`, async () => {

@@ -232,8 +232,8 @@ export const MUTATIONS: readonly SeededBug[] = [
     'name-an-origin-of-a-merge',
     'a merged record is taken for the record of one source',
     'store/dist/record-store.js',
-    'return previous?.feed === origin.feed ? origin : undefined;',
-    'return origin;',
+    'if (previous?.feed !== origin.feed)\n            return undefined;',
+    'if (previous?.feed !== origin.feed)\n            return origin;',
     600,
   ),
   mutation(

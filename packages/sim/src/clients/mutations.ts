@@ -150,8 +150,8 @@ export const CLIENT_MUTATIONS: readonly SeededBug[] = [
     'send-digests-to-an-older-peer',
     'a region compares digests with one that speaks the older version of links',
     'replica/dist/peering/link.js',
-    "this.isLive && this.can('digest')",
-    'this.isLive',
+    "this.isLevel && this.can('digest')",
+    'this.isLevel',
     50,
   ),
 ]

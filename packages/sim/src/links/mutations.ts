@@ -28,9 +28,9 @@ export const LINK_MUTATIONS: readonly SeededBug[] = [
   linkBug(
     'fill-the-network',
     'bulk data is not paced, so that nothing can pass it',
-    `${PEERING}/send-window.js`,
-    'this.#flyingBytes < MIN_WINDOW_BYTES)',
-    'true)',
+    `${PEERING}/window-size.js`,
+    'return flyingBytes < MIN_WINDOW_BYTES ||',
+    'return true ||',
     20,
   ),
 ]

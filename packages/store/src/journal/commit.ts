@@ -107,15 +107,22 @@ export interface NextState {
   readonly item: Uint8Array | undefined
 }
 
-/** Builds the in-memory entry and the encoded record for the state after a decision. */
+/**
+ * Builds the in-memory entry and the encoded record for the state after a decision.
+ * @param received the item that a peer has sent, if the decision comes from one
+ */
 export const nextState = (
   key: SessionKey,
   reading: RecordRead,
   decision: Decision,
   next: SessionRecord,
   sequence: number,
+  received?: Uint8Array,
 ): NextState => {
-  const recordItem = decision.item || decision.encoded ? undefined : encodeRecordItem(key, next, documentOf(next))
+  const recordItem =
+    decision.item || decision.encoded
+      ? copyOfRecordItem(decision, received)
+      : encodeRecordItem(key, next, documentOf(next))
   const encoded =
     recordItem?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
   // Derive the view before the record is compacted, while its decoded form is available.
@@ -125,6 +132,13 @@ export const nextState = (
   // Keep the result of the last id check, so that the next request need not hash the id again.
   if (reading.state === 'held' && hasSameIdentity(next, reading.record)) entry.verifiedId = reading.verifiedId
   return { entry, encoded, item: recordItem?.item }
+}
+
+/** Copies the item of a peer if it ends with the next record, so that one copy serves as both. */
+const copyOfRecordItem = ({ item, encoded }: Decision, received: Uint8Array | undefined) => {
+  if (item === undefined || encoded === undefined || received === undefined) return undefined
+  const copy = new Uint8Array(received)
+  return { item: copy, encoded: copy.subarray(copy.length - encoded.length) }
 }
 
 const hasSameIdentity = (next: SessionRecord, before: SessionRecord): boolean =>

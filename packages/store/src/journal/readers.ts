@@ -3,7 +3,7 @@
  * Checkpoints retain the entries that a reader has not read yet, up to a size limit and across restarts.
  */
 import type { Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, SojournError, sleep } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, DEFAULT_LIMITS, SojournError, sleep } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import { checkedWrite, READERS_KEY, verifyChecksum } from '../records/row.js'
 import { decodeCommits, type JournalCommit } from './entry.js'
@@ -213,7 +213,7 @@ export class JournalReaders {
       this.#isRetaining = dropped < through
       if (dropped < slowest) {
         // A peer is further behind than all readers, so its limit applies.
-        if (journal.bytes <= limits.maxBacklogBytes) return
+        if (journal.bytes <= (limits.maxBacklogBytes ?? DEFAULT_LIMITS.maxBacklogBytes)) return
         feedLog.dropThrough(dropped + 1)
         continue
       }

@@ -1,6 +1,6 @@
 /** The overview cards that show the regions and the links between them, as a map and as a table. */
 import { RegionMap } from '../../shared/region-map.js'
-import { count, duration, number, relative } from '../format.js'
+import { bytes, count, duration, number, relative } from '../format.js'
 import { type Direction, directionsOf, linkState, linksOf, type Region, regionState } from '../health.js'
 import { Badge, Card, Table } from '../parts/blocks.js'
 
@@ -74,6 +74,9 @@ export const LinkTable = ({ regions }: { regions: readonly Region[] }) => (
         State: (link) => <LinkBadge state={linkState([link])} />,
         '#Lag': ({ lag }) => duration(Math.round(lag)),
         '#Unacknowledged': ({ unacked }) => number(unacked),
+        '#Backlog': ({ unackedBytes }) => bytes(unackedBytes),
+        '#Incoming backlog': ({ toReceiveBytes, receiveLag = 0 }) =>
+          toReceiveBytes ? `${bytes(toReceiveBytes)}, ${duration(Math.round(receiveLag))}` : bytes(toReceiveBytes),
         '#Round trip': whileUp('rtt'),
         '#Clock skew': whileUp('skew'),
         'Last failure': ({ lastError }) =>

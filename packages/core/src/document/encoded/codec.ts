@@ -80,6 +80,14 @@ export const readDocument = (reader: ByteReader, maxKeyBytes: number, trusted?: 
   return { seen, heads, registers: readRegisters(reader, context, ROOT_MAP) }
 }
 
+/** Validates a document like {@link readDocument}, but copies none of its texts and bytes. Returns a view of it. */
+export const checkDocument = (reader: ByteReader, maxKeyBytes: number): Uint8Array => {
+  const bytes = reader.rest
+  const { actors, seen } = readFrontier(reader)
+  readRegisters(reader, { actors, seen, maps: new Set(), maxKeyBytes, trusted: undefined, isDiscarded: true }, ROOT_MAP)
+  return bytes
+}
+
 /**
  * A map whose fields stay encoded until they are accessed. An edit therefore decodes and encodes only the objects and
  * list elements that it changes.
@@ -212,6 +220,8 @@ interface DecodeContext {
   readonly maxKeyBytes: number
   /** A cursor on the same bytes if they were validated before, so that checks can be skipped. */
   readonly trusted: DocumentCursor | undefined
+  /** True if the document is only validated, so that its values need not be built. */
+  readonly isDiscarded?: boolean
 }
 
 /** The map whose fields are being read: the id and time of the operation that created it, and its nesting depth. */
@@ -293,7 +303,7 @@ const readOp = (reader: ByteReader, context: DecodeContext, enclosing: Enclosing
     const node = readMap(reader, context, { counter, actor, end: maxOp, time, depth: enclosing.depth + 1 }, keyAt)
     return liveOp(counter, actor, node, undefined, time)
   }
-  const value = readScalar(reader, type, context.trusted !== undefined)
+  const value = readScalar(reader, type, context)
   const count = isInteger(value) ? reader.uint(reader.left) : 0
   if (count === 0) return liveOp(counter, actor, value, undefined, time)
   const increments = new Map<ActorId, number>()
@@ -350,7 +360,7 @@ export const writeScalar = (out: ByteWriter, value: Scalar): void => {
   else out.u8(SCALAR.float).f64(value)
 }
 
-const readScalar = (reader: ByteReader, type: number, isTrusted: boolean): Scalar => {
+const readScalar = (reader: ByteReader, type: number, { trusted, isDiscarded }: DecodeContext): Scalar => {
   switch (type) {
     case SCALAR.null:
       return null
@@ -359,7 +369,7 @@ const readScalar = (reader: ByteReader, type: number, isTrusted: boolean): Scala
     case SCALAR.true:
       return true
     case SCALAR.text:
-      return reader.text(reader.left)
+      return isDiscarded ? reader.skipText() : reader.text(reader.left)
     case SCALAR.integer:
       return reader.int()
     case SCALAR.float: {
@@ -371,8 +381,9 @@ const readScalar = (reader: ByteReader, type: number, isTrusted: boolean): Scala
       return Math.abs(ms) <= 8.64e15 ? new Date(ms) : reader.fail('a date is out of range')
     }
     case SCALAR.bytes: {
-      const bytes = new Uint8Array(reader.bytes(reader.left))
-      const fault = isTrusted ? undefined : scalarFault(bytes)
+      const view = reader.bytes(reader.left)
+      const bytes = isDiscarded ? view : new Uint8Array(view)
+      const fault = trusted ? undefined : scalarFault(bytes)
       return fault ? reader.fail(fault) : bytes
     }
     default:

@@ -137,7 +137,15 @@ export const addTrafficMetrics = (instruments: Instruments, ownShards: OwnShards
 const LINK_GAUGES = [
   ['lag', 'sojourn_link_lag_seconds', 'Age of the oldest commit that a peer has not acknowledged', 'max'],
   ['unacked', 'sojourn_link_unacked_commits', 'Commits that a peer has not acknowledged', 'sum'],
+  ['unackedBytes', 'sojourn_link_unacked_bytes', 'Approximate bytes that a peer has not acknowledged', 'sum'],
   ['toReceive', 'sojourn_link_to_receive_commits', 'Commits of a peer that have not arrived here', 'sum'],
+  ['toReceiveBytes', 'sojourn_link_to_receive_bytes', 'Approximate bytes of a peer that have not arrived here', 'sum'],
+  [
+    'receiveLag',
+    'sojourn_link_receive_lag_seconds',
+    'Age of the oldest commit of a peer that has not arrived here',
+    'max',
+  ],
   ['rtt', 'sojourn_link_rtt_seconds', 'Round-trip time of a link, in seconds', 'max'],
   ['skew', 'sojourn_link_clock_skew_seconds', 'Seconds that the clock of a peer is ahead', 'average'],
   ['bufferedBytes', 'sojourn_link_buffered_bytes', 'Bytes that wait for the socket of a link', 'sum'],
@@ -162,6 +170,11 @@ export const addLinkMetrics = (instruments: Instruments, ownShards: OwnShards): 
     'Options that must be the same in all regions, and differ at the peer',
     ({ differingOptions }) => differingOptions?.length,
     'max',
+  )
+  instruments.gauge(
+    'sojourn_journal_backlog_bytes',
+    'Bytes of commits that the journal keeps for the slowest peer',
+    () => ownShards.snapshot().store.backlogBytes ?? 0,
   )
   instruments.total('sojourn_link_bytes_total', 'Bytes of link frames, by peer and direction', (set) => {
     for (const [peer, { bytes }] of Object.entries(links())) {
