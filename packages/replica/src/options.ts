@@ -123,7 +123,7 @@ export const callTimeoutMs = (
 
 /** Returns the error for a call that would exceed a limit on the calls that wait for peers. */
 export const tooManyWaiting = (limits: Limits, option: keyof Limits, description: string): SojournError => {
-  const limit = limits[option]
+  const limit = limits[option]!
   return new SojournError('OVERLOADED', `${limit} ${description} (limits.${option}). Check the links`, { limit })
 }
 

@@ -38,7 +38,7 @@ const notWrittenError = (cause: SojournError): SojournError =>
 
 const overloadedError = (limits: Limits, name: keyof Limits, unit: string): SojournError => {
   const message = `${limits[name]} ${unit} wait for the disk (limits.${name}). Try again later, and check the disk`
-  return new SojournError('OVERLOADED', message, { limit: limits[name] })
+  return new SojournError('OVERLOADED', message, { limit: limits[name]! })
 }
 
 /** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
