@@ -36,6 +36,8 @@ import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession }
  * time than the grant lasts, because the server's clock may run slightly faster.
  */
 const GRANT_USE_MS = 0.9 * GRANT_MS
+/** If the wall clock gains this much on the monotonic one, the machine was suspended. */
+const SUSPENSION_MS = 1_000
 
 const NO_OPTIONS = {}
 const NO_TIMING: CallTiming = {}
@@ -284,7 +286,10 @@ export class SocketTransport implements CallTransport {
   readonly #latestTimeOrInfinity = (channel: Channel): number => {
     const { clock, nearCache } = this.#settings
     const maxStaleMs = channel.hasCacheGrants ? Math.min(nearCache!.maxStaleMs, GRANT_USE_MS) : nearCache!.maxStaleMs
-    const isFresh = this.#isCurrent(channel) && clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs
+    const isFresh =
+      this.#isCurrent(channel) &&
+      clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs &&
+      clock.now() - channel.invalidationsCurrentAtWall <= maxStaleMs + SUSPENSION_MS
     return isFresh ? channel.latestServerTime : Number.POSITIVE_INFINITY
   }
 

@@ -25,6 +25,7 @@ import {
   changeTracked,
   createTracked,
   endTracked,
+  getPresentedSession,
   getSession,
   loginIn,
   NO_DATA,
@@ -80,6 +81,9 @@ type IdleTimeoutOption = { readonly idleTimeout?: number }
 
 type GenerateSession = (request: Request) => void
 
+/** More than the requests that run at one time. */
+const MAX_UNKNOWN_COOKIES = 4_096
+
 /**
  * A store for express-session, @fastify/session and koa-session. It remembers the state that each request has read and
  * writes only the changes: concurrent requests keep each other's fields, and a destroyed session stays destroyed.
@@ -99,6 +103,8 @@ export class SojournStore extends session.Store {
   readonly adoption: Adoption
   /** The changes of id that are being saved, by the new id. Each resolves to the id that holds afterwards. */
   readonly #rotations = new Map<string, Promise<string>>()
+  /** By the id of a new session: the unknown id in the cookie that it replaces. A logout ends both. Oldest first. */
+  readonly #unknownCookies = new Map<string, string>()
   #generate: GenerateSession | undefined
 
   /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
@@ -121,13 +127,21 @@ export class SojournStore extends session.Store {
       set: (generate: GenerateSession) => {
         this.#generate = (request) => {
           useDictionaryMode(request)
+          // The middleware found no session for this id, but another region may have one.
+          const presentedId = request.session ? undefined : request.sessionID
           generate(request)
+          if (presentedId) this.#rememberUnknownCookie(request.sessionID, presentedId)
           if (subject) withChangeableId(request as SessionRequest)
           capCookieExpiry(this.#settings, request.session.cookie)
           this.#checkBeforeCookie(request)
         }
       },
     })
+  }
+
+  #rememberUnknownCookie(sid: string, presentedId: string): void {
+    const cookies = this.#unknownCookies
+    if (cookies.set(sid, presentedId).size > MAX_UNKNOWN_COOKIES) cookies.delete(cookies.keys().next().value!)
   }
 
   /** The region or client, which `#runAndDeliver` has opened. */
@@ -157,7 +171,7 @@ export class SojournStore extends session.Store {
     if (rotation) return rotation.then(() => this.#findOrAdopt(sid))
     const { clock, subject, auth } = this.#settings
     const adopt = () => this.adoption.take(sid, { clock, subject, auth, dataOf, sessions: this.#sessions })
-    return andThen(getSession(this.#sessions, sid), (found) =>
+    return andThen(getPresentedSession(this.#sessions, sid), (found) =>
       found ? boundToUser(found, this.#sessions, this.#settings) : adopt(),
     )
   }
@@ -430,8 +444,10 @@ export class SojournStore extends session.Store {
     return this.#runAndDeliver(callback, () => andThen(this.#rotations.get(sid) ?? sid, (id) => this.#end(id)))
   }
 
-  #end(sid: string): Promise<void> {
-    return this.adoption.end(sid, this.#sessions)
+  async #end(sid: string): Promise<void> {
+    const ids = [sid, this.#unknownCookies.get(sid) ?? []].flat()
+    this.#unknownCookies.delete(sid)
+    await Promise.all(ids.map((id) => this.adoption.end(id, this.#sessions)))
   }
 
   /** Returns the data of all live sessions, without ids, which the store does not keep. */

@@ -17,18 +17,26 @@ export interface CookieValue {
   readonly issuedAt?: number
   /** True for the spare cookie, which holds a visitor's session without overwriting the main cookie. Not enumerable. */
   readonly isSpare?: boolean
+  /** True for a spare cookie that was issued because the main one opened no session. Not enumerable. */
+  readonly isStandIn?: boolean
 }
 
-/** Only the middleware needs `issuedAt` and `isSpare`, so they are getters, which are not enumerable. */
+/** @internal Marks a stand-in. It precedes the position, where earlier versions ignore it. */
+export const STAND_IN = 's.'
+
+/** Only the middleware needs the fields after `after`, so they are getters, which are not enumerable. */
 class IssuedValue implements CookieValue {
   readonly id: string
   declare readonly after?: string
   readonly #issuedAt: number
   readonly #isSpare: boolean
+  readonly #isStandIn: boolean
 
   constructor(id: string, after: string, issuedAt: number, isSpare: boolean) {
     this.id = id
-    if (after !== '') this.after = after
+    this.#isStandIn = isSpare && after.startsWith(STAND_IN)
+    const position = this.#isStandIn ? after.slice(STAND_IN.length) : after
+    if (position !== '') this.after = position
     this.#issuedAt = issuedAt
     this.#isSpare = isSpare
   }
@@ -39,6 +47,10 @@ class IssuedValue implements CookieValue {
 
   get isSpare(): boolean {
     return this.#isSpare
+  }
+
+  get isStandIn(): boolean {
+    return this.#isStandIn
   }
 }
 

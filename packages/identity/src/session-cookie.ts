@@ -13,6 +13,7 @@ import {
   oldKeyCookies,
   optionTable,
   type RequestHeaders,
+  readFromPeers,
   refuseOption,
   resolveId,
   type SettingsOf,
@@ -223,15 +224,20 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
       return [...readValues(source)]
     },
     async find(source, sessions) {
-      for (const { id, after } of cookie.readAll(source)) {
-        // Validate the position first, because an unsigned cookie can contain anything.
-        const session = await sessions.get(id, after !== undefined && isPositionToken(after) ? { after } : {})
+      for (const value of cookie.readAll(source)) {
+        const session = await readSession(value, sessions)
         if (session !== undefined) return session
       }
       return undefined
     },
   }
   return cookie
+}
+
+const readSession = async <S>({ id, after }: CookieValue, sessions: FindableSessions<S>): Promise<S | undefined> => {
+  // Validate the position first, because an unsigned cookie can contain anything.
+  if (after !== undefined && isPositionToken(after)) return sessions.get(id, { after })
+  return (await sessions.get(id, {})) ?? readFromPeers((options) => sessions.get(id, options))
 }
 
 /** Returns a function that parses and verifies this cookie's values in a request, newest first, and caches them. */

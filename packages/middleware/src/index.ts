@@ -52,7 +52,7 @@ export { isAborted, RequestLock, RequestLock as Turn } from './request-lock.js'
 export type { RequestSession, RequestSession as Visit } from './request-session.js'
 export { refusal, respond, withCookies } from './response.js'
 export type { ResilientSessions as Sessions } from './sessions.js'
-export { getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
+export { getPresentedSession, getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
 export { makePrivate, shouldSkipCookies, warnCachedRoute } from './shared-caches.js'
 export {
   NO_DATA,

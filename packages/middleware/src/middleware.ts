@@ -16,18 +16,19 @@ import {
   rejectOnThrow,
   type Session,
   SojournError,
+  sessionKey,
 } from '@sojourn/core/internal'
 import { type CookieValue, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { BaseSession, type SessionClass, withOverridableMembers } from './app-session.js'
 import { withStatus } from './error-status.js'
 import { PRERENDER_HEADER, SessionsSource } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from './options.js'
-import { type IncomingRequest, rejectCrossSiteWrite } from './other-sites.js'
+import { type IncomingRequest, isRead, rejectCrossSiteWrite } from './other-sites.js'
 import { plainFields } from './plain.js'
 import { RequestLock } from './request-lock.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
 import { type RequestSessionState, VISITOR } from './request-session-state.js'
-import { getSession, type OpenSessions, type ResilientSessions } from './sessions.js'
+import { getPresentedSession, getSession, type OpenSessions, type ResilientSessions } from './sessions.js'
 import { boundToUser } from './subject.js'
 
 /** The request property that holds the cookie name of the middleware that has handled the request. */
@@ -145,11 +146,12 @@ export class SessionMiddleware {
     }
     const findWithKeys = () => {
       cookieValues = settings.cookie.readAll(request)
-      return this.#findFirstLive(cookieValues)
+      return this.#findFirstLive(cookieValues, request)
     }
     const findSession = () =>
-      andThen(lacksKeys ? andThen(this.sessions(), findWithKeys) : this.#findFirstLive(cookieValues), (session) =>
-        session || formerId === undefined ? session : andThen(this.#adopt(formerId), this.#bound),
+      andThen(
+        lacksKeys ? andThen(this.sessions(), findWithKeys) : this.#findFirstLive(cookieValues, request),
+        (session) => (session || formerId === undefined ? session : andThen(this.#adopt(formerId), this.#bound)),
       )
     const onReadError = (error: unknown, isStoreDown: boolean) => {
       // With this option, the user continues as an anonymous visitor while the store is unreachable ("away").
@@ -187,9 +189,15 @@ export class SessionMiddleware {
   }
 
   /** Returns the first live session that the cookies name. A browser may send several: see `SessionCookie.readAll`. */
-  #findFirstLive([value, ...others]: readonly CookieValue[]): MaybePromise<Session | undefined> {
+  #findFirstLive(
+    [value, ...others]: readonly CookieValue[],
+    request: IncomingRequest,
+  ): MaybePromise<Session | undefined> {
     if (value === undefined) return undefined
-    return andThen(andThen(this.#readSession(value), this.#bound), (session) => session ?? this.#findFirstLive(others))
+    return andThen(
+      andThen(this.#readSession(value, request), this.#bound),
+      (session) => session ?? this.#findFirstLive(others, request),
+    )
   }
 
   readonly #bound = (session: Session | undefined): MaybePromise<Session | undefined> =>
@@ -204,15 +212,19 @@ export class SessionMiddleware {
   }
 
   /** With the option `follow`, waits until this region has the write whose position the cookie carries (`after`). */
-  #readSession({ id, after }: CookieValue): MaybePromise<Session | undefined> {
+  #readSession({ id, after }: CookieValue, request: IncomingRequest): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
-      if (!this.#settings.follow || after === undefined || !isPositionToken(after)) return getSession(sessions, id)
-      return sessions.get(id, { after }).catch((error: unknown) => {
-        // Without a link to the region that made the write, settle for this region's state, so that a region can serve
-        // alone. A linked region that has not answered in time (`limit`) fails the request instead: its write is on the way.
-        if (isSojournError(error, 'QUORUM_UNMET') && error.limit === undefined)
-          return sessions.get(id, { read: 'local' })
-        throw error
+      if (!this.#settings.follow || after === undefined || !isPositionToken(after))
+        return getPresentedSession(sessions, id)
+      return sessions.get(id, { after }).catch(async (error: unknown) => {
+        if (!isSojournError(error, 'QUORUM_UNMET')) throw error
+        // Without a link to the region that made the write, settle for this region's state, so that it can serve alone.
+        const local = await sessions.get(id, { read: 'local' })
+        if (error.limit === undefined) return local
+        // A linked region that has not answered in time fails the request instead: its write is on the way. But if that
+        // is a login, this request may be the logout, which must not wait for it.
+        if (local || isRead(request) || !(await sessions.isLive(sessionKey(id)))) throw error
+        return undefined
       })
     })
   }

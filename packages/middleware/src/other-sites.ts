@@ -9,6 +9,10 @@ export interface IncomingRequest {
   readonly headers: RequestHeaders
 }
 
+/** Next.js does not reveal the method. A request with an Origin header is then taken for a write. */
+export const isRead = ({ method, headers }: IncomingRequest): boolean =>
+  method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
+
 /**
  * Rejects a write that a page of another site has sent.
  * @param appOrigin the app's origin as browsers see it, which a proxy may have removed from `Host`
@@ -31,17 +35,15 @@ export const rejectCrossSiteWrite = (
  */
 export const isCookieWithheld = (request: IncomingRequest, { cookie, subject }: MiddlewareSettings): boolean => {
   if (subject === undefined || cookie.sameSite === 'none') return false
-  const { method, headers } = request
-  // Next.js does not reveal the method. A request with an Origin header is then taken for a write.
-  const isRead = method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
+  const { headers } = request
   const site = headerOf(headers, 'sec-fetch-site')
   if (site !== undefined) {
-    const isNavigation = isRead && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
+    const isNavigation = isRead(request) && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
     return site === 'cross-site' && (cookie.sameSite === 'strict' || !isNavigation)
   }
   // Over plain HTTP, browsers send no Sec-Fetch-Site, and send Origin only with writes.
   try {
-    if (!isRead) rejectCrossSiteWrite(request, cookie.origin)
+    if (!isRead(request)) rejectCrossSiteWrite(request, cookie.origin)
     return false
   } catch {
     return true

@@ -4,6 +4,7 @@
  */
 import { types } from 'node:util'
 import {
+  andThen,
   applyEdit,
   asUncertain,
   callAsPromise,
@@ -19,8 +20,10 @@ import {
   lineageOptions,
   type MaybePromise,
   pointerSet,
+  type ReadOptions,
   type RecentEndsCall,
   type ReplaceOptions,
+  readFromPeers,
   type Session,
   type SessionApi,
   type SyncSessionCalls,
@@ -34,8 +37,16 @@ export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCall
 /** Returns the session store (a region or a client), which is opened on first use. */
 export type OpenSessions = () => MaybePromise<ResilientSessions>
 
-export const getSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
-  sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)
+export const getSession = (
+  sessions: ResilientSessions,
+  id: string,
+  options?: ReadOptions,
+): MaybePromise<Session | undefined> =>
+  sessions.getNow ? sessions.getNow<Data>(id, options) : sessions.get<Data>(id, options)
+
+/** Reads the session of a request's cookie. If it is not here, the region asks its peers before the user is a guest. */
+export const getPresentedSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
+  andThen(getSession(sessions, id), (found) => found ?? readFromPeers((options) => getSession(sessions, id, options)))
 
 export const touchSession = (
   sessions: ResilientSessions,

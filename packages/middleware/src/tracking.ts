@@ -201,7 +201,7 @@ export const endTracked = async (sessions: ResilientSessions, id: string, reason
 
 const DROP_MESSAGES = {
   ended: 'a request changed a session that had expired, or that a logout or a login had ended since it was read',
-  away: 'a request changed its session while the store was away (guestsWhenAway)',
+  away: "a request wrote as a visitor, because the browser's session was away: it had not arrived from another region, or the store did not answer (guestsWhenAway)",
   displaced:
     "a request without the browser's session, such as a post from another site, wrote as a visitor. The browser has kept its own session. To replace it, call regenerate()",
   late: 'a request needed a new cookie after its headers had left: it logged in, or kept data for a visitor. Change the session before the response begins',

@@ -13,7 +13,7 @@ export interface RegionHost {
   readonly currentLocation?: () => string
   /** Wraps the storage of each shard that this process runs, for example to measure it. */
   readonly around?: (engine: StorageEngine) => StorageEngine
-  /** True if the host itself serves nobody while the region `isRestored`. Default: opening such a region fails. */
+  /** True if the host itself serves nobody while the region `isRestored`. Default: the shards refuse calls. */
   readonly awaitsRestored?: boolean
   /** A server's own conditions for being healthy. */
   readonly readiness?: {
@@ -33,7 +33,7 @@ export interface RegionHost {
   readonly shardHost?: (shard: number, storage: SharedStorage, failed: (error: unknown) => void) => ShardHost
   /** True if the host logs the event `move`. Default: the region prints the main steps. */
   readonly reportsMoves?: boolean
-  /** Called when this process begins to hand a shard over. It then misses the changes of that shard's sessions. */
+  /** Called when this process may miss changes of a shard's sessions: it hands the shard over, or has fallen behind. */
   readonly leaving?: () => void
   /** Called after each read of the roster, the list of processes and shard owners: at least every few seconds. */
   readonly changed?: () => void

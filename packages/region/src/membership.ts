@@ -44,6 +44,8 @@ export interface RegionContext {
   readonly replicaOptions: () => RegionSettings['replica']
   readonly onShardOpened: (shard: OwnShard) => void
   readonly onError: (error: unknown) => void
+  /** Pending while an app's region comes from a backup, and not all peers have reported what ended since. */
+  readonly restore: { isPending: boolean }
 }
 
 interface MemberContext extends RegionContext, LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
@@ -112,8 +114,11 @@ export class Membership {
     this.#grants = new Grants(id, settings.clock, settings.processes.maxGrants, (key) => served.runs(key))
     const { watches, versionStamps } = this.#grants
     // A shard's next owner does not know which sessions others have cached, so copies must expire before the lease.
-    const mayGrant = () =>
-      this.shards?.areLeasesValid(GRANT_MS) === true && this.shards.all.every(({ isOpen }) => isOpen)
+    const mayGrant = () => {
+      // The first ping after a suspension must not confirm the copies from before it.
+      for (const { replica } of this.shards?.all ?? []) replica.states.noticePause()
+      return this.shards?.areLeasesValid(GRANT_MS) === true && this.shards.all.every(({ isOpen }) => isOpen)
+    }
     const listenerUrl = await this.processes.listen(served, { watches, versionStamps, mayGrant })
     const member = { id, address: advertisedUrl(listenerUrl, location.advertise) + (path && `/${path}`) }
     // Commands start no move, and a region without sockets (one process, one shard) cannot move.
@@ -217,6 +222,11 @@ export class Membership {
         ...{ shard, shards: count, archive: settings.archive, formatHost: nonOwners },
         skipsLinkWait: isCutOff || reserved?.isStarting === false,
         windows: links.windows,
+        isRestored: () => this.#context.restore.isPending,
+        dropCopies: () => {
+          this.#grants.invalidateAll()
+          host.leaving?.()
+        },
         copiesEnded: () => this.#grants.allRevoked(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, onError),

@@ -96,7 +96,13 @@ export class Placement {
     this.#oldLocation = new OldLocation(this.#context, membership, located)
     const [departure, arrival] = await Promise.all([membership.notes.departure(), membership.notes.arrival()])
     if (departure || (arrival && !located.arrival)) return false
-    await checkRestored(storage, String(located.location.pathOrUrl), host.awaitsRestored)
+    const asksPeers = !host.awaitsRestored && !host.isCommand && Object.keys(settings.replica.peers ?? {}).length > 0
+    const isRestored = await checkRestored(
+      storage,
+      String(located.location.pathOrUrl),
+      host.awaitsRestored || asksPeers,
+    )
+    this.#context.restore.isPending = isRestored && asksPeers
     if (wantedShards !== undefined && wantedShards < count && !host.isCommand)
       refuseOption(
         'shards',

@@ -58,7 +58,14 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#events = events
     this.#desired = desired
     const replicaOptions = () => desired.replicaOptions
-    this.#context = { settings, host, replicaOptions, onShardOpened, onError: events.emitFault }
+    this.#context = {
+      settings,
+      host,
+      replicaOptions,
+      onShardOpened,
+      onError: events.emitFault,
+      restore: { isPending: false },
+    }
     this.#placement = new Placement(this.#context, (status) => events.emitMove(status))
   }
 
@@ -68,7 +75,9 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     try {
       if (!host.isCommand) await region.#desired.fetchKeys()
       await region.#placement.open()
-      const awaitsAll = host.readiness?.awaitsAllIfRestored === true && (await isRestored(region.storage))
+      const awaitsAll =
+        region.#context.restore.isPending ||
+        (host.readiness?.awaitsAllIfRestored === true && (await isRestored(region.storage)))
       region.#healthCheck = new HealthCheck(region.#context, () => region.membership, awaitsAll)
       if (!host.isCommand) region.#healthCheck.start()
       return region

@@ -25,18 +25,19 @@ export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => 
 export const forgetRestored = async ({ notes }: SharedStorage): Promise<void> => notes?.write(RESTORED_NOTE, undefined)
 
 /**
- * Keeps a process from serving a restored region.
+ * Keeps a process from serving a restored region. Returns true if the region is restored, and the process will wait.
  * @param willWait true for a process that serves nobody until {@link forgetRestored}
  * @throws INVALID_OPTION, STORE_CORRUPT
  */
-export const checkRestored = async (storage: SharedStorage, location: string, willWait = false): Promise<void> => {
-  if (!(await isRestored(storage)) || willWait) return
+export const checkRestored = async (storage: SharedStorage, location: string, willWait = false): Promise<boolean> => {
+  if (!(await isRestored(storage))) return false
+  if (willWait) return true
   // For a directory, this throws an error that names its paths.
   refuseRestored(location)
   throw new SojournError(
     'INVALID_OPTION',
     'location is a database that was restored from a backup, so sessions that were logged out since would be live again. ' +
-      'With peers, fetch their logouts: run `sojourn serve` with the app\'s location, region, secret and peers, and stop it when it logs "ready". ' +
+      'Start the app with its option peers: it then fetches their logouts before it serves. ' +
       'Without peers, those logouts are lost. To accept that, restore into an empty location with --dangerously-serve-at-once',
     { option: 'location' },
   )

@@ -79,7 +79,6 @@ export {
 export type { CreateServer, TlsOptions } from '@sojourn/net'
 export type { Encryption, EncryptionStatus, KeyProvider, KeyRing, RingKey } from '@sojourn/store'
 export type { EventsStatus, LinkFailure, LinkReason, LinkStatus, ReplicaStatus, SinkStatus } from '@sojourn/wire'
-export { isRefusal } from './calls/catch-up.js'
 export type { HeldState } from './calls/held-states.js'
 export type { Fault, ReplicaEvents, SessionEvent } from './events.js'
 /** @internal */
@@ -100,6 +99,7 @@ export { CertificateWatch } from './peering/certificate-watch.js'
 export type { LinkChange } from './peering/link-history.js'
 /** @internal */
 export { SendWindows } from './peering/send-window.js'
+export { isRefusal, isWrongAnswer } from './peering/standings.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 export { Replica } from './replica.js'
 /** @internal */

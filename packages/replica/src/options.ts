@@ -174,6 +174,10 @@ export interface ShardRole extends LinkShard {
   readonly skipsLinkWait?: boolean
   /** Resolves when no other process caches a state older than the commits so far. Undefined if none does. */
   readonly copiesEnded?: () => Promise<unknown> | undefined
+  /** Invalidates the copies that other processes and clients cache, because the replica has fallen behind its peers. */
+  readonly dropCopies?: () => void
+  /** Returns true while the store comes from a backup, and not all peers have reported what ended since. */
+  readonly isRestored?: () => boolean
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined
   /** Paces the links to each peer, together with those of the other shards of the process. */
@@ -194,7 +198,7 @@ const MAX_OFFSETS = 1_000
 
 /** Validates the options, and fills in the defaults. @throws INVALID_OPTION, which names the option */
 export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
-  const { shard, shards, newId, isOwner, skipsLinkWait, copiesEnded, formatHost, host, move } = role
+  const { shard, shards, newId, host, move, archive, windows, ...hooks } = role
   const settings = readSettings(options)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...rest } = settings
   printShortWarning(shortTimeoutWarning(options.session ?? {}) ?? shortPeriodWarning(options))
@@ -212,7 +216,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
   return {
     region,
     shard,
-    events: eventSettings(settings, role.archive, shards),
+    events: eventSettings(settings, archive, shards),
     entryOffset: ((move?.moves ?? 0) % MAX_OFFSETS) * ENTRIES_PER_MOVE,
     location: rest.location,
     listen,
@@ -246,9 +250,9 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     erasureIntervalMs: rest.erasureInterval,
     maxClockSkewMs: maxClockSkew,
     purgeGraceMs: rest.purgeGrace,
-    ...linkSettings(links, role.windows ?? new SendWindows(clock, limits)),
+    ...linkSettings(links, windows ?? new SendWindows(clock, limits)),
     maxFormat: rest.maxFormat,
-    ...{ isOwner, skipsLinkWait, copiesEnded, formatHost, host, move, limits },
+    ...{ ...hooks, host, move, limits },
     memory: rest.memory,
     ports: {
       clock: new TrustedClock({ clock, maxSkewMs: maxClockSkew, ...peerQueries }),

@@ -274,12 +274,12 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
 
   /** Returns the replica's state, counters and links. After `close`, it returns the last state. */
   status(): ReplicaStatus {
-    return { ...buildStatus(this.#runtime), turns: this.turns.status, isCaughtUp: this.#commits.catchUp.isComplete }
+    return { ...buildStatus(this.#runtime), turns: this.turns.status }
   }
 
-  /** For health checks: false after opening, until the replica has the sessions of every peer that it can reach. */
+  /** False after opening, until the replica has the sessions of every peer that has answered. */
   async isCaughtUp(): Promise<boolean> {
-    return this.#commits.catchUp.isComplete
+    return this.#runtime.links.standings.isCaughtUp
   }
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this {

@@ -140,6 +140,7 @@ export class Runtime implements ReplicaContext {
     runtime.reaper.start()
     runtime.digests.start()
     runtime.#certificateWatch.start()
+    runtime.links.standings.start()
     runtime.links.dialAll()
     return runtime
   }

@@ -52,18 +52,20 @@ export const emptyStatus = (region: string): ReplicaStatus => ({
   totals: { ...newTotals(), rotten: 0 },
 })
 
-export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCaughtUp'> => {
+export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
   const { settings, clock, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
     const history = links.historyOf(region)
     const status = link?.status ?? { ...DOWN_LINK, ...unackedBy(runtime, region) }
-    return { ...status, behind: status.unacked, ...history }
+    return { ...status, behind: status.unacked, ...history, ...links.standings.statusOf(region) }
   }
   return {
     region: settings.region,
     replica: store.actor,
     isolated: links.isIsolated,
+    isCaughtUp: links.standings.isCaughtUp,
+    isFilling: links.standings.isFilling || undefined,
     isRefusingWrites: store.isRefusing || undefined,
     takenAt: links.peersRefusingOurName,
     ...store.counts,

@@ -14,6 +14,12 @@ export const isPositionToken = (text: string): boolean => TOKEN_PATTERN.test(tex
 /** The option rule for position tokens. Errors do not show the value, because it may be an id. */
 export const WRITE_POSITION_RULE = secretOption(textRule('the `written` of a session', isPositionToken))
 
+/**
+ * Stands for the write that issued an id, whose position is unknown. A read with it makes the region ask its peers about
+ * the id, within limits. An earlier version takes it for a write that it lacks, and so asks too.
+ */
+export const UNKNOWN_WRITE = `${'0'.repeat(32)}.1`
+
 /** A commit, named by the feed of the store that made it and its sequence number there. */
 export interface WritePosition {
   readonly feed: FeedId

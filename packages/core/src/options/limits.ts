@@ -43,6 +43,10 @@ export const LIMITS = {
     256 * MB,
     'Bytes of the journal kept for peers that are behind. Beyond it, the slowest one gets whole records',
   ),
+  maxUnknownIdsPerSecond: limit(
+    200,
+    'Questions to peers about cookies that no region knows. Beyond it, the visitor of an unknown cookie is a guest at once',
+  ),
   maxPendingQuorums: limit(20_000, 'Calls waiting for other regions. Beyond it: `OVERLOADED`'),
   maxPendingQuorumBytes: limit(
     8 * MB,

@@ -15,6 +15,7 @@ import {
   KEY_SUBJECT,
   type MaybePromise,
   type Random,
+  readFromPeers,
   type Session,
   type SessionApi,
   type SyncSessionCalls,
@@ -38,6 +39,8 @@ interface GenerationsOptions {
   readonly askOwner: AskKeyOwner
   /** Matches the keys that cannot be set again after they were deleted (`keyspace.final`). */
   readonly isFinal: Matcher
+  /** Matches the keys that are fetched from peers if a read misses them (`keyspace.ask`). */
+  readonly asksPeers: Matcher
   readonly locks: EntryStore
   readonly random: Random
   readonly clock: Clock
@@ -55,6 +58,13 @@ export class Generations {
   /** Returns the key's live session, if any. */
   find(key: Key): MaybePromise<KeySession | undefined> {
     return andThen(this.#sessions.getNow<StoredKey>(key.id), (first) => first ?? this.#findLaterGeneration(key))
+  }
+
+  /** Like {@link find}, but a key of `keyspace.ask` that is not here may be on its way from another region. */
+  findForRead(key: Key): MaybePromise<KeySession | undefined> {
+    if (!this.#options.asksPeers(key.name)) return this.find(key)
+    const askPeers = () => readFromPeers((options) => this.#sessions.getNow<StoredKey>(key.id, options))
+    return andThen(this.find(key), (session) => session ?? askPeers())
   }
 
   /** Returns the ids of the key's live sessions after the first generation, with the newest last. */

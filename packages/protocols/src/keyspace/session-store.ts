@@ -100,7 +100,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
 
   find(key: Key, purpose: LookupPurpose): MaybePromise<SessionEntry | undefined> {
     const { generations, reads, maxLifetimeMs } = this.#keyspace
-    return andThen(generations.find(key), (session) => {
+    return andThen(purpose === 'change' ? generations.find(key) : generations.findForRead(key), (session) => {
       const entry = session && new SessionEntry(session, maxLifetimeMs)
       if (entry && purpose === 'read') this.#rememberRead(key, entry)
       else if (purpose !== 'change') reads.observeSession(this.#connectionReads, key.id, entry?.handle)

@@ -28,6 +28,8 @@ const farthestFromZero = (numbers: readonly number[]): number =>
 
 const LINK_RULE: Rule = {
   state: (states: string[]) => ['down', 'lagging', 'live'].find((state) => states.includes(state)),
+  standing: (standings: string[]) => ['behind', 'alone', 'level'].find((standing) => standings.includes(standing)),
+  isAwaited: some,
   lag: max,
   receiveLag: max,
   rtt: max,

@@ -6,6 +6,7 @@ import { backoffMs, isSojournError, quoted, SojournError, Task } from '@sojourn/
 import type { ReplicaStatus } from '@sojourn/replica'
 import { joinStatuses } from '../admin/joined-status.js'
 import type { Membership, RegionContext } from '../membership.js'
+import { forgetRestored } from '../restored-region.js'
 import { collectShardStatuses } from '../status.js'
 import { awaitedRefusal, Readiness, type ShardProgress } from './readiness.js'
 
@@ -38,10 +39,10 @@ export class HealthCheck {
     this.#task = new Task(clock)
     // Without a waiting time of the host, each replica decides how long it waits for a peer.
     const progressOf = (status: ShardProgress) =>
-      peerWaitMs === undefined && status.isCaughtUp !== false ? CAUGHT_UP : status
+      peerWaitMs === undefined && !awaitsAll && status.isCaughtUp !== false ? CAUGHT_UP : status
     const ownStatuses = () => membership().shards.all.map(({ replica }) => replica.status())
     this.readiness = new Readiness({
-      ...{ clock, awaitsAll, isRemoved, peerWaitMs: peerWaitMs ?? Number.POSITIVE_INFINITY },
+      ...{ clock, awaitsAll, isRemoved, peerWaitMs },
       replica: () => joinStatuses(region, ownStatuses()),
       shards: () => this.#shardStatuses().map((status) => progressOf(status!)),
       owners: () =>
@@ -67,8 +68,17 @@ export class HealthCheck {
     if (!this.#hasPeers || this.#task.timer || this.#task.isBusy) return
     this.#task.after(this.#pollCount++ && backoffMs(this.#pollCount, MIN_POLL_MS, MAX_POLL_MS), async () => {
       await this.#task.track(this.#askOwners()).catch(this.#context.onError)
-      if (!this.#task.isClosed && !this.readiness.isCaughtUp) this.#reportRefusals()
+      if (this.#task.isClosed) return
+      if (!this.readiness.isCaughtUp) this.#reportRefusals()
+      else await this.#task.track(this.#endRestore()).catch(this.#context.onError)
     })
+  }
+
+  /** Every peer has reported, so the next start need not wait for all of them again. */
+  async #endRestore(): Promise<void> {
+    if (!this.#context.restore.isPending) return
+    this.#context.restore.isPending = false
+    await forgetRestored(this.#membership().shards.storage)
   }
 
   async #askOwners(): Promise<boolean> {
@@ -99,7 +109,8 @@ export class HealthCheck {
   async isCaughtUp(): Promise<boolean> {
     if (!this.#isCaughtUp && (await this.#askOwners()))
       this.#isCaughtUp ||= [...this.#statuses.values()].every(({ isCaughtUp }) => isCaughtUp !== false)
-    return this.#isCaughtUp
+    const isFilling = this.#membership().shards.all.some(({ replica }) => replica.states.catchUp.isFilling)
+    return this.#isCaughtUp && !isFilling && (!this.#context.restore.isPending || this.readiness.isCaughtUp)
   }
 
   close(): void {

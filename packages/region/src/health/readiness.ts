@@ -3,17 +3,17 @@
  * server's `/readyz` report the result, and a server's client listener waits for it before it opens.
  */
 import type { Clock } from '@sojourn/core/internal'
-import { isRefusal, type LinkStatus, type ReplicaStatus } from '@sojourn/replica'
+import { isRefusal, isWrongAnswer, type LinkStatus, type ReplicaStatus } from '@sojourn/replica'
 
 export type ShardProgress = Pick<ReplicaStatus, 'links' | 'isCaughtUp'>
 
 export interface ReadinessOptions {
   readonly clock: Clock
-  readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt' | 'isRefusingWrites'>
+  readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt' | 'isRefusingWrites' | 'isFilling'>
   /** Returns the status of each shard that must catch up, always in the same order. Default: `replica` alone. */
   readonly shards?: (() => readonly ShardProgress[]) | undefined
-  /** A peer without a link after this time counts as offline. */
-  readonly peerWaitMs: number
+  /** A peer without a link after this time counts as offline. Default: once the replica is alone. */
+  readonly peerWaitMs?: number | undefined
   /** True for a restored store, which must wait until every peer has reported the logouts since the backup. */
   readonly awaitsAll: boolean
   /** Returns true if this region has been removed from the member list. */
@@ -32,11 +32,11 @@ export const RESTORED_WITHOUT_PEERS =
 /**
  * A replica is ready once it has caught up with the peers that it could reach at startup. Peers that go offline later
  * do not make it unready, because after a long partition all regions would become unready together. Only its own faults
- * do: an untrusted clock, another process with its name, being refused by all of several peers, or a storage that
- * refuses its peers' writes.
+ * do: an untrusted clock, another process with its name, being refused by all of several peers, a storage that refuses
+ * its peers' writes, or never having been filled while a peer has more.
  *
- * A replica gives up on an absent peer after `links.timeout`, while a server waits for `readyPeerWait`, and a restored
- * one waits without limit.
+ * The replica says which peers it waits for (`isAwaited`). This class adds the host's wait for absent peers: a server
+ * waits for `readyPeerWait`, and a restored region without limit.
  * @example
  * const readiness = new Readiness({ replica, clock, peerWaitMs: 5_000, awaitsAll: false, isRemoved: () => false })
  * if (!readiness.isCaughtUp) answer(503)
@@ -79,7 +79,7 @@ export class Readiness {
 
   /** Returns this replica's own faults, which make it unready even after it has caught up. */
   #ownFaults(): string[] {
-    const { clock, links, isRefusingWrites } = this.#options.replica()
+    const { clock, links, isRefusingWrites, isFilling } = this.#options.replica()
     // Only a waiting peer is certain to try again, and so to end this state.
     const isPeerWaiting = Object.values(links).some(({ state, toReceive, lastError }) =>
       state === 'down' ? lastError?.code === 'STORE_FAILED' : toReceive !== 0,
@@ -95,6 +95,7 @@ export class Readiness {
       ...(isRefusingWrites && isPeerWaiting
         ? ['its storage refuses writes, so it misses the logouts of other regions']
         : []),
+      ...(isFilling && this.#isCaughtUp ? ['it has never been filled, and a peer has more sessions'] : []),
       // With a single peer, nobody can tell which side is misconfigured.
       ...(refusals.length < 2 ? [] : [`all links fail: ${refusals.join(', ')}`]),
     ]
@@ -132,7 +133,8 @@ export class Readiness {
     const { clock, replica, shards = () => [replica()], peerWaitMs, awaitsAll, owners } = this.#options
     const ownerReasons = owners?.()
     if (ownerReasons) return [...ownerReasons]
-    const waitsForOfflinePeers = awaitsAll || clock.monotonic() - this.#startedAt < peerWaitMs
+    const isExpected = (link: LinkStatus | undefined) =>
+      peerWaitMs === undefined ? link?.standing !== 'alone' : clock.monotonic() - this.#startedAt < peerWaitMs
     const shardStatuses: readonly ShardProgress[] = shards()
     const peers = [...new Set(shardStatuses.flatMap(({ links }) => Object.keys(links)))]
     if (awaitsAll && peers.length === 0) return [RESTORED_WITHOUT_PEERS]
@@ -144,11 +146,11 @@ export class Readiness {
       if (!backlogs.some(({ isDown }) => isDown))
         return `catching up with ${quotedRegion}${commits ? `, ${commits} commits to come` : ''}`
       const refusal = shardStatuses.map((status) => awaitedRefusal(status, region)).find(Boolean)
-      if (refusal) return `cannot catch up with ${quotedRegion}, because the link is refused: ${refusal.code}`
-      if (!waitsForOfflinePeers) return []
-      return awaitsAll
-        ? `restored from a backup, and ${quotedRegion} has not reported what ended since`
-        : `no link to ${quotedRegion} yet`
+      if (refusal) return `cannot catch up with ${quotedRegion}, because ${refusal.cause}`
+      if (awaitsAll) return `restored from a backup, and ${quotedRegion} has not reported what ended since`
+      const links = shardStatuses.map((status) => status.links[region])
+      if (links.some((link) => link?.isAwaited)) return `catching up with ${quotedRegion}, whose link is down`
+      return links.some(isExpected) ? `no link to ${quotedRegion} yet` : []
     })
   }
 
@@ -174,8 +176,13 @@ export class Readiness {
   }
 }
 
-/** Returns the error of a refused link, if the shard cannot catch up without that peer. */
+/** Returns the error of a link that fails although its address answers, if the shard cannot do without that peer. */
 export const awaitedRefusal = ({ links, isCaughtUp }: ShardProgress, region: string) => {
-  const { state, lastError } = links[region] ?? {}
-  return isCaughtUp === false && state === 'down' && isRefusal(lastError) ? lastError : undefined
+  // A process of an earlier version does not say which peers it awaits.
+  const { state, lastError, isAwaited = isCaughtUp === false } = links[region] ?? {}
+  if (!isAwaited || state !== 'down' || lastError === undefined) return undefined
+  const { code, why } = lastError
+  const proxyCause = `its address answers, but not with a WebSocket (${why}). Check the address. A proxy must pass on the headers Upgrade and Connection`
+  if (isWrongAnswer(links[region]?.lastError)) return { code, why: proxyCause, cause: proxyCause }
+  return isRefusal(lastError) ? { code, why, cause: `the link is refused: ${code}` } : undefined
 }

@@ -159,10 +159,14 @@ export class Grants {
     return this.#untrackedExpiries.size === 0 ? revoked : Promise.all([revoked, ...this.#untrackedExpiries])
   }
 
-  /** Invalidates all copies before a handover. Resolves when none is in use. */
-  async revokeForHandover(shardNumber: number): Promise<void> {
+  invalidateAll(): void {
     this.versionStamps.changedAll()
     this.watches.changedAll()
+  }
+
+  /** Invalidates all copies before a handover. Resolves when none is in use. */
+  async revokeForHandover(shardNumber: number): Promise<void> {
+    this.invalidateAll()
     await this.allRevoked()
     this.versionStamps.settle(shardNumber, false)
   }

@@ -132,6 +132,7 @@ const DIVIDED_LIMITS = {
   maxWriteBufferBytes: 8 * 1024 * 1024,
   maxHeldJournalBytes: 4 * 1024 * 1024,
   maxBacklogBytes: 8 * 1024 * 1024,
+  maxUnknownIdsPerSecond: 16,
 } as const satisfies Partial<Limits>
 
 /** Returns one replica's share of the limits of its process. */

@@ -74,7 +74,7 @@ export class Commits {
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }
 
-  /** During the catch-up, makes the next calls on a session wait until peers have supplied it. @throws OVERLOADED */
+  /** While the replica is behind, makes the next calls on a session wait for its lookup. @throws UNAVAILABLE */
   fetchIfCatchingUp(key: SessionKey, options?: Pick<WriteOptions, 'timeout'>): void {
     const lookup = this.catchUp.lookUp(key, options?.timeout)
     if (lookup) this.order.blockUntil(key, lookup)

@@ -2,13 +2,20 @@
  * Ends sessions (logout): a single one, even if only other regions have it, or all sessions of this replica. If a
  * session has already ended, the storage must confirm that, because a failover may have lost the earlier end.
  */
-import type { DecisionOrRefusal, EndReason, ResolvedId, SessionKey, WriteOptions } from '@sojourn/core/internal'
-import { andThen, callerOf, NO_SESSION } from '@sojourn/core/internal'
-import type { CommitResult, RecordRead } from '@sojourn/store'
+import type {
+  DecisionOrRefusal,
+  EndReason,
+  LiveRecord,
+  ResolvedId,
+  SessionKey,
+  WriteOptions,
+} from '@sojourn/core/internal'
+import { addCutoff, andThen, callerOf, idEndKey, matchSecret, NO_SESSION, nextStamp } from '@sojourn/core/internal'
+import type { CommitResult, Entry, RecordRead } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
 import type { Runtime } from '../runtime.js'
 import { readIfSync } from './call-order.js'
-import type { Commits } from './commits.js'
+import { type Commits, UNREADABLE } from './commits.js'
 import { endAll } from './end-all.js'
 
 /** Additional time that `endAll` allows between two ends, for a busy disk. */
@@ -26,17 +33,55 @@ export class Ends {
     this.#commits = commits
   }
 
-  /** Ends a session by its id. If the session is stored here, the id must open it. */
+  /** Ends a session by its id. If the session is stored here, the id must open it, here or in another region. */
   endById(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
+    const { store, settings, clock, reads } = this.#runtime
     this.#commits.fetchIfCatchingUp(id.key, options)
     return this.#commits.order.runUntilCommitted([id.key], options, async (orderedOptions) => {
-      const reading = await this.#runtime.store.readCommitted(id.key)
-      const now = this.#runtime.clock.now()
-      if (reading.state !== 'held' || this.#commits.idOpensSession(id, reading, now))
+      let reading = await store.readCommitted(id.key)
+      if (settings.peers.size > 0 && this.#lacksSecret(id, reading)) {
+        // A login or rotation may not have arrived yet.
+        const { answered } = await reads.askRegions(id.key, 'linked', settings.timeoutMs, callerOf(options))
+        reading = await store.readCommitted(id.key)
+        if (answered.length < settings.members && this.#lacksSecret(id, reading))
+          return this.#storeIdEnd(id, reading.record, reason, orderedOptions)
+      }
+      if (reading.state !== 'held' || this.#commits.idOpensSession(id, reading, clock.now()))
         return this.endByKey(id.key, reason, orderedOptions)
-      await this.#runtime.store.confirmStored()
+      await store.confirmStored()
       return false
     })
+  }
+
+  #lacksSecret({ key, secret }: ResolvedId, reading: RecordRead): reading is Entry & { readonly record: LiveRecord } {
+    const { subjects, clock } = this.#runtime
+    if (secret === undefined || reading.state !== 'held' || reading.record.kind !== 'live') return false
+    const { record } = reading
+    return (
+      matchSecret(record.identity?.credentials, secret, clock.now()) === 'unknown' && !subjects.cutoffFor(key, record)
+    )
+  }
+
+  /** Stores the end of an id, which takes effect wherever its secret is valid. See `id-end.ts` of core. */
+  async #storeIdEnd(
+    { key, secret }: ResolvedId,
+    known: LiveRecord,
+    reason: EndReason,
+    options: WriteOptions,
+  ): Promise<false> {
+    const { store, settings, clock } = this.#runtime
+    const stamp = nextStamp(undefined, clock.now(), store.actor)
+    const except = [{ key, since: known.identity?.authentication?.stamp }]
+    const entry = { stamp, reason, except, horizon: stamp.time + settings.maxLifetimeMs }
+    const decide = (reading: RecordRead): DecisionOrRefusal => {
+      if (reading.state === 'corrupt') return UNREADABLE
+      return addCutoff(reading.state === 'held' ? reading.record : undefined, secret!, entry)
+    }
+    return this.#commits.commitAndWait(
+      options,
+      () => store.transact(idEndKey(key, secret!), decide),
+      () => false as const,
+    )
   }
 
   /** Ends a session, and returns true if it was live. `onCommit` is called before the wait for other regions. */

@@ -10,12 +10,17 @@ import type { CatchUp } from './catch-up.js'
 
 export class HeldStates {
   readonly #runtime: Runtime
-  /** No copies are given out during the catch-up, because they would hide changes that a call would fetch. */
-  readonly catchUp: Pick<CatchUp, 'isComplete' | 'isCutOff' | 'isStarting'>
+  /** No copies are given out while the replica is behind, because they would hide changes that a call would fetch. */
+  readonly catchUp: Pick<CatchUp, 'isComplete' | 'isCutOff' | 'isFilling' | 'isStarting'>
 
   constructor(runtime: Runtime, catchUp: CatchUp) {
     this.#runtime = runtime
     this.catchUp = catchUp
+  }
+
+  /** Drops all copies if the process has just been paused. */
+  noticePause(): void {
+    this.#runtime.links.standings.noticePause()
   }
 
   /** Resolves when the pending write of a session has reached the journal or failed. Undefined if none is pending. */

@@ -2,25 +2,36 @@
  * Reads single sessions: from the local store, from a quorum of regions, or after a given write (the `after` option,
  * which provides read-your-writes across regions).
  */
-import type { MaybePromise, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
-import { callerOf, parseWritePosition, quorumUnmet, regionsNeeded, verdictOf } from '@sojourn/core/internal'
+import type { MaybePromise, QuorumTally, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
+import {
+  callerOf,
+  parseWritePosition,
+  quorumUnmet,
+  regionsNeeded,
+  UNKNOWN_WRITE,
+  verdictOf,
+} from '@sojourn/core/internal'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
 import { fetchWithCutoffs } from './cutoff-records.js'
 import { type HashedId, hashId } from './id-cache.js'
+import { UnknownIds } from './unknown-ids.js'
 
 export class Reads {
   readonly #runtime: Runtime
   readonly #commits: Commits
+  readonly #unknownIds: UnknownIds
 
   constructor(runtime: Runtime, commits: Commits) {
     this.#runtime = runtime
     this.#commits = commits
+    this.#unknownIds = new UnknownIds(runtime, commits.catchUp)
   }
 
   get<T extends object>(id: string, options: ReadOptions | undefined): MaybePromise<Session<T> | undefined> {
     const { ids, order } = this.#commits
+    if (options?.after === UNKNOWN_WRITE && this.#runtime.settings.peers.size === 0) return undefined
     const cached = ids.get(id)
     const resolved = cached ?? hashId(id)
     // A quorum read asks the peers anyway, so only a local read needs the catch-up lookup.
@@ -43,6 +54,10 @@ export class Reads {
     options: ReadOptions | undefined,
   ): MaybePromise<Session<T> | undefined> {
     const { settings } = this.#runtime
+    if (options?.after === UNKNOWN_WRITE)
+      return this.#unknownIds
+        .opensAfterAsking(resolved)
+        .then((opens) => (opens ? this.#read<T>(id, resolved, undefined) : undefined))
     const level = options?.read ?? settings.read
     const need = level === 'local' ? 1 : regionsNeeded(level, settings.members, 'read')
     if (need === 1 && options?.after === undefined) return this.#commits.readSession<T>(id, resolved)
@@ -60,16 +75,12 @@ export class Reads {
   async #readQuorum(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
     const { settings, clock, reads, links } = this.#runtime
     const deadline = clock.monotonic() + callTimeoutMs(settings, options?.timeout)
-    for (;;) {
-      if (links.firstLinks.expectsMoreLinks(need - 1)) await links.firstLinks.waitForLinks(need - 1, deadline)
-      const timeoutMs = Math.max(0, deadline - clock.monotonic())
-      const tally = await reads.askRegions(key, need, timeoutMs, callerOf(options))
-      if (verdictOf(tally) === 'met') return
-      // Retry, because a first link may be replaced at once when both sides dial.
-      const mayRetry =
-        links.firstLinks.expectsMoreLinks(need - 1) && clock.monotonic() < deadline && !this.#runtime.fenced
-      if (!mayRetry) throw this.#runtime.fenced ?? quorumUnmet(tally, false)
-    }
+    let tally!: QuorumTally
+    const isMet = await links.standings.askUntil(deadline, async () => {
+      tally = await reads.askRegions(key, need, Math.max(0, deadline - clock.monotonic()), callerOf(options))
+      return verdictOf(tally) === 'met'
+    })
+    if (!isMet) throw this.#runtime.fenced ?? quorumUnmet(tally, false)
   }
 
   /**
@@ -86,15 +97,16 @@ export class Reads {
     if (hasWrite()) return
     const allowedMs = callTimeoutMs(settings, options.timeout)
     const deadline = clock.monotonic() + allowedMs
-    // The other half of the time is for the answers.
-    await links.firstLinks.waitForLinks(settings.members - 1, deadline - allowedMs / 2)
-    if (hasWrite()) return
-    const timeoutMs = Math.max(0, deadline - clock.monotonic())
-    const tally = await reads.askRegions(key, 'linked', timeoutMs, callerOf(options))
-    const { answered } = tally
-    const region = progress.regionOf(feed)
-    if (answered.length === settings.members || (region && answered.includes(region)) || hasWrite()) return
-    const hasSilentPeer = answered.length + tally.failed.length < settings.members
+    let tally!: QuorumTally
+    // Links get half of the time to return. The other half is for the answers.
+    const isFetched = await links.standings.askUntil(deadline - allowedMs / 2, async () => {
+      tally = await reads.askRegions(key, 'linked', Math.max(0, deadline - clock.monotonic()), callerOf(options))
+      return (
+        tally.answered.length === settings.members || tally.answered.includes(progress.regionOf(feed)!) || hasWrite()
+      )
+    })
+    if (isFetched || hasWrite()) return
+    const hasSilentPeer = tally.answered.length + tally.failed.length < settings.members
     throw quorumUnmet({ ...tally, need: settings.members }, false, undefined, hasSilentPeer ? allowedMs : undefined)
   }
 }

@@ -402,7 +402,10 @@ export class Link {
   async #answer(question: VersionQuery): Promise<void> {
     const reply = await answerQuestion(this.#context, question)
     // If we may have lost the shard, we stay silent, and the peer asks again when the next owner has linked.
-    if (this.#context.settings.isOwner()) this.send(reply, reply.record && 'answers')
+    if (!this.#context.settings.isOwner()) return
+    // Behind so many others, the answer would come too late. The peer goes on without it.
+    const isTooLate = reply.record && this.#lanes.waitingBytes > this.#context.settings.limits.maxBufferedBytes / 2
+    if (!isTooLate) this.send(reply, reply.record && 'answers')
   }
 
   #handleAcks(holdings: Acks['holdings']): void {

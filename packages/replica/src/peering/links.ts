@@ -10,7 +10,6 @@ import { SplitGate } from '../moving/split-gate.js'
 import type { Logins } from '../subjects/logins.js'
 import { Dialers } from './dialers.js'
 import { DuplicateRegionDetector } from './duplicate-regions.js'
-import { FirstLinks } from './first-links.js'
 import { FormatGate } from './format-gate.js'
 import { settleAcknowledgements } from './inbound.js'
 import { LEASE_LAPSED, Link } from './link.js'
@@ -20,6 +19,7 @@ import { type ConnectionEnd, PendingLink } from './pending-link.js'
 import { FrameCache } from './segments.js'
 import { linksToPause } from './sources.js'
 import { StallDetector } from './stalls.js'
+import { Standings } from './standings.js'
 import type { Succession } from './succession.js'
 
 interface LinksContext extends LinkContext {
@@ -53,7 +53,7 @@ export class Links implements LinkHost<Link> {
   readonly #history = new LinkHistory()
   readonly #duplicates: DuplicateRegionDetector
   readonly #stalls: StallDetector
-  readonly firstLinks: FirstLinks
+  readonly standings: Standings
   readonly format: FormatGate
   readonly split: SplitGate
   readonly frameCache = new FrameCache()
@@ -70,7 +70,7 @@ export class Links implements LinkHost<Link> {
     this.format = new FormatGate(context)
     this.split = new SplitGate(context)
     this.#stalls = new StallDetector({ settings, clock, links: this })
-    this.firstLinks = new FirstLinks(context)
+    this.standings = new Standings(context, this)
     this.#duplicates = new DuplicateRegionDetector(context)
     this.#dialers = new Dialers({
       settings,
@@ -122,12 +122,14 @@ export class Links implements LinkHost<Link> {
   /** Adds a region or changes its address. An existing link is kept. */
   add(region: string, url: string | null): void {
     this.#dropDialer(region)
+    this.standings.add(region)
     this.#dialers.add(region, url)
     this.#dialers.dial(region)
   }
 
   remove(region: string): void {
     this.#dropDialer(region)
+    this.standings.remove(region)
     this.#history.forget(region)
     this.#context.backlogs.forget(region)
     this.#duplicates.forget(region)
@@ -220,6 +222,17 @@ export class Links implements LinkHost<Link> {
     this.dialAll()
   }
 
+  /** Gives up all links without waiting for their sockets to close, and dials again at once. */
+  reconnect(error: SojournError): void {
+    for (const link of [...this.#links.values()]) {
+      const { region } = link.peer
+      link.close(error)
+      this.#onLinkLost(link, { region, code: error.code, why: error.message })
+      const url = this.#context.settings.peers.get(region)
+      if (url) this.add(region, url)
+    }
+  }
+
   #closeAll(error: SojournError): void {
     this.#dialers.reset()
     for (const { connection } of this.#pendingLinks) connection.close(error.message)
@@ -244,6 +257,7 @@ export class Links implements LinkHost<Link> {
 
   async close(): Promise<void> {
     this.#isClosed = true
+    this.standings.close()
     this.#stalls.close()
     this.format.close()
     this.#closeAll(new SojournError('LINK_CLOSED', 'the replica closes'))
@@ -379,7 +393,7 @@ export class Links implements LinkHost<Link> {
     }
     this.#links.set(region, link)
     this.#duplicates.recordFeed(region, link.peer.feed)
-    this.firstLinks.onLinked()
+    this.standings.onLinked(link)
     if (!current) this.#onChange({ region, state: 'up' })
     link.start()
     if (current) {
@@ -402,6 +416,7 @@ export class Links implements LinkHost<Link> {
     this.#chooseSources()
     for (const other of this.#links.values()) other.linksChanged(true)
     const { reason } = this.#recordFailure({ region, code, fault, why })
+    this.standings.onLinkLost(link)
     this.#onChange({ region, state: 'down', ...(code && { code }), reason, why })
     // Keep the backoff for a link that fails at once, for example because of a full disk, or it would be redialed in a
     // tight loop.

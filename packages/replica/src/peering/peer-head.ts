@@ -16,7 +16,7 @@ export class PeerHead {
   readonly #context: Pick<LinkContext, 'progress' | 'clock'>
   readonly #feed: FeedId
   /** The head in the first heartbeat. The latest head would never be reached while the peer keeps writing. */
-  #target = Number.POSITIVE_INFINITY
+  target: number | undefined
   #latest: Announcement | undefined
   /** An earlier announcement that we have not reached yet. */
   #awaited: Announcement | undefined
@@ -34,7 +34,7 @@ export class PeerHead {
   }
 
   announce(head: number): void {
-    this.#target = Math.min(this.#target, head)
+    this.target = Math.min(this.target ?? head, head)
     this.#advance()
     this.#latest = { head, at: this.#context.clock.monotonic() }
     this.#awaited ??= this.#latest
@@ -49,7 +49,7 @@ export class PeerHead {
 
   /** True if this replica has everything that the peer had when the link opened. */
   get hasCaughtUp(): boolean {
-    return this.#held >= this.#target
+    return this.target !== undefined && this.#held >= this.target
   }
 
   /** True if this replica has everything that the peer had sent or committed before a time (monotonic). */

@@ -134,13 +134,16 @@ export class SubjectCalls {
     })
   }
 
-  /** Returns true if a login in any region gave this `sid`. Just after a start, it waits for the links. */
+  /** Returns true if a login in any region gave this `sid`. It waits for links that are expected. */
   async #isKnown(providerSession: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
     const { subjects, reads, links, settings, clock } = this.#runtime
     if (await subjects.knowsProviderSession(providerSession, subject)) return true
     const deadline = clock.monotonic() + settings.timeoutMs
-    await links.firstLinks.waitForLinks(settings.members - 1, deadline)
-    await reads.askRegions(cutoffKey(providerSession), 'linked', Math.max(0, deadline - clock.monotonic()))
+    await links.standings.askUntil(deadline, async () => {
+      const timeoutMs = Math.max(0, deadline - clock.monotonic())
+      const { answered } = await reads.askRegions(cutoffKey(providerSession), 'linked', timeoutMs)
+      return answered.length === settings.members || subjects.knowsProviderSession(providerSession, subject)
+    })
     return subjects.knowsProviderSession(providerSession, subject)
   }
 

@@ -4,6 +4,8 @@
  * A *cutoff* is a record that ends all sessions with an earlier login in its *scope*: a subject, or a *provider
  * session* (the `sid` of an identity provider). Reads apply cutoffs immediately. A background task then ends those
  * sessions one by one, and also those above `session.maxPerSubject`. All regions end the same sessions.
+ *
+ * The *end of an id* (`id-end.ts` of core) is applied in the same way. Its scope is the key of its session.
  */
 import type {
   Authentication,
@@ -26,6 +28,7 @@ import {
   endByCutoff,
   entryThatEnds,
   everyProviderSession,
+  idEndThatEnds,
   isFarAhead,
   isVisible,
   joinRecords,
@@ -34,6 +37,7 @@ import {
   providerSubjectOf,
   providerSubjectRecord,
   sameRecord,
+  sessionOfIdEnd,
   Task,
   yieldToLoop,
 } from '@sojourn/core/internal'
@@ -69,7 +73,9 @@ export class Subjects {
   readonly #displace: (key: SessionKey) => Promise<void>
   /** The cutoffs, by subject or provider session. */
   readonly #cutoffs = new Map<SubjectHash, Cutoff>()
-  /** The subject of each cutoff record, by key, so that its purge can be noticed. */
+  /** The ends of ids: by session, and then by the key of their own record. */
+  readonly #idEnds = new Map<SessionKey, Map<SessionKey, Cutoff>>()
+  /** The scope of each cutoff record, by key, so that its purge can be noticed. */
   readonly #cutoffKeys = new Map<SessionKey, SubjectHash>()
   /** The scopes whose sessions must be checked. The number of sessions bounds this set. */
   readonly #scopesToCheck = new Set<SubjectHash>()
@@ -101,14 +107,16 @@ export class Subjects {
       store.readAhead(keys, index)
       this.#loadCutoff(key, await store.read(key, 'scan'))
     }
-    for (const scope of this.#cutoffs.keys()) this.scheduleCheck(scope)
+    for (const scope of this.#cutoffKeys.values()) this.scheduleCheck(scope)
   }
 
   #loadCutoff(key: SessionKey, reading: RecordRead): void {
     if (reading.state !== 'held' || reading.record.kind !== 'ended' || !reading.record.cutoff) return
     const { cutoff } = reading.record
-    this.#cutoffs.set(cutoff.subject, cutoff)
-    this.#cutoffKeys.set(key, cutoff.subject)
+    const session = sessionOfIdEnd(key, cutoff)
+    if (session) this.#idEnds.set(session, (this.#idEnds.get(session) ?? new Map()).set(key, cutoff))
+    else this.#cutoffs.set(cutoff.subject, cutoff)
+    this.#cutoffKeys.set(key, session ?? cutoff.subject)
   }
 
   /** Called when commits are in the journal. */
@@ -118,8 +126,9 @@ export class Subjects {
       else if (entry.record.kind === 'ended') {
         if (!entry.record.cutoff) continue
         this.#loadCutoff(key, entry)
-        if (source !== 'local') this.#scopesOfPeers.add(entry.record.cutoff.subject)
-        this.scheduleCheck(entry.record.cutoff.subject)
+        const scope = this.#cutoffKeys.get(key)!
+        if (source !== 'local') this.#scopesOfPeers.add(scope)
+        this.scheduleCheck(scope)
       } else {
         const isLogin = event?.name === 'created' || event?.name === 'elevated'
         const subject = isLogin && source === 'local' && entry.record.identity?.authentication?.subject
@@ -131,6 +140,7 @@ export class Subjects {
 
   /** Checks a changed session: an earlier cutoff may end it, or it may exceed the limit. */
   #checkSession(key: SessionKey, record: LiveRecord, isLogin: boolean): void {
+    if (this.#idEnds.size > 0 && this.#idEnds.has(key)) this.scheduleCheck(key)
     const { stamp, subject } = record.identity?.authentication ?? {}
     if (stamp === undefined || subject === undefined) return
     // The provider session is stored in `others`, which most records lack.
@@ -153,6 +163,8 @@ export class Subjects {
       keys.push(key)
       const cutoff = entry.record.kind === 'ended' ? entry.record.cutoff : undefined
       if (cutoff === undefined) continue
+      const session = sessionOfIdEnd(key, cutoff)
+      if (session) keys.push(session)
       const owningSubject =
         this.#providerLogins.get(cutoff.subject)?.subject ?? providerSubjectOf(entry.record) ?? cutoff.subject
       for (const sessionKey of this.#context.store.index.keysOfSubject(owningSubject)) keys.push(sessionKey)
@@ -161,14 +173,16 @@ export class Subjects {
   }
 
   #forgetCutoff(key: SessionKey): void {
-    const subject = this.#cutoffKeys.get(key)
-    if (subject === undefined) return
+    const scope = this.#cutoffKeys.get(key)
+    if (scope === undefined) return
     this.#cutoffKeys.delete(key)
-    this.#cutoffs.delete(subject)
+    this.#cutoffs.delete(scope)
+    const idEnds = this.#idEnds.get(scope)
+    if (idEnds?.delete(key) && idEnds.size === 0) this.#idEnds.delete(scope)
   }
 
   get cutoffCount(): number {
-    return this.#cutoffs.size
+    return this.#cutoffKeys.size
   }
 
   /** Returns the current cutoffs of a subject. */
@@ -183,7 +197,9 @@ export class Subjects {
 
   /** Returns the cutoff that ends a session, if there is one. */
   cutoffFor(key: SessionKey, record: LiveRecord): CutoffEntry | undefined {
-    if (this.#cutoffs.size === 0) return undefined
+    if (this.#cutoffKeys.size === 0) return undefined
+    const idEnd = this.#idEnds.size > 0 ? this.#idEndFor(key, record) : undefined
+    if (idEnd) return idEnd
     const { authentication } = record.identity ?? {}
     if (authentication?.subject === undefined) return undefined
     const cutoff = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
@@ -195,6 +211,11 @@ export class Subjects {
       this.#providerCutoff(providerSession, key, authentication) ??
       this.#providerCutoff(everySession || undefined, key, authentication)
     )
+  }
+
+  #idEndFor(key: SessionKey, { identity }: LiveRecord): CutoffEntry | undefined {
+    const idEnds = [...(this.#idEnds.get(key)?.values() ?? [])]
+    return identity && idEnds.map((idEnd) => idEndThatEnds(idEnd, identity)).find(Boolean)
   }
 
   /** A provider's logout also ends the logins that it had granted earlier, even if they were stored later. */
@@ -234,6 +255,7 @@ export class Subjects {
 
   /** Returns the keys that may belong to a scope. The index is by subject, so a provider session is resolved first. */
   async #candidateKeys(scope: SubjectHash): Promise<readonly SessionKey[]> {
+    if (this.#idEnds.has(scope)) return [scope]
     return this.#context.store.index.keysOfSubject((await this.#subjectOfProviderSession(scope)) ?? scope)
   }
 
@@ -303,7 +325,7 @@ export class Subjects {
   /** Ends the sessions to which a cutoff applies, so that their data is removed. */
   async #applyCutoff(scope: SubjectHash): Promise<void> {
     const { store, clock } = this.#context
-    if (!this.#cutoffs.has(scope)) return
+    if (!this.#cutoffs.has(scope) && !this.#idEnds.has(scope)) return
     for (const [index, key] of (await this.#candidateKeys(scope)).entries()) {
       if (index % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
       const committed = await store.transact(key, (reading) => {

@@ -80,8 +80,8 @@ export const MUTATIONS: readonly SeededBug[] = [
   mutation(
     'ask-only-who-is-linked',
     'a region that has just started does not wait for its first link',
-    'replica/dist/calls/catch-up.js',
-    'links.isIsolated ||',
+    'replica/dist/peering/standings.js',
+    'remainingMs <= 0 ||',
     'true ||',
     30,
   ),

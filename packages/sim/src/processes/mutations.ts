@@ -206,7 +206,7 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
     'serve-a-restored-region-at-once',
     'an app opens a restored region without asking its storage for the note',
     'region/dist/restored-region.js',
-    '!(await isRestored(storage)) || willWait',
+    '!(await isRestored(storage))',
     'true',
     30,
   ),

@@ -18,7 +18,7 @@ export const restoredNoteOf = (location: string): string => {
 }
 
 /**
- * Refuses a restored store: a server waits for its peers first, but an app would serve it at once.
+ * Refuses a restored store, for a program that has no peers to wait for.
  * @example refuseRestored('/var/lib/sojourn/store')
  * @throws INVALID_OPTION
  */
@@ -28,7 +28,7 @@ export const refuseRestored = (location: string): void => {
   throw new SojournError(
     'INVALID_OPTION',
     `location is ${JSON.stringify(resolve(location))}, which was restored from a backup, so sessions that were logged out since would be live again. ` +
-      `With peers, fetch their logouts: run \`sojourn serve --data ${dirname(note)}\` with the app's region, secret and peers, and stop it when it logs "ready". ` +
+      `An app that calls openRegion with peers fetches their logouts before it serves, and so does \`sojourn serve --data ${dirname(note)}\`. ` +
       `Without peers, those logouts are lost. To accept that, remove ${note}, or restore with --dangerously-serve-at-once`,
     { option: 'location' },
   )

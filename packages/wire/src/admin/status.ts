@@ -45,6 +45,13 @@ const linkFailure = struct({
 const link = struct({
   /** `live`: commits travel as they are made. `lagging`: one of the two sides is catching up. `down`: no link. */
   state: oneOf('live', 'lagging', 'down'),
+  /**
+   * `level`: it has what the peer had when the link opened. `behind`: not yet, so calls ask the peer first. `alone`: no
+   * link for `links.timeout`. Undefined for earlier versions.
+   */
+  standing: maybe(oneOf('level', 'behind', 'alone')),
+  /** True while the region should get no users, because its first catch-up with this running peer is not done. */
+  isAwaited: maybe(flag),
   /** Commits that the peer has not acknowledged. */
   unacked: count,
   /** @deprecated The former name of `unacked`. */
@@ -118,8 +125,10 @@ const replica = struct({
   replica: text(),
   /** True while the replica refuses all links, as after `isolate()`. */
   isolated: flag,
-  /** False until it has received the sessions of every reachable peer. Undefined for earlier versions. */
+  /** False until it has received the sessions of every peer that has answered. Undefined for earlier versions. */
   isCaughtUp: maybe(flag),
+  /** True while it has never been filled, and knows that a peer has more. Undefined otherwise. */
+  isFilling: maybe(flag),
   /** True if the storage has refused the latest write. Undefined otherwise, and for earlier versions. */
   isRefusingWrites: maybe(flag),
   /** Peers that refuse this replica, because another process is linked to them under the same region name. */

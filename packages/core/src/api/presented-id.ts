@@ -1,0 +1,21 @@
+/** Reads the session of an id that a browser has presented. A region that lacks it asks its peers first (ADR 83). */
+import { isSojournError } from '../errors/errors.js'
+import { UNKNOWN_WRITE } from './write-position.js'
+
+const ASK_PEERS = Object.freeze({ after: UNKNOWN_WRITE })
+
+/** Only a region of an earlier version fails for an absent peer. A server may also refuse too many waiting calls. */
+const ignoreUnanswered = (error: unknown): undefined => {
+  if (!isSojournError(error, 'QUORUM_UNMET') && !isSojournError(error, 'OVERLOADED')) throw error
+}
+
+/**
+ * Reads again, after a read of the id has found nothing. It is a second call, so that the first can come from a cache.
+ * @param get reads the id with these options
+ */
+export const readFromPeers = <S>(
+  get: (options: { readonly after: string }) => S | undefined | Promise<S | undefined>,
+): S | undefined | Promise<S | undefined> => {
+  const found = get(ASK_PEERS)
+  return found instanceof Promise ? found.catch(ignoreUnanswered) : found
+}

@@ -1,0 +1,95 @@
+/**
+ * Asks the peers about an id that a browser has presented, but that opens nothing here. Only a region can have issued
+ * it, so its session or login may still be on the way (ADR 83).
+ *
+ * Visitors decide how many such ids arrive. So an id that no peer knows is not asked about again for a while, and such
+ * questions are limited per second.
+ */
+import type { ResolvedId } from '@sojourn/core/internal'
+import { DEFAULT_LIMITS, deferred, isVisible, matchSecret } from '@sojourn/core/internal'
+import type { Runtime } from '../runtime.js'
+import type { CatchUp } from './catch-up.js'
+
+/** How long an id that the linked peers did not know is not asked about again, unless a link opens. */
+const UNKNOWN_FOR_MS = 60_000
+
+export class UnknownIds {
+  readonly #runtime: Runtime
+  readonly #catchUp: CatchUp
+  readonly #perSecond: number
+  /** The latest questions by id, oldest first. Those that found their session are removed. The rate bounds the rest. */
+  readonly #questions = new Map<string, { readonly askedAt: number; readonly isFound: Promise<boolean> }>()
+  #linksOpened = 0
+  /** The questions that may be asked now (a token bucket), and when that was computed. */
+  #allowance = { questions: 0, at: Number.NEGATIVE_INFINITY }
+
+  constructor(runtime: Runtime, catchUp: CatchUp) {
+    this.#runtime = runtime
+    this.#catchUp = catchUp
+    this.#perSecond = runtime.settings.limits.maxUnknownIdsPerSecond ?? DEFAULT_LIMITS.maxUnknownIdsPerSecond
+  }
+
+  /** Returns true if the id opens its session, perhaps only after a peer has supplied it. It never fails for a peer. */
+  async opensAfterAsking(id: ResolvedId): Promise<boolean> {
+    const state = await this.#stateOf(id)
+    if (state !== 'unknown') return state === 'open'
+    const now = this.#runtime.clock.monotonic()
+    const name = `${id.key}${id.secret ?? ''}`
+    const earlier = this.#recentQuestions(now).get(name)
+    if (earlier) return earlier.isFound
+    if (!this.#takeAllowance(now)) return false
+    const question = { askedAt: now, isFound: this.#ask(id, now).catch(() => false) }
+    this.#questions.set(name, question)
+    if (!(await question.isFound)) return false
+    this.#questions.delete(name)
+    this.#allowance.questions++
+    return true
+  }
+
+  /** A session that has expired here may have been renewed elsewhere. A superseded secret never opens again. */
+  async #stateOf({ key, secret }: ResolvedId): Promise<'open' | 'ended' | 'unknown'> {
+    const { store, subjects, clock } = this.#runtime
+    const reading = await store.read(key)
+    if (reading.state !== 'held') return 'unknown'
+    const { record } = reading
+    if (record.kind === 'ended' || subjects.cutoffFor(key, record)) return 'ended'
+    const match = matchSecret(record.identity?.credentials, secret, clock.now())
+    if (match === 'reused') return 'ended'
+    return match === 'open' && isVisible(record, clock.now()) ? 'open' : 'unknown'
+  }
+
+  #recentQuestions(now: number) {
+    const { linksOpened } = this.#runtime.links.standings
+    if (this.#linksOpened !== linksOpened) this.#questions.clear()
+    this.#linksOpened = linksOpened
+    for (const [name, { askedAt }] of this.#questions) {
+      if (now - askedAt < UNKNOWN_FOR_MS) break
+      this.#questions.delete(name)
+    }
+    return this.#questions
+  }
+
+  #takeAllowance(now: number): boolean {
+    const { questions, at } = this.#allowance
+    const allowed = Math.min(this.#perSecond, questions + ((now - at) / 1_000) * this.#perSecond)
+    this.#allowance = { questions: allowed < 1 ? allowed : allowed - 1, at: now }
+    return allowed >= 1
+  }
+
+  /** Ends at the first peer that knows the id. A link that has just been lost gets half of the time to return. */
+  async #ask(id: ResolvedId, now: number): Promise<boolean> {
+    const { links, settings } = this.#runtime
+    const answered = new Set<string>()
+    const known = deferred()
+    await links.standings.askUntil(now + this.#catchUp.askTimeoutMs / 2, async () => {
+      const unasked = [...links].filter((link) => this.#catchUp.isResponsive(link) && !answered.has(link.peer.region))
+      const asking = unasked.map(async (link) => {
+        if (await this.#catchUp.ask(link, id.key)) answered.add(link.peer.region)
+        if ((await this.#stateOf(id)) !== 'unknown') known.resolve()
+      })
+      await Promise.race([known.promise, Promise.all(asking)])
+      return answered.size >= settings.peers.size || (await this.#stateOf(id)) !== 'unknown'
+    })
+    return (await this.#stateOf(id)) === 'open'
+  }
+}
