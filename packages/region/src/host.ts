@@ -13,7 +13,7 @@ export interface RegionHost {
   readonly currentLocation?: () => string
   /** Wraps the storage of each shard that this process runs, for example to measure it. */
   readonly around?: (engine: StorageEngine) => StorageEngine
-  /** True if the host itself serves nobody while the region `isRestored`. Default: the shards refuse calls. */
+  /** True if the host itself serves nobody while the region `isRestored`. Default: opening it needs peers. */
   readonly awaitsRestored?: boolean
   /** A server's own conditions for being healthy. */
   readonly readiness?: {

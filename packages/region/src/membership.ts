@@ -44,7 +44,7 @@ export interface RegionContext {
   readonly replicaOptions: () => RegionSettings['replica']
   readonly onShardOpened: (shard: OwnShard) => void
   readonly onError: (error: unknown) => void
-  /** Pending while an app's region comes from a backup, and not all peers have reported what ended since. */
+  /** Pending while the region comes from a backup, and not all peers have reported what ended since. */
   readonly restore: { isPending: boolean }
 }
 

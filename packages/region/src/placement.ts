@@ -96,13 +96,13 @@ export class Placement {
     this.#oldLocation = new OldLocation(this.#context, membership, located)
     const [departure, arrival] = await Promise.all([membership.notes.departure(), membership.notes.arrival()])
     if (departure || (arrival && !located.arrival)) return false
-    const asksPeers = !host.awaitsRestored && !host.isCommand && Object.keys(settings.replica.peers ?? {}).length > 0
+    const asksPeers = !host.isCommand && Object.keys(settings.replica.peers ?? {}).length > 0
     const isRestored = await checkRestored(
       storage,
       String(located.location.pathOrUrl),
       host.awaitsRestored || asksPeers,
     )
-    this.#context.restore.isPending = isRestored && asksPeers
+    this.#context.restore.isPending = isRestored && asksPeers && host.readiness?.awaitsAllIfRestored !== false
     if (wantedShards !== undefined && wantedShards < count && !host.isCommand)
       refuseOption(
         'shards',

@@ -96,11 +96,14 @@ export class Reads {
       (feed === store.actor ? store.head : Math.max(inheritedThrough, progress.through(feed))) >= sequence
     if (hasWrite()) return
     const allowedMs = callTimeoutMs(settings, options.timeout)
-    const deadline = clock.monotonic() + allowedMs
+    // A link that has just been lost gets as much time to return as the answer gets. A call's own timeout covers both.
+    const linkWaitMs = options.timeout === undefined ? allowedMs : allowedMs / 2
+    const startedAt = clock.monotonic()
+    const deadline = startedAt + 2 * linkWaitMs
     let tally!: QuorumTally
-    // Links get half of the time to return. The other half is for the answers.
-    const isFetched = await links.standings.askUntil(deadline - allowedMs / 2, async () => {
-      tally = await reads.askRegions(key, 'linked', Math.max(0, deadline - clock.monotonic()), callerOf(options))
+    const isFetched = await links.standings.askUntil(startedAt + linkWaitMs, async () => {
+      const timeoutMs = Math.min(allowedMs, Math.max(0, deadline - clock.monotonic()))
+      tally = await reads.askRegions(key, 'linked', timeoutMs, callerOf(options))
       return (
         tally.answered.length === settings.members || tally.answered.includes(progress.regionOf(feed)!) || hasWrite()
       )

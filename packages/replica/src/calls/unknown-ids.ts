@@ -76,12 +76,12 @@ export class UnknownIds {
     return allowed >= 1
   }
 
-  /** Ends at the first peer that knows the id. A link that has just been lost gets half of the time to return. */
+  /** Ends at the first peer that knows the id. A link that has just been lost gets as long as an answer to return. */
   async #ask(id: ResolvedId, now: number): Promise<boolean> {
     const { links, settings } = this.#runtime
     const answered = new Set<string>()
     const known = deferred()
-    await links.standings.askUntil(now + this.#catchUp.askTimeoutMs / 2, async () => {
+    await links.standings.askUntil(now + this.#catchUp.askTimeoutMs, async () => {
       const unasked = [...links].filter((link) => this.#catchUp.isResponsive(link) && !answered.has(link.peer.region))
       const asking = unasked.map(async (link) => {
         if (await this.#catchUp.ask(link, id.key)) answered.add(link.peer.region)

@@ -102,8 +102,9 @@ export class Standings {
     const { clock, settings } = this.#context
     this.#wokeAt = clock.monotonic()
     this.#linkWaitEndsAt = this.#wokeAt + (settings.skipsLinkWait ? 0 : LINK_WAIT_MS)
-    for (const region of settings.peers.keys()) this.add(region)
     this.#hasCaughtUp = settings.peers.size === 0
+    for (const region of settings.peers.keys()) this.#stateOf(region).unlinkedSince = this.#wokeAt
+    if (settings.peers.size > 0) this.#tick()
   }
 
   add(region: string): void {
@@ -150,10 +151,10 @@ export class Standings {
     this.#linkWaitEndsAt += countedMs
     this.#fallBehind()
     if (linked.length === 0) return
-    this.#wokeAt = now
     this.#linkWaitEndsAt = now + LINK_WAIT_MS
     this.#knownFeeds = new Set(linked.map(({ peer }) => peer.feed))
     this.#links.reconnect(new SojournError('LINK_TIMEOUT', `this process was paused for ${Math.round(pausedMs)} ms`))
+    this.#wokeAt = clock.monotonic()
   }
 
   /** For more than ordinary lag: other processes and clients must not keep answering from their copies either. */
@@ -208,12 +209,18 @@ export class Standings {
     return this.#context.clock.monotonic() - this.#wokeAt
   }
 
-  /** True if calls are answered from the local state at once. Every call checks it, so it must stay cheap. */
+  /** True if the local state may be served at once, and copied. Every call checks it, so it must stay cheap. */
   get isSettled(): boolean {
     if (this.#peers.size === 0) return true
     this.noticePause()
-    this.#isSettled ||= this.linksBehind.length === 0 && this.#linkWaitMs <= 0 && !this.#lacksReports
+    this.#isSettled ||= this.linksBehind.length === 0 && !this.#expectsFirstLink && !this.#lacksReports
     return this.#isSettled && !this.#missesCommits
+  }
+
+  get #expectsFirstLink(): boolean {
+    const isMissing = (peer: PeerState) =>
+      !peer.link && this.#msUntilAlone(peer) > 0 && peer.unlinkedSince <= this.#wokeAt
+    return this.isAwaitingLink || [...this.#peers.values()].some(isMissing)
   }
 
   /** The links whose peers may have writes that this replica lacks. */

@@ -258,9 +258,9 @@ describe('slow callers', () => {
   })
 
   test('[HOST-4] a region disconnects a peer that is silent on an established link', async () => {
-    const peer = await linkAs(a, 'b')
-    await until(() => a.status().links.b?.state === 'live', 'the link')
-    await expectRefusal(peer, 'LINK_TIMEOUT', () => {})
+    // Taken first, because the timeout runs from the moment of the link.
+    const before = await snapshot()
+    await expectRefusal(await linkAs(a, 'b'), 'LINK_TIMEOUT', () => {}, before)
   })
 
   test('[HOST-4] a region disconnects a caller that never completes the WebSocket upgrade', async () => {

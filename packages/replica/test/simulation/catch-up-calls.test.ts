@@ -158,18 +158,21 @@ describe('[CATCH-4] calls during the catch-up after a start', () => {
     expect(ms).toBeLessThan(LATENCY_MS)
   })
 
-  it('a region reads synchronously once it has caught up, even if a peer restarts later', async () => {
+  it('a region stays caught up when a peer restarts later, and waits for nothing while that peer is down', async () => {
     const { time, ada, start, stop, crowd } = await afterStop()
     await crowd()
     const us = await start('us')
     await time.advance(60_000, () => us.status().isCaughtUp === true)
     expect([us.status().sessions, us.getNow(ada.id)]).toMatchObject([CROWD + 1, { id: ada.id }])
     await stop('eu')
+    expect(us.getNow(ada.id)).toMatchObject({ id: ada.id })
     await start('eu')
     for (let step = 0; step < 50; step++) {
       await time.advance(10)
-      expect([await us.isCaughtUp(), us.getNow(ada.id)]).toMatchObject([true, { id: ada.id }])
+      expect(await us.isCaughtUp()).toBe(true)
     }
+    await time.advance(2_000)
+    expect(us.getNow(ada.id)).toMatchObject({ id: ada.id })
   })
 
   it('a starting region waits once for a peer that is down, for two seconds or the timeout of the call', async () => {
@@ -218,12 +221,13 @@ describe('[CATCH-4] calls during the catch-up after a start', () => {
     expect([await world.runUntilDone(us.get(ada.id)), await us.isCaughtUp()]).toEqual([undefined, false])
   })
 
-  it('a starting region rejects calls beyond maxPendingQuorums instead of answering them from stale data', async () => {
+  it('the calls on one session share a lookup, and lookups beyond maxPendingQuorums use the local state', async () => {
     const { world, eu, ada, start } = await afterStop()
     await world.runUntilDone(eu.end(ada.id))
     const us = await start('us')
-    const calls = Array.from({ length: us.limits.maxPendingQuorums + 1 }, () => outcomeOf(us.get(ada.id)))
-    const answered = Array(us.limits.maxPendingQuorums).fill(undefined)
-    expect(await world.runUntilDone(Promise.all(calls))).toEqual([...answered, 'OVERLOADED'])
+    const length = us.limits.maxPendingQuorums + 1
+    const ids = [...Array.from({ length }, () => ada.id), ...Array.from({ length }, (_, n) => `unknown ${n}`)]
+    const outcomes = await world.runUntilDone(Promise.all(ids.map((id) => outcomeOf(us.get(id)))))
+    expect(outcomes).toEqual(ids.map(() => undefined))
   })
 })

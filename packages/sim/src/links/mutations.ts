@@ -18,6 +18,22 @@ export const LINK_MUTATIONS: readonly SeededBug[] = [
     20,
   ),
   linkBug(
+    'caught-up-when-alone',
+    'a new region that was alone at first stays caught up, although its peer turns out to have more',
+    `${PEERING}/standings.js`,
+    'this.#hasCaughtUp && !this.isFilling',
+    'this.#hasCaughtUp',
+    40,
+  ),
+  linkBug(
+    'sleep-through-a-pause',
+    'a region answers from its old state after a pause',
+    `${PEERING}/standings.js`,
+    'if (pausedMs <=',
+    'if (true ||',
+    40,
+  ),
+  linkBug(
     'ends-wait-in-line',
     'an end waits behind the backlog',
     `${PEERING}/overtaking.js`,

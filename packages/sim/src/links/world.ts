@@ -4,6 +4,8 @@
  * cannot see a link that never recovers. This one checks its rules while the traffic goes on:
  * - The backlog ends, in about the time that its bytes need [CATCH-5].
  * - An end, a question and a write at `all` take a bounded time, whatever the backlog [CATCH-6].
+ * - A region that says that it has caught up has what its peer had when they first linked [CATCH-10].
+ * - A region that wakes from a pause shows no session that has ended meanwhile [CATCH-4].
  * - Records that are merely in flight are not repaired [CATCH-8].
  */
 import { isSojournError, type Replica } from '@sojourn/replica'
@@ -42,6 +44,8 @@ class LinkWorld {
   /** When a link or a process last came or went. A probe that such a change has met proves nothing. */
   #disturbedAt = 0
   #owedWrites = 0
+  /** The replica of us that is being watched, and the sessions that eu had before it. */
+  #newcomer: { readonly replica: Replica | undefined; readonly sessions: number } | undefined
 
   constructor(seed: number) {
     this.#random = new Prng(`links ${seed}`)
@@ -95,6 +99,7 @@ class LinkWorld {
       await this.#logIn(sessions / 2)
       return (sessions / 2) * recordBytes
     }
+    if (mishap === 'pause') return this.#pause()
     network.cut(waysBetween(['us'], plan.regions), true)
     if (mishap === 'cut beyond the journal') await this.#restartWithJournalLimit(1)
     if (mishap === 'join') faults.inject({ do: 'fault', at: time.now, fault: 'wipe', region: 'us', ms: 100 })
@@ -108,8 +113,35 @@ class LinkWorld {
     await time.advance(2_000)
     regions.get('eu')!.start()
     network.unblockAll()
+    if (mishap === 'join') this.#newcomer = { replica: this.#replica('us'), sessions }
     const missedBytes = (writesPerSecond * DELTA_BYTES * cutMs) / 1_000
     return mishap === 'join' || mishap === 'cut beyond the journal' ? sessions * recordBytes : missedBytes
+  }
+
+  /** Pauses us while a user logs out, and reads that session there at the moment when it wakes. */
+  async #pause(): Promise<number> {
+    const { time, faults } = this.#world
+    const { cutMs, writesPerSecond } = this.#setting
+    const user = this.#random.pick(this.#users)
+    const wakesAt = time.now + cutMs
+    faults.inject({ do: 'fault', at: time.now, fault: 'pause', region: 'us', ms: cutMs })
+    await this.#runTraffic(cutMs - 1_000)
+    user.isOut = true
+    await this.#world.runUntilDone(this.#replica('eu')!.end(user.id))
+    await time.advance(wakesAt - time.now + 1)
+    if (await this.#world.runUntilDone(this.#replica('us')!.get(user.id)))
+      this.#violations.push({ rule: 'CATCH-4', what: 'after a pause, us shows a session that has ended meanwhile' })
+    return (writesPerSecond * DELTA_BYTES * cutMs) / 1_000
+  }
+
+  /** Once a peer has announced its sessions to a new region, that must not claim to have caught up without them. */
+  #checkClaim(): void {
+    const status = this.#newcomer?.replica?.status()
+    if (!status?.isCaughtUp) return
+    const [has, needs] = [status.sessions + status.tombstones, this.#newcomer!.sessions]
+    if (has >= needs || Object.values(status.links).every(({ toReceive }) => toReceive === undefined)) return
+    this.#violations.push({ rule: 'CATCH-10', what: `us has caught up with ${has} of ${needs} sessions` })
+    this.#newcomer = undefined
   }
 
   async #restartWithJournalLimit(maxBacklogBytes: number): Promise<void> {
@@ -161,6 +193,7 @@ class LinkWorld {
     const { time } = this.#world
     for (const end = time.now + ms; time.now < end; await time.advance(TICK_MS)) {
       if (!this.#areLinked) this.#disturbedAt = time.now
+      this.#checkClaim()
       this.#owedWrites += (this.#setting.writesPerSecond * TICK_MS) / 1_000
       for (; this.#owedWrites >= 1; this.#owedWrites--) void this.#write(this.#random.pick(this.#users), 'local')
     }

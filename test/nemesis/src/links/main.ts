@@ -7,8 +7,9 @@ import { Trends } from '../soak/trends.js'
 import { HEADER, hasPassed, rowOf } from './judge.js'
 import { Regions } from './regions.js'
 import { LinksRun } from './run.js'
-import { readSettings, type Settings, USAGE } from './settings.js'
+import { readSettings, type Settings, TRAVEL, USAGE } from './settings.js'
 import { SITUATIONS } from './situations.js'
+import { Travel } from './travel.js'
 
 const MB = 2 ** 20
 /** The lines of the instances' output that are shown for one situation. */
@@ -43,7 +44,7 @@ const sampleMemory = async (regions: Regions, trends: Trends): Promise<void> => 
 }
 
 /** Prints the table, and returns the exit code. */
-const playAll = async (regions: Regions, settings: Settings): Promise<number> => {
+const playAll = async (regions: Regions, settings: Settings, directory: string): Promise<number> => {
   const { names, minutes } = settings
   await regions.open()
   const run = new LinksRun(regions, settings, note)
@@ -55,7 +56,10 @@ const playAll = async (regions: Regions, settings: Settings): Promise<number> =>
   for (; minutes === undefined ? played < names.length : performance.now() < end; played++) {
     const name = names[played % names.length]!
     appLineCount = 0
-    const outcome = await run.play(name, SITUATIONS[name]!)
+    const outcome =
+      name === TRAVEL
+        ? await new Travel(settings, note).play(mkdtempSync(join(directory, 'travel-')))
+        : await run.play(name, SITUATIONS[name]!)
     console.log(rowOf(outcome))
     if (!hasPassed(outcome)) failures.add(name)
     if (minutes !== undefined) await sampleMemory(regions, trends)
@@ -79,7 +83,7 @@ const main = async (settings: Settings): Promise<number> => {
   const { shards, memory } = settings
   const regions = new Regions({ directory, databaseUrl: postgres?.url, shards, memory: memory * MB, note: noteAppLine })
   try {
-    return await Promise.race([playAll(regions, settings), interrupted])
+    return await Promise.race([playAll(regions, settings, directory), interrupted])
   } catch (error) {
     console.error(`The run cannot go on: ${(error as Error).message}`)
     return 1

@@ -5,6 +5,10 @@ import type { RunSettings } from './run.js'
 import { SITUATIONS } from './situations.js'
 import { SESSION_BYTES } from './users.js'
 
+/** The one situation that has regions and apps of its own, in directories. See `travel.ts`. */
+export const TRAVEL = 'travel'
+const NAMES = [...Object.keys(SITUATIONS), TRAVEL]
+
 export const USAGE = `Runs examples/production in two and three regions, over bad links with a round trip of 80 ms, all on 127.0.0.1.
 
   npm run nemesis:links -- [options]
@@ -24,6 +28,7 @@ export const USAGE = `Runs examples/production in two and three regions, over ba
 ${Object.entries(SITUATIONS)
   .map(([name, { what }]) => `  ${name.padEnd(10)} ${what}`)
   .join('\n')}
+  ${TRAVEL.padEnd(10)} Browsers change their region between requests, with the middleware and with SojournStore
 
 Ends with 1 if a region differs from the ledger, or if a link does not get level. A failed request is only counted.`
 
@@ -71,8 +76,8 @@ export const readSettings = (args: readonly string[]): Settings | undefined => {
   const { server = 'directory' } = values
   if (server !== 'directory' && server !== 'postgres')
     throw new Error(`--server is "${server}". Give directory or postgres`)
-  const names = values.only?.split(',').map((name) => name.trim()) ?? Object.keys(SITUATIONS)
-  const unknown = names.find((name) => !Object.hasOwn(SITUATIONS, name))
+  const names = values.only?.split(',').map((name) => name.trim()) ?? NAMES
+  const unknown = names.find((name) => !NAMES.includes(name))
   if (unknown !== undefined) throw new Error(`--only: there is no situation "${unknown}"`)
   const sessions = numberOf('sessions') ?? 2_000
   const mbit = numberOf('mbit') ?? 2

@@ -1,0 +1,198 @@
+/** Tests a region that is behind a peer after a gap in their link, and ids that have not arrived. */
+import { readFromPeers } from '@sojourn/core/internal'
+import type { Replica } from '@sojourn/replica'
+import { RegionWorld } from '@sojourn/sim'
+import { describe, expect, it } from 'vitest'
+import { SECRET } from '../../../../test/support/regions/regions.js'
+import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+
+const LATENCY_MS = 50
+const CROWD = 300
+const UNKNOWN_IDS_PER_SECOND = 10
+
+const options = {
+  subjectKey: SECRET,
+  links: { maxReconnectDelay: 200 },
+  limits: { maxUnackedBytes: 2_048, targetFrameBytes: 1_024, maxUnknownIdsPerSecond: UNKNOWN_IDS_PER_SECOND },
+}
+
+const linked = async (names = ['eu', 'us']) => {
+  const world = new RegionWorld(calmPlan(names, options, { latencyMs: LATENCY_MS }))
+  const { time, network } = world
+  const region = (name: string) => world.regions.get(name)!
+  const replica = (name: string) => region(name).replica!
+  const done = <T>(call: T | Promise<T>) => world.runUntilDone(Promise.resolve(call))
+  world.start()
+  await time.advance(6_000)
+  const timed = async <T>(call: T | Promise<T>): Promise<[T, number]> => {
+    const from = time.now
+    let until = from
+    return [await done(Promise.resolve(call).finally(() => (until = time.now))), until - from]
+  }
+  const cut = async (name = 'us', ms = 6_000) => {
+    network.cut(
+      names.flatMap((peer) => (peer === name ? [] : [`${peer}>${name}`, `${name}>${peer}`])),
+      true,
+    )
+    await time.advance(ms)
+  }
+  const heal = async (name = 'us') => {
+    network.unblockAll()
+    await time.advance(10_000, () => Object.values(replica(name).status().links).some(({ state }) => state !== 'down'))
+  }
+  /** Makes enough sessions in eu to keep the link busy for seconds. */
+  const crowd = () =>
+    done(Promise.all(Array.from({ length: CROWD }, (_, n) => replica('eu').create({ text: `${n}`.repeat(100) }))))
+  const standing = () => replica('us').status().links.eu!.standing
+  return {
+    time,
+    network,
+    region,
+    replica,
+    eu: replica('eu'),
+    us: replica('us'),
+    done,
+    timed,
+    cut,
+    heal,
+    crowd,
+    standing,
+  }
+}
+
+const presented = (replica: Replica, id: string) => readFromPeers((read) => replica.getNow(id, read))
+
+describe('[CATCH-4] a gap in a link', () => {
+  it('a region is behind until it is alone, answers at once meanwhile, and asks first when the link is back', async () => {
+    const { time, eu, us, done, cut, heal, crowd, standing } = await linked()
+    const ada = await done(eu.create({ n: 1 }))
+    await time.advance(500)
+    const standings = [standing()]
+    for (const ms of [1_000, 5_000]) {
+      await cut('us', ms)
+      standings.push(standing())
+      expect(us.getNow(ada.id)).toMatchObject({ id: ada.id })
+    }
+    await crowd()
+    await done(eu.update(ada.id, { n: 2 }))
+    await heal()
+    expect([(await done(us.get(ada.id)))?.data, await us.isCaughtUp()]).toEqual([{ n: 2 }, true])
+    standings.push(standing())
+    await time.advance(60_000, () => standing() === 'level')
+    expect([...standings, standing()]).toEqual(['level', 'behind', 'alone', 'behind', 'level'])
+  })
+
+  it('[QUO-1] a majority read waits for a link that has just been lost, but not once the region is alone', async () => {
+    const { time, network, eu, done, timed, cut } = await linked()
+    const { id } = await done(eu.create({}))
+    network.reset('eu', 'us')
+    await time.advance(LATENCY_MS)
+    expect(await done(eu.get(id, { read: 'majority', timeout: 3_000 }))).toMatchObject({ id })
+    await cut()
+    expect(await timed(eu.get(id, { read: 'majority' }).catch(({ code }) => code))).toEqual(['QUORUM_UNMET', 0])
+  })
+})
+
+describe('[CATCH-10] having caught up', () => {
+  it('a returning region has not caught up while it lacks what a vanished peer has announced', async () => {
+    const { time, region, replica, crowd, cut, heal } = await linked()
+    region('us').stop()
+    await time.advance(2_000)
+    await crowd()
+    region('us').start()
+    await time.advance(5_000, () => (region('us').replica?.status().sessions ?? 0) > 0)
+    await cut('us', 20_000)
+    expect(replica('us').status()).toMatchObject({ isCaughtUp: false, links: { eu: { standing: 'alone' } } })
+    await heal()
+    await time.advance(60_000, () => replica('us').status().isCaughtUp === true)
+    expect(replica('us').status().sessions).toBe(CROWD)
+  })
+
+  it('of two regions that have never been filled, only the smaller one waits for the other', async () => {
+    const { time, eu, us, done, cut, heal, crowd } = await linked()
+    await cut()
+    await Promise.all([crowd(), done(us.create({}))])
+    await heal()
+    await time.advance(4 * LATENCY_MS)
+    expect([await eu.isCaughtUp(), await us.isCaughtUp()]).toEqual([true, false])
+  })
+})
+
+describe('[CATCH-11] an id that opens nothing here', () => {
+  it('a presented id finds its session or login behind a backlog, while a plain read does not ask', async () => {
+    const { time, eu, us, done, crowd } = await linked()
+    const guest = await done(eu.create({}))
+    await time.advance(500)
+    await crowd()
+    for (const { id } of await done(Promise.all([eu.create({}), eu.elevate(guest.id, { subject: 'ada' })])))
+      expect([us.getNow(id), await done(presented(us, id))]).toMatchObject([undefined, { id }])
+  })
+
+  it('an ended id causes no question, an unknown one only one, and those are limited per second', async () => {
+    const { time, eu, us, done, timed } = await linked()
+    const { id } = await done(eu.create({}))
+    await done(eu.end(id))
+    await time.advance(500)
+    const waits = async (ids: string[]) => {
+      let count = 0
+      const startedAt = time.now
+      const read = async (each: string) => (await presented(us, each)) ?? (time.now > startedAt && count++)
+      await timed(Promise.all(ids.map(read)))
+      return count
+    }
+    expect([await waits([id]), await waits(['lost']), await waits(['lost'])]).toEqual([0, 1, 0])
+    await time.advance(1_000)
+    expect(await waits(Array.from({ length: 100 }, (_, n) => `made up ${n}`))).toBe(UNKNOWN_IDS_PER_SECOND)
+  })
+
+  it('a region that is alone takes an unknown id for a guest at once', async () => {
+    const { us, timed, cut } = await linked()
+    await cut()
+    expect(await timed(presented(us, 'lost'))).toEqual([undefined, 0])
+  })
+})
+
+describe('[CATCH-12] a logout with an id that has not arrived', () => {
+  const CHANGES = {
+    login: (eu: Replica, id: string) => eu.elevate(id, { subject: 'ada' }),
+    rotation: (eu: Replica, id: string) => eu.rotate(id),
+  }
+
+  it.each(['login', 'rotation'] as const)('ends the session after a %s, behind a backlog', async (change) => {
+    const { time, eu, us, done, crowd } = await linked()
+    const guest = await done(eu.create({}))
+    await time.advance(500)
+    await crowd()
+    const { id } = await done(CHANGES[change](eu, guest.id))
+    expect([await done(us.end(id, { write: 'all' })), await done(eu.get(id))]).toEqual([true, undefined])
+  })
+
+  it.each(['login', 'rotation'] as const)('ends the session after a %s, across a cut and a restart', async (change) => {
+    const { time, region, replica, eu, us, done, cut, heal } = await linked()
+    const guest = await done(eu.create({}))
+    await time.advance(500)
+    await cut()
+    const { id } = await done(CHANGES[change](eu, guest.id))
+    await done(us.end(id))
+    region('us').kill()
+    region('us').start()
+    await time.advance(1_000)
+    await heal()
+    await time.advance(2_000)
+    for (const name of ['eu', 'us'])
+      expect([await done(replica(name).get(id)), replica(name).status().sessions]).toEqual([undefined, 0])
+  })
+
+  it('an id that a login has retired ends nothing, although its end overtakes that login', async () => {
+    const { time, eu, us, done, cut, heal } = await linked()
+    const guest = await done(eu.create({}))
+    await time.advance(500)
+    await cut()
+    await done(Promise.all(Array.from({ length: CROWD }, () => us.create({ text: 'x'.repeat(100) }))))
+    const { id } = await done(us.elevate(guest.id, { subject: 'ada' }))
+    expect(await done(us.end(guest.id))).toBe(false)
+    await heal()
+    await time.advance(60_000)
+    for (const replica of [eu, us]) expect(await done(replica.get(id))).toMatchObject({ subject: 'ada' })
+  })
+})
