@@ -93,13 +93,6 @@ describe('session data', () => {
         await refuses(eu.create({ made }), 'INVALID_DATA', { path: '/made' }, what)
   })
 
-  it('[DATA-1] session data is returned with the keys of each object sorted', async () => {
-    const eu = await open()
-    const { id, data } = await eu.create({ b: 1, a: { d: 1, c: 2 }, B: 3, list: [{ z: 1, y: 2 }] })
-    expect(JSON.stringify(data)).toBe('{"B":3,"a":{"c":2,"d":1},"b":1,"list":[{"y":2,"z":1}]}')
-    expect(JSON.stringify((await eu.get(id))!.data)).toBe(JSON.stringify(data))
-  })
-
   it('[API-1] session data is deep-frozen, and shares nothing with the caller’s objects', async () => {
     const eu = await open()
     const mine = { list: [1, { a: 1 }], object: { x: 1 }, date: new Date(5), bytes: Uint8Array.of(1) }
@@ -284,7 +277,7 @@ describe('update', () => {
     await eu.update(id, {}, untouched)
     await eu.update(id, () => {}, untouched)
     await eu.update(id, { a: { b: [1, { c: 2 }] } }, untouched)
-    await eu.replace(id, { bytes: Uint8Array.of(1), date: new Date(1), a: { b: [1, { c: 2 }] } }, untouched)
+    await eu.replace(id, { a: { b: [1, { c: 2 }] }, date: new Date(1), bytes: Uint8Array.of(1) }, untouched)
     await eu.increment(id, '/n', 0, untouched).catch(() => {})
     expect(eu.status().head).toBeLessThanOrEqual(head + 1)
   })

@@ -10,7 +10,8 @@ export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
   const serialized = (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
   const snapshot = snapshotOmitting(serialized, 'cookie', base)
   const cookie = toStoredCookie(serialized.cookie, base?.data.cookie)
-  if (cookie !== undefined) Object.assign(snapshot.data, { cookie })
+  if (cookie === undefined) Reflect.deleteProperty(snapshot.data, 'cookie')
+  else Object.assign(snapshot.data, { cookie })
   return snapshot
 }
 

@@ -158,6 +158,7 @@ const isUnchanged = (copy: unknown, original: unknown): boolean => {
 /**
  * Copies the fields of an object as {@link toPlain} does, except `__proto__`.
  * @param ancestors the objects that contain this one
+ * @param omittedKey a field that keeps its place but is left undefined, for the caller to fill in or delete
  */
 export const plainFields = (
   object: object,
@@ -169,7 +170,11 @@ export const plainFields = (
   const copy: Record<string, unknown> = {}
   for (const key of Object.keys(object)) {
     if (key === PROTO_KEY) warnOnce('SOJOURN_PROTO', 'a field named __proto__ is left out of the session')
-    if (key === PROTO_KEY || key === omittedKey) continue
+    if (key === PROTO_KEY) continue
+    if (key === omittedKey) {
+      copy[key] = undefined
+      continue
+    }
     const unread = previous?.unreadSlotOf?.(key)
     if (unread !== undefined) {
       copy[key] = unread

@@ -15,10 +15,13 @@ import {
   idsOf,
   isPlainObject,
   matchElements,
+  movesKeys,
   mutableCopy,
   NEW,
   type OnCopy,
   type Session,
+  sameInOrder,
+  sameKeys,
   sameValue,
   slotsOf,
   tokenFor,
@@ -92,12 +95,12 @@ export const assignedBetween = (base: Snapshot, next: Snapshot): IsAssigned =>
     (previous) => base.sources.get(previous),
   )
 
-/** Returns true if a session object has exactly the fields and values of `base`. */
+/** Returns true if a session object has exactly the fields and values of `base`, in the same order. */
 export const hasSameData = (sessionObject: object, base: Data): boolean => {
   const keys = Object.keys(sessionObject)
   const isSame = (key: string) =>
-    isUnread(sessionObject, key, base) || sameValue((sessionObject as Data)[key], base[key])
-  return keys.length === Object.keys(base).length && keys.every((key) => Object.hasOwn(base, key) && isSame(key))
+    isUnread(sessionObject, key, base) || sameInOrder((sessionObject as Data)[key], base[key])
+  return sameKeys(keys, Object.keys(base)) && keys.every(isSame)
 }
 
 export const fieldOf = (object: unknown, key: string): unknown =>
@@ -113,7 +116,7 @@ export const asStored = (snapshot: Snapshot): Snapshot => {
   const [sources, { originsOf }] = [new Sources(), assignedBetween(on, snapshot)]
   const identified = (written: unknown, read: unknown, stored: unknown): unknown => {
     if (!isPlainObject(written) && !Array.isArray(written)) return written
-    if (sameValue(written, stored)) {
+    if (sameInOrder(written, stored)) {
       sources.inherit(stored, written, snapshot.sources)
       return stored
     }
@@ -144,7 +147,7 @@ export const asStored = (snapshot: Snapshot): Snapshot => {
     }
     return items
   }
-  if (!sameValue(snapshot.data, as.data))
+  if (!sameInOrder(snapshot.data, as.data))
     return { data: identifiedFields(snapshot.data, on.data, as.data) as Data, sources }
   for (const [key, value] of Object.entries(as.data)) sources.inherit(value, snapshot.data[key], snapshot.sources)
   return { data: as.data, sources }
@@ -163,7 +166,7 @@ export const refreshFields = (sessionObject: Fields, written: Snapshot, data: Da
   const refilled = (own: unknown, was: unknown, theirs: unknown): unknown[] | undefined => {
     if (!Array.isArray(own) || !Array.isArray(was) || !Array.isArray(theirs) || Object.isFrozen(own)) return undefined
     const items = matchElements(was, theirs, [], false).map((from, index) => {
-      if (from === NEW) return mutableCopy(theirs[index], sources.add)
+      if (from === NEW || !sameInOrder(was[from], theirs[index])) return mutableCopy(theirs[index], sources.add)
       sources.inherit(theirs[index], was[from], base.sources)
       return own[from]
     })
@@ -174,12 +177,13 @@ export const refreshFields = (sessionObject: Fields, written: Snapshot, data: Da
   }
   const refresh = (object: Fields, read: Fields, stored: Fields): Fields => {
     let result = stored
+    const hasOwnOrder = movesKeys(read, object)
     for (const key of new Set([...Object.keys(read), ...Object.keys(stored)])) {
       const [was, theirs] = [fieldOf(read, key), fieldOf(stored, key)]
       const own = Object.hasOwn(object, key) ? object[key] : undefined
       let value = theirs
-      if (sameValue(was, theirs)) sources.inherit(theirs, was, base.sources)
-      else if (sameValue(was, toPlain(own))) {
+      if (sameInOrder(was, theirs)) sources.inherit(theirs, was, base.sources)
+      else if (sameInOrder(was, toPlain(own))) {
         if (theirs === undefined) delete object[key]
         else object[key] = refilled(own, was, theirs) ?? mutableCopy(theirs, sources.add)
       } else if (
@@ -199,10 +203,22 @@ export const refreshFields = (sessionObject: Fields, written: Snapshot, data: Da
       if (value === undefined) delete result[key]
       copyIdentity(result, stored)
     }
+    if (!hasOwnOrder) followKeyOrder(object, result)
     return result
   }
   const refreshed = refresh(sessionObject, base.data, data) as Data
   return { data: refreshed, sources, isInDoubt: refreshed !== data && base.isInDoubt === true }
+}
+
+/** Gives an object's keys the order that they have in `model`. Its other keys follow. */
+const followKeyOrder = (object: Fields, model: Fields): void => {
+  if (!movesKeys(model, object) || !Object.isExtensible(object)) return
+  const keys = new Set([...Object.keys(model).filter((key) => Object.hasOwn(object, key)), ...Object.keys(object)])
+  for (const key of keys) {
+    const field = Object.getOwnPropertyDescriptor(object, key)!
+    delete object[key]
+    Object.defineProperty(object, key, field)
+  }
 }
 
 /** True if another request has changed a top-level field that a save of `next` would write. */

@@ -9,11 +9,16 @@ import {
   createDocument,
   createSession,
   DEFAULT_LIMITS,
+  decodeItem,
   decodeRecord,
   deriveView,
   diff,
+  encodeItem,
   encodeRecord,
   materialize,
+  orderAfterWrite,
+  orderOf,
+  orderOfValue,
   pointerSet,
   runDraft,
   setInView,
@@ -49,7 +54,7 @@ export class ListRegion {
     this.actor = actor
     this.bytes = encodeRecord(record)
     this.record = compactRecordOf(record, this.bytes) as LiveRecord
-    this.view = materialize(this.record.document)
+    this.view = materialize(this.record.document, orderOf(this.record))
   }
 
   get data(): Draft {
@@ -63,6 +68,7 @@ export class ListRegion {
     const decided = changeSession(this.record, this.now, {
       key: KEY,
       edit: () => diff(base, next, { maxDepth: 32, isAssigned, ...declared }),
+      reorder: (order, data) => orderAfterWrite(order, data, base, next),
       view: () => this.data,
       touch: false,
       renewal: {},
@@ -76,7 +82,7 @@ export class ListRegion {
   /** Applies the deltas of another region, and its record if they build on something else. */
   take(other: ListRegion): void {
     for (const item of other.items) {
-      const decision = applyItem(this.record, item, { limits: DEFAULT_LIMITS, now: this.now })
+      const decision = applyItem(this.record, decodeItem(encodeItem(item)), { limits: DEFAULT_LIMITS, now: this.now })
       if (decision.isMissing) break
       this.#commit(decision)
     }
@@ -94,9 +100,12 @@ export class ListRegion {
     if (next?.kind !== 'live') return
     if (item) this.items.push(item)
     this.bytes = encodeRecord(next, next instanceof CompactRecord ? next.bytes : undefined)
-    const view = sets ? setInView(this.view, sets) : deriveView(this.view, this.record.document, next.document)
+    const order = orderOf(next)
+    const view = sets
+      ? setInView(this.view, sets, order)
+      : deriveView(this.view, this.record.document, next.document, order)
     this.record = compactRecordOf(next, this.bytes) as LiveRecord
-    this.view = view ?? materialize(this.record.document)
+    this.view = view ?? materialize(this.record.document, order)
   }
 }
 
@@ -106,6 +115,7 @@ export const listRegions = (data: object): readonly [ListRegion, ListRegion, Lis
   const document = createDocument(data, stamps, { maxDepth: 32 })
   const { next } = createSession(undefined, START, {
     document,
+    order: orderOfValue(data),
     idleTimeoutMs: DAY,
     lifetimeMs: DAY,
     stamps,

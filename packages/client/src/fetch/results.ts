@@ -14,7 +14,7 @@ const sessionOf = (id: string, json: JsonSession, now: ServerClock = () => undef
     isNamed: subject !== undefined || device !== undefined || auth !== undefined,
     data() {
       const data = dataFromJson(json.data)
-      identifyAll(data, json.objects ?? [])
+      identifyAll(data, json.objects ?? [], 'json')
       return data
     },
     identity: () => ({ subject, device, auth, sid: json.sid }),

@@ -8,17 +8,21 @@
  * It says what the caller did, and not how that merges. The owner's options decide that (diff.ts).
  */
 import { isSojournError, SojournError } from '../errors/errors.js'
-import { unsharedParts, withFields } from './deferred.js'
+import { slotsOf, unsharedParts, withFields } from './deferred.js'
 import { copyIdentity, identityOf } from './identity.js'
 import { type IsAssigned, type Lineage, matchElements, NEW } from './lineage.js'
+import { countUnmoved } from './order/key-order.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
-import { checkTopLevel, contentOf, dataKeys, isPlainObject, sameValue } from './value.js'
+import { checkTopLevel, contentOf, dataKeys, isPlainObject, sameInOrder } from './value.js'
 
 /** Edits are flat arrays, so that they are nested no deeper than their data. */
 export type DataEdit =
   | readonly ['set', value: unknown]
   | readonly ['delete']
-  /** Pairs of a key and its edit follow. `isAssigned`: the caller replaced the object instead of editing it. */
+  /**
+   * Pairs of a key and its edit follow. `isAssigned`: the caller replaced the object instead of editing it. New keys come
+   * last, unless the pairs name all keys of the result, which then has their order.
+   */
   | readonly ['fields', isAssigned: boolean, ...pairs: unknown[]]
   /**
    * The new array follows as triples: an index in the old array, or {@link NEW}; true if the item is the object that was
@@ -58,7 +62,7 @@ export const editBetween = (base: PlainObject, next: object, isAssigned: IsAssig
       const edit = fieldsEdit(was, value, path, depth, isAssigned(value, was, path))
       if (edit.length === FIRST_PART) return undefined
       if (!edit[1] || isData(was)) return edit
-    } else if (was !== undefined && sameValue(was, value)) return undefined
+    } else if (was !== undefined && sameInOrder(was, value)) return undefined
     else if (Array.isArray(was) && Array.isArray(value) && Object.keys(value).length === value.length && isData(was))
       return itemsEdit(was, value, path, depth)
     contentOf(value, path, { maxDepth: MAX_DEPTH - depth })
@@ -66,11 +70,13 @@ export const editBetween = (base: PlainObject, next: object, isAssigned: IsAssig
   }
   const fieldsEdit = (was: PlainObject, object: PlainObject, path: Pointer, depth: number, isNew: boolean) => {
     const edit: ['fields', boolean, ...unknown[]] = ['fields', isNew]
+    const namesAllKeys = movesKeys(was, object)
     for (const key of dataKeys(object, path)) {
       const old = Object.hasOwn(was, key) ? was[key] : undefined
-      if (old !== undefined && Object.is(old, object[key])) continue
-      const child = editOf(old, object[key], childOf(path, key), depth + 1)
+      const isShared = old !== undefined && Object.is(old, object[key])
+      const child = isShared ? undefined : editOf(old, object[key], childOf(path, key), depth + 1)
       if (child) edit.push(key, child)
+      else if (namesAllKeys && isData(old)) edit.push(key, emptyEditOf(old))
     }
     for (const key of Object.keys(was))
       if (!Object.hasOwn(object, key) && !segmentFault(key)) edit.push(key, ['delete'])
@@ -86,7 +92,25 @@ export const editBetween = (base: PlainObject, next: object, isAssigned: IsAssig
     })
     return edit
   }
-  return fieldsEdit(...unsharedParts(base, checkTopLevel(next)), '', 0, false)
+  return fieldsEdit(...partsToCompare(base, checkTopLevel(next)), '', 0, false)
+}
+
+/** True if `next` has another order of keys than `base` would have after the same assignments and deletions. */
+export const movesKeys = (base: object, next: object): boolean => {
+  const keys = Object.keys(next)
+  for (let at = countUnmoved(Object.keys(base), keys); at < keys.length; at++)
+    if (Object.hasOwn(base, keys[at]!)) return true
+  return false
+}
+
+/** Returns two states of the data without their shared, undecoded fields, unless the edit must name all keys. */
+export const partsToCompare = <T extends object>(base: T, next: T): readonly [base: T, next: T] =>
+  movesKeys(slotsOf(base), slotsOf(next)) ? [base, next] : unsharedParts(base, next)
+
+/** Returns an edit that leaves a value as it is. */
+const emptyEditOf = (value: unknown): DataEdit => {
+  if (isPlainObject(value)) return ['fields', false]
+  return Array.isArray(value) ? ['items', false, 0, true, value.length] : ['set', value]
 }
 
 /** Appends an item to the edit of an array. @param item undefined if the item is unchanged */
@@ -104,14 +128,17 @@ export const editsAnArray = (edit: unknown): boolean =>
 
 /**
  * Returns as much of `base` as the owner needs to merge an edit: the fields that it names. An array, an assigned object
- * and an atomic object are needed whole. Objects keep their identities.
+ * and an atomic object are needed whole. Objects keep their identities, and keys their order.
  */
 export const partRead = (base: object, edit: DataEdit, atomic: PointerSet | undefined, path: Pointer = ''): object => {
   if (atomic?.has(path) && isData(base)) return base
+  const edits = new Map<string, DataEdit>()
+  for (let at = FIRST_PART; at < edit.length; at += 2) edits.set(edit[at] as string, edit[at + 1] as DataEdit)
   const part: PlainObject = {}
-  for (let at = FIRST_PART; at < edit.length; at += 2) {
-    const [key, child] = [edit[at] as string, edit[at + 1] as DataEdit]
-    const was = Object.hasOwn(base, key) ? (base as PlainObject)[key] : undefined
+  for (const key of Object.keys(base)) {
+    const child = edits.get(key)
+    if (child === undefined) continue
+    const was = (base as PlainObject)[key]
     if (child[0] === 'fields' && !child[1]) part[key] = partRead(was as object, child, atomic, childOf(path, key))
     else if (was !== undefined && isData(was)) part[key] = was
   }
@@ -145,7 +172,8 @@ export const applyEdit = (base: object, edit: unknown): Lineage & { readonly nex
       const old = Object.hasOwn(was, key) ? was[key] : undefined
       changed.set(key, child?.[0] === 'delete' ? undefined : apply(old, child, childOf(path, key)))
     }
-    return withFields(was, changed)
+    const namesAllKeys = changed.size > 1 && Object.keys(was).every((key) => changed.has(key))
+    return withFields(namesAllKeys ? {} : was, changed)
   }
   const withItems = (was: readonly unknown[], triples: readonly unknown[], path: Pointer) => {
     const [array, known]: [unknown[], number[]] = [[], []]

@@ -22,6 +22,11 @@ export class DeferredValue {
     }
     return this.#value!
   }
+
+  /** The value, if it has been decoded. */
+  get decoded(): Value | undefined {
+    return this.#value
+  }
 }
 
 type Slots = Record<string, unknown>
@@ -67,15 +72,14 @@ export const dataOfSlots = (slots: Slots): Data => {
   return data as Data
 }
 
-/** Returns a frozen copy with these fields set, or left out where the value is undefined. New keys are sorted in. */
+/** Returns a frozen copy with these fields set, or left out where the value is undefined. New keys come last. */
 export const withFields = (data: object, changes: ReadonlyMap<string, unknown>): Data => {
   const old = slotsOf(data)
   const keys = Object.keys(old)
-  const oldCount = keys.length
   for (const key of changes.keys()) if (!Object.hasOwn(old, key)) keys.push(key)
   // Copied field by field, because a spread can give each object its own hidden class, which is larger than the object.
   const slots: Slots = {}
-  for (const key of keys.length > oldCount ? keys.sort() : keys) {
+  for (const key of keys) {
     const slot = changes.has(key) ? changes.get(key) : old[key]
     if (slot !== undefined) slots[key] = slot
   }

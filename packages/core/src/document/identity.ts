@@ -69,14 +69,19 @@ export const tokenOf = (map: OpId): string => sha256Of(formatOpId(map)).slice(0,
  * Lists the tokens of all objects in the data, in the order of {@link objectsIn}, and then those of its arrays. They
  * accompany data that is sent to another process. A token identifies the latest of an object's merged maps.
  */
-export const tokensOf = (data: Data): string[] => arrayTokensOf(data, objectsIn(data).map(tokenOrNone))
+export const tokensOf = (data: Data, form: DataForm = 'packed'): string[] =>
+  arrayTokensOf(data, objectsIn(data, form).map(tokenOrNone))
+
+/** How the data travels. Beside JSON, tokens follow the sorted keys, because a JSON parser need not keep their order. */
+type DataForm = 'packed' | 'json'
 
 const tokenOrNone = (object: object): string => tokenFor(object) ?? NO_TOKEN
 
 /** All objects in the data, except those in arrays. Each comes before the objects in it. */
-const objectsIn = (data: object): object[] => {
+const objectsIn = (data: object, form: DataForm): object[] => {
+  const listed = form === 'json' ? Object.fromEntries(Object.entries(data).sort(([a], [b]) => (a < b ? -1 : 1))) : data
   const objects: object[] = []
-  for (const value of Object.values(data)) if (isPlainObject(value)) objects.push(value, ...objectsIn(value))
+  for (const value of Object.values(listed)) if (isPlainObject(value)) objects.push(value, ...objectsIn(value, form))
   return objects
 }
 
@@ -170,9 +175,9 @@ export const identifyArrays = (data: unknown, received: readonly string[], from 
 }
 
 /** The reverse of {@link tokensOf}. An older server sends no tokens of arrays. */
-export const identifyAll = (data: object, received: readonly string[]): void => {
+export const identifyAll = (data: object, received: readonly string[], form: DataForm = 'packed'): void => {
   if (received.length === 0) return
-  const objects = objectsIn(data)
+  const objects = objectsIn(data, form)
   for (const [index, object] of objects.entries()) receivedTokens.set(object, received[index] ?? NO_TOKEN)
   identifyArrays(data, received, objects.length)
 }

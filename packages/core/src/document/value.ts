@@ -7,6 +7,7 @@ import { formatValue } from '../errors/wording.js'
 import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
 import { type Allowance, FIELD_BYTES } from './allowance.js'
 import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
+import { type KeyOrder, SORTED } from './order/key-order.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 
 export type Value = null | boolean | string | number | Date | Uint8Array | readonly Value[] | Data
@@ -253,27 +254,39 @@ const fieldsToJson = (
 /** Never leaves this file: {@link scalarFault} and {@link dataFromJson} catch it. */
 class MalformedError extends Error {}
 
-const fromJson = (json: unknown, depth: number): Value => {
+/** @param order undefined to keep the keys in the order of the JSON */
+const fromJson = (json: unknown, depth: number, order: KeyOrder | undefined): Value => {
   if (depth > MAX_STORED_DEPTH) throw new MalformedError('it is nested too deep')
   if (typeof json !== 'object' || json === null) return json as Value
-  if (Array.isArray(json)) return Object.freeze(json.map((item) => fromJson(item, depth + 1)))
+  if (Array.isArray(json)) return Object.freeze(json.map((item, at) => fromJson(item, depth + 1, order?.at(at))))
   const keys = Object.keys(json)
   if (keys.length === 1 && keys[0]![0] === '$' && /^\$[^$]/.test(keys[0]!))
     return decodeSpecialValue(keys[0]!, json[keys[0] as never])
-  return fieldsFromJson(json as Record<string, unknown>, depth, keys)
+  return fieldsFromJson(json as Record<string, unknown>, depth, order, keys)
 }
 
-const fieldsFromJson = (json: Record<string, unknown>, depth: number, keys = Object.keys(json)): Data => {
+const fieldsFromJson = (
+  json: Record<string, unknown>,
+  depth: number,
+  order: KeyOrder | undefined,
+  keys = Object.keys(json),
+): Data => {
   const data: Record<string, Value> = {}
-  // Sorted here, because the stored order is that of the writer.
-  for (const key of keys.length > 1 ? keys.sort() : keys) {
-    const isEscaped = key[0] === '$'
-    const dataKey = isEscaped ? key.slice(1) : key
-    const fault = isEscaped && key[1] !== '$' ? 'it has an unknown special value' : segmentFault(dataKey)
-    if (fault) throw new MalformedError(fault)
-    data[dataKey] = fromJson(json[key], depth + 1)
+  const unescapedKeys = keys.map(unescapeKey)
+  const arrangement = order?.arrange(unescapedKeys)
+  for (let position = 0; position < keys.length; position++) {
+    const at = arrangement ? arrangement.indexes[position]! : position
+    data[unescapedKeys[at]!] = fromJson(json[keys[at]!], depth + 1, arrangement && (arrangement.inner[at] ?? SORTED))
   }
   return Object.freeze(data)
+}
+
+const unescapeKey = (key: string): string => {
+  const isEscaped = key[0] === '$'
+  const dataKey = isEscaped ? key.slice(1) : key
+  const fault = isEscaped && key[1] !== '$' ? 'it has an unknown special value' : segmentFault(dataKey)
+  if (fault) throw new MalformedError(fault)
+  return dataKey
 }
 
 const decodeSpecialValue = (kind: string, body: unknown): Value => {
@@ -286,10 +299,10 @@ const decodeSpecialValue = (kind: string, body: unknown): Value => {
 /** Deeper than any sensible limits.maxDepth. It protects the stack from malicious input. */
 const MAX_STORED_DEPTH = 256
 
-const decodeTaggedJson = (scalar: Uint8Array): Value => {
+const decodeTaggedJson = (scalar: Uint8Array, order: KeyOrder | undefined): Value => {
   const json: unknown = JSON.parse(Buffer.from(scalar.buffer, scalar.byteOffset + 1, scalar.length - 1).toString())
-  if (scalar[0] === TAG_ARRAY && Array.isArray(json)) return fromJson(json, 0)
-  if (scalar[0] !== TAG_ARRAY && isPlainObject(json)) return fieldsFromJson(json, 0)
+  if (scalar[0] === TAG_ARRAY && Array.isArray(json)) return fromJson(json, 0, order)
+  if (scalar[0] !== TAG_ARRAY && isPlainObject(json)) return fieldsFromJson(json, 0, order)
   throw new MalformedError(`it is not an ${scalar[0] === TAG_ARRAY ? 'array' : 'object'}`)
 }
 
@@ -299,7 +312,7 @@ export const dataToJson = (data: object): object => fieldsToJson(checkTopLevel(d
 /** The reverse of {@link dataToJson}. The result is frozen. @throws INVALID_DATA */
 export const dataFromJson = (json: unknown): Data => {
   try {
-    return fieldsFromJson(checkTopLevel(json), 0)
+    return fieldsFromJson(checkTopLevel(json), 0, undefined)
   } catch (error) {
     if (error instanceof MalformedError)
       throw new SojournError('INVALID_DATA', `the data is malformed: ${error.message}`)
@@ -320,26 +333,29 @@ export const scalarFault = (scalar: Scalar): string | undefined => {
       : 'a converted array is malformed'
   if (tag !== TAG_ARRAY && tag !== TAG_OBJECT && tag !== TAG_WHOLE) return 'a bytes value has an unknown tag'
   try {
-    decodeTaggedJson(scalar)
+    decodeTaggedJson(scalar, undefined)
     return undefined
   } catch (error) {
     return `a stored ${tag === TAG_ARRAY ? 'array' : 'object'} is malformed: ${(error as Error).message}`
   }
 }
 
-/** The value of a scalar, copied if it is mutable. */
-export const fromScalar = (scalar: Scalar): Value => {
+/**
+ * The value of a scalar, copied if it is mutable. The keys of its objects are sorted unless an order is given, whatever
+ * their order in the stored JSON. Conversions and the ids of elements depend on that, and must agree in all versions.
+ */
+export const fromScalar = (scalar: Scalar, order = SORTED): Value => {
   if (scalar instanceof Date) return new Date(scalar)
   if (!(scalar instanceof Uint8Array)) return scalar
   // These are visible only in a forged document.
   if (scalar[0] === TAG_CONVERTED || scalar[0] === TAG_LIST) return null
-  return scalar[0] === TAG_BYTES ? scalar.slice(1) : decodeTaggedJson(scalar)
+  return scalar[0] === TAG_BYTES ? scalar.slice(1) : decodeTaggedJson(scalar, order)
 }
 
 /** Unlike `Object.hasOwn`, V8 optimizes this away inside a for-in loop. */
 const { hasOwnProperty: hasKey } = Object.prototype
 
-/** Compares data by content; -0 and 0 differ. Values that are nested too deeply are never equal. */
+/** Compares data by content, without the order of keys; -0 and 0 differ. Values that are nested too deeply are never equal. */
 export const sameValue = (a: unknown, b: unknown, depth = 0): boolean => {
   if (Object.is(a, b)) return true
   if (depth > MAX_STORED_DEPTH) return false
@@ -361,6 +377,22 @@ export const sameValue = (a: unknown, b: unknown, depth = 0): boolean => {
     count++
   }
   return count === Object.keys(b).length
+}
+
+/** Like {@link sameValue}, but the keys of all objects must also have the same order. */
+export const sameInOrder = (a: unknown, b: unknown, depth = 0): boolean => {
+  if (Object.is(a, b)) return true
+  if (depth > MAX_STORED_DEPTH) return false
+  if (Array.isArray(a) && Array.isArray(b)) {
+    for (let at = 0; at < a.length; at++) if (!sameInOrder(a[at], b[at], depth + 1)) return false
+    return a.length === b.length
+  }
+  if (!isPlainObject(a) || !isPlainObject(b)) return sameValue(a, b, depth)
+  const keys = Object.keys(b)
+  let count = 0
+  for (const key in a)
+    if (hasKey.call(a, key) && (key !== keys[count++] || !sameInOrder(a[key], b[key], depth + 1))) return false
+  return count === keys.length
 }
 
 /** The approximate minimum size of data in a record. Values that are nested too deeply count as 0. */

@@ -10,17 +10,28 @@ import { slotsOf, withFields } from './deferred.js'
 import type { FoldedDocument } from './fold.js'
 import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './identity.js'
 import { isList, isMap, type LiveMap, type Register, type Registers, singleValueIn } from './live.js'
+import { type KeyOrder, SORTED } from './order/key-order.js'
+import { inOrder } from './order/shown-order.js'
 import { type Data, fromScalar, isPlainObject, mutableCopy, type Value } from './value.js'
 import { scalarAt, type VisibleContent, visibleAt } from './visible.js'
 
-/** The visible data: frozen, with sorted keys, and the same in every region. */
+/** The visible data: frozen, with its keys in their stored order, and the same in every region. */
 export class View {
   /** For Sojourn's own code. It may have getters (deferred.ts), and all readers share its dates and bytes. */
   readonly fields: Data
+  /** The order in which `fields` has its keys. */
+  readonly order: KeyOrder
   #sharedData: Data | undefined
 
-  constructor(fields: Data) {
+  constructor(fields: Data, order = SORTED) {
     this.fields = fields
+    this.order = order
+  }
+
+  /** Returns the view of a later state, whose keys it puts in order. @param fields share their unchanged parts with these */
+  next(order: KeyOrder, fields = this.fields): View {
+    if (fields === this.fields && order.text === this.order.text) return this
+    return new View(inOrder(fields, order, this.fields, this.order), order)
   }
 
   /** For callers: without getters, and with their own dates and bytes, which cannot be frozen. */
@@ -40,9 +51,9 @@ export class View {
 }
 
 /** Builds the view of a document from scratch. */
-export const materialize = (fold: FoldedDocument): View => {
+export const materialize = (fold: FoldedDocument, order = SORTED): View => {
   const whole = singleValueIn(fold.registers)
-  return new View(whole ? (fromScalar(whole) as Data) : buildObject([fold.registers]))
+  return new View(whole ? (fromScalar(whole, order) as Data) : inOrder(buildObject([fold.registers]), order), order)
 }
 
 /** Copies only the dates and bytes in a value, and the objects and arrays around them, which keep their identities. */
@@ -103,10 +114,14 @@ const objectOf = (maps: readonly LiveMap[]): Data => {
 }
 
 /** Builds the view of `after` from that of `before`, sharing unchanged parts. Undefined if all data is one value. */
-export const deriveView = (view: View, before: FoldedDocument, after: FoldedDocument): View | undefined => {
+export const deriveView = (
+  view: View,
+  before: FoldedDocument,
+  after: FoldedDocument,
+  order = view.order,
+): View | undefined => {
   if (singleValueIn(before.registers) || singleValueIn(after.registers)) return undefined
-  const fields = deriveObject(view.fields, before.registers, after.registers)
-  return fields === view.fields ? view : new View(fields)
+  return view.next(order, deriveObject(view.fields, before.registers, after.registers))
 }
 
 /** Rebuilds only the fields whose registers differ. @param data the view of `before`, a single unmerged map */
@@ -158,15 +173,20 @@ export interface ScalarAssignment {
 export type FieldAssignment = ScalarAssignment | { readonly path: readonly string[]; readonly array: readonly Value[] }
 
 /** Returns the view with these fields set, without consulting the document. */
-export const setInView = (view: View, sets: readonly FieldAssignment[]): View => {
+export const setInView = (view: View, sets: readonly FieldAssignment[], order = view.order): View => {
   let { fields } = view
+  let isInOrder = order === view.order
   for (const set of sets) {
     const visible = 'array' in set ? set.array : fromScalar(set.value)
+    isInOrder &&= typeof visible !== 'object' && hasField(fields, set.path)
     if ('id' in set) setIdentity(visible as object, [set.id!])
     fields = withValueAt(fields, set.path, 0, visible)
   }
-  return new View(fields)
+  return isInOrder ? new View(fields, order) : view.next(order, fields)
 }
+
+const hasField = (data: Data, path: readonly string[], depth = 0): boolean =>
+  depth === path.length - 1 ? Object.hasOwn(data, path[depth]!) : hasField(data[path[depth]!] as Data, path, depth + 1)
 
 const withValueAt = (data: Data, path: readonly string[], depth: number, value: Value): Data => {
   const key = path[depth]!

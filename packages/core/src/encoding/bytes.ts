@@ -414,3 +414,7 @@ export class ByteReader {
     if (this.left !== 0) this.fail(`${this.left} bytes are left over`)
   }
 }
+
+/** Returns the bytes from an offset on as a text, with one character for each. */
+export const textOfBytes = (bytes: Uint8Array, from: number): string =>
+  from >= bytes.length ? '' : Buffer.prototype.latin1Slice.call(bytes, from, bytes.length)

@@ -10,6 +10,7 @@ import { WORD_DIGITS, wordOf } from '../encoding/hex.js'
 import type { Identity } from '../logins/identity.js'
 import { decodeParts, NO_RECORD_LIMITS, sliceEncodedParts } from './codec.js'
 import type { IdleDeadline, LifetimeLimit } from './lifetime.js'
+import { joinOrderPart, sharedParts } from './order-part.js'
 import { type LiveRecord, liveRecord, type RecordParts, type SessionRecord, type UnknownParts } from './record.js'
 
 /** Caches the last decoded document, because a transaction reads it several times. */
@@ -29,7 +30,7 @@ export class CompactRecord implements LiveRecord {
     this.idle = idle
     this.limit = limit
     if (identity) this.identity = identity
-    if (others) this.others = others
+    if (others) this.others = sharedParts(others)!
   }
 
   /** Decoded at each access. */
@@ -79,6 +80,13 @@ export const withIdleDeadline = (record: LiveRecord, idle: IdleDeadline): LiveRe
   record.idle === idle
     ? record
     : withParts(record, { idle, limit: record.limit, identity: record.identity, others: record.others })
+
+/** Merges the order of keys of a write into a record. Returns the same record if that has a later order. */
+export const withOrderPart = (record: LiveRecord, part: Uint8Array | undefined): LiveRecord => {
+  const others = part ? joinOrderPart(record.others, part) : record.others
+  const { idle, limit, identity } = record
+  return others === record.others ? record : withParts(record, { idle, limit, identity, others })
+}
 
 /** True if two records share one document object, so that their content need not be compared. */
 export const sharesDocument = (a: LiveRecord, b: LiveRecord): boolean =>

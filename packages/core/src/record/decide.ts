@@ -12,13 +12,14 @@ import { spliceList } from '../document/encoded/list-splice.js'
 import { spliceEdits } from '../document/encoded/splice.js'
 import { ROOT_SCOPE } from '../document/field-slot.js'
 import { type ChangeDelta, type MutateOptions, mutate } from '../document/mutate.js'
+import { type KeyOrder, SORTED } from '../document/order/key-order.js'
 import type { Data } from '../document/value.js'
 import type { FieldAssignment } from '../document/view.js'
 import { SojournError, sessionNotFound } from '../errors/errors.js'
 import { type NewIdentity, newIdentity } from '../logins/identity.js'
 import { withProviderLink } from '../logins/provider-session.js'
 import { encodeRecord } from './codec.js'
-import { CompactRecord, documentOf, withIdleDeadline } from './compact-record.js'
+import { CompactRecord, documentOf, withIdleDeadline, withOrderPart } from './compact-record.js'
 import type { Item } from './item.js'
 import {
   changeTime,
@@ -28,6 +29,7 @@ import {
   type Renewal,
   renewIdleDeadline,
 } from './lifetime.js'
+import { orderOf, orderPartAfter, orderPartOf, partsOfCreation } from './order-part.js'
 import { type DocumentFormat, isVisible, type LiveRecord, type SessionRecord } from './record.js'
 import { nextStamp } from './stamp.js'
 
@@ -88,6 +90,8 @@ export const createSession = (
   request: {
     /** The encoded data: see `createDocument`. */
     readonly document: Uint8Array
+    /** The order of its keys. Default: sorted. */
+    readonly order?: KeyOrder | undefined
     readonly idleTimeoutMs: number
     readonly lifetimeMs: number
     /** How far a login in another region could extend the lifetime, in milliseconds. */
@@ -104,12 +108,13 @@ export const createSession = (
         : `the session of this id has ${state}, and no session can use its id again. Give a new id`
     return { refusal: new SojournError('SESSION_EXISTS', message, { state }) }
   }
-  const { document, idleTimeoutMs, lifetimeMs, prolongedMs = 0, identity, stamps } = request
+  const { document, order = SORTED, idleTimeoutMs, lifetimeMs, prolongedMs = 0, identity, stamps } = request
   const deadline = now + lifetimeMs
   const next = new CompactRecord(document, {
     idle: newIdleDeadline(idleTimeoutMs, now, stamps),
     limit: { createdAt: now, deadline, horizon: deadline + prolongedMs },
     identity: identity && newIdentity(identity, undefined, now, stamps),
+    others: order === SORTED ? undefined : partsOfCreation(order),
   })
   return { next: withProviderLink(next, identity?.providerLink), item: undefined, event: { name: 'created' } }
 }
@@ -122,6 +127,8 @@ export const changeSession = (
     readonly key: SessionKey
     /** Returns the edits to apply, given the current data of the session. */
     readonly edit: (data: Data) => readonly Edit[]
+    /** Returns the order of keys after those edits, given the current one. By default, it stays. */
+    readonly reorder?: (order: KeyOrder, data: Data) => KeyOrder
     /** Returns the current data of the session. */
     readonly view: () => Data
     readonly touch: boolean
@@ -148,13 +155,33 @@ export const changeSession = (
   const conflicts = conflictSet.list
   const idle = touch ? renewIdleDeadline(current.idle, now, writer.stamps, renewal) : current.idle
   const renewedIdle = idle === current.idle ? undefined : idle
-  if (edited) {
-    const { record, changes, sets } = edited
-    const item: Item = { type: 'changes', key, changes, idle: renewedIdle }
-    return { next: withIdleDeadline(record, idle), item, event: { name: 'updated' }, sets, conflicts }
+  const order = request.reorder && newOrderPart(current, request.reorder, data, now)
+  if (edited || order) {
+    const next = withOrderPart(withIdleDeadline(edited?.record ?? current, idle), order)
+    // A write that only moves keys has no change to carry its order, and so sends the whole record.
+    const item: Item | undefined = edited && {
+      type: 'changes',
+      key,
+      changes: edited.changes,
+      idle: renewedIdle,
+      ...(order && { order }),
+    }
+    return { next, item, event: { name: 'updated' }, sets: edited?.sets, conflicts }
   }
   if (renewedIdle === undefined) return conflicts ? { ...UNCHANGED, conflicts } : UNCHANGED
   return { next: withIdleDeadline(current, idle), item: { type: 'lease', key, idle }, event: undefined, conflicts }
+}
+
+/** Returns the record's part for the order of keys after a write, or undefined if the stored order still fits. */
+const newOrderPart = (
+  current: LiveRecord,
+  reorder: (order: KeyOrder, data: Data) => KeyOrder,
+  data: Data,
+  now: number,
+): Uint8Array | undefined => {
+  const before = orderOf(current)
+  const after = reorder(before, data)
+  return after.text === before.text ? undefined : orderPartAfter(orderPartOf(current), after, now)
 }
 
 /** Adapts an edit to document format 1, which has no lists: every array is written as one value. */

@@ -20,6 +20,8 @@ export type Item =
       readonly key: SessionKey
       readonly changes: readonly ChangeDelta[]
       readonly idle: IdleDeadline | undefined
+      /** The record's part for the order of keys (order-part.ts), if the write has changed that. */
+      readonly order?: Uint8Array
     }
   | { readonly type: 'lease'; readonly key: SessionKey; readonly idle: IdleDeadline }
   | { readonly type: 'end'; readonly key: SessionKey; readonly end: End }
@@ -40,8 +42,36 @@ export const fitsReceiver = (item: Item, isAccepted: (change: Uint8Array) => boo
   (item.changes.length <= MAX_CHANGES &&
     item.changes.every(
       ({ bytes, context }) =>
-        context.length <= MAX_CONTEXT_ENTRIES && (bytes.length < SMALL_CHANGE_BYTES || isAccepted(bytes)),
+        context.length + countOrderEntries(item.order) <= MAX_CONTEXT_ENTRIES &&
+        (bytes.length < SMALL_CHANGE_BYTES || isAccepted(bytes)),
     ))
+
+/**
+ * An order of keys travels in the context of the first change, cut into pieces of an actor's size, each with the change
+ * number 0. Every document includes "0 changes" of any actor, so earlier versions accept the item, and skip the order.
+ * The last piece is filled up with bytes that give their own number, from 1 to 16.
+ */
+const countOrderEntries = (order: Uint8Array | undefined): number =>
+  order ? Math.floor(order.length / ACTOR_BYTES) + 1 : 0
+
+const writeOrderEntries = (out: ByteWriter, order: Uint8Array): void => {
+  const padded = new Uint8Array(countOrderEntries(order) * ACTOR_BYTES)
+  padded.fill(padded.length - order.length).set(order)
+  for (let at = 0; at < padded.length; at += ACTOR_BYTES) out.copy(padded, at, at + ACTOR_BYTES).uint(0)
+}
+
+/** Takes the order out of the context of an item's first change. Returns undefined if it has none. */
+const takeOrderEntries = (reader: ByteReader, context: ContextEntry[]): Uint8Array | undefined => {
+  const pieces = context.splice(context.findLastIndex(({ seq }) => seq > 0) + 1)
+  if (pieces.length === 0) return undefined
+  const padded = Buffer.from(pieces.map(({ actor }) => actor).join(''), 'hex')
+  const padding = padded.at(-1)!
+  if (padding === 0 || padding > ACTOR_BYTES || padded.subarray(-padding).some((byte) => byte !== padding))
+    reader.fail('an order of keys is malformed')
+  return new Uint8Array(padded.subarray(0, -padding))
+}
+
+type ContextEntry = ChangeDelta['context'][number]
 
 const writer = new ByteWriter(1024)
 
@@ -56,9 +86,12 @@ export const writeItem = (out: ByteWriter, item: Item): ByteWriter => {
   if (item.type === 'lease') return writeIdleDeadline(out, item.idle)
   if (item.type === 'end') return writeEnd(out, item.end)
   out.uint(item.changes.length)
+  let { order } = item
   for (const { bytes, context } of item.changes) {
-    out.bytes(bytes).uint(context.length)
+    out.bytes(bytes).uint(context.length + countOrderEntries(order))
     for (const { actor, seq } of context) out.hex(actor).uint(seq)
+    if (order) writeOrderEntries(out, order)
+    order = undefined
   }
   return item.idle ? writeIdleDeadline(out.u8(1), item.idle) : out.u8(0)
 }
@@ -93,14 +126,16 @@ const readBody = (reader: ByteReader, type: Item['type'], key: SessionKey): Item
   if (type === 'record') return { type, key, record: reader.bytes(reader.left) }
   if (type === 'lease') return { type, key, idle: readIdleDeadline(reader) }
   if (type === 'end') return { type, key, end: readEnd(reader) }
-  const changes: ChangeDelta[] = []
+  const changes: ReturnType<typeof readChange>[] = []
   for (let count = reader.uint(Math.min(MAX_CHANGES, reader.left)); count > 0; count--) changes.push(readChange(reader))
-  return { type, key, changes, idle: reader.flag() ? readIdleDeadline(reader) : undefined }
+  const order = changes[0] && takeOrderEntries(reader, changes[0].context)
+  const item = { type, key, changes, idle: reader.flag() ? readIdleDeadline(reader) : undefined }
+  return order ? { ...item, order } : item
 }
 
-const readChange = (reader: ByteReader): ChangeDelta => {
+const readChange = (reader: ByteReader): ChangeDelta & { readonly context: ContextEntry[] } => {
   const bytes = reader.bytes(reader.left)
-  const context: { actor: string; seq: number }[] = []
+  const context: ContextEntry[] = []
   for (let count = reader.uint(Math.min(MAX_CONTEXT_ENTRIES, reader.left)); count > 0; count--)
     context.push({ actor: reader.hex(ACTOR_BYTES), seq: reader.uint() })
   return { bytes, context }

@@ -15,11 +15,12 @@ import { isSojournError, SojournError } from '../errors/errors.js'
 import { compareAuthentications, sameIdentity } from '../logins/identity.js'
 import { providerSubjectOf } from '../logins/provider-session.js'
 import { decodeRecord, type RecordLimits } from './codec.js'
-import { CompactRecord, sharesDocument, withIdleDeadline } from './compact-record.js'
+import { CompactRecord, sharesDocument, withIdleDeadline, withOrderPart } from './compact-record.js'
 import { type Decision, type Transition, UNCHANGED } from './decide.js'
 import type { Item } from './item.js'
 import { joinRecords } from './join.js'
 import { isFarAhead, joinIdleDeadlines } from './lifetime.js'
+import { orderOf } from './order-part.js'
 import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads, sameRecord } from './record.js'
 import type { Stamp } from './stamp.js'
 
@@ -48,7 +49,8 @@ export const applyItem = (current: SessionRecord | undefined, item: Item, { limi
   if (current.kind === 'ended') return UNCHANGED
   const merged = item.type === 'changes' ? mergeChanges(current, item.changes, limits) : { record: current }
   if (merged === undefined) return MISSING
-  const { record, sets, conflicts } = merged
+  const { sets, conflicts } = merged
+  const record = withOrderPart(merged.record, item.type === 'changes' ? item.order : undefined)
   const idle = item.idle ? joinIdleDeadlines(record.idle, item.idle) : record.idle
   if (record === current && idle === record.idle) return UNCHANGED
   return decisionAfterMerge(current, withIdleDeadline(record, idle), now, { item, sets, conflicts })
@@ -95,7 +97,10 @@ const transitionBetween = (before: SessionRecord | undefined, after: SessionReco
   if (compareAuthentications(identityBefore?.authentication, identityAfter?.authentication) !== 0)
     return { name: 'elevated' }
   if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return { name: 'updated' }
-  return sameIdentity(identityBefore, identityAfter) ? undefined : { name: 'rotated' }
+  if (!sameIdentity(identityBefore, identityAfter)) return { name: 'rotated' }
+  return before.others === after.others || orderOf(before).text === orderOf(after).text
+    ? undefined
+    : { name: 'updated' }
 }
 
 const conflictsOfJoin = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecord): Decision['conflicts'] => {

@@ -11,7 +11,10 @@ import { type Identity, identityText, sameIdentity } from '../logins/identity.js
 import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
 import { compareStamps, stampText } from './stamp.js'
 
-/** Parts that a newer version wrote, ordered by tag. They are kept unread; in a merge, the larger bytes win. */
+/**
+ * The optional parts, ordered by tag: the order of keys, a provider's session, and parts that a newer version wrote. In
+ * a merge, the larger bytes win, so a version need not understand a part to keep it.
+ */
 export type UnknownParts = ReadonlyMap<number, Uint8Array>
 
 /** The parts of a live record besides its document. */

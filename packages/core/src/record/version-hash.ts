@@ -7,7 +7,7 @@ import { cutoffText } from '../logins/cutoff.js'
 import type { Identity } from '../logins/identity.js'
 import { visitHeadWords } from './compact-record.js'
 import { END_REASONS } from './lifetime.js'
-import { otherPartsText, type SessionRecord } from './record.js'
+import { otherPartsText, type SessionRecord, type UnknownParts } from './record.js'
 import type { Stamp } from './stamp.js'
 
 /**
@@ -37,8 +37,20 @@ export const versionHash = (
     if (record.identity) mixIdentity(record.identity)
   }
   if (record.kind === 'ended' && record.cutoff) mix(wordOf(hash('sha256', cutoffText(record.cutoff), 'hex'), 0))
-  if (record.others) mix(wordOf(hash('sha256', otherPartsText(record.others), 'hex'), 0))
+  if (record.others) mix(wordOfParts(record.others))
   return { high: finalizeHash(high), low: finalizeHash(low) }
+}
+
+/** Most records have an order of keys among their optional parts, and most commits leave those as they are. */
+const wordsByParts = new WeakMap<UnknownParts, number>()
+
+const wordOfParts = (others: UnknownParts): number => {
+  let word = wordsByParts.get(others)
+  if (word === undefined) {
+    word = wordOf(hash('sha256', otherPartsText(others), 'hex'), 0)
+    wordsByParts.set(others, word)
+  }
+  return word
 }
 
 const mixStamp = ({ time, count, actor }: Stamp): void => {

@@ -31,7 +31,7 @@ const overlap = ({ below }: Seeded, data: Draft, handlers: readonly Handler[], r
   const isByRecords = below(3) === 0
   if (isByRecords) for (const to of regions) for (const from of regions) to.join(from)
   else meet(regions)
-  for (const region of regions) expect(region.data).toEqual(regions[0]!.data)
+  for (const region of regions) expect(JSON.stringify(region.data)).toBe(JSON.stringify(regions[0]!.data))
   const conflicts = regions.flatMap((region) => region.conflicts)
   return { result: structuredClone(regions[0]!.data), conflicts, isByRecords }
 }

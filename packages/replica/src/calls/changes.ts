@@ -10,6 +10,7 @@ import type {
   DocumentFormat,
   Edit,
   IsAssigned,
+  KeyOrder,
   MaybePromise,
   Refusal,
   Renewal,
@@ -30,9 +31,11 @@ import {
   FORMATS,
   incrementEdits,
   isPlainObject,
+  keysOf,
   NO_SESSION,
   notFound,
   optionalDuration,
+  orderAfterWrite,
   pointerSet,
   readAtOf,
   runDraft,
@@ -43,8 +46,18 @@ import type { Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
 
-/** Computes the edits to a session's data. */
-export type Edits = (data: Data) => readonly Edit[]
+/** A write to a session's data: its edits, and the two states between which they lead, which give the order of keys. */
+interface Write {
+  readonly edits: readonly Edit[]
+  readonly base: object
+  readonly next: object
+}
+
+const writeBetween = (base: object, next: object, options: DiffOptions): Write => ({
+  edits: diff(base, next, options),
+  base: isPlainObject(base) ? base : {},
+  next,
+})
 
 const combinePointers = (storePointers: readonly string[], callPointers: readonly string[] | undefined) =>
   pointerSet(callPointers?.length ? [...storePointers, ...callPointers] : storePointers)
@@ -84,7 +97,11 @@ export class Changes {
   }
 
   /** The common path of all changes to data: read, edit, commit. */
-  change<T extends object>(id: string, options: UpdateOptions, edit: Edits): MaybePromise<Session<T>> {
+  change<T extends object>(
+    id: string,
+    options: UpdateOptions,
+    writeFor: (data: Data) => Write,
+  ): MaybePromise<Session<T>> {
     const { store, actors, conflicts } = this.#runtime
     const resolved = this.#commits.ids.resolve(id)
     const { key } = resolved
@@ -94,6 +111,12 @@ export class Changes {
     const readAt = readAtOf(options)
     const { format } = this
     const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.actorFor(key, seen) }
+    let write: Write
+    const edit = (data: Data) => {
+      write = writeFor(data)
+      return write.edits
+    }
+    const reorder = (order: KeyOrder, data: Data) => orderAfterWrite(order, data, write.base, write.next)
     this.#commits.fetchIfCatchingUp(key, options)
     return this.#commits.order.runInOrder(key, () =>
       this.#commits.write(
@@ -104,6 +127,7 @@ export class Changes {
           changeSession(record, now, {
             key,
             edit,
+            reorder,
             view: () => store.viewOf(entry!)!.fields,
             touch,
             renewal,
@@ -124,9 +148,9 @@ export class Changes {
   update<T extends object>(id: string, update: Update<T>, options: UpdateOptions): MaybePromise<Session<T>> {
     return this.change<T>(id, options, (data) => {
       if (typeof update !== 'function')
-        return diff(data, mergePatch(data, checkTopLevel(update)), this.dataOptions(options))
+        return writeBetween(data, mergePatch(data, checkTopLevel(update)) as object, this.dataOptions(options))
       const { next, isAssigned } = runDraft(data, update)
-      return diff(data, next, this.dataOptions(options, isAssigned))
+      return writeBetween(data, next, this.dataOptions(options, isAssigned))
     })
   }
 
@@ -138,13 +162,18 @@ export class Changes {
   ): MaybePromise<Session<T>> {
     checkTopLevel(next)
     const dataOptions = this.dataOptions(options, isAssigned ?? assignedFor(options), options.counters)
-    return this.change<T>(id, options, (data) => diff(options.base ?? data, next, dataOptions))
+    return this.change<T>(id, options, (data) => writeBetween(options.base ?? data, next, dataOptions))
   }
 
   increment<T extends object>(id: string, path: string, by: number, options: UpdateOptions): MaybePromise<Session<T>> {
     checkPointer(path)
     checkIncrement(by)
-    return this.change<T>(id, options, (data) => incrementEdits(data, path, by, this.dataOptions({})))
+    return this.change<T>(id, options, (data) => ({
+      edits: incrementEdits(data, path, by, this.dataOptions({})),
+      // The field and the objects around it may be new, and then come last.
+      base: {},
+      next: keysOf(path).reduceRight<unknown>((inner, key) => ({ [key]: inner }), by) as object,
+    }))
   }
 
   /** Refuses a client's update if the session has changed since the client read it at the position `readAt`. */

@@ -23,6 +23,7 @@ import {
   andThen,
   callerOf,
   documentOf,
+  documentWithOrder,
   endSession,
   formatWritePosition,
   isSojournError,
@@ -324,7 +325,8 @@ class StoredSession implements SessionSource {
   }
 
   document(): Uint8Array | undefined {
-    return documentOf(this.#record)
+    const document = documentOf(this.#record)
+    return document && documentWithOrder(document, this.#record)
   }
 
   identity(): LoginInfo {

@@ -30,6 +30,7 @@ import {
   nextIdOf,
   notFound,
   optionalDuration,
+  orderOfValue,
   parseDuration,
   rebindSession,
   resolveId,
@@ -86,6 +87,7 @@ export class LoginCalls {
     const needsTime = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
     const time = needsTime ? Math.floor(clock.now()) : undefined
     const document = createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
+    const order = orderOfValue(data)
     const scopes = logins.cutoffScopesOf(options)
     // A later login may extend the absolute lifetime, so reserve time for that.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
@@ -93,7 +95,7 @@ export class LoginCalls {
     const commitSession = (writeOptions: WriteOptions) => {
       // Stamp the login only now, so that it is later than the logouts that this call has waited for.
       const identity = logins.createIdentity(secret, options, clock.now())
-      const request = { document, idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps: store.actor }
+      const request = { document, order, idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps: store.actor }
       return this.#commits.write(
         resolved,
         writeOptions,

@@ -256,8 +256,8 @@ export const MUTATIONS: readonly SeededBug[] = [
     'replace-the-whole-session',
     'an update writes all the data instead of its changes',
     'replica/dist/calls/changes.js',
-    'diff(options.base ?? data, next,',
-    'diff(data, next,',
+    'writeBetween(options.base ?? data, next,',
+    'writeBetween(data, next,',
     200,
   ),
   mutation(

@@ -74,7 +74,7 @@ const optionsFromJson = ({ base: json, within, lists, ...otherOptions }: Fields)
 const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession => {
   const { id, data, createdAt, expiresAt, lastUsedAt, subject, device, auth, written } = session
   const { opensUntil, idleTimeoutMs, sid } = session instanceof LazySession ? session : ({} as Partial<JsonSession>)
-  const objects = tokensOf(data as JsonSession['data'])
+  const objects = tokensOf(data as JsonSession['data'], 'json')
   return {
     ...(isNew && { id }),
     data: dataToJson(data) as JsonSession['data'],

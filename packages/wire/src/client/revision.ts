@@ -17,9 +17,10 @@ import {
   identifyElements,
   isPlainObject,
   isSameObject,
+  movesKeys,
   NEW,
+  partsToCompare,
   tokenOfElement,
-  unsharedParts,
 } from '@sojourn/core/internal'
 import { decodeEdit, deepFreeze, encodeEdit } from './data.js'
 import type { Revision } from './message.js'
@@ -52,14 +53,15 @@ export const revisionBetween = (before: Data, after: Data): RevisedData => {
   }
   const fieldsEdit = (was: Record<string, unknown>, object: Record<string, unknown>): DataEdit => {
     const edit: ['fields', boolean, ...unknown[]] = ['fields', false]
+    const namesAllKeys = movesKeys(was, object)
     for (const key of Object.keys(object)) {
       const old = Object.hasOwn(was, key) ? was[key] : undefined
-      if (!Object.is(old, object[key])) edit.push(key, editOf(old, object[key]))
+      if (namesAllKeys || !Object.is(old, object[key])) edit.push(key, editOf(old, object[key]))
     }
     for (const key of Object.keys(was)) if (!Object.hasOwn(object, key)) edit.push(key, ['delete'])
     return edit
   }
-  const edit = fieldsEdit(...unsharedParts(before, after))
+  const edit = fieldsEdit(...partsToCompare(before, after))
   return { edit: encodeEdit(edit), objects }
 }
 

@@ -3,7 +3,7 @@
  * concurrent values takes the general path (view.ts), which gives the same result. A client gets the bytes from a socket,
  * so malformed ones must fail quickly.
  */
-import { ByteReader, textAt } from '../../encoding/bytes.js'
+import { ByteReader, textAt, textOfBytes } from '../../encoding/bytes.js'
 import type { ErrorCode } from '../../errors/errors.js'
 import { isConversion } from '../arrays/conversion.js'
 import { compareElements, POSITION, VALUE } from '../arrays/list.js'
@@ -12,23 +12,27 @@ import { DeferredValue, dataOfSlots } from '../deferred.js'
 import type { FoldedDocument } from '../fold.js'
 import { identifyElements, setIdentity } from '../identity.js'
 import { TAG_KEY } from '../live.js'
+import { type KeyOrder, keyOrderOf, SORTED } from '../order/key-order.js'
+import { inOrder } from '../order/shown-order.js'
 import { segmentFault } from '../pointer.js'
-import { fromScalar, TAG_CONVERTED, TAG_LIST, type Value } from '../value.js'
+import { type Data, fromScalar, TAG_CONVERTED, TAG_LIST, type Value } from '../value.js'
 import { materialize, View, valueIn } from '../view.js'
 import { readDocument } from './codec.js'
 import { DocumentCursor, NOT_IN_PLACE, orGiveUp } from './cursor.js'
 import { HASH_BYTES, SCALAR } from './layout.js'
 import { keyEquals } from './targets.js'
 
-/** Keys are sorted by insertion, so a larger object takes the general path. */
-const MAX_FIELDS = 256
-
 /** Recent keys, by a hash of their bytes. Most sessions have the same ones, and V8 looks a new string up at each use. */
 const recentKeys = new Array<string>(1_024).fill('')
 const MAX_RECENT_KEY_BYTES = 32
 
-/** Returns the view of an encoded document, whose bytes it keeps. @throws `code`, also at the first use of a field */
-export const readView = (bytes: Uint8Array, code: ErrorCode): View => new ViewReader(bytes, code).view()
+/**
+ * Returns the view of an encoded document, whose bytes it keeps.
+ * @param order the order of its keys. By default, that follows the document, as in an answer to a client
+ * @throws `code`, also at the first use of a field
+ */
+export const readView = (bytes: Uint8Array, code: ErrorCode, order?: KeyOrder): View =>
+  new ViewReader(bytes, code).view(order)
 
 /** Each method reads one part of the layout (SPEC.md), and throws if that needs the general path. */
 class ViewReader extends DocumentCursor {
@@ -36,6 +40,8 @@ class ViewReader extends DocumentCursor {
   readonly #code: ErrorCode
   #actors: ActorId[] | undefined
   #document: FoldedDocument | undefined
+  /** The offset after the document, once the general path has read it. */
+  #documentEnd = 0
 
   constructor(bytes: Uint8Array, code: ErrorCode) {
     super(bytes)
@@ -43,7 +49,7 @@ class ViewReader extends DocumentCursor {
     this.#code = code
   }
 
-  view(): View {
+  view(order: KeyOrder | undefined): View {
     try {
       this.#actorTable(undefined)
       for (let heads = this.count(); heads > 0; heads--) {
@@ -51,15 +57,22 @@ class ViewReader extends DocumentCursor {
         this.uint()
         this.at += HASH_BYTES
       }
-      return new View(Object.freeze(dataOfSlots(this.#fields(this.count(), true))))
+      return this.#root(order)
     } catch {
-      return materialize(this.#decoded())
+      return materialize(this.#decoded(), order ?? this.#orderAt(this.#documentEnd))
     }
+  }
+
+  #orderAt(at: number): KeyOrder {
+    return keyOrderOf(textOfBytes(this.bytes, at))
   }
 
   /** The general path, which also names the fault of malformed bytes. */
   #decoded(): FoldedDocument {
-    this.#document ??= readDocument(new ByteReader(this.bytes, this.#code), this.bytes.length)
+    if (this.#document) return this.#document
+    const reader = new ByteReader(this.bytes, this.#code)
+    this.#document = readDocument(reader, this.bytes.length)
+    this.#documentEnd = reader.offset
     return this.#document
   }
 
@@ -74,23 +87,37 @@ class ViewReader extends DocumentCursor {
     return ids
   }
 
-  #fields(count: number, isRoot: boolean): Record<string, unknown> {
-    orGiveUp(count <= MAX_FIELDS)
+  #root(givenOrder: KeyOrder | undefined): View {
+    const count = this.count()
+    const keys = new Array<string>(count)
+    const offsets = new Array<number>(count)
+    const scalars = new Array<Value | undefined>(count)
+    for (let index = 0; index < count; index++) {
+      keys[index] = this.#key()
+      offsets[index] = this.at
+      scalars[index] = this.#scalarOrSkip()
+    }
+    const order = givenOrder ?? this.#orderAt(this.at)
+    const { indexes, inner } = order.arrange(keys)
+    const slots: Record<string, unknown> = {}
+    for (const index of indexes) {
+      const key = keys[index]!
+      const scalar = scalars[index]
+      slots[key] = scalar === undefined ? this.#deferred(key, offsets[index]!, inner[index] ?? SORTED) : scalar
+    }
+    return new View(Object.freeze(dataOfSlots(slots)), order)
+  }
+
+  /** @param inner the order inside all values */
+  #fields(count: number, order: KeyOrder, inner: KeyOrder): Record<string, unknown> {
     const keys = new Array<string>(count)
     const values = new Array<unknown>(count)
     for (let index = 0; index < count; index++) {
-      const key = this.#key()
-      const value = isRoot ? this.#slot(key) : this.#register()
-      let at = index
-      for (; at > 0 && keys[at - 1]! > key; at--) {
-        keys[at] = keys[at - 1]!
-        values[at] = values[at - 1]
-      }
-      keys[at] = key
-      values[at] = value
+      keys[index] = this.#key()
+      values[index] = this.#register(inner)
     }
     const fields: Record<string, unknown> = {}
-    for (let index = 0; index < count; index++) fields[keys[index]!] = values[index]
+    for (const index of order.arrange(keys).indexes) fields[keys[index]!] = values[index]
     return fields
   }
 
@@ -111,7 +138,7 @@ class ViewReader extends DocumentCursor {
   }
 
   /** Reads a top-level scalar, and skips anything else. */
-  #slot(key: string): Value | DeferredValue {
+  #scalarOrSkip(): Value | undefined {
     const { at } = this
     if (this.uint() === 1) {
       const type = this.enterOp()
@@ -119,28 +146,32 @@ class ViewReader extends DocumentCursor {
     }
     this.at = at
     this.skipOps()
+    return undefined
+  }
+
+  #deferred(key: string, at: number, order: KeyOrder): DeferredValue {
     return new DeferredValue(() => {
       try {
         this.#actors ??= this.#actorTable([])
         this.at = at
-        return this.#register()
+        return this.#register(order)
       } catch {
-        return valueIn([this.#decoded().registers], key) ?? null
+        return inOrder(valueIn([this.#decoded().registers], key) ?? null, order)
       }
     })
   }
 
   /** Reads a field with one operation, or a converted array, which keeps its operation before that of its list. */
-  #register(): Value {
+  #register(order: KeyOrder): Value {
     const count = this.uint()
     const id = this.#opId()
     const type = this.type()
-    if (count === 1 && type === SCALAR.map) return this.#map(id)
-    if (count === 1) return type === SCALAR.bytes ? this.#tagged(id) : this.#scalar(type)
+    if (count === 1 && type === SCALAR.map) return this.#map(id, order)
+    if (count === 1) return type === SCALAR.bytes ? this.#tagged(id, order) : this.#scalar(type)
     orGiveUp(count === 2 && type === SCALAR.bytes && this.skipTagged() === TAG_CONVERTED)
     const list = this.#opId()
     orGiveUp(isConversion(list) && list.counter === id.counter + 1 && this.type() === SCALAR.map)
-    const array = this.#map(id)
+    const array = this.#map(id, order)
     return orGiveUp(Array.isArray(array) && array)
   }
 
@@ -149,16 +180,19 @@ class ViewReader extends DocumentCursor {
     return { counter: this.uint(), actor }
   }
 
-  #map(id: OpId): Value {
+  #map(id: OpId, order: KeyOrder): Value {
     this.enterMap()
     const count = this.count()
     const isList = count > 0 && this.bytes[this.at] === TAG_KEY.length
-    const value = Object.freeze(isList ? this.#list(count - 1) : this.#fields(count, false))
+    // A value's place is known only after all keys or positions. If its order depends on that, it is applied afterwards.
+    const { common } = order
+    const inner = common ?? SORTED
+    const value = Object.freeze(isList ? this.#list(count - 1, inner) : this.#fields(count, order, inner)) as Data
     setIdentity(value, [id])
-    return value as Value
+    return common ? value : inOrder(value, order)
   }
 
-  #list(count: number): Value[] {
+  #list(count: number, inner: KeyOrder): Value[] {
     orGiveUp(this.bytes[this.at + 1] === 1 && this.skipToValue() === SCALAR.bytes && this.skipTagged() === TAG_LIST)
     const elements = new Array<{ id: string; position: string; value: Value }>(count)
     let isSorted = true
@@ -169,7 +203,7 @@ class ViewReader extends DocumentCursor {
       orGiveUp(this.uint() === 2 && this.isAtSingleOpField(POSITION) && this.skipToValue() === SCALAR.text)
       const position = this.#text()
       orGiveUp(this.#key() === VALUE)
-      elements[index] = { id, position, value: this.#register() }
+      elements[index] = { id, position, value: this.#register(inner) }
       isSorted &&= index === 0 || compareElements(elements[index - 1]!, elements[index]!) < 0
     }
     if (!isSorted) elements.sort(compareElements)
@@ -179,9 +213,9 @@ class ViewReader extends DocumentCursor {
     return array
   }
 
-  #tagged(id: OpId): Value {
+  #tagged(id: OpId, order: KeyOrder): Value {
     const length = this.skipBytes()
-    const value = fromScalar(new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at - length, length))
+    const value = fromScalar(new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at - length, length), order)
     if (Array.isArray(value)) setIdentity(value, [id])
     return value
   }
