@@ -22,6 +22,7 @@ import {
   expiresAt,
   invisibleEverywhereAt,
   longestLifeMs,
+  orderOf,
   readView,
   SojournError,
 } from '@sojourn/core/internal'
@@ -202,7 +203,7 @@ export class RecordStore {
   /** Returns the visible data of a live record, which is built once per state. */
   viewOf(entry: Entry): View | undefined {
     if (entry.record.kind !== 'live') return undefined
-    entry.view ??= readView(documentOf(entry.record)!, 'STORE_CORRUPT')
+    entry.view ??= readView(documentOf(entry.record)!, 'STORE_CORRUPT', orderOf(entry.record))
     return entry.view
   }
 

@@ -13,6 +13,7 @@ import {
   encodeRecordItem,
   fitsReceiver,
   isChangeAccepted,
+  orderOf,
   type RecordLimits,
   setInView,
   sharesDocument,
@@ -129,8 +130,9 @@ const nextView = (reading: RecordRead, { sets }: Decision, next: SessionRecord):
   if (reading.state !== 'held' || !reading.view || reading.record.kind !== 'live' || next.kind !== 'live')
     return undefined
   const { record, view } = reading
-  if (sharesDocument(record, next)) return view
-  return sets ? setInView(view, sets) : deriveView(view, record.document, next.document)
+  const order = next.others === record.others ? view.order : orderOf(next)
+  if (sharesDocument(record, next)) return view.next(order)
+  return sets ? setInView(view, sets, order) : deriveView(view, record.document, next.document, order)
 }
 
 /** Encodes each item once for all links. Items share blocks of memory, because `JournalTail` drops them in order. */
