@@ -77,7 +77,7 @@ describe("[WEB-9] requests without the browser's current session", () => {
 
 describe('[WEB-3] logins', () => {
   it.each([
-    ['the usual limit', {}, 70_000],
+    ['the usual limit', {}, 530_000],
     ['a small limit', { limits: { maxSessionBytes: 1_024 } }, 2_000],
   ])('a login whose data exceeds %s fails, and leaves the anonymous session as it was', async (_, region, bytes) => {
     const large: Handler = ({ session }) => void Object.assign(session, { user: 'ada', groups: 'x'.repeat(bytes) })

@@ -17,7 +17,7 @@ import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
 import { type Handler, regionOfTest, sessionApp } from '../support/adapters/session-app.js'
 
 const MINUTE_MS = 60_000
-const TOO_LARGE = 'x'.repeat(70_000)
+const TOO_LARGE = 'x'.repeat(530_000)
 
 type Change = (session: AnyData, request: AnyData) => unknown
 

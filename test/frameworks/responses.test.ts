@@ -11,7 +11,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
 import { type Handler, regionOfTest, sessionApp } from '../support/adapters/session-app.js'
 
-const TOO_LARGE = 'x'.repeat(70_000)
+const TOO_LARGE = 'x'.repeat(530_000)
 
 const optionsOfTest = async () => ({ sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS })
 const cookieOf = (response: Response) => response.headers.getSetCookie()[0]?.split(';')[0] ?? ''

@@ -284,8 +284,8 @@ describe('[WEB-3] logins and logouts that overlap', () => {
     const { replica, visit } = await browserOn('SojournStore')
     await visit((request) => void Object.assign(request.session, { notes: {} }))
     await visit(async (request) => {
-      await visit(({ session }) => void Object.assign(session.notes, { theirs: 'x'.repeat(40_000) }))
-      request.session.notes.own = 'y'.repeat(40_000)
+      await visit(({ session }) => void Object.assign(session.notes, { theirs: 'x'.repeat(300_000) }))
+      request.session.notes.own = 'y'.repeat(300_000)
       logIn('1')(request)
       await called(request.session, 'save').catch(() => {})
     }).catch(() => {})

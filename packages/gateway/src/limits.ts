@@ -32,7 +32,7 @@ export const CLIENT_LIMITS = {
   maxInFlightBytes: limit(16 * MB, `Bytes of those requests, plus ${WEIGHTS.request} each`),
   maxInFlightBytesInAll: limit(64 * MB, 'Bytes of the unanswered requests of all connections'),
   maxQuorums: limit(2_048, 'Requests of one connection that wait for other regions. Beyond it: `OVERLOADED`'),
-  maxFrameBytes: limit(MB, 'Bytes of one frame from a client'),
+  maxFrameBytes: limit(4 * MB, 'Bytes of one frame from a client. A write can hold two states of its session'),
   maxFrameBytesInAll: limit(
     32 * MB,
     'Bytes of incomplete frames of all connections. Beyond it, the connection with the most is closed',

@@ -6,13 +6,14 @@ import {
   type Clock,
   checkOption,
   choiceRule,
+  DEFAULT_IDLE_TIMEOUT,
   DURATION_OR_ZERO_RULE,
   DURATION_RULE,
   FORMATS,
   group,
   isAddress,
   LEVEL_RULE,
-  LIMITS,
+  LIMITS_OPTION,
   MEMORY_OPTION,
   type OptionRule,
   option,
@@ -88,7 +89,7 @@ export const PEERS_RULE = addressesRule<Addresses>(
 export const SESSION_OPTIONS = {
   idleTimeout: option(
     DURATION_RULE,
-    '30m',
+    DEFAULT_IDLE_TIMEOUT,
     'A session expires when unused for this long, or up to `session.touchGranularity` later. At most `session.maxLifetime`',
   ),
   maxLifetime: shared(
@@ -259,6 +260,6 @@ export const REPLICA_OPTIONS = {
   archive: ARCHIVE_OPTION,
   links: group(LINK_OPTIONS),
   memory: MEMORY_OPTION,
-  limits: group(LIMITS, 'Limits of the replica', 'Limits'),
+  limits: LIMITS_OPTION,
   ports: group(PORTS, 'Where the world plugs in. See `ports.ts` of @sojourn/core', 'Ports'),
 }

@@ -35,7 +35,7 @@ export interface Work {
   switches(): void
 }
 
-const TOO_LARGE = 'x'.repeat(70_000)
+const TOO_LARGE = 'x'.repeat(530_000)
 
 /** The user of a login step. */
 export const userOf = (name: string, step: Step): string =>

@@ -1,6 +1,6 @@
 /** Declares the `limits` option: the bound and default of every queue, buffer and cache of a replica. */
 import { MAX_MAP_DEPTH } from '../document/fold.js'
-import { budgeted, defaultsOf, limit, shared } from './option-table.js'
+import { budgeted, defaultsOf, group, limit, shared } from './option-table.js'
 import type { Limits } from './options.generated.js'
 import type { OptionFault } from './options.js'
 
@@ -10,7 +10,9 @@ const KB = 1024
 const MB = 1024 * KB
 
 export const LIMITS = {
-  maxSessionBytes: shared(limit(64 * KB, 'Encoded bytes of a session after a local write')),
+  maxSessionBytes: shared(
+    limit(512 * KB, 'Encoded bytes of a session after a local write. The default is at most half of `maxRecordBytes`'),
+  ),
   maxRecordBytes: shared(
     limit(MB, 'Encoded bytes of a session from a peer. Merged edits can be larger than each edit'),
   ),
@@ -61,7 +63,26 @@ export const LIMITS = {
   maxHandshakesPerAddress: limit(64, 'Unauthenticated connections from one address (IPv6: one /64 network)'),
 }
 
+/** The default of `session.idleTimeout`. */
+export const DEFAULT_IDLE_TIMEOUT = '30m'
+
 export const DEFAULT_LIMITS: Limits = defaultsOf(LIMITS)
+
+/** A larger session causes one warning, unless the app has changed `maxSessionBytes`. */
+export const LARGE_SESSION_BYTES = 64 * KB
+
+const GROUP = group(LIMITS, 'Limits of the replica', 'Limits')
+
+/** The option `limits`. The default for sessions makes room in a `maxRecordBytes` that the app has lowered. */
+export const LIMITS_OPTION: typeof GROUP = {
+  ...GROUP,
+  read: (given, budget) => {
+    const limits = GROUP.read!(given, budget)
+    if (given.maxSessionBytes !== undefined) return limits
+    const halfRecordBytes = Math.max(LARGE_SESSION_BYTES, Math.floor(limits.maxRecordBytes / 2))
+    return { ...limits, maxSessionBytes: Math.min(limits.maxSessionBytes, halfRecordBytes) }
+  },
+}
 
 /** The bytes of a frame in addition to its record. */
 const FRAME_OVERHEAD = 1_024

@@ -214,7 +214,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     const { eu } = await regionsOf(['eu'])
     const routes = {
       '/login': set({ user: 'ada' }),
-      '/logout': set({ user: null, note: 'x'.repeat(100_000) }, ANSWERS[2]![1]),
+      '/logout': set({ user: null, note: 'x'.repeat(530_000) }, ANSWERS[2]![1]),
     }
     const { url } = await serve(eu, routes, { subject, onSaveError: () => {} })
     const browser = new Browser()
@@ -233,7 +233,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     'a login that cannot be stored leaves the browser its session, if the app answers %s',
     async (_name, answer, status) => {
       const { eu } = await regionsOf(['eu'])
-      const login = set({ user: 'ada', note: 'x'.repeat(100_000) }, answer)
+      const login = set({ user: 'ada', note: 'x'.repeat(530_000) }, answer)
       const { url } = await serve(eu, { '/guest': set({ views: 1 }), '/login': login, '/': set({}) }, { subject })
       const browser = new Browser()
       await browser.json('GET', `${url}/guest`)

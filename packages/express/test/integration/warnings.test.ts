@@ -58,7 +58,7 @@ describe('[EXPR-14] the option onSaveError', () => {
     const { eu } = await regionsOf(['eu'])
     const onSaveError = vi.fn<(failure: SaveFailure) => void>()
     const big: RequestHandler = (req, res) => {
-      req.session.user = 'x'.repeat(100_000)
+      req.session.user = 'x'.repeat(530_000)
       res.json({ ok: true })
     }
     const { url } = await serve(eu, { '/login': login, '/big': big, '/': show }, { onSaveError })

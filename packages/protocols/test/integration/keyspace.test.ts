@@ -178,7 +178,7 @@ describe('[KEYS-2] merging of hashes and JSON objects', () => {
       await save(a, value)
       expect(await load(a)).toBe(value)
     }
-    expect(await save(a, 'x'.repeat(70_000))).toMatch(/^-ERR SESSION_TOO_LARGE.*maxSessionBytes/)
+    expect(await save(a, 'x'.repeat(530_000))).toMatch(/^-ERR SESSION_TOO_LARGE.*maxSessionBytes/)
   })
 })
 

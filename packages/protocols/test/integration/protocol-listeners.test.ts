@@ -100,7 +100,7 @@ describe('[KEYS-7] access control', () => {
       { key, value: 'v', extras: '00000005', opaque: 7 },
       { value: 'v' },
     ])
-    expect(await client.send({ ...set, value: 'x'.repeat(70_000), opaque: 8 })).toMatchObject([
+    expect(await client.send({ ...set, value: 'x'.repeat(530_000), opaque: 8 })).toMatchObject([
       { status: 3, opaque: 8 },
     ])
   })
@@ -309,7 +309,7 @@ it('[KEYS-6] the console and `sojourn activity` show commands, with their failur
   const server = await serveProtocols()
   const [redis, memcached] = [await redisOf(server), await memcachedOf(server)]
   await redis.call('SET', 'k', 'text')
-  expect(await redis.call('SET', 'k', 'x'.repeat(70_000))).toMatch(/^-/)
+  expect(await redis.call('SET', 'k', 'x'.repeat(530_000))).toMatch(/^-/)
   expect(await redis.call('INCR', 'k')).toMatch(/^-ERR/)
   await memcached.say('version')
   const calls = await until(async () => {

@@ -1,17 +1,20 @@
-/** Enforces `limits.maxSessionBytes` on local writes, and names the largest fields in the error. */
+/** Enforces `limits.maxSessionBytes` on local writes, warns well before it, and names the largest fields. */
 import type { Limits, LiveRecord, Pointer, Registers, Scalar, SessionRecord, View } from '@sojourn/core/internal'
 import {
   asScalar,
   childOf,
   createDocument,
+  DEFAULT_LIMITS,
   elementIdsOf,
   formatValue,
   isMap,
   isPlainObject,
+  LARGE_SESSION_BYTES,
   MAX_MAP_DEPTH,
   materialize,
   SojournError,
   sharesDocument,
+  warnOnce,
 } from '@sojourn/core/internal'
 import type { RecordRead } from '@sojourn/store'
 
@@ -34,7 +37,11 @@ export const checkSize = (
   before: RecordRead,
   view: View | undefined,
 ): void => {
-  if (bytes <= maxSessionBytes || next.kind === 'ended') return
+  if (next.kind === 'ended') return
+  if (bytes <= maxSessionBytes) {
+    if (bytes > LARGE_SESSION_BYTES && maxSessionBytes === DEFAULT_LIMITS.maxSessionBytes) warnOfSize(next, bytes)
+    return
+  }
   const liveRecord = before.state === 'held' && before.record.kind === 'live' ? before.record : undefined
   if (liveRecord && sharesDocument(liveRecord, next)) return
   const nextView = view ?? materialize(next.document)
@@ -90,6 +97,20 @@ const registerBytes = (registers: Registers): number => {
 const scalarBytes = (value: Scalar): number => {
   if (typeof value === 'string') return Buffer.byteLength(value)
   return value instanceof Uint8Array ? value.length : SCALAR_BYTES
+}
+
+/** Finding the largest field decodes the whole session, so later writes must not repeat it. */
+let hasWarnedOfSize = false
+
+/** Names only the top-level field, because deeper keys can be personal data. */
+const warnOfSize = (liveRecord: LiveRecord, bytes: number): void => {
+  if (hasWarnedOfSize) return
+  hasWarnedOfSize = true
+  const [largest] = fieldsOf(materialize(liveRecord.document).data, '')
+  warnOnce(
+    'SOJOURN_LARGE_SESSION',
+    `a session has ${bytes} bytes, and its largest field is ${formatValue(largest?.path)}. Large sessions slow their requests down, and writes beyond ${DEFAULT_LIMITS.maxSessionBytes} bytes (limits.maxSessionBytes) fail. Keep large values elsewhere`,
+  )
 }
 
 const tooLargeError = (liveRecord: LiveRecord, bytes: number, limit: number): SojournError => {

@@ -80,7 +80,7 @@ const useAll = async (client: Client): Promise<{ readonly kept: string; readonly
   await refuses(client.create({}, { id: own }), 'SESSION_EXISTS')
   await refuses(client.update(unknown, { a: 1 }), 'SESSION_NOT_FOUND')
   await refuses(client.update(ended, { a: 1 }), 'SESSION_NOT_FOUND')
-  await refuses(client.update(kept, { large: 'x'.repeat(100_000) }), 'SESSION_TOO_LARGE')
+  await refuses(client.update(kept, { large: 'x'.repeat(530_000) }), 'SESSION_TOO_LARGE')
   expect(await client.get(unknown, { read: 'all' })).toBeUndefined()
   return { kept, others: [old, ended, own, rotated, unknown, guest, login, other, USER] }
 }
