@@ -3,6 +3,7 @@ import {
   type Clock,
   type EventSink,
   FORMATS,
+  idleLifetimeOf,
   type Level,
   type Lifetimes,
   type Limits,
@@ -100,7 +101,7 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
     maxFormat: settings.links.maxVersion < LINK_DIALECT.capabilities.format ? FORMATS.first : settings.maxFormat,
     lifetimes: {
-      idleTimeoutMs: session.idleTimeout,
+      ...idleLifetimeOf(session.idleTimeout, givenOptions.session?.idleTimeout),
       maxLifetimeMs: session.maxLifetime,
       ...(session.atomic.length > 0 && { atomic: session.atomic }),
     },

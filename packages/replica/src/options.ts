@@ -7,6 +7,7 @@ import {
   type Duration,
   type EventSink,
   type InputOf,
+  idleLifetimeOf,
   type Limits,
   newSessionId,
   optionalDuration,
@@ -222,7 +223,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     acceptedSecret: rest.acceptedSecret,
     sharedOptions: hashSharedOptions(REPLICA_OPTIONS, settings),
     certificates,
-    idleTimeoutMs: session.idleTimeout,
+    ...idleLifetimeOf(session.idleTimeout, options.session?.idleTimeout),
     maxLifetimeMs: session.maxLifetime,
     /** If undefined, a share of each session's idle timeout. */
     touchGranularityMs: session.touchGranularity,

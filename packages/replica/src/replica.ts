@@ -112,8 +112,13 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
 
   /** The default timeouts of sessions. */
   lifetimes(): Lifetimes {
-    const { idleTimeoutMs, maxLifetimeMs, atomic } = this.#runtime.settings
-    return { idleTimeoutMs, maxLifetimeMs, ...(atomic.length > 0 && { atomic }) }
+    const { idleTimeoutMs, isDefaultChosen, maxLifetimeMs, atomic } = this.#runtime.settings
+    return {
+      idleTimeoutMs,
+      ...(isDefaultChosen && { isDefaultChosen }),
+      maxLifetimeMs,
+      ...(atomic.length > 0 && { atomic }),
+    }
   }
 
   now(): number {

@@ -96,6 +96,8 @@ export interface Lifetimes {
   readonly atomic?: readonly string[]
   /** `session.idleTimeout`, in milliseconds. */
   readonly idleTimeoutMs: number
+  /** @internal Set if the app has given `session.idleTimeout` the value of its default. A client does not learn this. */
+  readonly isDefaultChosen?: true
   /** `session.maxLifetime`, in milliseconds, which only a login extends. */
   readonly maxLifetimeMs: number
 }
