@@ -2,7 +2,7 @@
  * Reads raw setting values from the three sources: a YAML file, the environment and flags. It converts text to each
  * setting's type and records where the value came from. load.ts merges and validates the results.
  */
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, warnOnce } from '@sojourn/core/internal'
 import { type Document, isScalar, parseDocument, visit } from 'yaml'
 import { optionError } from '../errors.js'
 import { pathExists } from '../files.js'
@@ -37,9 +37,22 @@ const normalize = ({ path }: Setting, text: string): string =>
 /** Matches a value, which may be quoted, and the comment after it. */
 const COMMENTED = /^(\s*"[^"]*"|\s*'[^']*'|(?!\s*["']).*?)\s+#/
 
-/** Removes a comment, which `docker --env-file` and systemd keep. Not from secrets, or a directory that exists. */
-const withoutComment = ({ path, secret }: Setting, text: string): string =>
-  secret || (path === 'data' && pathExists(text)) ? text : (COMMENTED.exec(text)?.[1] ?? text)
+/** The kinds of settings whose values can contain ` #`. */
+const FREE_KINDS: readonly Setting['kind'][] = ['text', 'list', 'map']
+
+/**
+ * Removes a comment, which `docker --env-file` and systemd keep. Not from secrets, or a directory that exists. A value
+ * whose quotes a shell has removed looks the same, so cutting free text causes a warning.
+ */
+const withoutComment = ({ path, secret, kind, option, env }: Setting, text: string): string => {
+  const value = secret || (path === 'data' && pathExists(text)) ? undefined : COMMENTED.exec(text)?.[1]
+  if (value !== undefined && FREE_KINDS.includes(kind) && !option.words && unquote(value) === value.trim())
+    warnOnce(
+      `SOJOURN_COMMENT: ${env}`,
+      `${env} was cut at " #", which begins a comment. If the rest belongs to the value, put quotes inside those that the shell removes: ${env}='"… #…"'. Otherwise, move the comment to its own line`,
+    )
+  return value ?? text
+}
 
 /** Matches `7402`, `-1`, and also `4.194304e+06`, which is how Helm writes large numbers. */
 const INTEGER = /^-?\d+(\.\d+)?(e\+?\d+)?$/i

@@ -6,7 +6,7 @@ import { inspect } from 'node:util'
 import { openRegion } from '@sojourn/region'
 import { session } from 'sojourn/express'
 import { logoutTokens } from 'sojourn/identity'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { temporary } from '../../../../test/support/regions/replica.js'
 import { SETTINGS } from '../../src/config/catalogue.js'
 import { loadConfig } from '../../src/config/load.js'
@@ -83,6 +83,15 @@ describe('[CFG-1] comments in env files', () => {
     ['eu#1', 'eu#1'],
   ])('the region %j is %j', (text, region) => {
     expect(load({ SOJOURN_REGION: text }).settings.region).toBe(region)
+  })
+
+  it('text that is cut at a comment causes a warning, because a shell may have removed its quotes', () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    load({ SOJOURN_DATA: '"./shop #2" # the second', SOJOURN_SHARDS: '4 # one a core' })
+    expect(warn).not.toHaveBeenCalled()
+    load({ SOJOURN_DATA: './shop #2' })
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('SOJOURN_DATA was cut at " #"'), expect.anything()]])
   })
 
   it('a number loses its comment, and a secret stays whole', () => {
