@@ -26,7 +26,7 @@ export type LogoutReason = JwtReason | 'events' | 'nonce' | 'replayed'
 const MESSAGES: { readonly [reason in LogoutReason]: string } = {
   malformed: 'the logout token is not a signed JWT. Send it unchanged',
   'too-long': 'the logout token is longer than limits.maxTokenBytes',
-  header: 'the header contains keys or extensions, which are not accepted',
+  header: 'the header contains extensions, which are not accepted',
   type: 'the typ of the token is not logout+jwt, so it has another purpose',
   algorithm: 'the alg of the token is not allowed',
   key: 'the issuer has no key, or several, with the kid of the token',

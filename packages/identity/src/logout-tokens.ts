@@ -24,8 +24,11 @@ import { ALGORITHMS, type TokenAlgorithm } from './token-algorithms.js'
 const COMPACT_JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/
 /** Providers need not set `typ`, but tokens of another type, such as access tokens, are rejected. */
 const ACCEPTED_TYPES: readonly unknown[] = [undefined, 'jwt', 'logout+jwt']
-/** Header parameters that supply their own keys, or ask for unsupported features. */
-const FORBIDDEN_HEADERS = ['jwk', 'jku', 'x5u', 'x5c', 'crit', 'b64', 'zip']
+/**
+ * Header parameters that ask for unsupported features. Those that offer keys (`jwk`, `jku`, `x5u`, `x5c`) are ignored:
+ * some providers always send them, and only the configured keys verify a token.
+ */
+const FORBIDDEN_HEADERS = ['crit', 'b64', 'zip']
 
 /** A timer may fire a little before the wall clock shows its time. */
 const TIMER_ERROR_MS = 10

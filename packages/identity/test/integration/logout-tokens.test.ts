@@ -2,7 +2,7 @@
 import { createSecretKey } from 'node:crypto'
 import { EVERY_SID } from '@sojourn/core/internal'
 import { type Jwks, type LogoutTokensOptions, logoutTokens, readIssuerKeys } from '@sojourn/identity'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import {
   CLIENT_ID,
   jwksOf,
@@ -61,6 +61,18 @@ describe('[LOGOUT-1] verifying a logout token', () => {
     }
   })
 
+  it('logoutTokens ignores the keys that a header offers, and fetches none', async () => {
+    const { logouts, claims, sign } = open()
+    const fetched = vi.spyOn(globalThis, 'fetch').mockRejectedValue(new Error('no request is expected'))
+    onTestFinished(() => fetched.mockRestore())
+    const url = 'https://keys.invalid/jwks'
+    for (const header of [{ jwk: publicJwk(other) }, { jku: url }, { x5u: url }, { x5c: ['AA'] }]) {
+      expect(await logouts.verify(await sign({}, header))).toMatchObject({ sub: 'ada' })
+      expect(await reasonOf(logouts.verify(await logoutToken(other, claims(), header)))).toBe('signature')
+    }
+    expect(fetched).not.toHaveBeenCalled()
+  })
+
   it('logoutTokens rejects each kind of invalid token with a reason, and keeps its content out of the error', async () => {
     const { logouts, clock, claims, sign } = open()
     const iat = Math.floor(clock.now() / 1_000)
@@ -73,10 +85,7 @@ describe('[LOGOUT-1] verifying a logout token', () => {
       [`${'x'.repeat(9_000)}.b.c`, 'too-long'],
       [unsigned({ alg: 'none' }, claims()), 'malformed'],
       [unsigned({ alg: 'none' }, claims(), 'AA'), 'algorithm'],
-      [sign({}, { jwk: publicJwk(other) }), 'header'],
-      [sign({}, { jku: 'https://evil.example/jwks' }), 'header'],
-      [sign({}, { x5u: 'https://evil.example/x' }), 'header'],
-      [sign({}, { x5c: ['AA'] }), 'header'],
+      [sign({}, { zip: 'DEF' }), 'header'],
       [sign({}, { typ: 'at+jwt' }), 'type'],
       [sign({}, { typ: 'secevent+jwt' }), 'type'],
       [sign({}, { kid: 'unknown' }), 'key'],
