@@ -86,7 +86,9 @@ describe("[WEB-7] other members of express-session's API", () => {
     const { headers } = await get.browser.request('GET', `${get.url}/long`)
     expect(Number(/Max-Age=(\d+)/.exec(headers.getSetCookie()[0]!)![1]) * 1_000).toBeGreaterThanOrEqual(2 * DAY_MS)
     get.clock.advance(DAY_MS)
-    expect([await get('/life'), await get('/usual'), await get('/life')]).toEqual([2 * DAY_MS, null, 1_800_000])
+    expect([await get('/life'), await get('/usual'), await get('/life')]).toEqual([2 * DAY_MS, null, null])
+    for await (const { expiresAt } of get.sessions.sessions())
+      expect(expiresAt - get.clock.now()).toBeLessThan(2_000_000)
     expect([await get.status('/elsewhere'), await get('/')]).toEqual([500, { user: 'ada' }])
     expect([await get('/over'), await get('/')]).toEqual([null, {}])
   })
@@ -118,6 +120,52 @@ describe('[WEB-8] fields named like session methods', () => {
       expect([await get('/get'), await get('/')]).toEqual(['mine', { [name]: 'mine' }])
     },
   )
+
+  it.each(['id', 'handle', 'cookie', 'flash', 'save'])(
+    'a member that a logger hides and restores stays a member, and stores nothing: %s',
+    async (name) => {
+      const log: Handler = ({ session }) => {
+        const own = session[name]
+        if (own === undefined) return
+        session[name] = '[Redacted]'
+        session[name] = own
+      }
+      const get = await visitor({ '/log': log, '/type': ({ session }) => typeof session[name] })
+      await get('/log')
+      expect(await get.sessions.count()).toBe(0)
+      await get('/login')
+      const type = await get('/type')
+      await get('/log')
+      expect([await get('/'), await get('/type')]).toEqual([{ user: 'ada' }, type])
+    },
+  )
+
+  it('an id that the app has read is stored, although a logger hides and restores it', async () => {
+    const get = await visitor({
+      '/id': (req) => {
+        const { sessionID, session } = req
+        const own = session.id
+        Object.assign(session, { id: '[Redacted]' }).id = own
+        return sessionID
+      },
+    })
+    expect((await get.sessions.get(await get('/id')))?.data).toEqual({})
+  })
+
+  it('the members of a copy are undefined, and setting them changes only the copy', async () => {
+    const get = await visitor({
+      '/copy': ({ session }) => {
+        const copy = Object.assign(Object.create(Object.getPrototypeOf(session)), session)
+        const types = ['id', 'handle', 'cookie', 'flash', 'save'].map((name) => typeof copy[name])
+        return [[...new Set(types)], Object.assign(copy, { id: '[Redacted]' })]
+      },
+    })
+    await get('/login')
+    expect([await get('/copy'), await get('/')]).toEqual([
+      [['undefined'], { user: 'ada', id: '[Redacted]' }],
+      { user: 'ada' },
+    ])
+  })
 
   it('properties that the app adds to `flash` are stored, but adding them to another method fails the request', async () => {
     const get = await visitor({

@@ -1,5 +1,6 @@
 /** Derives a session's idle timeout from its cookie's `maxAge`, and keeps both within the region's maximum lifetime. */
 import type { Data, Lifetimes } from '@sojourn/core/internal'
+import { warnOfDefaultTimeout } from '@sojourn/middleware'
 import { capCookie, requestedLifetimeMs, withoutJitter } from './cookie.js'
 import type { StoreSettings } from './options.js'
 
@@ -16,7 +17,10 @@ export const idleTimeoutFor = (settings: StoreSettings, cookie: unknown, koaMaxA
   const lifetimes = knownLifetimes(settings)
   const cookieLifetimeMs = withoutJitter(requestedLifetimeMs(cookie, settings.clock.now()), base?.cookie)
   const requestedMs = cookieLifetimeMs ?? (typeof koaMaxAge === 'number' ? koaMaxAge : undefined)
-  if (requestedMs === undefined) return lifetimes?.idleTimeoutMs
+  if (requestedMs === undefined) {
+    warnOfDefaultTimeout(lifetimes)
+    return lifetimes?.idleTimeoutMs
+  }
   if (lifetimes === undefined || requestedMs <= lifetimes.maxLifetimeMs)
     return requestedMs <= 0 ? requestedMs : Math.ceil(requestedMs)
   settings.warnings.emitOnce('SOJOURN_COOKIE_CUT', requestedMs, lifetimes.maxLifetimeMs)

@@ -18,14 +18,14 @@ class Cookie {
   }
 
   get maxAge(): number | null {
-    return this.#owner.idleTimeoutMs ?? null
+    return this.#owner.endsWithBrowser ? null : (this.#owner.idleTimeoutMs ?? null)
   }
 
-  /** Sets the idle timeout. `null` and `false` restore the default, and a time in the past ends the session. */
+  /** Sets the idle timeout. With `null` or `false`, the cookie ends with the browser. A past time ends the session. */
   set maxAge(lifetime: unknown) {
     const ms = types.isDate(lifetime) ? lifetime.getTime() - this.#owner.settings.clock.now() : lifetime
     if (typeof ms === 'number' && ms < 1) answer(this.#owner.destroy(), undefined)
-    else this.#owner.remember(ms === null || ms === undefined || ms === false ? 'default' : (ms as number))
+    else this.#owner.remember(ms === null || ms === undefined || ms === false ? false : (ms as number))
   }
 
   get originalMaxAge(): number | null {
@@ -87,6 +87,10 @@ export class ExpressSession extends BaseSession {
   /** Detects connect-flash and express-flash by the name of the function that they add to the request. */
   static override hasFlashField({ flash }: { readonly flash?: { readonly name: string } }): boolean {
     return flash?.name === '_flash'
+  }
+
+  static override takeBack(owner: SessionOwner, key: string, value: unknown): boolean {
+    return key === 'cookie' ? value instanceof Cookie : BaseSession.takeBack(owner, key, value)
   }
 
   get cookie(): Cookie {

@@ -47,7 +47,11 @@ const warnIfOutside = (domain: string, host: string): void => {
 /** Removes `__Host-` or `__Secure-` from a cookie's name. */
 export const withoutPrefix = (name: string): string => name.replace(PREFIX, '')
 
-/** True for plain HTTP on localhost. Only the configured `url` may relax the cookie, as a proxy can rewrite Host. */
+/**
+ * True for plain HTTP on localhost. A request's own URL does not prove that, because a proxy can rewrite Host.
+ * @example isHttpLocalhost('http://127.0.0.1:3000') // true
+ * @internal
+ */
 export const isHttpLocalhost = (url: string): boolean => {
   const { protocol, hostname } = new URL(url)
   return protocol === 'http:' && /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/.test(hostname)

@@ -59,19 +59,24 @@ const SAME_SITE = { lax: 'Lax', strict: 'Strict', none: 'None' } as const
 
 /**
  * Formats the value of a Set-Cookie header.
- * @param livesForMs the remaining lifetime; 0 deletes the cookie
+ * @param livesForMs the remaining lifetime; 0 deletes the cookie, and undefined lets it end with the browser
  */
 export const formatSetCookie = (
   name: string,
   value: string,
   { domain, path, sameSite, partitioned, isSecure }: CookieAttributes,
-  livesForMs: number,
+  livesForMs: number | undefined,
   now: number,
 ): string => {
+  const lifetime = livesForMs === undefined ? '' : formatLifetime(livesForMs, now)
+  const scope = domain === undefined ? `Path=${path}` : `Domain=${domain}; Path=${path}`
+  const flags = `${isSecure ? '; Secure' : ''}; SameSite=${SAME_SITE[sameSite]}${partitioned ? '; Partitioned' : ''}`
+  return `${name}=${value}; ${scope}${lifetime}; HttpOnly${flags}`
+}
+
+const formatLifetime = (livesForMs: number, now: number): string => {
   // Rounded up: a cookie must not expire before its session.
   const seconds = Math.ceil(livesForMs / 1_000)
   const expires = new Date(seconds === 0 ? 0 : Math.ceil(now / 1_000) * 1_000 + seconds * 1_000).toUTCString()
-  const scope = domain === undefined ? `Path=${path}` : `Domain=${domain}; Path=${path}`
-  const flags = `${isSecure ? '; Secure' : ''}; SameSite=${SAME_SITE[sameSite]}${partitioned ? '; Partitioned' : ''}`
-  return `${name}=${value}; ${scope}; Max-Age=${seconds}; Expires=${expires}; HttpOnly${flags}`
+  return `; Max-Age=${seconds}; Expires=${expires}`
 }

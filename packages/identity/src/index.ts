@@ -1,6 +1,7 @@
 /** The entry point of `@sojourn/identity`: session cookies, CSRF protection and JWTs. */
 
 export type { RequestHeaders } from '@sojourn/core'
+export { isHttpLocalhost } from './cookie-checks.js'
 export type { CookiePlace } from './cookie-header.js'
 export type { CookieValue } from './cookie-value.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'

@@ -152,6 +152,11 @@ export const SERIALIZE_OPTIONS = {
     'now, if it is signed',
   ),
   spare: option(FLAG_RULE, false, "Write the spare cookie, which holds a visitor's session and replaces no other"),
+  endsWithBrowser: option(
+    FLAG_RULE,
+    false,
+    'Leave `Max-Age` and `Expires` out, so that closing the browser deletes the cookie',
+  ),
 }
 
 const CSRF_KEYS = { keys: required(KEYS, 'Secrets that sign tokens. The first one signs, all verify') }

@@ -197,23 +197,19 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
     serialize(session, overrides = {}) {
       checkSession(session)
       const { named, value, livesForMs, now } = buildCookie(session, overrides)
-      return formatSetCookie(named, value, attributes, livesForMs, now)
+      const endsWithBrowser = overrides.endsWithBrowser && livesForMs > 0
+      return formatSetCookie(named, value, attributes, endsWithBrowser ? undefined : livesForMs, now)
     },
     serializeAll: (session, overrides) => [
       ...(overrides?.spare ? [] : formerScopes.map(deletionHeader)),
       cookie.serialize(session, overrides),
     ],
     attributes(session, overrides = {}) {
-      if (session !== null) checkSession(session)
-      const { named = name, value = '', livesForMs = 0 } = session === null ? {} : buildCookie(session, overrides)
-      const { domain, path, sameSite, partitioned, isSecure } = attributes
-      const maxAge = Math.min(Math.ceil(livesForMs / 1_000), MAX_AGE_SECONDS)
-      const others = { path, maxAge, httpOnly: true, secure: isSecure, sameSite } as const
-      return {
-        name: named,
-        value,
-        options: { ...others, ...(domain !== undefined && { domain }), ...(partitioned && { partitioned }) },
-      }
+      if (session === null) return frameworkCookie(name, '', 0, attributes)
+      checkSession(session)
+      const { named, value, livesForMs } = buildCookie(session, overrides)
+      if (overrides.endsWithBrowser) refuseOption('endsWithBrowser', 'is for `serialize`. Leave `maxAge` out instead')
+      return frameworkCookie(named, value, livesForMs, attributes)
     },
     clear: () => deletionHeader(attributes),
     clearAll: () => [...formerScopes, attributes].map(deletionHeader),
@@ -232,6 +228,17 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
     },
   }
   return cookie
+}
+
+const frameworkCookie = (name: string, value: string, livesForMs: number, scope: CookieAttributes): FrameworkCookie => {
+  const { domain, path, sameSite, partitioned, isSecure } = scope
+  const maxAge = Math.min(Math.ceil(livesForMs / 1_000), MAX_AGE_SECONDS)
+  const others = { path, maxAge, httpOnly: true, secure: isSecure, sameSite } as const
+  return {
+    name,
+    value,
+    options: { ...others, ...(domain !== undefined && { domain }), ...(partitioned && { partitioned }) },
+  }
 }
 
 /** Returns a function that parses and verifies this cookie's values in a request, newest first, and caches them. */

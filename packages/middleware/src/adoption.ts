@@ -14,8 +14,9 @@ import {
   SojournError,
   warnOnce,
 } from '@sojourn/core/internal'
-import { readGeneration } from './fastify-generations.js'
+import { type FormerSession, formerKeyOf, formerSessionOf } from './former-session.js'
 import { ignoring } from './sessions.js'
+import { warnOfDefaultTimeout } from './shorter-timeout.js'
 import { type LoginOptions, loginIn } from './subject.js'
 import { endTracked } from './tracking.js'
 
@@ -101,15 +102,16 @@ export class Adoption {
   }
 
   async #adopt(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
-    const legacy = await readGeneration(sid, (key) => this.#readLegacy(key, from, adopter.clock)).catch(
-      (error: unknown) => this.#onReadError(error),
-    )
-    if (!legacy) return undefined
+    const key = formerKeyOf(sid)
+    const stored = await this.#readLegacy(key, from, adopter.clock).catch((error: unknown) => this.#onReadError(error))
+    const former = stored ? formerSessionOf(key, stored) : undefined
+    // The ids differ if a login has given the session a new cookie.
+    if (former?.id !== sid) return undefined
     try {
       // Another region may have adopted or ended it a moment ago.
       const existing = await adopter.sessions.get(sid, { read: 'all' }).catch(ignoring('QUORUM_UNMET'))
       if (existing) return existing
-      const session = await storeAdopted(sid, legacy, adopter)
+      const session = await storeAdopted(former, adopter)
       if (session) this.adopted++
       return session
     } catch (error) {
@@ -178,15 +180,15 @@ const reasonOf = (error: unknown): unknown => {
 
 /** Stores an adopted session, unless it has expired. @throws SESSION_EXISTS, SESSION_TOO_LARGE, INVALID_DATA */
 const storeAdopted = async (
-  id: string,
-  legacy: object,
+  former: FormerSession,
   { sessions, clock, dataOf, ...loginOptions }: Adopter,
 ): Promise<Session | undefined> => {
-  const idleTimeout = idleTimeoutOf(legacy, clock.now())
+  const idleTimeout = idleTimeoutOf(former, clock.now())
   if (idleTimeout !== undefined && idleTimeout <= 0) return undefined
-  const data = dataOf(legacy)
+  if (idleTimeout === undefined) warnOfDefaultTimeout(sessions.lifetimes?.())
+  const data = dataOf(former.data)
   return sessions.create(data, {
-    id,
+    id: former.id,
     idleTimeout,
     ...loginIn(data, { ...loginOptions, clock }),
     // The login time is unknown, so it counts as earlier than any logout of this user that Sojourn has recorded.
@@ -198,12 +200,10 @@ const storeAdopted = async (
 
 /**
  * Returns the idle timeout of an adopted session, in milliseconds. Adoption counts as a use, so a cookie with a
- * `maxAge` gets all of it again: its stored `expires` may be stale. Without a `maxAge`, `expires` is a fixed end.
+ * `maxAge` gets all of it again.
  */
-export const idleTimeoutOf = (legacy: object, now: number): number | undefined => {
-  const { cookie, _maxAge } = legacy as { cookie?: { originalMaxAge?: unknown; expires?: unknown }; _maxAge?: unknown }
-  const idleMs = cookie?.originalMaxAge ?? _maxAge
-  if (typeof idleMs === 'number') return Math.ceil(idleMs)
-  const expiresAt = cookie?.expires ? new Date(cookie.expires as string | Date).getTime() : Number.NaN
+export const idleTimeoutOf = ({ idleTimeoutMs, fixedEnd }: FormerSession, now: number): number | undefined => {
+  if (fixedEnd === undefined) return idleTimeoutMs
+  const expiresAt = new Date(fixedEnd as string | Date).getTime()
   return Number.isNaN(expiresAt) ? undefined : expiresAt - now
 }

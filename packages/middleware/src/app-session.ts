@@ -6,8 +6,10 @@ import type { Duration, SessionKey } from '@sojourn/core'
 import {
   type AnyData,
   type Data,
+  isProduction,
   mutableCopy,
   type OnCopy,
+  reportUnsafe,
   SojournError,
   slotsOf,
   warnOnce,
@@ -39,10 +41,11 @@ export interface SessionMethods {
   regenerate(keep: readonly string[], callback?: Callback): Promise<void>
   regenerate(callback?: Callback): Promise<void>
   /**
-   * Keeps the session for this long after its last use, for example for "remember me".
-   * @example session.remember('30 days')
+   * Keeps the session for this long after its last use, for example for "remember me". With `false`, the session has the
+   * default idle timeout, and its cookie ends with the browser.
+   * @example session.remember(form.rememberMe ? '30 days' : false)
    */
-  remember(duration: Duration): void
+  remember(duration: Duration | false): void
   /**
    * Stores messages for the next page, or returns and removes them. It takes the same arguments as connect-flash.
    * @example
@@ -67,15 +70,19 @@ export interface SessionOwner {
   readonly handle: SessionKey | undefined
   /** Undefined while the session store is being opened, because its default is not known yet. */
   readonly idleTimeoutMs: number | undefined
+  /** True if the browser deletes the session's cookie when it closes. */
+  readonly endsWithBrowser: boolean
   /** Returns the id that the browser will have after this request, and reserves a new one if necessary. */
   lastingId(): string
+  /** True if the value is the session's id. If the last read of the id has reserved it, that is undone. */
+  takeBackId(value: unknown): boolean
   touch(): void
   save(): Promise<void>
   reload(): Promise<void>
   lockable(): Lockable
   /** @param keep set by `regenerate`: the names of the fields to carry over to the new session */
   destroy(keep?: readonly string[]): Promise<void>
-  remember(duration: Duration | 'default'): void
+  remember(duration: Duration | 'default' | false): void
 }
 
 /** Reports an outcome by callback, or else by promise. An ignored rejection is left to the request's final save. */
@@ -113,6 +120,13 @@ export class BaseSession {
     return false
   }
 
+  /** True if the value came from the getter `key`, as when a logger restores a member that it has hidden. */
+  static takeBack(owner: SessionOwner, key: string, value: unknown): boolean {
+    if (key === 'id') return owner.takeBackId(value)
+    if (key === 'handle') return value !== undefined && value === owner.handle
+    return key === 'flash' && flashFields.has(value as object)
+  }
+
   get id() {
     return ownerOf(this).lastingId()
   }
@@ -138,7 +152,7 @@ export class BaseSession {
     return answer(ownerOf(this).destroy(keep as readonly string[]), callback as Callback | undefined)
   }
 
-  remember(duration: Duration) {
+  remember(duration: Duration | false) {
     ownerOf(this).remember(duration)
   }
 
@@ -189,12 +203,46 @@ const createFlashMember = (session: object, stored: FlashMessages | undefined): 
 const overrideMember = (session: object, key: string, value: unknown): void => {
   const field = flashFields.get(value as object) ?? value
   setField(session, key, field)
-  if (typeof field === 'function' || (key === 'flash' && hasFlashField(session))) return
-  warnOnce(
-    `SOJOURN_FIELD: ${key}`,
-    `a session has the field ${key}, which hides the member of that name: calling it throws "not a function". To use the member, delete or rename the field. To keep the field, give the middleware the option fields: ['${key}']`,
-  )
+  warnOfField(session, key, field)
 }
+
+/** The members that apps mistake for their user, and the visitors for whom each has a value. */
+const VISITORS_WITH_MEMBER = new Map([
+  ['id', 'every visitor'],
+  ['handle', 'every visitor with any data'],
+])
+
+const warnOfField = (session: object, key: string, field: unknown): void => {
+  if (typeof field === 'function' || (key === 'flash' && hasFlashField(session))) return
+  const remedy = `give the middleware the option fields: ['${key}']`
+  const visitors = VISITORS_WITH_MEMBER.get(key)
+  const message = visitors
+    ? `a session has the field ${key}. Without that field, session.${key} is Sojourn's own ${key}, so a guard such as if (session.${key}) lets ${visitors} pass. Rename the field, or ${remedy}`
+    : `a session has the field ${key}, which hides the member of that name: calling it throws "not a function". To use the member, delete or rename the field. To keep the field, ${remedy}`
+  if (visitors && isProduction()) reportUnsafe(`A${message.slice(1)}`)
+  else warnOnce(`SOJOURN_FIELD: ${key}`, message)
+}
+
+/**
+ * Returns the setter of a member. Another value becomes a field that hides the member, until the member gets its own
+ * value back. Loggers do both to redact a field, and must neither store the secret id as data, nor cause a warning.
+ * @param method the member's value, unless that comes from a getter
+ */
+const memberSetter = (Base: SessionClass, key: string, method: unknown) =>
+  function set(this: object, value: unknown): void {
+    const owner = BaseSession.ownerOf(this)
+    const isHidden = Object.hasOwn(this, key)
+    if (owner === undefined) setField(this, key, value)
+    // `session.flash ||= {}` and `session.flash = session.flash || {}` both ask for a field.
+    else if (flashFields.has(value as object) && !isHidden) overrideMember(this, key, value)
+    else if (method ? value === method : Base.takeBack(owner, key, value)) Reflect.deleteProperty(this, key)
+    else {
+      Object.defineProperty(this, key, { configurable: true, enumerable: true, get: valueGetter(value), set })
+      void Promise.resolve().then(() => Object.hasOwn(this, key) && warnOfField(this, key, value))
+    }
+  }
+
+const valueGetter = (value: unknown) => () => value
 
 /** Makes assignments to a method's properties throw. In code without "use strict", they would be lost silently. */
 const rejectPropertyWrites = (method: object, key: string): object =>
@@ -215,11 +263,13 @@ export const withOverridableMembers = (Base: SessionClass, fields: readonly stri
     for (const [key, { get, value }] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
       if (Object.hasOwn(Session.prototype, key)) continue
       const method = value && rejectPropertyWrites(value, key)
-      const set = function (this: object, field: unknown) {
-        overrideMember(this, key, field)
+      // A copy of a session has its prototype, but belongs to no request, and so has no members.
+      const getMember = function (this: object) {
+        return BaseSession.ownerOf(this) && (get ? get.call(this) : method)
       }
+      const set = memberSetter(Base, key, method)
       // A name in `fields` becomes an ordinary property. Any other member gets a setter that lets data hide it.
-      const member = fields.includes(key) ? { value: undefined, writable: true } : { get: get ?? (() => method), set }
+      const member = fields.includes(key) ? { value: undefined, writable: true } : { get: getMember, set }
       Object.defineProperty(Session.prototype, key, { ...member, configurable: true })
     }
   return Session

@@ -18,6 +18,11 @@ const MAX_COOKIE_MS = 34_560_000_000
 
 /** The time of issue that marks a cookie which lasts for the maximum lifetime. 0 means that the time is unknown. */
 const LASTING = 1
+/**
+ * The time of issue that marks a cookie which ends with the browser. Such a cookie needs no renewal. It carries the
+ * app's choice itself, so every region respects that when it gives the session a new cookie (ADR 86).
+ */
+const ENDS_WITH_BROWSER = 2
 
 export const NO_COOKIES: readonly string[] = []
 
@@ -65,6 +70,11 @@ export class BrowserCookies {
   /** With the option `follow`, the position of the last write, which the cookie carries to other regions. */
   #lastWritePosition: string | undefined
 
+  /** True if the cookies that this request sets must end with the browser. */
+  #endsWithBrowser: boolean
+  /** True once the app has chosen that, or the opposite, in this request. */
+  #isEndChosen = false
+
   /** @param found the request's session, even if it was found through the cookie of a previous store */
   constructor(settings: MiddlewareSettings, { request, values, lastingIn }: SentCookies, found: Session | undefined) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
@@ -78,6 +88,18 @@ export class BrowserCookies {
     this.#lastSent = matchingCookie && found
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
     this.#lastWritePosition = settings.follow ? this.#lastSent?.written : undefined
+    this.#endsWithBrowser = this.#renewedAt === ENDS_WITH_BROWSER
+  }
+
+  get endsWithBrowser(): boolean {
+    return this.#endsWithBrowser
+  }
+
+  /** Decides if the cookie ends with the browser, or lasts as long as its session. */
+  chooseEnd(endsWithBrowser: boolean): void {
+    if (endsWithBrowser !== this.#endsWithBrowser) this.forceResend()
+    this.#endsWithBrowser = endsWithBrowser
+    this.#isEndChosen = true
   }
 
   /** True if the browser has a spare cookie that the main cookie overrides. */
@@ -96,10 +118,14 @@ export class BrowserCookies {
     const { cookie, clock } = this.#settings
     const lifetimeMs = this.#lastingIn?.store?.lifetimes().maxLifetimeMs ?? stored.expiresAt - clock.now()
     const serialize = (id: string, spare: boolean) =>
-      cookie.serializeAll(this.#withLifetime({ id }, lifetimeMs), { spare })
+      cookie.serializeAll(this.#withLifetime({ id }, lifetimeMs), { spare, ...this.#browserEndOptions })
     this.#hasMainCookie = true
     this.#spareId = stored.id
     return [...serialize(newId, false), ...serialize(stored.id, true)]
+  }
+
+  get #browserEndOptions() {
+    return this.#endsWithBrowser ? { endsWithBrowser: true, issuedAt: ENDS_WITH_BROWSER } : undefined
   }
 
   /** Describes a cookie whose expiry is not that of the stored session. */
@@ -118,6 +144,7 @@ export class BrowserCookies {
   needsUpdate({ id, expiresAt, lastUsedAt }: CookieFields): boolean {
     const lastSent = this.#lastSent
     if (id !== lastSent?.id || this.#hasStaleSpare) return true
+    if (this.#endsWithBrowser) return false
     // A cookie that expires with its session, as from another framework, is replaced once.
     if (this.#lastingIn) return this.#renewedAt !== LASTING
     return expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt
@@ -128,9 +155,14 @@ export class BrowserCookies {
     this.#lastSent = undefined
   }
 
-  /** After a logout, the main cookie holds no session to protect, so the next session may use it. */
-  onLogout(): void {
+  /**
+   * After a logout, the main cookie holds no session to protect, so the next session may use it. That session gets a
+   * lasting cookie again.
+   * @param isRegenerated true to keep a choice that the app has made in this request
+   */
+  onLogout(isRegenerated: boolean): void {
     this.#needsSpare = false
+    this.#endsWithBrowser &&= isRegenerated && this.#isEndChosen
   }
 
   /** Returns the `Set-Cookie` headers that bring the browser up to date with the request's session. */
@@ -163,9 +195,10 @@ export class BrowserCookies {
       after: writePosition,
       issuedAt: Math.floor(session.lastUsedAt),
       spare,
+      ...this.#browserEndOptions,
     })
     const cookies = spare ? sessionCookies : [...this.#clearSpare(), ...sessionCookies]
-    if (!hasChanged) renewalCookies.set(cookies, this.#isRenewalOverdue)
+    if (!hasChanged) renewalCookies.set(cookies, !this.#endsWithBrowser && this.#isRenewalOverdue)
     if (spare) this.#spareId = session.id
     else this.#hasMainCookie = true
     this.#lastSent = session

@@ -12,9 +12,11 @@ import {
 } from '@sojourn/core/internal'
 import { signedIdIn } from '@sojourn/identity'
 import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
+import { formerSessionOf } from './former-session.js'
 import type { FormerSessionsOptions } from './options.generated.js'
 import { FORMER_OPTIONS } from './options.js'
 import { getSession, ignoring } from './sessions.js'
+import { warnOfDefaultTimeout } from './shorter-timeout.js'
 
 const readFormerOptions = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
@@ -45,9 +47,14 @@ class SignedSessions extends Adoption implements FormerSessions {
  * object from the data, and restores the full idle timeout, which an import had cut to the time that was left.
  */
 const completeMigration = async (found: Session, { sessions, clock }: Adopter): Promise<Session | undefined> => {
+  const former = formerSessionOf(found.id, found.data)
+  // An earlier version has imported this session under its key, which is the id from before its login.
+  if (former.id !== found.id) return undefined
   const { cookie, ...data } = found.data
   if (!isPlainObject(cookie) || !('originalMaxAge' in cookie)) return found
-  const idleTimeout = idleTimeoutOf(found.data, clock.now()) ?? sessions.lifetimes().idleTimeoutMs
+  const ownTimeout = idleTimeoutOf(former, clock.now())
+  if (ownTimeout === undefined) warnOfDefaultTimeout(sessions.lifetimes())
+  const idleTimeout = ownTimeout ?? sessions.lifetimes().idleTimeoutMs
   if (idleTimeout <= 0) return undefined
   const options = { base: found.data, idleTimeout, write: 'local' } as const
   return sessions.replace(found.id, data, options).catch(ignoring('SESSION_NOT_FOUND'))

@@ -18,11 +18,12 @@ export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devi
 export type { DeviceTexts } from './devices/page.js'
 export { signalOf, type Watchable } from './end-signal.js'
 export { withStatus } from './error-status.js'
+export { formerSessionOf } from './former-session.js'
 export { formerSessions } from './former-sessions.js'
 export { closeAtEvent, closeWithServer, pendingSaves, watchRequests } from './framework-server.js'
 export { addCookies, answerFailure, hasSentHeaders, headersOf, holdResponse } from './held-response.js'
-export { KeyValues } from './key-values.js'
-export { savingAtEnd, warnNoLateSave } from './late-saves.js'
+export { KeyValues, warnOfUntimedValue } from './key-values.js'
+export { savingAtEnd, warnNoLateSave, warnNoSaveInAfter } from './late-saves.js'
 export { type Lockable, runLocked, sectionLockOf, sessionEnded, writesAllFields } from './lockable.js'
 export { isUpgrade, SessionMiddleware } from './middleware.js'
 export {
@@ -54,6 +55,7 @@ export { refusal, respond, withCookies } from './response.js'
 export type { ResilientSessions as Sessions } from './sessions.js'
 export { getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
 export { makePrivate, shouldSkipCookies, warnCachedRoute } from './shared-caches.js'
+export { warnOfDefaultTimeout } from './shorter-timeout.js'
 export {
   NO_DATA,
   overwritesAChange,

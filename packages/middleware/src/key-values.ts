@@ -2,7 +2,7 @@
  * A key-value store on top of sessions, behind the adapters for unstorage and Better Auth. Those libraries choose their
  * own keys, and may set a key again after deleting it, which a session id does not allow (see `value-sessions.ts`).
  */
-import { type Data, isPlainObject, SojournError } from '@sojourn/core/internal'
+import { type Data, isPlainObject, SojournError, warnOnce } from '@sojourn/core/internal'
 import { SessionsSource } from './opening.js'
 import { type KeyValueOptions, readKeyValueOptions } from './options.js'
 import { ignoring } from './sessions.js'
@@ -167,3 +167,10 @@ export class KeyValues {
     return [...keys]
   }
 }
+
+/** Tells a user of unstorage that a value will expire, although nobody has asked for that. */
+export const warnOfUntimedValue = (): void =>
+  warnOnce(
+    'SOJOURN_VALUE_EXPIRES',
+    'sojournDriver got a value without a ttl. Unlike in other drivers, it expires when it is unused for session.idleTimeout, and after session.maxLifetime at the latest. Keep lasting data, such as the users and accounts of Auth.js, in a database, and give other values a ttl',
+  )

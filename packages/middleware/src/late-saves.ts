@@ -77,3 +77,10 @@ export const saveBeforeEnd = (response: ServerResponse, save: Save): void => {
 /** Reports that the framework cannot tell us when a response has ended. */
 export const warnNoLateSave = (cause: unknown): void =>
   warnOnce('SOJOURN_NO_LATE_SAVE', `changes of a session are lost unless the app calls save(), because of: ${cause}`)
+
+/** Reports that Next.js cannot tell us when the app's tasks have ended. */
+export const warnNoSaveInAfter = (): void =>
+  warnOnce(
+    'SOJOURN_NO_SAVE_IN_AFTER',
+    'with this version of Next.js, a change of the session inside after() is lost unless the app calls save()',
+  )

@@ -8,6 +8,7 @@ import {
   type Data,
   headerOf,
   isPositionToken,
+  isProduction,
   isSojournError,
   isThenable,
   type MaybePromise,
@@ -20,9 +21,10 @@ import {
 import { type CookieValue, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { BaseSession, type SessionClass, withOverridableMembers } from './app-session.js'
 import { withStatus } from './error-status.js'
+import { localCookie, needsLocalCookie, warnOfHiddenProxy } from './local-cookie.js'
 import { PRERENDER_HEADER, SessionsSource } from './opening.js'
-import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from './options.js'
-import { type IncomingRequest, rejectCrossSiteWrite } from './other-sites.js'
+import { checkOptions, type MiddlewareOptions, type MiddlewareSettings, PLACEHOLDER_KEY } from './options.js'
+import { guardWrite, type IncomingRequest } from './other-sites.js'
 import { plainFields } from './plain.js'
 import { RequestLock } from './request-lock.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
@@ -42,6 +44,10 @@ const UNVERIFIED: readonly CookieValue[] = [{ id: '' }]
 
 export class SessionMiddleware {
   readonly #settings: MiddlewareSettings
+  /** The settings for requests to http://localhost, if those get another cookie (local-cookie.ts). */
+  readonly #localSettings: MiddlewareSettings | undefined
+  /** The names of the cookies that it may set. */
+  readonly cookieNames: readonly string[]
   readonly source: SessionsSource
   readonly sessions: OpenSessions
   readonly #Session: SessionClass
@@ -56,6 +62,12 @@ export class SessionMiddleware {
    */
   constructor(options: MiddlewareOptions, Session: SessionClass = BaseSession, { hasLastingCookies = false } = {}) {
     this.#settings = checkOptions(options)
+    if (options.cookie === undefined && !isProduction())
+      this.#localSettings = {
+        ...this.#settings,
+        cookie: localCookie(this.#settings.signed ? [PLACEHOLDER_KEY] : undefined),
+      }
+    this.cookieNames = [this.cookieName, ...(this.#localSettings ? [this.#localSettings.cookie.name] : [])]
     this.#hasLastingCookies = hasLastingCookies
     this.source = SessionsSource.of(this.#settings.sessions)
     this.sessions = this.source.get
@@ -79,12 +91,19 @@ export class SessionMiddleware {
       throw withStatus(new SojournError('INVALID_OPTION', message, { option: 'signed' }), 500)
     }
     this.#settings.cookie = sessionCookie({ ...this.#keylessCookie, keys })
+    if (this.#localSettings) this.#localSettings.cookie = localCookie(keys)
     this.#keylessCookie = undefined
     return sessions
   }
 
   get cookieName(): string {
     return this.#settings.cookie.name
+  }
+
+  #settingsFor(request: IncomingRequest): MiddlewareSettings {
+    if (!this.#localSettings || !needsLocalCookie(request, this.cookieName)) return this.#settings
+    warnOfHiddenProxy(request)
+    return this.#localSettings
   }
 
   /** @deprecated Use {@link tagOnce}. */
@@ -122,8 +141,8 @@ export class SessionMiddleware {
     send?: SendCookies,
     isExempt = false,
   ): MaybePromise<RequestSession> {
-    const settings = this.#settings
-    const lacksKeys = this.#keylessCookie && headerOf(request.headers, 'cookie', '; ')?.includes(this.cookieName)
+    const settings = this.#settingsFor(request)
+    const lacksKeys = this.#keylessCookie && headerOf(request.headers, 'cookie', '; ')?.includes(settings.cookie.name)
     let cookieValues = lacksKeys ? UNVERIFIED : settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
     const createRequestSession = (state: RequestSessionState, lock?: RequestLock) =>
@@ -166,12 +185,12 @@ export class SessionMiddleware {
         (error: unknown) => onReadError(error, isOutage(error)),
       )
     }
-    const found = rejectOnThrow(() => {
-      if (request.method !== 'GET') rejectCrossSiteWrite(request, settings.cookie.origin, settings.origins)
-      return findSession()
-    })
+    const refused = rejectOnThrow(() => guardWrite(request, settings))
+    if (types.isPromise(refused))
+      return (refused as Promise<never>).catch((error: unknown) => onReadError(error, false))
+    const found = rejectOnThrow(findSession)
     if (!types.isPromise(found)) return lockAndCreate(found)
-    return found.then(lockAndCreate, (error: unknown) => onReadError(error, !isSojournError(error, 'CSRF_REFUSED')))
+    return found.then(lockAndCreate, (error: unknown) => onReadError(error, true))
   }
 
   /** Takes the lock, and reads the session again, because the previous holder may have changed or ended it. */
@@ -199,7 +218,10 @@ export class SessionMiddleware {
   #adopt(id: string): MaybePromise<Session | undefined> {
     const { adoptFrom, clock, subject, auth } = this.#settings
     // The `cookie` field of the imported session is not needed.
-    const dataOf = (legacy: object) => plainFields(legacy, undefined, [], 'cookie') as Data
+    const dataOf = (legacy: object) => {
+      const { cookie: _, ...data } = plainFields(legacy)
+      return data as Data
+    }
     return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, auth, dataOf }))
   }
 

@@ -89,6 +89,15 @@ export const LOCK_TIMEOUT = option(
   'How long a request waits for the lock before it fails with status 503',
 )
 
+/** Selects all requests, none, or those for which a function says so. */
+const REQUESTS_RULE = typedOption<boolean | ((request: AnyData) => boolean)>(
+  'boolean | ((request: AnyData) => boolean)',
+  {
+    allowed: 'true, false, or a function of the request',
+    takes: (value) => typeof value === 'boolean' || typeof value === 'function',
+  },
+)
+
 const COOKIE_METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
 
 export const MIDDLEWARE_OPTIONS = {
@@ -108,10 +117,7 @@ export const MIDDLEWARE_OPTIONS = {
   signed: option(FLAG_RULE, false, "Sign the cookie with the region's `cookieKeys`, which follow from its `secret`"),
   ...DATA_OPTIONS,
   lock: option(
-    typedOption<boolean | ((request: AnyData) => boolean)>('boolean | ((request: AnyData) => boolean)', {
-      allowed: 'true, false, or a function of the request',
-      takes: (value) => typeof value === 'boolean' || typeof value === 'function',
-    }),
+    REQUESTS_RULE,
     false,
     'Requests of one session run one at a time within the region: all, or those for which a function returns true',
   ),
@@ -127,6 +133,11 @@ export const MIDDLEWARE_OPTIONS = {
       'Origins whose pages may write with the cookie, such as `https://*.shop.example` or `capacitor://localhost`. Without `cookie.url`, list the app, too. Others are refused (CSRF)',
     otherwise: 'the app itself',
   },
+  checkOrigin: option(
+    REQUESTS_RULE,
+    true,
+    'Refuse writes from other origins (CSRF): all, or except those for which a function returns false, such as the callback of a SAML login',
+  ),
   adoptFrom: optional(
     typedOption<FormerSessions>('FormerSessions', {
       ...portRule('idIn', 'find'),
@@ -200,7 +211,7 @@ const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
 })
 
 /** With `signed`, this stands in until the region is open. No cookie is read before then. */
-const PLACEHOLDER_KEY = new Uint8Array(32)
+export const PLACEHOLDER_KEY = new Uint8Array(32)
 
 /** Validates the options, and returns them with their defaults. @throws INVALID_OPTION */
 export const checkOptions = (options: InputOf<typeof MIDDLEWARE_OPTIONS>) => {

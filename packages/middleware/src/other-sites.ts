@@ -1,5 +1,5 @@
 /** Recognizes cross-site requests, to reject forged writes (CSRF) and to detect when `SameSite` withheld a cookie. */
-import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
+import { headerOf, isSojournError, type RequestHeaders, SojournError } from '@sojourn/core/internal'
 import { checkOrigin } from '@sojourn/identity'
 import type { MiddlewareSettings } from './options.js'
 
@@ -8,6 +8,10 @@ export interface IncomingRequest {
   readonly method?: string | undefined
   readonly headers: RequestHeaders
 }
+
+/** Next.js does not reveal the method. A request with an Origin header is then taken for a write. */
+const isRead = ({ method, headers }: IncomingRequest): boolean =>
+  method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
 
 /**
  * Rejects a write that a page of another site has sent.
@@ -25,23 +29,38 @@ export const rejectCrossSiteWrite = (
     checkOrigin(request, { origins, withoutOrigin: 'allow' })
 }
 
+/** Rejects a cross-site write, unless the option `checkOrigin` exempts it. @throws CSRF_REFUSED */
+export const guardWrite = (
+  request: IncomingRequest,
+  { cookie, origins, checkOrigin: isChecked }: MiddlewareSettings,
+): void => {
+  if (isRead(request) || isChecked === false) return
+  try {
+    rejectCrossSiteWrite(request, cookie.origin, origins)
+  } catch (error) {
+    if (!isSojournError(error, 'CSRF_REFUSED')) throw error
+    // Only `false` exempts, so that a function without a result leaves the check on.
+    if (isChecked !== true && isChecked(request) === false) return
+    const message = `${error.message}. To exempt a route, such as the callback of a SAML login, give the option checkOrigin a function that returns false for it`
+    throw new SojournError('CSRF_REFUSED', message, { reason: error.reason! })
+  }
+}
+
 /**
  * Returns true if `SameSite` would keep the browser from sending its cookie with this request. Always false without the
  * option `subject`: a login then looks like any other write, so every request must be able to replace the cookie.
  */
 export const isCookieWithheld = (request: IncomingRequest, { cookie, subject }: MiddlewareSettings): boolean => {
   if (subject === undefined || cookie.sameSite === 'none') return false
-  const { method, headers } = request
-  // Next.js does not reveal the method. A request with an Origin header is then taken for a write.
-  const isRead = method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
+  const { headers } = request
   const site = headerOf(headers, 'sec-fetch-site')
   if (site !== undefined) {
-    const isNavigation = isRead && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
+    const isNavigation = isRead(request) && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
     return site === 'cross-site' && (cookie.sameSite === 'strict' || !isNavigation)
   }
   // Over plain HTTP, browsers send no Sec-Fetch-Site, and send Origin only with writes.
   try {
-    if (!isRead) rejectCrossSiteWrite(request, cookie.origin)
+    if (!isRead(request)) rejectCrossSiteWrite(request, cookie.origin)
     return false
   } catch {
     return true

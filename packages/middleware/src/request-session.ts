@@ -74,6 +74,8 @@ export class RequestSession implements SessionOwner, SaverContext {
   #isRegenerated = false
   /** The id that the session had before `destroy`. */
   #endedId: string | undefined
+  /** The last result of {@link lastingId}, and whether that call was the one that reserved it. */
+  #lastIdRead: { readonly id: string; readonly hasReserved: boolean } | undefined
   /** The sessions that could not be ended, at most one for each logout and login. The next save retries them. */
   #failedEnds = NO_ENDS
   /** True if a save reserves the session's id before it starts, so that {@link closeAhead} can put it in the cookie. */
@@ -165,7 +167,17 @@ export class RequestSession implements SessionOwner, SaverContext {
     const isUnchanged = hasSameData(this.#session, data)
     // A logger that reads the id after a logout must not cause a new session to be stored.
     if (this.#endedId && saver.state === ENDED && !saver.hasReservedId && isUnchanged) return this.#endedId
-    return saver.idFor(isUnchanged ? data : snapshotOf(this.#session).data)
+    const hadReservedId = saver.hasReservedId
+    const id = saver.idFor(isUnchanged ? data : snapshotOf(this.#session).data)
+    this.#lastIdRead = { id, hasReserved: !hadReservedId && saver.hasReservedId }
+    return id
+  }
+
+  takeBackId(value: unknown): boolean {
+    const read = this.#lastIdRead
+    if (typeof value !== 'string' || ![read?.id, this.id, this.#endedId].includes(value)) return false
+    if (read?.hasReserved && read.id === value) this.#saver.releaseReservedId()
+    return true
   }
 
   device(): string | undefined {
@@ -189,8 +201,14 @@ export class RequestSession implements SessionOwner, SaverContext {
     return storedTimeoutMs ?? this.#lifetimes?.idleTimeoutMs
   }
 
-  remember(duration: Duration | 'default'): void {
-    this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'idleTimeout')
+  get endsWithBrowser(): boolean {
+    return this.#browserCookies.endsWithBrowser
+  }
+
+  remember(duration: Duration | 'default' | false): void {
+    const isDefault = duration === 'default' || duration === false
+    this.#saver.idleTimeout = isDefault ? 'default' : parseDuration(duration, 'idleTimeout')
+    this.#browserCookies.chooseEnd(duration === false)
   }
 
   /** Renews the session in the background, if that is due. */
@@ -276,7 +294,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#replaceSessionObject(keep ?? [])
     this.#saver = new Saver(this, ENDED)
     if (keep) this.#saver.idleTimeout = previousSaver.idleTimeout
-    this.#browserCookies.onLogout()
+    this.#browserCookies.onLogout(keep !== undefined)
     const ending = saveInOrder(this.#saveOrder, () =>
       this.#endSessions({ state: previousSaver.state, reason: 'logout' }, ...(keep ? [] : this.#otherCookies())),
     )

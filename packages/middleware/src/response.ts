@@ -58,7 +58,7 @@ export const respond = async (
 ): Promise<Response> => {
   const { context = request, refused = (response) => response, isExempt } = binding
   const outerSessions = openSessions.get(context) ?? []
-  const alreadyOpen = outerSessions.find(({ settings }) => settings.cookie.name === middleware.cookieName)
+  const alreadyOpen = outerSessions.find(({ settings }) => middleware.cookieNames.includes(settings.cookie.name))
   if (alreadyOpen) return (await handler(alreadyOpen.session)) as Response
   let requestSession: RequestSession | undefined
   try {
@@ -126,6 +126,8 @@ export const refusal = (error: unknown): Response => {
   const status = statusOf(error)
   const isForged = error.code === 'CSRF_REFUSED'
   if (!isForged && status <= 500) throw error
-  const message = isForged ? 'The request comes from another site' : 'Sessions are unavailable'
+  const message = isForged
+    ? 'The request comes from another site. The options origins and checkOrigin can allow it'
+    : 'Sessions are unavailable'
   return Response.json({ error: error.code, message }, { status })
 }

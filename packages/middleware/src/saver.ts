@@ -104,6 +104,11 @@ export class Saver implements Tracked {
     return this.#reservedId !== undefined
   }
 
+  /** Forgets an id that the app turns out not to need, unless a save has used it. */
+  releaseReservedId(): void {
+    if (!this.#reservedId?.isUsed) this.#reservedId = undefined
+  }
+
   userIn(data: Data): string | undefined {
     return subjectIn(data, this.#context.settings.subject)
   }

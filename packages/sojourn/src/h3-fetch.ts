@@ -1,6 +1,14 @@
 /** Runs a request of h3 2 that has no Node.js response: in a serverless function, a test, or a call within the app. */
 import { SojournError } from '@sojourn/core'
-import { makePrivate, respond, type SessionMiddleware, shouldSkipCookies } from '@sojourn/middleware'
+import {
+  BaseSession,
+  makePrivate,
+  type RequestSession,
+  respond,
+  type SessionMiddleware,
+  shouldSkipCookies,
+  withCookies,
+} from '@sojourn/middleware'
 
 export type Next = () => unknown
 
@@ -10,6 +18,11 @@ export interface FetchEvent {
   /** h3 adds `headers` to the response, or `errHeaders` if it is an error. */
   readonly res: { readonly status?: number; readonly headers: Headers; readonly errHeaders?: Headers }
   readonly context: { session?: object | null }
+  readonly app?: { readonly config?: AppConfig } | undefined
+}
+
+interface AppConfig {
+  onError?: (error: unknown, event: object) => unknown
 }
 
 /** h3's `HTTPResponse`, which `redirect`, `iterable` and event streams return. */
@@ -18,10 +31,44 @@ const HTTP_RESPONSE = Symbol.for('h3.HTTPResponse')
 /** Returns a handler's result as a `Response` if it has headers or a stream. h3 converts other values itself. */
 const asResponse = (value: unknown, { res }: FetchEvent): Response | undefined => {
   if (value instanceof Response) return value
-  if (value instanceof ReadableStream) return new Response(value, { status: res.status ?? 200 })
+  const isStream = value instanceof ReadableStream || typeof (value as { pipe?: unknown } | null)?.pipe === 'function'
+  if (isStream) return new Response(value as ReadableStream, { status: res.status ?? 200 })
   if (!(HTTP_RESPONSE in Object(value))) return undefined
   const { body, status = res.status ?? 200, statusText = '', headers } = value as Response
   return new Response([204, 205, 304].includes(status) ? null : body, { status, statusText, headers })
+}
+
+/** A request that has ended without a `Response`, so that h3 may still call the app's `onError`. */
+interface OpenAnswer {
+  readonly cookies: readonly string[]
+  saveLate(): unknown
+}
+
+const OPEN_ANSWER = Symbol('sojourn.answer')
+const wrappedHandlers = new WeakSet<object>()
+
+/**
+ * Wraps the app's `onError`, once. h3 calls it after all middleware has ended, and adds no prepared header to its
+ * `Response`. A login would lose its cookie, and the handler's own changes would not be saved.
+ */
+const followErrorHandler = (config: AppConfig | undefined): void => {
+  const onError = config?.onError
+  if (!config || !onError || wrappedHandlers.has(onError)) return
+  config.onError = async (error, event) => {
+    const answer = await onError(error, event)
+    const open = (event as { readonly [OPEN_ANSWER]?: OpenAnswer })[OPEN_ANSWER]
+    await open?.saveLate()
+    return open && answer instanceof Response ? withCookies(answer, open.cookies) : answer
+  }
+  wrappedHandlers.add(config.onError)
+}
+
+/** h3 lets the headers that the app has prepared overwrite those of a response, so they must be private, too. */
+const makePreparedPrivate = ({ res }: FetchEvent, response: Response): void => {
+  const prepared = response.status >= 400 ? res.errHeaders : res.headers
+  if (!prepared) return
+  if (!prepared.has('cache-control')) prepared.set('cache-control', response.headers.get('cache-control') ?? 'private')
+  makePrivate(prepared)
 }
 
 /** @param defineSession returns a function that reads the session as the app left it */
@@ -37,12 +84,16 @@ export const respondInH3 = async (
   if (!middleware.tagOnce(event)) return next()
   const held = defineSession()
   let value: unknown
+  let opened: RequestSession
   const handler = async (session: object) => {
+    opened = BaseSession.ownerOf(session) as RequestSession
     event.context.session = session
     value = await next()
     return asResponse(value, event)
   }
   const sendCookies = (cookies: readonly string[]): undefined => {
+    Object.assign(event, { [OPEN_ANSWER]: { cookies, saveLate: () => opened.close(held(), true) } })
+    followErrorHandler(event.app?.config)
     for (const headers of [event.res.headers, event.res.errHeaders]) {
       if (!headers || shouldSkipCookies(headers, cookies)) continue
       makePrivate(headers)
@@ -50,7 +101,6 @@ export const respondInH3 = async (
     }
   }
   const response = await respond(middleware, event.req, handler, { held, isExempt, isAnswer: () => true, sendCookies })
-  // h3 lets these headers overwrite those of the response.
-  if (response?.headers.has('set-cookie') && event.res.headers.has('cache-control')) makePrivate(event.res.headers)
+  if (response?.headers.has('set-cookie')) makePreparedPrivate(event, response)
   return response ?? value
 }

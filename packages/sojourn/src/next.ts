@@ -10,13 +10,11 @@ import {
   isBuilding,
   type MiddlewareOptions,
   makePrivate,
-  pendingSaves,
-  type RequestSession,
   respond,
   SessionMiddleware,
-  warnNoLateSave,
   watchRequests,
 } from '@sojourn/middleware'
+import { type After, followAppTasks, keepRunningFor, saveAfterResponse } from './next-after.js'
 import { parseSetCookie } from './parsed-cookie.js'
 import { type RegionAccess, withRegion } from './region-access.js'
 
@@ -33,7 +31,8 @@ interface Cookies {
 export interface NextSessions<T extends object> extends RegionAccess {
   /**
    * Returns the session of this request, the same object at each call. After a change, call `session.save()` in
-   * a route handler or server action, which also sets the cookie. Other changes are saved after the response.
+   * a route handler or server action, which also sets the cookie. Other changes are saved after the response, and
+   * after the tasks of `after`.
    * @example const session = await getSession()
    */
   getSession(): Promise<AppSession<T>>
@@ -80,31 +79,11 @@ const keepCookiesPrivate = ({ response }: { readonly response: ServerResponse })
 let isExitDelayed = false
 
 /** At SIGTERM, Next.js closes its server, waits for the work that `after` was given, and exits. */
-const closeBeforeExit = (after: ((work: Promise<void>) => void) | undefined, headers: Headers): void => {
+const closeBeforeExit = (after: After | undefined, headers: Headers): void => {
   const closing = closeWithServer(headers.get('host'))
   if (closing === undefined || isExitDelayed || !isOwnServer()) return
   isExitDelayed = true
-  after?.(closing)
-}
-
-/** Saves the changes for which the app has not called `save`, and releases the lock. */
-const saveAfterResponse = (after: (work: () => Promise<void>) => void, requestSession: RequestSession): void => {
-  const save = async () => {
-    try {
-      await requestSession.close(undefined, true)
-    } finally {
-      await requestSession.leave()
-      pendingSaves.leave()
-    }
-  }
-  try {
-    after(save)
-    pendingSaves.enter()
-  } catch (error) {
-    // Version 15.0 has no `after`, and some hosts do not support it.
-    if (requestSession.settings.lock) throw error
-    warnNoLateSave(error)
-  }
+  if (after) keepRunningFor(after, closing)
 }
 
 const createGetSession = (middleware: SessionMiddleware) => {
@@ -117,6 +96,7 @@ const createGetSession = (middleware: SessionMiddleware) => {
 
   const open = async (cookies: Cookies, headers: Headers) => {
     const { after } = await importServer()
+    const appTasks = await followAppTasks()
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
     // The method is not known here, so `proxy` checks the origin of writes.
     const request = { headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) } }
@@ -126,7 +106,7 @@ const createGetSession = (middleware: SessionMiddleware) => {
     const skipsLock = lockingRequests.has(headers)
     lockingRequests.add(headers)
     const requestSession = await middleware.open(request, undefined, setCookies, skipsLock)
-    saveAfterResponse(after, requestSession)
+    saveAfterResponse(after, requestSession, appTasks)
     closeBeforeExit(after, headers)
     return requestSession.session
   }
@@ -174,7 +154,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
   const usedOptions =
     isBuilding() && typeof options.sessions === 'function' ? { ...options, cookie: {}, signed: true } : options
   const middleware = new SessionMiddleware(usedOptions, BaseSession, { hasLastingCookies: true })
-  cookieNames.add(middleware.cookieName)
+  for (const name of middleware.cookieNames) cookieNames.add(name)
   watchRequests()
   if (isOwnServer()) watchRequests(keepCookiesPrivate)
   return withRegion(middleware, {

@@ -90,12 +90,12 @@ const saveInBackground = (
  * Returns true while a cached handler runs, whose result all users get. Nitro hides the cookie from it: version 2 marks
  * the context, and version 3 replaces the request with one that has only the headers of the cache key.
  */
-const isCached = ({ context, req }: RequestEvent, original: Request, cookieName: string): boolean => {
+const isCached = ({ context, req }: RequestEvent, original: Request, cookieNames: readonly string[]): boolean => {
   const { options } = Object(context.cache) as { readonly options?: { readonly varies?: readonly string[] } }
   // An app may keep its own cache client under this name, which has more members.
   if (options && Object.keys(context.cache!).length === 1)
     return !options.varies?.some((name) => name.toLowerCase() === 'cookie')
-  if (req === original || req.headers.get('cookie')?.includes(cookieName)) return false
+  if (req === original || cookieNames.some((name) => req.headers.get('cookie')?.includes(name))) return false
   const isHidden = (name: string) => original.headers.get(name) !== req.headers.get(name)
   return isHidden('cookie') || isHidden('user-agent')
 }
@@ -105,7 +105,7 @@ const defineSession = (event: RequestEvent, middleware: SessionMiddleware): (() 
   const original = event.req
   let [real, empty]: (object | null | undefined)[] = []
   const get = () => {
-    if (!isCached(event, original, middleware.cookieName)) return real
+    if (!isCached(event, original, middleware.cookieNames)) return real
     warnCachedRoute()
     empty ??= (middleware.open({ headers: {} }) as RequestSession).session
     return empty

@@ -6,5 +6,6 @@ export const parseSetCookie = (header: string) => {
   const attributesByName = Object.fromEntries(attributes.map((attribute) => attribute.split('=')))
   const { Domain: domain, Path: path, 'Max-Age': maxAge, SameSite: sameSite } = attributesByName
   const flags = { httpOnly: true, secure: 'Secure' in attributesByName, partitioned: 'Partitioned' in attributesByName }
-  return { name, value, domain, path, maxAge: Number(maxAge), sameSite: sameSite.toLowerCase(), ...flags }
+  const lifetime = maxAge === undefined ? {} : { maxAge: Number(maxAge) }
+  return { name, value, domain, path, ...lifetime, sameSite: sameSite.toLowerCase(), ...flags }
 }

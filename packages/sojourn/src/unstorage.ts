@@ -1,6 +1,9 @@
 /** The entry point `sojourn/unstorage`: a driver for unstorage, the storage of Astro's sessions, Nuxt and Nitro. */
-import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
+import { type KeyValueOptions, KeyValues, warnOfUntimedValue } from '@sojourn/middleware'
 import { withRegion } from './region-access.js'
+
+/** Matches the key of one of Astro's sessions, which are meant to expire. */
+const SESSION_KEY = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/
 
 /**
  * A driver for unstorage.
@@ -16,8 +19,10 @@ export const sojournDriver = (options: KeyValueOptions) => {
     hasItem: async (key: string) => (await values.get(key)) !== null,
     getItem: (key: string) => values.get(key),
     /** @param itemOptions its `ttl`, in seconds, overrides the driver's */
-    setItem: (key: string, value: string, itemOptions?: { readonly ttl?: number }) =>
-      values.set(key, value, itemOptions?.ttl),
+    setItem: (key: string, value: string, itemOptions?: { readonly ttl?: number }) => {
+      if ((itemOptions?.ttl ?? options.ttl) === undefined && !SESSION_KEY.test(key)) warnOfUntimedValue()
+      return values.set(key, value, itemOptions?.ttl)
+    },
     removeItem: (key: string) => values.delete(key),
     getKeys: (base: string) => values.keys(base),
   })

@@ -135,7 +135,10 @@ const jsonl = command({
   name: 'jsonl',
   about: 'Import sessions from a file with one JSON object per line',
   arguments: [{ name: 'file', about: 'The file to read (plain or gzipped), or - for standard input', files: 'file' }],
-  flags: FLAGS,
+  flags: {
+    prefix: textFlag({ about: "A key prefix to remove from the ids that have it; '' for none", default: 'sess:' }),
+    ...FLAGS,
+  },
   example: {
     line: 'sojourn import jsonl sessions.jsonl --url ws://127.0.0.1:7401 --subject /user',
     does: 'Copy the sessions to the server, indexed by user so that each can be logged out everywhere',
@@ -143,7 +146,11 @@ const jsonl = command({
   helpFooter: `
 Example line: {"id":"…","data":{"user":"ada"},"expiresAt":1798070400000}. expiresAt is Unix time in seconds or milliseconds, or a string such as 2026-12-24T00:00:00Z.
 ${HELP_FOOTER.trimStart()}`,
-  run: (invocation) => runImport(invocation, openJsonLines(invocation.args[0]!, invocation.input)),
+  run: (invocation) => {
+    const { args, input, flags, out } = invocation
+    const ids = { prefix: flags.prefix, notice: (text: string) => out.notice(text) }
+    return runImport(invocation, openJsonLines(args[0]!, input, ids))
+  },
 })
 
 export const importCommand = {

@@ -11,13 +11,13 @@ import {
   SojournError,
   SUBJECT_RULE,
 } from '@sojourn/core/internal'
-import { toPlain } from '@sojourn/middleware'
+import { formerSessionOf, toPlain } from '@sojourn/middleware'
 import { tryParseJson } from '@sojourn/net'
 import type { ForeignSession } from './source.js'
 
 export interface ImportedSession {
   readonly id: string
-  readonly data: Readonly<Record<string, unknown>>
+  readonly data: object
   readonly subject: string | undefined
   /** The remaining lifetime in milliseconds; undefined if neither the store nor the cookie has one. */
   readonly remainingMs: number | undefined
@@ -41,25 +41,23 @@ export const normalizeSession = (
   subjectPointer: string | undefined,
   now: number,
 ): ImportedSession => {
-  const { id, fault } = foreign
+  const { id: key, fault } = foreign
   if (fault !== undefined) return refuse(fault)
   // `toPlain` converts MongoDB's own types, such as ObjectId.
-  const data = toPlain(typeof foreign.data === 'string' ? tryParseJson(foreign.data) : foreign.data)
-  if (id === undefined) return refuse('it has no id')
-  if (typeof id !== 'string' || boundedId(id) !== id)
+  const stored = toPlain(typeof foreign.data === 'string' ? tryParseJson(foreign.data) : foreign.data)
+  if (key === undefined) return refuse('it has no id')
+  if (typeof key !== 'string' || boundedId(key) !== key)
     return refuse(`its id is not a string of 1 to ${MAX_ID_CHARS} characters`)
-  if (!isPlainObject(data)) return refuse('its data is not a JSON object')
-  const { expires, ...cookie } = isPlainObject(data.cookie) ? data.cookie : {}
-  const idleMs = typeof cookie.originalMaxAge === 'number' ? cookie.originalMaxAge : undefined
-  // Without a `maxAge`, the cookie's `expires` is a fixed end.
-  const expiresAt =
-    parseExpiry(foreign.expiresAt) ?? (idleMs === undefined ? parseExpiry(expires || undefined) : undefined)
+  if (!isPlainObject(stored)) return refuse('its data is not a JSON object')
+  const { id, data, idleTimeoutMs, fixedEnd } = formerSessionOf(key, stored)
+  const { expires: _, ...cookie } = isPlainObject(stored.cookie) ? stored.cookie : {}
+  const expiresAt = parseExpiry(foreign.expiresAt) ?? parseExpiry(fixedEnd)
   return {
     id,
     // Drop `cookie.expires`. Stores do not renew it, so it may have passed although the session is live.
-    data: idleMs === undefined ? data : { ...data, cookie },
+    data: typeof cookie.originalMaxAge !== 'number' ? data : { ...data, cookie },
     subject: subjectPointer === undefined ? undefined : subjectAt(data, subjectPointer),
-    remainingMs: expiresAt === undefined ? idleMs : expiresAt - now,
+    remainingMs: expiresAt === undefined ? idleTimeoutMs : expiresAt - now,
   }
 }
 

@@ -29,11 +29,44 @@ const MAX_LINE_CHARS = 16 * 1024 * 1024
 /** The first byte of a gzip file, which no text begins with. */
 const GZIP_FIRST_BYTE = 0x1f
 
-export const openJsonLines = async (file: string, input: AsyncIterable<Uint8Array>): Promise<ImportSource> => {
-  if (file === STANDARD_INPUT) return { sessions: readSessions(input, 'standard input'), close: async () => {} }
+export interface IdOptions {
+  /** The start of a key that is not part of the session's id, such as `sess:` in an export of connect-redis. */
+  readonly prefix: string
+  /** Called once, if an id seems to have another prefix. */
+  readonly notice: (text: string) => void
+}
+
+export const openJsonLines = async (
+  file: string,
+  input: AsyncIterable<Uint8Array>,
+  ids: IdOptions,
+): Promise<ImportSource> => {
+  if (file === STANDARD_INPUT)
+    return { sessions: withoutPrefix(readSessions(input, 'standard input'), ids), close: async () => {} }
   // Open the file now, because the command may switch to another user later.
   const handle = await open(file).catch(rethrowIoError(`${file} cannot be read`))
-  return { sessions: readSessions(handle.createReadStream({ autoClose: false }), file), close: () => handle.close() }
+  const sessions = withoutPrefix(readSessions(handle.createReadStream({ autoClose: false }), file), ids)
+  return { sessions, close: () => handle.close() }
+}
+
+/** Removes the prefix from the ids that have it. No cookie contains it, so such an id would open nothing. */
+const withoutPrefix = async function* (
+  sessions: AsyncIterable<ForeignSession>,
+  { prefix, notice }: IdOptions,
+): AsyncGenerator<ForeignSession> {
+  // An empty prefix says that the ids are right as they are.
+  let mayNotice = prefix !== ''
+  for await (const session of sessions) {
+    const { id: key, position } = session
+    const id = typeof key === 'string' && key.startsWith(prefix) ? key.slice(prefix.length) : key
+    if (mayNotice && typeof id === 'string' && id.includes(':')) {
+      mayNotice = false
+      notice(
+        `The id in ${position} contains a colon. If it begins with a prefix of the previous store, no cookie opens it: import again with that prefix as --prefix`,
+      )
+    }
+    yield { ...session, id }
+  }
 }
 
 const readSessions = async function* (bytes: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<ForeignSession> {

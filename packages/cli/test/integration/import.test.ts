@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { SojournStore } from '@sojourn/express'
+import { formerSessions } from '@sojourn/middleware'
 import { openReplica } from '@sojourn/replica'
 import { ObjectId } from 'mongodb'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -28,6 +29,8 @@ afterAll(() => rm(directory, { recursive: true }))
 const jsonOutput = (json: (value: unknown) => void = () => {}) =>
   outputFor({ json, notice() {}, progress: () => NO_PROGRESS } as never, { json: true })
 
+const notices: string[] = []
+
 /** Runs the command on lines of a file. */
 const importing = async (
   lines: string | Uint8Array,
@@ -39,12 +42,45 @@ const importing = async (
   const printed: unknown[] = []
   const out = jsonOutput((value) => printed.push(value))
   const options = { subject, clock }
-  const source = await openJsonLines(file, process.stdin)
+  const source = await openJsonLines(file, process.stdin, { prefix: 'sess:', notice: (text) => notices.push(text) })
   const code = await importSessions(source, sessions, options, out).finally(source.close)
   return { code, ...(printed[0] as object) }
 }
 
 describe('[CLI-10] sojourn import', () => {
+  it('an id loses the prefix of its key, and another prefix is reported once', async () => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
+    const lines = ['sess:a', 'b', 'shop:c', 'shop:d'].map((id) => JSON.stringify({ id, data: { n: 1 } }))
+    await importing(lines.join('\n'), eu)
+    expect([(await eu.get('a'))?.data, (await eu.get('b'))?.data]).toEqual([{ n: 1 }, { n: 1 }])
+    expect(notices).toEqual([expect.stringMatching(/line 3.*--prefix/)])
+  })
+
+  it('[DATA-4] an imported session keeps the order of its keys', async () => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
+    const data =
+      '{"cookie":{"originalMaxAge":60000,"httpOnly":true},"viewed":{"tea":1,"coffee":1},"answers":[{"z":1,"a":2}]}'
+    await importing(`{"id":"a","data":${data}}`, eu)
+    expect(JSON.stringify((await eu.get('a'))!.data)).toBe(data)
+  })
+
+  it('[EXPR-15] a generation of @fastify/session gets the id that adoption gives it, so a logout holds', async () => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
+    const stored = { user: 'ada', __fastifySessionMetadata: { generation: 'second' } }
+    const idOf = (key: string) => `@fastify/session:v1.${Buffer.from(`["${key}","second"]`).toString('base64url')}`
+    const adopter = { sessions: eu, clock, dataOf: (data: object) => data as never }
+    const adopted = await formerSessions({ secret, store: { get: async () => stored } }).find(idOf('gone'), adopter)
+    await eu.end(adopted!.id)
+    const lines = ['idle', 'gone'].map((id) => JSON.stringify({ id, data: stored }))
+    expect(await importing(lines.join('\n'), eu)).toMatchObject({ imported: 1, ended: 1 })
+    // An earlier version has imported this one under its key.
+    await eu.create(stored, { id: 'early' })
+    const former = formerSessions({ secret })
+    const dataOf = async (id: string) => (await former.find(id, adopter))?.data
+    expect(await dataOf(idOf('idle'))).toEqual({ user: 'ada' })
+    for (const id of ['idle', 'early', idOf('gone')]) expect(await dataOf(id)).toBeUndefined()
+  })
+
   it('an imported session keeps its id, data, user and remaining lifetime', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
     const cookie = { originalMaxAge: 30 * MINUTE_MS, expires: '2020-01-01T00:00:00Z', path: '/' }
@@ -177,7 +213,7 @@ describe('[CLI-10] sojourn import', () => {
       { id: 'secret-1', data: { n: 1 } },
       { id: 'secret-2', data: { n: 1 }, expiresAt: inMinutes(-1) },
       { id: 'secret-3', data: 'secret-4' },
-      { id: 'secret-5', data: { big: 'secret'.repeat(20_000) } },
+      { id: 'secret-5', data: { big: 'secret'.repeat(90_000) } },
       { id: 'secret-6', data: { user: ['secret'] } },
       { id: 'secret-7', data: {}, expiresAt: 'secret' },
       { data: { n: 'secret' } },
