@@ -6,6 +6,6 @@ export const warnOfDefaultTimeout = (lifetimes: Lifetimes | undefined): void => 
   if (lifetimes?.idleTimeoutMs === DEFAULT_IDLE_TIMEOUT_MS && !lifetimes.isDefaultChosen)
     warnOnce(
       'SOJOURN_DEFAULT_TIMEOUT',
-      "sessions whose cookie has no maxAge end after 30 minutes without a request. connect-redis and connect-pg-simple keep them for a day, and connect-mongo for 14 days. Choose a time: set session.idleTimeout of the region, or cookie.maxAge",
+      'sessions whose cookie has no maxAge end after 30 minutes without a request. connect-redis and connect-pg-simple keep them for a day, and connect-mongo for 14 days. Choose a time: set session.idleTimeout of the region, or cookie.maxAge',
     )
 }

@@ -56,7 +56,7 @@ describe.runIf(EVERYTHING)('the current build and one that sorts keys (commit b1
   })
 
   it('[UPGRADE-1] [DATA-4] its region takes our writes and large sessions, and hands their order on', async () => {
-    const options = { location: ':memory:', secret: 's'.repeat(32), links: { heartbeat: '50ms' } } as const
+    const options = { location: ':memory:', secret: 's'.repeat(32), consistency: { timeout: '60s' } } as const
     const us = opened.add(
       await earlier.replica.openReplica({
         ...options,

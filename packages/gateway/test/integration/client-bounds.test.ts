@@ -46,7 +46,7 @@ describe('the limits of client connections', () => {
     const { url } = await opened.serve({ limits: { maxFrameBytes: 200_000 } })
     const client = await opened.connect({ url })
     expect(await codeOf(client.create({ text: 'x'.repeat(200_000) }))).toMatchObject({ code: 'SESSION_TOO_LARGE' })
-    expect(await codeOf(client.create({ text: 'é'.repeat(90_000) }))).toMatchObject({ code: 'SESSION_TOO_LARGE' })
+    expect(await codeOf(client.create({ text: 'é'.repeat(100_000) }))).toMatchObject({ code: 'SESSION_TOO_LARGE' })
     await client.create({ text: 'x'.repeat(50_000) })
     expect(client.status().totals.connections).toBe(1)
   })

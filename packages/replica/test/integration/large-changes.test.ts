@@ -120,7 +120,7 @@ describe('[NET-7] large errors', () => {
     const client = await served.connect({ url })
     const { id } = await client.create({ user: 'ada', list: [1] })
     const control = '\u0001'
-    let body: object = { text: 'x'.repeat(60_000) }
+    let body: object = { text: 'x'.repeat(520_000) }
     for (let n = 0; n < 12; n++) body = { [control.repeat(1_000)]: body }
     const calls = [
       () => client.increment(id, `/views/${control.repeat(11_000)}`),
