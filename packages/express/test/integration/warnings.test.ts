@@ -8,6 +8,9 @@ import { Browser } from '../../../../test/support/adapters/browser.js'
 import { closeOpened, login, regionsOf, serve, show } from '../../../../test/support/adapters/express-app.js'
 import { until } from '../../../../test/support/until.js'
 
+/** The default idle timeout has its own warning. */
+const CHOSEN_TIMEOUT = { session: { idleTimeout: '30m' } } as const
+
 const warned: string[] = []
 const note = (warning: Error & { code?: string }) => void warned.push(warning.code ?? warning.name)
 beforeEach(() => void process.on('warning', note))
@@ -21,7 +24,7 @@ describe('[EXPR-14] secure cookies', () => {
   const cookie = { secure: true }
 
   it('SojournStore warns once if express-session withholds a secure cookie over plain HTTP', async () => {
-    const { eu } = await regionsOf(['eu'])
+    const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
     const { url } = await serve(eu, { '/login': login }, { session: { cookie } })
     for (let times = 0; times < 3; times++) expect((await fetch(`${url}/login`)).headers.getSetCookie()).toEqual([])
     await until(() => warned.length > 0, 'the warning')
@@ -29,7 +32,7 @@ describe('[EXPR-14] secure cookies', () => {
   })
 
   it('a secure cookie is sent without a warning behind a trusted HTTPS proxy', async () => {
-    const { eu } = await regionsOf(['eu'])
+    const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
     const { url } = await serve(eu, { '/login': login }, { session: { cookie, proxy: true } })
     const response = await fetch(`${url}/login`, { headers: { 'x-forwarded-proto': 'https' } })
     expect(response.headers.getSetCookie()).toHaveLength(1)
@@ -39,7 +42,7 @@ describe('[EXPR-14] secure cookies', () => {
 })
 
 it('saving over a live session that was not read first causes one warning', async () => {
-  const { eu } = await regionsOf(['eu'])
+  const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
   const store = new SojournStore({ sessions: eu })
   const data = () => ({ cookie: new session.Cookie(), user: 'ada' }) as SessionData
   await store.set('a', data())
@@ -55,7 +58,7 @@ it('saving over a live session that was not read first causes one warning', asyn
 
 describe('[EXPR-14] the option onSaveError', () => {
   it('onSaveError receives the handle and the error of a save that fails after the response has begun', async () => {
-    const { eu } = await regionsOf(['eu'])
+    const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
     const onSaveError = vi.fn<(failure: SaveFailure) => void>()
     const big: RequestHandler = (req, res) => {
       req.session.user = 'x'.repeat(530_000)
@@ -76,7 +79,7 @@ describe('[EXPR-14] the option onSaveError', () => {
   it.each(['x'.repeat(600), '', 5 as never])(
     'onSaveError is called for a save with an invalid session id: %s',
     async (sid) => {
-      const { eu } = await regionsOf(['eu'])
+      const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
       const onSaveError = vi.fn<(failure: SaveFailure) => void>()
       const store = new SojournStore({ sessions: eu, onSaveError })
       await expect(store.set(sid, { cookie: new session.Cookie() })).rejects.toMatchObject({ code: 'INVALID_OPTION' })
