@@ -1,5 +1,5 @@
 /** Recognizes cross-site requests, to reject forged writes (CSRF) and to detect when `SameSite` withheld a cookie. */
-import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
+import { headerOf, isSojournError, type RequestHeaders, SojournError } from '@sojourn/core/internal'
 import { checkOrigin } from '@sojourn/identity'
 import type { MiddlewareSettings } from './options.js'
 
@@ -27,6 +27,23 @@ export const rejectCrossSiteWrite = (
   if (headerOf(request.headers, 'sec-fetch-site') === 'same-origin') return
   if (appOrigin === undefined || headerOf(request.headers, 'origin') !== appOrigin)
     checkOrigin(request, { origins, withoutOrigin: 'allow' })
+}
+
+/** Rejects a cross-site write, unless the option `checkOrigin` exempts it. @throws CSRF_REFUSED */
+export const guardWrite = (
+  request: IncomingRequest,
+  { cookie, origins, checkOrigin: isChecked }: MiddlewareSettings,
+): void => {
+  if (isRead(request) || isChecked === false) return
+  try {
+    rejectCrossSiteWrite(request, cookie.origin, origins)
+  } catch (error) {
+    if (!isSojournError(error, 'CSRF_REFUSED')) throw error
+    // Only `false` exempts, so that a function without a result leaves the check on.
+    if (isChecked !== true && isChecked(request) === false) return
+    const message = `${error.message}. To exempt a route, such as the callback of a SAML login, give the option checkOrigin a function that returns false for it`
+    throw new SojournError('CSRF_REFUSED', message, { reason: error.reason! })
+  }
 }
 
 /**
