@@ -76,6 +76,8 @@ export class RecordStore {
   #head: number
   #journaledThrough: number
   #expiredThrough: number
+  /** The last commit at the time when {@link expiredThrough} was set. */
+  #committedAtExpiry: number | undefined
   #isClosed = false
 
   private constructor(options: RecordStoreOptions, parts: StoreParts) {
@@ -390,11 +392,15 @@ export class RecordStore {
     return this.#expiredThrough
   }
 
+  /**
+   * Records that all expiries up to this time were reported. The journal learns of it only after an expiry or a commit.
+   * Otherwise, the stored time covers the same records, and each idle shard would keep writing to its database.
+   */
   setExpiredThrough(time: number): void {
-    this.#index.confirmExpiries()
-    if (time === this.#expiredThrough) return
+    const hasNews = this.#index.confirmExpiries() || this.committed !== this.#committedAtExpiry
+    this.#committedAtExpiry = this.committed
     this.#expiredThrough = time
-    this.scheduleProgressEntry()
+    if (hasNews) this.scheduleProgressEntry()
   }
 
   /** Writes the progress to the journal within a second. Call it when more of a peer's writes have been stored. */

@@ -261,10 +261,12 @@ export class SessionIndex {
     this.#setFlags(slot, flags, ~flags & (FLAG.expired | FLAG.due))
   }
 
-  /** Call it when the journal has the events of all expiries so far. */
-  confirmExpiries(): void {
+  /** Call it when the journal has the events of all expiries so far. Returns false if there were no new ones. */
+  confirmExpiries(): boolean {
+    const hasExpiries = this.#unconfirmedExpiries.size > 0
     for (const slot of this.#unconfirmedExpiries) this.#columns.flags[slot]! |= FLAG.unsaved
     this.#unconfirmedExpiries.clear()
+    return hasExpiries
   }
 
   /** Sets when the record must next be checked for expiry or purge. */
