@@ -3,7 +3,7 @@
  * `budgeted` has its declared default at `FULL_BUDGET`, and otherwise a proportional one.
  */
 import { warnOnce } from '../errors/warning.js'
-import { availableMemory } from '../ports/platform.js'
+import { availableMemory } from '../ports/available-memory.js'
 import type { OptionRule } from './options.js'
 
 const MB = 1024 * 1024

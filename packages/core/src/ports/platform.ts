@@ -48,7 +48,3 @@ export const base64 = (bytes: Uint8Array): string =>
 
 export const fromBase64 = (text: string): Uint8Array =>
   new Uint8Array(Buffer?.from(text, 'base64') ?? Uint8Array.from(atob(text), (char) => char.charCodeAt(0)))
-
-/** The bytes that this process may use: the limit of its container, or else the machine's memory. */
-export const availableMemory = (): number =>
-  Math.min(node?.constrainedMemory?.() || Infinity, node?.getBuiltinModule?.('node:os')?.totalmem() || Infinity)

@@ -1,8 +1,10 @@
 /** The option `memory`, and the limits that follow from it. */
+import os from 'node:os'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { DEFAULT_LIMITS, LIMITS } from '../../src/options/limits.js'
 import { cacheWeight, memoryShortage } from '../../src/options/memory.js'
 import { group, MEMORY_OPTION, settingsReader } from '../../src/options/option-table.js'
+import { controlGroupLimit } from '../../src/ports/available-memory.js'
 
 const MB = 2 ** 20
 const read = settingsReader({ memory: MEMORY_OPTION, limits: group(LIMITS) }, 'openRegion')
@@ -63,5 +65,37 @@ describe('the option memory', () => {
     expect(memoryShortage(32 * MB, 256 * MB)).toBeUndefined()
     expect(memoryShortage(256 * MB, 256 * MB)).toMatch(/can need 608 MB .* has 256 MB .* or lower `memory`$/)
     expect(memoryShortage(8 * MB, 64 * MB)).toMatch(/Give its container more$/)
+  })
+})
+
+describe("[MEMORY-1] the container's memory", () => {
+  const limitWith = (groups: string | undefined, files: Record<string, string>) =>
+    controlGroupLimit((path) => (path === '/proc/self/cgroup' ? groups : files[path.replace('/sys/fs/cgroup', '')]))
+
+  it("is the lowest limit of the process's control group and its parents", () => {
+    const files = {
+      '/ecs/task/app/memory.max': 'max\n',
+      '/ecs/task/memory.max': `${512 * MB}\n`,
+      '/ecs/memory.max': `${2_048 * MB}\n`,
+      '/ecs/other/memory.max': `${64 * MB}\n`,
+    }
+    expect(limitWith('0::/ecs/task/app\n', files)).toBe(512 * MB)
+  })
+
+  it('includes the hidden parents in version 1 of control groups', () => {
+    const files = { '/memory/memory.stat': `cache 0\nhierarchical_memory_limit ${512 * MB}\n` }
+    expect(limitWith('5:cpu,cpuacct:/ecs/task/app\n4:memory:/ecs/task/app\n0::/\n', files)).toBe(512 * MB)
+  })
+
+  it.each(['0::/\n', '', undefined])('has no limit if none is visible: %j', (groups) =>
+    expect(limitWith(groups, { '/memory.max': 'max\n' })).toBe(Number.POSITIVE_INFINITY),
+  )
+
+  it('is assumed if the runtime refuses to tell, as Deno does without --allow-sys', () => {
+    inContainerOf(0)
+    vi.spyOn(os, 'totalmem').mockImplementation(() => {
+      throw new Error('Requires sys access')
+    })
+    expect(read({}).memory).toBe(128 * MB)
   })
 })
