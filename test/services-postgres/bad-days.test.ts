@@ -2,6 +2,7 @@
 import { systemClock, systemRandom } from '@sojourn/core/internal'
 import { engine } from '@sojourn/engines/postgres'
 import { hostRegion, type RegionHost } from '@sojourn/region'
+import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { openProxy } from '../nemesis/src/proxy.js'
 import { SECRET } from '../support/regions/regions.js'
@@ -29,6 +30,24 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     onTestFinished(() => proxy.close())
     return { proxy, location: at(prefix, new URL(proxy.url).host) }
   }
+
+  it('[LIVE-3] starts although another connection holds a lock for longer than `lock_timeout`', async () => {
+    const id = await fill('locked')
+    const other = new pg.Client({ connectionString: server.url })
+    await other.connect()
+    onTestFinished(() => other.end())
+    await other.query('begin; lock table locked_region')
+    const opening = open(`${at('locked')}&options=${encodeURIComponent('-c lock_timeout=50')}`)
+    const waiters = new Set<number>()
+    const hasRetried = async () => {
+      for (const { pid } of (await other.query('select pid from pg_locks where not granted')).rows) waiters.add(pid)
+      return waiters.size > 1
+    }
+    await Promise.race([opening, until(hasRetried, 'a second attempt')])
+    await other.query('commit')
+    await using region = await opening
+    expect(await region.get(id)).toBeDefined()
+  })
 
   it('[STORE-30] starts empty in tables without rows', async () => {
     const id = await fill('bare')

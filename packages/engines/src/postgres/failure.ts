@@ -13,11 +13,12 @@ const ADVICE: Readonly<Record<string, string>> = {
   '25006': 'the server is read-only. Give the address of the primary',
   '53100': 'the disk of the server is full',
   '53300': 'the server has no free connection. Raise its limit, or give the other processes ?connections=1',
+  '55P03': 'another connection has held a lock for longer than lock_timeout',
   '57014': 'the statement took too long',
 }
 
-/** SQLSTATE codes worth a retry: the connection was lost, or the server is starting, stopping or busy. */
-const TRANSIENT = /^(08|57P|53300|40P01|40001|25006)/
+/** SQLSTATE codes worth a retry: the connection was lost, or the server is starting, stopping or busy, or a lock is held. */
+const TRANSIENT = /^(08|57P|53300|55P03|40P01|40001|25006)/
 
 /** Returns true if a later attempt may succeed. */
 export const isTransient = (error: unknown): boolean => {

@@ -23,6 +23,8 @@ export interface ScriptCall {
   /** The hash tag of the script's keys, which keeps them on one cluster node: a shard number, or 'region'. */
   readonly tag: number | 'region'
   readonly values: readonly (string | number | Buffer)[]
+  /** Shards whose key `ends` follows the script's own keys. A cluster refuses that: see {@link isCrossSlot}. */
+  readonly endsOf?: readonly number[]
 }
 
 /** The result of a script, or a redirection to the cluster node that has its keys. */
@@ -46,6 +48,10 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/unknown command .eval/i, 'Sojourn needs Lua scripts. Allow EVAL and EVALSHA'],
   [/unknown command .wait/i, 'this service has no WAIT. Remove ?wait='],
 ]
+
+/** True if a cluster has refused a script, without running it, because its keys have several hash tags. */
+export const isCrossSlot = (error: unknown): boolean =>
+  isSojournError(error) && /CROSS.?SLOT|same (hash )?slot/i.test(error.message)
 
 export class RedisConnection implements DatabaseSession {
   readonly host: DatabaseHost
@@ -132,8 +138,9 @@ export class RedisConnection implements DatabaseSession {
 
   /** Runs a script by its hash, and sends its text only if the server has not cached it. */
   async #evaluate(call: ScriptCall, isCached = true): Promise<ScriptReply> {
-    const { script, tag, values } = call
-    const keys = script.keys.map((key) => `${this.#location.prefix}{${tag}}:${key}`)
+    const { script, tag, values, endsOf = [] } = call
+    const keyOf = (keyTag: ScriptCall['tag'], name: string) => `${this.#location.prefix}{${keyTag}}:${name}`
+    const keys = [...script.keys.map((name) => keyOf(tag, name)), ...endsOf.map((shard) => keyOf(shard, 'ends'))]
     try {
       const commandArguments = [isCached ? script.sha : script.text, keys.length, ...keys, ...values]
       return { result: await this.#client.callBuffer(isCached ? 'evalsha' : 'eval', commandArguments) }

@@ -27,16 +27,27 @@ import {
 import type { DatabaseContext } from '../shared/login.js'
 import { paginate } from '../shared/pages.js'
 import { withMayHaveApplied } from '../shared/reconnecting-connection.js'
-import type { RedisDriver, ScriptCall } from './connection.js'
+import { isCrossSlot, type RedisDriver, type ScriptCall } from './connection.js'
 import type { RedisLocation } from './location.js'
 import { SCRIPTS, type Script } from './scripts.js'
 import { RedisSession, type Routes } from './session.js'
 
 type ScriptArguments = ScriptCall['values']
+type StoredEnd = readonly [run: Buffer | null, head: Buffer | null, written: Buffer | null]
+type PostReply = readonly [now: number, primarySince: number, heartbeats: Buffer[], ends: StoredEnd[]]
+
+const toShardEnd = (shard: number, [run, head, written]: StoredEnd): ShardEnd => ({
+  shard,
+  run: `${run ?? ''}`,
+  head: Number(head),
+  written: Number(written),
+})
 
 export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly name: string
   readonly leases: Leases
+  /** True until the server turns out to be a cluster, in which one script cannot read the keys of several shards. */
+  listsLogEnds = true
   readonly #pool: ConnectionPool<RedisSession>
   readonly #leaseMs: number
   /** The region's stored description. Each heartbeat carries it, to restore it on a server that has lost its data. */
@@ -88,16 +99,24 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     timeoutMs: number,
   ): Promise<HeartbeatListing> {
     const values = [this.#descriptionJson, heartbeat ? JSON.stringify(heartbeat) : '', ...expired]
-    const [primaryForMs, storedHeartbeats] = await this.#runScript<[number, Buffer[]]>(
-      'reads',
-      SCRIPTS.post,
-      'region',
-      values,
-      timeoutMs,
-    )
-    return {
-      heartbeats: storedHeartbeats.map((text) => JSON.parse(`${text}`)),
-      mayBeIncomplete: primaryForMs < this.#leaseMs,
+    const endsOf = this.listsLogEnds ? Object.keys(heartbeat?.claims ?? {}).map(Number) : []
+    const call: ScriptCall = { script: SCRIPTS.post, tag: 'region', values, endsOf }
+    try {
+      const [reply] = await this.#pool.run('reads', (session) => session.run<PostReply>([call]), timeoutMs)
+      const [now, primarySince, storedHeartbeats, ends] = reply!
+      return {
+        heartbeats: storedHeartbeats.map((text) => {
+          // Earlier versions store no time, and one from before a failover was read from another clock.
+          const { postedAt, ...listed } = JSON.parse(`${text}`)
+          return { ...listed, ageMs: postedAt && now - Math.max(postedAt, primarySince) }
+        }),
+        ends: ends.map((end, index) => toShardEnd(endsOf[index]!, end)),
+        mayBeIncomplete: Math.abs(now - primarySince) < this.#leaseMs,
+      }
+    } catch (error) {
+      if (endsOf.length === 0 || !isCrossSlot(error)) throw error
+      this.listsLogEnds = false
+      return this.postHeartbeat(heartbeat, expired, timeoutMs)
     }
   }
 
@@ -107,13 +126,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
 
   async readLogEnds(shards: readonly { readonly shard: number }[], timeoutMs?: number): Promise<ShardEnd[]> {
     const calls = shards.map(({ shard }) => ({ script: SCRIPTS.end, tag: shard, values: [] }))
-    const ends = await this.#pool.run('reads', (session) => session.run<(Buffer | null)[]>(calls), timeoutMs)
-    return ends.map(([run, head, written], index) => ({
-      shard: calls[index]!.tag,
-      run: `${run ?? ''}`,
-      head: Number(head),
-      written: Number(written),
-    }))
+    const ends = await this.#pool.run('reads', (session) => session.run<StoredEnd>(calls), timeoutMs)
+    return ends.map((end, index) => toShardEnd(calls[index]!.tag, end))
   }
 
   async takeOverShard(shard: number, previousRun: string, run: string): Promise<OpenedShard | undefined> {

@@ -135,8 +135,9 @@ export const SCRIPTS = {
   ),
   /**
    * Posts a heartbeat. Arguments: the region's description, the heartbeat, and the terms (ids) of expired heartbeats.
-   * Returns the milliseconds since this server became the primary, and all heartbeats. It also restores the description
-   * on a server that has lost its data.
+   * Further keys: the `ends` of any shards. Returns the server's time, the time at which it became the primary, all
+   * heartbeats with the time of their post (`postedAt`), and those ends. It also restores the description on a server that
+   * has lost its data.
    */
   post: script(
     'writes',
@@ -154,11 +155,13 @@ export const SCRIPTS = {
       if not stored or cjson.decode(stored).beat <= own.beat then
         -- Deleting first lets a full server accept the heartbeat, so that reads go on.
         call('HDEL', heartbeats, own.term)
-        call('HSET', heartbeats, own.term, ARGV[2])
+        call('HSET', heartbeats, own.term, string.format('{"postedAt":%.0f,', now) .. ARGV[2]:sub(2))
       end
     end
     for at = 3, #ARGV do call('HDEL', heartbeats, ARGV[at]) end
-    return {math.abs(now - call('HGET', notes, 'since')), call('HVALS', heartbeats)}`,
+    local ends = {}
+    for at = 3, #KEYS do ends[at - 2] = call('HMGET', KEYS[at], 'run', 'head', 'written') end
+    return {now, tonumber(call('HGET', notes, 'since')), call('HVALS', heartbeats), ends}`,
   ),
   find: script('reads', ['notes'], `return call('HGET', notes, 'region')`),
   readNote: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),

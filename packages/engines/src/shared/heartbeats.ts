@@ -5,6 +5,9 @@
  * 2. With each post, it reads the heartbeats of the other processes.
  * 3. If a counter has not changed for a whole lease period, that process counts as dead and its shards as free.
  *
+ * A process that has just started or woken would have to watch even a long-dead process for a whole period. So a database
+ * that has a clock may also report the age of each heartbeat.
+ *
  * A process whose heartbeat was late *regains* its shards: it posts its leases again, and keeps those that nobody else
  * has posted and whose fencing token is unchanged. A process that opens a shard yields if it sees such a lease.
  *
@@ -29,14 +32,26 @@ export interface ProcessHeartbeat {
   readonly yields?: boolean
 }
 
+/** A heartbeat is expired at first sight if it is this many leases old. The second one allows for steps of the clock. */
+const EXPIRED_AGE_LEASES = 2
+
+export interface ListedHeartbeat extends ProcessHeartbeat {
+  /** The time since it was posted, by the database's clock, if that is known. */
+  readonly ageMs?: number | undefined
+}
+
 export interface HeartbeatListing {
-  readonly heartbeats: readonly ProcessHeartbeat[]
+  readonly heartbeats: readonly ListedHeartbeat[]
+  /** The log ends of the shards in the posted heartbeat, read after the post. See {@link HeartbeatStore.listsLogEnds}. */
+  readonly ends?: readonly ShardEnd[] | undefined
   /** True for one lease period after a failover, which may have lost heartbeats. */
   readonly mayBeIncomplete?: boolean
 }
 
 /** The database operations that these leases need. */
 export interface HeartbeatStore<Opening> {
+  /** True if a post also returns log ends, which saves a request for each shard in each renewal. */
+  readonly listsLogEnds?: boolean
   /** Stores a heartbeat unless its term has a later one, deletes the expired terms, and then reads all heartbeats. */
   postHeartbeat(
     heartbeat: ProcessHeartbeat | undefined,
@@ -49,6 +64,10 @@ export interface HeartbeatStore<Opening> {
   takeOverShard(shard: number, previousRun: string, run: string): Promise<Opening | undefined>
   readLogEnds(openShards: readonly ConfirmedShard<Opening>[], timeoutMs: number): Promise<readonly ShardEnd[]>
 }
+
+/** True if a shard's logs have the token of this opening, and all writes that the database has confirmed. */
+const isIntact = (end: ShardEnd, { shard, run, head, written }: ShardEnd): boolean =>
+  end.shard === shard && end.run === run && end.head >= head && end.written >= written
 
 export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Opening> {
   readonly #store: HeartbeatStore<Opening>
@@ -95,10 +114,13 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
     const isRegaining = term !== this.#confirmedTerm
     const posting = this.#heartbeatBatcher.add(timeoutMs)
     const readEnds = () => (openShards.length > 0 ? this.#store.readLogEnds(openShards, timeoutMs) : [])
+    // A proxy that routes a post by its first key lists wrong ends, so only the expected ones are believed.
+    const endsAfter = ({ ends = [] }: HeartbeatListing) =>
+      openShards.every((confirmed) => ends.some((end) => isIntact(end, confirmed))) ? ends : readEnds()
     // Only tokens that are read after the post prove that nobody has opened a shard in the meantime.
     const [{ heartbeats, mayBeIncomplete }, ends] = await Promise.all([
       posting,
-      isRegaining ? posting.then(readEnds) : readEnds(),
+      isRegaining || this.#store.listsLogEnds ? posting.then(endsAfter) : readEnds(),
     ])
     if (isRegaining && term === this.#term) {
       const others = heartbeats.filter(({ member }) => member.id !== this.#region.member.id)
@@ -192,12 +214,13 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
     const previouslyObserved = mayBeIncomplete ? undefined : this.#observedByTerm
     this.#observedByTerm = new Map()
     this.#expiredTerms = []
-    return heartbeats.filter(({ term, beat, leaseMs }) => {
+    return heartbeats.filter(({ term, beat, leaseMs, ageMs = 0 }) => {
       if (term === this.#term) return false
       const observed = previouslyObserved?.get(term)
       const firstSeenAt = observed?.beat === beat ? observed.firstSeenAt : now
       this.#observedByTerm.set(term, { beat, firstSeenAt })
-      if (requestedAt - firstSeenAt < leaseMs) return true
+      const isLongDead = !mayBeIncomplete && ageMs >= EXPIRED_AGE_LEASES * leaseMs
+      if (requestedAt - firstSeenAt < leaseMs && !isLongDead) return true
       this.#expiredTerms.push(term)
       return false
     })
