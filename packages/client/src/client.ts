@@ -117,6 +117,16 @@ export class Client extends SessionCalls implements AsyncDisposable {
     return this.#transport.isRouting === true
   }
 
+  /** @internal True while no server can be reached. */
+  get isUnreachable(): boolean {
+    return this.#transport.isUnreachable === true
+  }
+
+  /** @internal Changes with each ping that the server answers. Undefined without a connection. */
+  get lastAnsweredPingAt(): number | undefined {
+    return this.#transport.lastAnsweredPingAt
+  }
+
   /** @internal Returns a session from the near cache, or undefined. @throws INVALID_OPTION */
   kept(id: string, options?: ReadOptions): Session<object> | undefined {
     checkId(id)

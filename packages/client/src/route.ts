@@ -82,6 +82,12 @@ export class Route {
     return this.#drainingChannels.size > 0
   }
 
+  /** True during an {@link outage} in which no server has refused the client for good. It builds no error. */
+  get isUnreachable(): boolean {
+    if (this.#allFailedAt === undefined || !this.#hasKeptFailing) return false
+    return ![...this.#refusals.values()].some((why) => FINAL_CODES.some((code) => why.startsWith(code)))
+  }
+
   /** The reason why there is no server. Undefined until all addresses have failed for a while, or refused for good. */
   get outage(): Outage | undefined {
     if (this.#allFailedAt === undefined) return undefined

@@ -113,6 +113,14 @@ export class SocketTransport implements CallTransport {
     return this.#route.current?.hasCacheGrants === true
   }
 
+  get isUnreachable(): boolean {
+    return this.#route.isUnreachable
+  }
+
+  get lastAnsweredPingAt(): number | undefined {
+    return this.#route.current?.invalidationsCurrentAt
+  }
+
   async ready(): Promise<void> {
     if (this.#route.current) return
     const { clock, connectTimeoutMs } = this.#settings

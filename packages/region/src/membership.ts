@@ -13,6 +13,7 @@ import {
 } from '@sojourn/core/internal'
 import { type MoveHost, openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
+import { OwnerHealth } from './health/owner-health.js'
 import type { RegionHost } from './host.js'
 import type { PortRequest } from './links/link-port.js'
 import { type LinkHooks, RegionLinks } from './links/region-links.js'
@@ -29,8 +30,9 @@ import { Processes } from './routing/processes.js'
 import { Router } from './routing/router.js'
 import { ServedShards } from './routing/served-shards.js'
 import { SubjectLimit } from './routing/subject-limit.js'
+import { Drains } from './shards/drains.js'
 import { withFingerprints } from './shards/fingerprints.js'
-import { NonOwners } from './shards/non-owners.js'
+import { NonOwners, type Roles } from './shards/non-owners.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { ReservedShard } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
@@ -43,6 +45,8 @@ export interface RegionContext {
   /** Returns the options for the next shard that opens. */
   readonly replicaOptions: () => RegionSettings['replica']
   readonly onShardOpened: (shard: OwnShard) => void
+  /** True once the app has called `drain`. */
+  readonly isDraining: () => boolean
   readonly onError: (error: unknown) => void
 }
 
@@ -62,14 +66,16 @@ const CRASH_LISTED_LEASES = 2
 
 export class Membership {
   readonly located: FoundLocation
-  /** This field and the next five are set by {@link connect}. */
+  /** This field and the next six are set by {@link connect}. */
   shards!: Shards
   router!: Router
   processes!: Processes
   links!: RegionLinks
   notes!: MoveNotes
   #grants!: Grants
+  #drains!: Drains
   readonly nonOwners: NonOwners
+  readonly ownerHealth: OwnerHealth
   /** The session API that the other processes call. */
   readonly served: ServedShards
   readonly #context: MemberContext
@@ -84,6 +90,7 @@ export class Membership {
     this.#context = context
     this.served = new ServedShards(settings, () => this.shards)
     this.nonOwners = new NonOwners(settings, host, located.location.secret !== '', onError)
+    this.ownerHealth = new OwnerHealth(this, settings.timeoutMs, onError)
   }
 
   /**
@@ -125,6 +132,7 @@ export class Membership {
     ).catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
     this.notes = new MoveNotes(storage)
     versionStamps.use(storage.marks)
+    this.#drains = this.#makeDrains(id)
     this.shards = this.#makeShards(storage, member)
     if (storage.leaseMs !== undefined)
       this.processes.useContacts(id, storage.leaseMs, () => {
@@ -151,8 +159,28 @@ export class Membership {
     const wasListed = isIn(shards.roster)
     // An error would look like the answer of an earlier version.
     const isListed = wasListed || (await shards.storage.renew().then(isIn, () => false))
-    if (isListed && !wasListed) shards.requestStep()
+    const hasBegunToDrain = isListed && greeting.isDraining === true && this.#drains.add(greeting.lists)
+    if (hasBegunToDrain || (isListed && !wasListed)) shards.requestStep()
+    processes.silences.onCalledBy(greeting.lists)
     return (greeting.greets && processes.contacts?.answer(greeting, isListed)) || isListed
+  }
+
+  #makeDrains(id: string): Drains {
+    const { settings, isDraining } = this.#context
+    return new Drains({
+      id,
+      clock: settings.clock,
+      isDraining,
+      greet: (...request) => this.processes.askOnce(...request),
+      onChange: () => this.shards.requestStep(),
+    })
+  }
+
+  #rolesIn(roster: Roster): Roles {
+    const listed = this.nonOwners.rolesIn(roster, this.#drains)
+    const roles = this.processes.contacts?.narrow(listed) ?? listed
+    this.#drains.update(roles.roster.members)
+    return { ...roles, hasSuccessor: this.#drains.hasSuccessorIn(roles.eligible.members) }
   }
 
   #makeShards(storage: SharedStorage, member: Member): Shards {
@@ -163,10 +191,8 @@ export class Membership {
       clock: settings.clock,
       grants: this.#grants,
       isMoving,
-      rolesIn: (roster) => {
-        const roles = this.nonOwners.rolesIn(roster)
-        return this.processes.contacts?.narrow(roles) ?? roles
-      },
+      rolesIn: (roster) => this.#rolesIn(roster),
+      nameOf: (id) => this.nonOwners.nameOf(id),
       openReplica: (...shardStorage) => this.#openReplica(...shardStorage),
       onOpened: (ownShard) => {
         this.served.watch(ownShard.replica)
@@ -177,6 +203,7 @@ export class Membership {
       onChange: ({ members }) => {
         const ids = [...members.map(({ id }) => id), ...this.shards.sparedIds]
         this.processes.retainClients(this.router.isForwarding ? [] : ids)
+        this.ownerHealth.report()
         onChange()
       },
       onError: (error) => isSojournError(error, 'STORE_MOVED') || onError(error),
@@ -283,6 +310,7 @@ export class Membership {
       await this.shards.close()
       await closeLinks?.()
     } finally {
+      this.#drains.close()
       await answering
       await this.processes.close()
     }

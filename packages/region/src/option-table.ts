@@ -23,6 +23,10 @@ import type { ProcessSockets } from './process-sockets.js'
 
 const MB = 1024 * 1024
 
+/** The two defaults of `processes.timeout`: with a reason to expect an owner, and without one (`routing/patience.ts`). */
+export const DEFAULT_MAX_WAIT_MS = 30_000
+export const DEFAULT_TIMEOUT_MS = 5_000
+
 const ADDRESS_RULE = textRule(
   "the path of a directory, ':memory:', or the address of a database such as 'postgres://…'",
 )
@@ -80,7 +84,20 @@ export const REGION_OPTIONS = {
         '3s',
         'With a database: how long a process may be silent before others take over its shards. Set the same in all processes',
       ),
-      timeout: option(DURATION_RULE, '5s', 'How long a call waits for the process that runs its shard'),
+      timeout: optional(
+        DURATION_RULE,
+        'How long a call waits for the process that runs its shard',
+        `${DEFAULT_MAX_WAIT_MS / 1_000}s for a process that is busy or being replaced, otherwise ${DEFAULT_TIMEOUT_MS / 1_000}s`,
+      ),
+      runsShards: option(
+        FLAG_RULE,
+        true,
+        'If false, this process only makes calls, so it delays no other process when it is blocked. Another process must run the shards',
+      ),
+      maxWaiting: budgeted(
+        limit(32_768, 'Calls that wait for a process to open their shard, or to answer again. Beyond it: `OVERLOADED`'),
+        4_096,
+      ),
       maxGrants: budgeted(limit(10_000, 'Sessions of other processes of which this one keeps copies'), 1),
       maxGrantBytes: budgeted(limit(16 * MB, 'Bytes of the data of those copies'), 1),
       maxGrantsInAll: budgeted(

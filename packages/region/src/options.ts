@@ -19,7 +19,7 @@ import { withinLifetime } from '@sojourn/replica/options'
 import { IN_MEMORY } from '@sojourn/store'
 import { LINK_DIALECT } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
-import { REGION_OPTIONS } from './option-table.js'
+import { DEFAULT_MAX_WAIT_MS, DEFAULT_TIMEOUT_MS, REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
 import { networkSockets, type SharedSockets } from './process-sockets.js'
 import type { SharedSettings } from './shards/fingerprints.js'
@@ -42,7 +42,10 @@ export interface RegionSettings {
   /** True if the app has given `ports.shared`. */
   readonly hasCustomEngine: boolean
   readonly leaseMs: number
+  /** How long a call waits without a reason to expect an owner, as in an outage of the database. */
   readonly timeoutMs: number
+  /** How long a call waits for an owner that is busy or being replaced. Equal to `timeoutMs` if the app sets that. */
+  readonly maxWaitMs: number
   readonly maxClockSkewMs: number
   readonly links: ReturnType<typeof linkSettings>
   /** The sink of the option `archive`, which all shards share. */
@@ -92,7 +95,8 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     processes,
     hasCustomEngine: ports.shared !== undefined,
     leaseMs: processes.lease,
-    timeoutMs: processes.timeout,
+    timeoutMs: processes.timeout ?? DEFAULT_TIMEOUT_MS,
+    maxWaitMs: processes.timeout ?? DEFAULT_MAX_WAIT_MS,
     maxClockSkewMs: settings.maxClockSkew,
     links,
     archive,
@@ -132,6 +136,8 @@ const locationsOf = async (
   const options = { ...settings, sockets, engine }
   const directory = movedFrom === undefined ? undefined : absolutePath(movedFrom)
   const location = await storageLocationOf(givenLocation, { ...options, shared: ports.shared, currentLocation })
+  if (!settings.processes.runsShards && location.sockets === undefined)
+    refuseOption('processes.runsShards', 'is false, but no other process can open this location. Remove the option')
   if (movedFrom === undefined) return { location, movedFrom }
   if (movedFrom === IN_MEMORY || location.sockets === undefined)
     refuseOption('movedFrom', 'only regions in a directory or a database can move, and only to one of these')

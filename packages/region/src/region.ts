@@ -44,6 +44,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   readonly #context: RegionContext
   /** Set once the region is open. */
   #healthCheck: HealthCheck | undefined
+  #isDraining = false
   #closing: Promise<void> | undefined
 
   private constructor(settings: RegionSettings, host: RegionHost) {
@@ -58,7 +59,8 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#events = events
     this.#desired = desired
     const replicaOptions = () => desired.replicaOptions
-    this.#context = { settings, host, replicaOptions, onShardOpened, onError: events.emitFault }
+    const isDraining = () => this.#isDraining
+    this.#context = { settings, host, replicaOptions, onShardOpened, isDraining, onError: events.emitFault }
     this.#placement = new Placement(this.#context, (status) => events.emitMove(status))
   }
 
@@ -106,8 +108,12 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   }
 
   /** @internal Like `get`, but may return synchronously. */
-  getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
-    return this.#perform(new Call('get', [id, options])) as MaybePromise<Session<T> | undefined>
+  getNow<T extends object = AnyData>(
+    id: string,
+    options?: ReadOptions,
+    isAborted?: () => boolean,
+  ): MaybePromise<Session<T> | undefined> {
+    return this.#perform(new Call('get', [id, options], undefined, isAborted)) as MaybePromise<Session<T> | undefined>
   }
 
   /** @internal Like `touch`, but may return synchronously. */
@@ -134,7 +140,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   }
 
   override get answersWithinMs(): number {
-    return this.#settings.timeoutMs + this.#shards.leaseLength.extraMs
+    return this.membership.router.patience.maxMs
   }
 
   get region(): string {
@@ -156,6 +162,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       region,
       processes: roster.members,
       shards,
+      waitingCalls: this.membership.router.waitingCount,
       memory,
       unauthenticated,
       certificateExpiresAt,
@@ -176,9 +183,8 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   unhealthyReasons(): string[] {
     if (this.#placement.movedAwayError) return ['the region has moved to a location that this process does not know']
     const reasons = this.readiness.reasons()
-    const obstacle =
-      this.#closing || this.#shards.isStorageAway ? undefined : this.membership.processes.contacts?.obstacle
-    return obstacle ? [obstacle, ...reasons] : reasons
+    if (this.#closing || this.#shards.isStorageAway) return reasons
+    return [...this.membership.ownerHealth.reasons, ...reasons]
   }
 
   /** @internal */
@@ -213,6 +219,23 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
     this.#events.off(name, listener)
     return this
+  }
+
+  /**
+   * Begins the stop of this process: `health()` turns false, and other processes take over its shards. All calls keep
+   * working until {@link close}, so it no longer matters to the others if an open stream delays that until a kill.
+   * While no other process can take the shards, this one keeps them.
+   * @example
+   * process.once('SIGTERM', () => {
+   *   sessions.drain()
+   *   server.close(() => sessions.close())
+   * })
+   */
+  drain(): void {
+    if (this.#closing) return
+    this.#isDraining = true
+    this.readiness.stop('the process is stopping')
+    this.#shards.requestStep()
   }
 
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */

@@ -17,6 +17,8 @@ export interface RegionStatus {
   /** The ids and addresses of all processes. */
   readonly processes: readonly { readonly id: string; readonly address: string }[]
   readonly shards: readonly ShardStatus[]
+  /** This process's calls that wait for another process to open their shard, or to answer again. */
+  readonly waitingCalls: number
   /** The estimated memory use of this process, and its budget. */
   readonly memory: MemoryStatus
   /** Unauthenticated connections to this process's link listener, and the number evicted in favor of newer ones. */

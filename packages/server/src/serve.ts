@@ -153,9 +153,15 @@ class Server implements ServerContext {
       this.#clientGate,
       this.reloader,
       this.#stateLog,
-      // Stops first, so that load balancers send requests elsewhere.
-      { stop: () => this.opened.region.readiness.stop() },
+      { stop: () => this.#drain() },
     ]
+  }
+
+  /** The first step of a stop: load balancers send requests elsewhere, and other servers need not wait for slow clients. */
+  #drain(): void {
+    const { region } = this.opened
+    region.readiness.stop()
+    region.drain()
   }
 
   isolate(isCutOff: boolean): void {

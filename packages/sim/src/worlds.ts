@@ -11,6 +11,7 @@ import { withMishap } from './moves/mishap-swarm.js'
 import { movePlanOf } from './moves/swarm.js'
 import { withAdminCalls } from './processes/admin-swarm.js'
 import { withBadDay } from './processes/bad-day-swarm.js'
+import { withDrains } from './processes/drain-swarm.js'
 import { processPlanOf } from './processes/swarm.js'
 import type { Plan } from './world/plan.js'
 import { planOf } from './world/swarm.js'
@@ -29,7 +30,7 @@ export const BASIC_PLANS = {
 /** For each kind, the function that draws the plan of a seed. */
 export const PLANS: typeof BASIC_PLANS = {
   ...BASIC_PLANS,
-  processes: (seed) => withBadDay(withAdminCalls(processPlanOf(seed))),
+  processes: (seed) => withBadDay(withDrains(withAdminCalls(processPlanOf(seed)))),
   moves: (seed) => withMishap(withAdminCalls(movePlanOf(seed))),
 }
 

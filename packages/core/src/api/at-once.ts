@@ -16,7 +16,12 @@ export type MaybePromise<T> = T | Promise<T>
  * @internal
  */
 export interface SyncSessionCalls {
-  getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined>
+  /** @param isAborted returns true once the caller's request has gone. A read that has waited for long then fails */
+  getNow<T extends object = AnyData>(
+    id: string,
+    options?: ReadOptions,
+    isAborted?: () => boolean,
+  ): MaybePromise<Session<T> | undefined>
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined>
   /** @param isAssigned tells assigned objects from edited ones. Default: derived from the option `assigned` */
   replaceNow<T extends object = AnyData>(

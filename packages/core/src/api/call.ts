@@ -35,12 +35,15 @@ export class Call {
   readonly args: readonly unknown[]
   /** Passed on to `replaceNow`. It tells the objects that the caller assigned from those that it edited in place. */
   readonly #isAssigned: IsAssigned | undefined
+  /** For the read of a request's session: returns true once nobody waits for the response. */
+  readonly isAborted: (() => boolean) | undefined
   #key: SessionKey | undefined
 
-  constructor(name: CallName, args: readonly unknown[], isAssigned?: IsAssigned) {
+  constructor(name: CallName, args: readonly unknown[], isAssigned?: IsAssigned, isAborted?: () => boolean) {
     this.declaration = CALLS[name]
     this.args = this.declaration.parameters[0] === 'subject' ? [subjectText(args[0]), ...args.slice(1)] : args
     this.#isAssigned = isAssigned
+    this.isAborted = isAborted
   }
 
   get name(): CallName {
@@ -78,7 +81,7 @@ export class Call {
     if (options !== undefined && (typeof options !== 'object' || options === null)) return this
     const args = [...this.args]
     args[declaration.parameters.length] = Object.assign({}, options, extraOptions)
-    const call = new Call(this.name, args, this.#isAssigned)
+    const call = new Call(this.name, args, this.#isAssigned, this.isAborted)
     call.#key = this.#key
     return call
   }

@@ -9,6 +9,8 @@ import { asyncHooks, detached, isLongLived } from '../ports/async-context.js'
 import { isBytes, node } from '../ports/platform.js'
 
 interface Closable {
+  /** A replica has no shards to give away. */
+  drain?(): void
   close(): Promise<void>
 }
 
@@ -105,6 +107,15 @@ const register = async (key: string, opening: Promise<Closable>): Promise<Closab
 
 /** Returns true for an open region or replica that an app's `sessions` function has opened. */
 export const isShared = (sessions: object): boolean => sharedRegions.has(sessions)
+
+/** Drains all of them, when the process begins to stop. */
+export const drainShared = (): void => {
+  for (const { opening } of registered.values())
+    opening.then(
+      (opened) => opened.drain?.(),
+      () => {},
+    )
+}
 
 /** Closes all of them, when the process stops. */
 export const closeShared = async (): Promise<void> => {

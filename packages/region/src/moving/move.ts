@@ -23,6 +23,8 @@ import { isReserved, joinTarget, type MoveContext, type MoveDestination, type Mo
 const FOLLOW_RETRY_MS = 100
 /** How often the shards are checked for copies that a cancelled split has left. */
 const SWEEP_MS = 60_000
+/** The pause after each shard of that check, so that an idle process sends no burst of requests to its database. */
+const SWEEP_PAUSE_MS = 4_000
 
 export interface MoveOptions extends MoveContext {
   readonly onStatusChange: () => void
@@ -271,7 +273,13 @@ export class Move {
 
   async #sweepCopies(): Promise<void> {
     for (const ownShard of this.#options.current.shards.all) {
-      if (this.#sweptShards.has(ownShard) || readMoveIntents(this.#options.current).isAnyoneMoving) continue
+      if (this.#sweepTask.isClosed) return
+      if (
+        ownShard.isLeaving ||
+        this.#sweptShards.has(ownShard) ||
+        readMoveIntents(this.#options.current).isAnyoneMoving
+      )
+        continue
       try {
         await eraseAbandonedSplit(this.#options, this.#task, ownShard)
         this.#sweptShards.add(ownShard)
@@ -279,6 +287,7 @@ export class Move {
         // The next sweep tries again.
         if (!this.#task.isClosed && !ownShard.isLeaving) this.#options.onError(error)
       }
+      await this.#sweepTask.sleep(SWEEP_PAUSE_MS)
     }
   }
 

@@ -24,6 +24,8 @@ export interface Greeting {
   readonly lists: string
   /** Earlier versions omit this, and answer only whether their roster lists the sender. */
   readonly greets?: boolean
+  /** True if the sender has begun to stop (`shards/drains.ts`). Earlier versions ignore it. */
+  readonly isDraining?: boolean
 }
 
 interface GreetingAnswer {
@@ -99,7 +101,8 @@ export class Contacts {
   }
 
   /** Greets the new processes of a roster, and narrows its roles to the processes that are ready for shards. */
-  narrow({ roster, eligible, isNonOwner }: Roles): Roles {
+  narrow(roles: Roles): Roles {
+    const { roster, eligible, isNonOwner } = roles
     const { id, leaseMs, onError } = this.#options
     this.#update(roster)
     this.#eligible = eligible.members
@@ -114,7 +117,7 @@ export class Contacts {
       member?.id === id ? this.#isReady : isReadyContact(this.#contacts.get(member?.id ?? ''))
     const owners = eligible.owners.map((owner) => (isReady(owner) ? owner : undefined))
     return {
-      roster,
+      ...roles,
       eligible: { members: eligible.members.filter(isReady), owners },
       isNonOwner: isNonOwner || mustYield,
     }
@@ -261,6 +264,12 @@ export class Contacts {
 
   isReached(id: string): boolean {
     return this.#contacts.has(id) && this.#contacts.get(id)!.failedSince === undefined
+  }
+
+  /** True if a process is still listed although calls to it have failed for longer than any lease. */
+  isOutOfReach(id: string): boolean {
+    const contact = this.#contacts.get(id)
+    return contact !== undefined && this.#isCutOff(contact)
   }
 
   mayCall(id: string): boolean {

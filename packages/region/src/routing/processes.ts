@@ -18,6 +18,7 @@ import { MAX_LEASE_FACTOR } from '../shards/lease-length.js'
 import { Contacts } from './contacts.js'
 import { type AnswerRequest, askProcess, dispatchByFirstFrame, serveRequest } from './process-requests.js'
 import type { ServedShards } from './served-shards.js'
+import { Silences } from './silences.js'
 
 /** The limits are high, because each `sessionsOf` counts as a scan, and every request of an app may make one. */
 const SCAN_LIMITS = { maxScans: 4_096, maxScansInAll: 32_768 }
@@ -34,7 +35,7 @@ const PINGS_PER_GRANT = 4
 const SILENCE_LEASES = 3
 const MIN_SILENCE_MS = 3_000
 const MAX_SILENCE_MS = 9_000
-/** A process is healthy again once a greeting succeeds, so its calls must not wait much longer for a connection. */
+/** The longest pause between attempts to connect. Calls wait for them, even if their owner answers again. */
 const MAX_REDIAL_MS = 500
 
 /** The settings of a region, plus the sockets and the secret of one storage location. */
@@ -74,6 +75,7 @@ export interface ProcessesOptions extends MemberSettings {
 export class Processes {
   /** Undefined on a directory, whose processes always reach each other. */
   contacts: Contacts | undefined
+  readonly silences: Silences
   readonly #options: ProcessesOptions
   readonly #token: ProcessToken
   readonly #clients = new Map<string, Client>()
@@ -85,6 +87,7 @@ export class Processes {
   constructor(options: ProcessesOptions) {
     this.#options = options
     this.#token = processToken('processes', options)
+    this.silences = new Silences(options.clock)
   }
 
   /** Serves this process's shards to the others, and returns its address. @throws INVALID_OPTION */
@@ -146,19 +149,20 @@ export class Processes {
     const clientKey = shard === undefined ? id : `${id} ${shard}`
     const existing = this.#clients.get(clientKey)
     if (existing) return existing
-    const { sockets, timeoutMs, leaseMs, clock, random, changed } = this.#options
+    const { sockets, timeoutMs, maxWaitMs, leaseMs, clock, random, changed } = this.#options
     const files = this.#versionStamps?.files
     const options: ClientOptions = {
       url: address,
       token: shard === undefined ? this.#token.own : `${this.#token.own} ${shard}`,
-      // With a database, the router ends the wait, unless the owner and the database are merely slow.
-      timeout: timeoutMs + (this.contacts ? (MAX_LEASE_FACTOR - 1) * leaseMs : 0),
+      // The longest patience of a call. The router ends the wait sooner if no answer is to be expected.
+      timeout: Math.max(maxWaitMs, timeoutMs + (this.contacts ? (MAX_LEASE_FACTOR - 1) * leaseMs : 0)),
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',
       nearCache: { maxStale: GRANT_MS },
       connection: {
         heartbeat: GRANT_MS / PINGS_PER_GRANT,
-        ...(this.contacts && { timeout: this.#silenceMs, maxReconnectDelay: MAX_REDIAL_MS }),
+        maxReconnectDelay: MAX_REDIAL_MS,
+        ...(this.contacts && { timeout: this.#silenceMs }),
       },
       linkChanged: () => {
         if (this.#clients.get(clientKey)?.status().url === undefined) this.contacts?.doubt(id)
@@ -169,6 +173,7 @@ export class Processes {
     }
     const client = openProcessClient(options, files && (() => files.open(id)), this.#cacheShare)
     this.#clients.set(clientKey, client)
+    if (shard === undefined) this.silences.watch(id, client)
     this.#divideCaches()
     return client
   }
@@ -186,9 +191,10 @@ export class Processes {
   }
 
   /** Sends a request to another process, and yields its answer. @throws that process's error; CONNECTION_LOST */
-  async *ask(process: Member, request: unknown): AsyncGenerator<Uint8Array> {
+  async *ask(process: Member, request: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     if (this.contacts) await this.contacts.checkCallable(process)
-    yield* this.#ask(process, request)
+    signal?.throwIfAborted()
+    yield* this.#ask(process, request, signal)
   }
 
   #ask({ address }: Member, request: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -200,8 +206,8 @@ export class Processes {
   }
 
   /** Like {@link ask}, for an answer that is one JSON value. */
-  askOnce(process: Member, request: unknown): Promise<unknown> {
-    return firstValue(this.ask(process, request))
+  askOnce(process: Member, request: unknown, signal?: AbortSignal): Promise<unknown> {
+    return firstValue(this.ask(process, request, signal))
   }
 
   /** Closes the clients of all other processes. Their open calls fail after a short delay. */
@@ -211,6 +217,7 @@ export class Processes {
     for (const [clientKey, client] of this.#clients)
       if (!liveIds.has(clientKey.split(' ')[0]!)) {
         this.#clients.delete(clientKey)
+        this.silences.forget(clientKey)
         const close = () => client.close().catch(failed)
         // A closing process still answers the calls that it has received.
         if (client.status().inFlight > 0) clock.after(ANSWER_GRACE_MS, close)
@@ -222,6 +229,7 @@ export class Processes {
   /** Lets the others disconnect first, so that none of them sends a call into a closed connection. */
   async close(): Promise<void> {
     this.contacts?.close()
+    this.silences.close()
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))
     this.#versionStamps?.close()

@@ -5,6 +5,7 @@
  * 1. Wait for earlier calls about the same session (`shard-order.ts`), and send the call to the current owner.
  * 2. If that process is gone or has lost the shard, wait until the *roster* (the list of owners) changes, and retry.
  *    A write is retried under the same id (`open-writes.ts`), so it is applied only once.
+ * 3. Give up when `patience.ts` says so.
  */
 import type { Client } from '@sojourn/client'
 import {
@@ -14,9 +15,7 @@ import {
   type ErrorCode,
   isSojournError,
   type Member,
-  messageOf,
   pause,
-  quoted,
   SHARD,
   SojournError,
   Task,
@@ -28,6 +27,7 @@ import type { RegionSettings } from '../options.js'
 import { OwnShard } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { idOfShard, markAsRetry, OpenWrites } from './open-writes.js'
+import { Patience } from './patience.js'
 import type { Processes } from './processes.js'
 import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
 
@@ -76,6 +76,7 @@ export const isOwnerGone = (error: unknown): error is SojournError =>
 export class Router {
   /** Counts the unanswered calls, so that `close` can wait for them. A call with several steps counts as a whole. */
   readonly calls = new WorkCounter()
+  readonly patience: Patience
   readonly #settings: RegionSettings
   readonly #shards: Shards
   readonly #processes: Processes
@@ -83,8 +84,10 @@ export class Router {
   readonly #writesByShard: readonly OpenWrites[]
   /** Set when the region has moved. All calls then go there, in their order. */
   #forwarder: Forwarder | undefined
-  /** The open calls of a region in a database, oldest first. */
-  readonly #watched = new Map<RoutedCall, { readonly deadline: number; readonly reject: (error: unknown) => void }>()
+  /** The open calls, oldest first. */
+  readonly #watched = new Map<RoutedCall, { readonly startedAt: number; readonly reject: (error: unknown) => void }>()
+  /** The open calls that have had to wait for an owner. Those that were sent at once count toward their client's limit. */
+  readonly #waiting = new Set<RoutedCall>()
   readonly #watchdog: Task
   #isClosed = false
 
@@ -92,6 +95,7 @@ export class Router {
     this.#settings = settings
     this.#shards = shards
     this.#processes = processes
+    this.patience = new Patience(settings, shards, processes)
     this.#watchdog = new Task(settings.clock)
     this.#orderByShard = Array.from(
       { length: shards.count },
@@ -150,6 +154,11 @@ export class Router {
     return this.#forwarder !== undefined
   }
 
+  /** The number of calls that count toward `processes.maxWaiting`. */
+  get waitingCount(): number {
+    return this.#waiting.size
+  }
+
   get hasWaitingCalls(): boolean {
     return this.#orderByShard.some(({ hasWaiting }) => hasWaiting)
   }
@@ -159,7 +168,7 @@ export class Router {
    * @throws SHARD_MOVED if the region has moved, which may renumber its shards; UNAVAILABLE, and the errors of `ask`
    */
   async askOwners<T>(numbers: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
-    const deadline = this.#settings.clock.monotonic() + timeoutMs
+    const startedAt = this.#settings.clock.monotonic()
     const results = new Map<number, T>()
     const askOwnerOf = async (group: readonly number[]) => {
       try {
@@ -176,7 +185,8 @@ export class Router {
       await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOwnerOf))
       const unanswered = numbers.find((shard) => !results.has(shard))
       if (unanswered === undefined) return results
-      await this.#waitForNextOwner(unanswered, changeCount, deadline, timeoutMs)
+      const limitMs = timeoutMs === 0 ? 0 : timeoutMs + this.#shards.leaseLength.extraMs
+      await this.#waitForNextOwner(unanswered, changeCount, startedAt, limitMs)
     }
   }
 
@@ -217,19 +227,13 @@ export class Router {
 
   /** Performs a call wherever its shard runs. @param firstAttempt the result of an attempt that has already begun */
   #route(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
-    const deadline = this.#settings.clock.monotonic() + this.#settings.timeoutMs
+    const startedAt = this.#settings.clock.monotonic()
     this.calls.enter()
-    if (!this.#shards.hasExpiringLeases) return this.#retry(routed, deadline, firstAttempt)
     return new Promise((resolve, reject) => {
-      this.#watched.set(routed, { deadline, reject })
+      this.#watched.set(routed, { startedAt, reject })
       if (!this.#watchdog.timer) this.#watch()
-      this.#retry(routed, deadline, firstAttempt).then(resolve, reject)
+      this.#retry(routed, startedAt, firstAttempt).then(resolve, reject)
     })
-  }
-
-  /** A slow database or process makes calls more patient. */
-  #isPast(deadline: number): boolean {
-    return this.#settings.clock.monotonic() >= deadline + this.#shards.leaseLength.extraMs
   }
 
   #watch(): void {
@@ -242,28 +246,33 @@ export class Router {
     })
   }
 
-  /** Fails the late calls whose database or owner is silent. Their attempts go on, and keep their place in the order. */
+  /**
+   * Fails the late calls whose database or owner is silent, or whose request has gone. An attempt that is under way goes
+   * on, and keeps its place in the order.
+   *
+   * The read of an aborted request gets the usual timeout first, because its handler may still have work to do: a browser
+   * does not wait for the answer to a logout.
+   */
   #abandonStuckCalls(): void {
-    const { contacts } = this.#processes
-    for (const [routed, { deadline, reject }] of this.#watched) {
-      if (!this.#isPast(deadline)) break
-      const owner = this.#shards.otherOwner(routed.shard)
-      const isOwnerSilent = owner !== undefined && contacts?.isReached(owner.id) === false
-      if (this.#forwarder || !(isOwnerSilent || this.#isStorageSilent)) continue
-      const error = this.#unavailableError(routed.shard, this.#settings.timeoutMs)
-      reject(routed.mayHaveApplied || (routed.isSent && routed.call.declaration.changes) ? asUncertain(error) : error)
+    const { patience } = this
+    const now = this.#settings.clock.monotonic()
+    for (const [routed, { startedAt, reject }] of this.#watched) {
+      const { shard, call } = routed
+      if (this.#forwarder || now - startedAt < patience.minMs) break
+      const isAborted = call.isAborted?.() === true
+      const limitMs = isAborted ? patience.minMs : patience.msFor(shard)
+      if (now - startedAt < limitMs || !(patience.isStuck(shard) || (isAborted && !routed.isSent))) continue
+      const error = patience.errorFor(shard, limitMs)
+      reject(routed.mayHaveApplied || (routed.isSent && call.declaration.changes) ? asUncertain(error) : error)
       routed.isAbandoned = true
+      routed.position?.wake?.()
       this.#watched.delete(routed)
       this.calls.leave()
     }
   }
 
-  get #isStorageSilent(): boolean {
-    return 2 * this.#shards.silentMs > this.#settings.timeoutMs + this.#shards.leaseLength.extraMs
-  }
-
   /** Retries a call until an owner answers. */
-  async #retry(routed: RoutedCall, deadline: number, firstAttempt?: Promise<unknown>): Promise<unknown> {
+  async #retry(routed: RoutedCall, startedAt: number, firstAttempt?: Promise<unknown>): Promise<unknown> {
     const { shard, position } = routed
     const order = this.#orderByShard[shard]!
     try {
@@ -272,14 +281,14 @@ export class Router {
         const { changeCount } = this.#shards
         const owner = this.#ownerOf(shard)
         if (position && !order.admit(position, owner) && attempt === undefined) {
-          await this.#waitForEarlierCalls(shard, position, deadline)
+          await this.#waitForEarlierCalls(routed, position, startedAt)
           continue
         }
         // A call that ends many sessions (a barrier) blocks all later calls until the owner is confirmed by an answer.
         // Such a call is slow, so a cheap read goes first as a probe.
         const isProbe = !attempt && position !== undefined && isBarrier(position.call) && !order.hasConfirmedOwner
         try {
-          if (attempt || owner) {
+          if (attempt || (owner && !isUnreachable(owner))) {
             routed.isSent = !isProbe
             const result = await (attempt ??
               (isProbe ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count)) : this.#send(routed, owner!)))
@@ -296,7 +305,8 @@ export class Router {
         }
         if (position) position.mustRetry = position.call.declaration.changes
         order.expectRetries()
-        await this.#waitForNextOwner(shard, changeCount, deadline, this.#settings.timeoutMs)
+        this.#enterWaiting(routed)
+        await this.#waitForNextOwner(shard, changeCount, startedAt, this.patience.msFor(shard))
       }
       return undefined
     } catch (error) {
@@ -305,18 +315,21 @@ export class Router {
       if (position) order.leave(position)
       this.#writesByShard[shard]!.markAnswered(routed.call)
       this.#watched.delete(routed)
+      this.#waiting.delete(routed)
       if (!routed.isAbandoned) this.calls.leave()
     }
   }
 
-  /** Fails at the deadline, unless only calls to a confirmed owner are ahead. Those have their own timeouts. */
-  async #waitForEarlierCalls(shard: number, position: CallPosition, deadline: number): Promise<void> {
-    const { timeoutMs } = this.#settings
-    const order = this.#orderByShard[shard]!
-    const remainingMs = deadline + this.#shards.leaseLength.extraMs - this.#settings.clock.monotonic()
+  /** Fails when its time is up, unless only calls to a confirmed owner are ahead. Those have their own timeouts. */
+  async #waitForEarlierCalls(routed: RoutedCall, position: CallPosition, startedAt: number): Promise<void> {
+    const { clock, timeoutMs } = this.#settings
+    const order = this.#orderByShard[routed.shard]!
+    const limitMs = this.patience.msFor(routed.shard)
+    const remainingMs = startedAt + limitMs - clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
-      throw this.#unavailableError(shard, timeoutMs)
-    const { over, end } = pause(this.#settings.clock, remainingMs > 0 ? remainingMs : timeoutMs)
+      throw this.patience.errorFor(routed.shard, limitMs)
+    if (!order.hasConfirmedOwner) this.#enterWaiting(routed)
+    const { over, end } = pause(clock, remainingMs > 0 ? remainingMs : timeoutMs)
     position.wake = end
     await over
   }
@@ -361,34 +374,35 @@ export class Router {
     routed.call = markAsRetry(routed.call)
   }
 
-  /** Waits for a change of the roster. @param changes `Shards.changeCount` before the failed attempt */
-  #waitForNextOwner(shard: number, changes: number, deadline: number, timeoutMs: number): Promise<void> | undefined {
-    if (this.#forwarder) return undefined
-    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
-    if (timeoutMs === 0 || this.#isPast(deadline)) throw this.#unavailableError(shard, timeoutMs)
-    this.#shards.requestStep()
-    return this.#shards.nextChange(changes)
+  /** Counts a call that has no owner to go to. @throws OVERLOADED, unless the call may have been applied already */
+  #enterWaiting(routed: RoutedCall): void {
+    const limit = this.#settings.processes.maxWaiting
+    if (this.#waiting.size >= limit && !this.#waiting.has(routed) && !routed.mayHaveApplied)
+      throw new SojournError(
+        'OVERLOADED',
+        `${limit} calls wait for the processes that run their shards (processes.maxWaiting). Check health()`,
+        { limit },
+      )
+    this.#waiting.add(routed)
   }
 
-  #unavailableError(shard: number, timeoutMs: number): SojournError {
-    const { storageError, hasExpiringLeases } = this.#shards
-    if (this.#isStorageSilent || (hasExpiringLeases && storageError)) {
-      const why = isSojournError(storageError) ? `: ${messageOf(storageError)}` : ''
-      const text = `the database of region ${quoted(this.#settings.region)} was unavailable for ${timeoutMs} ms${why}`
-      return new SojournError('UNAVAILABLE', text, { cause: storageError })
-    }
-    const owner = hasExpiringLeases ? this.#shards.otherOwner(shard) : undefined
-    if (owner)
-      return new SojournError(
-        'UNAVAILABLE',
-        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${timeoutMs} ms. If that address cannot be reached from here, set its processes.host or processes.advertise`,
-      )
-    const cause = this.#shards.errorOf(shard)
-    const why =
-      cause instanceof Error ? `: ${cause.message}` : '. If its owner is paused or blocked, continue or kill it'
-    return new SojournError('UNAVAILABLE', `no process ran shard ${shard} within ${timeoutMs} ms${why}`, { cause })
+  /**
+   * Waits for a change of the roster.
+   * @param changes `Shards.changeCount` before the failed attempt
+   * @param limitMs how long the call may wait in all, from the monotonic time `startedAt`
+   */
+  #waitForNextOwner(shard: number, changes: number, startedAt: number, limitMs: number): Promise<void> | undefined {
+    if (this.#forwarder) return undefined
+    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
+    if (this.#settings.clock.monotonic() - startedAt >= limitMs) throw this.patience.errorFor(shard, limitMs)
+    // A blocked owner keeps its shards of a directory. Its connection tells when it answers again, or has died.
+    if (this.#shards.hasExpiringLeases || !this.patience.isStuck(shard)) this.#shards.requestStep()
+    return this.#shards.nextChange(changes)
   }
 }
+
+/** True for the client of a process that accepts no connection. An attempt would only cost the encoding of the call. */
+const isUnreachable = (owner: NonNullable<CallTarget>): boolean => 'isUnreachable' in owner && owner.isUnreachable
 
 const toOrderedCall = (shard: number, call: Call): RoutedCall => ({
   shard,

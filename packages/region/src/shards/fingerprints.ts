@@ -2,7 +2,10 @@
  * A *fingerprint* is a short hash of a setting that all processes of a region must share. Each process appends its
  * fingerprints to its address in the *roster*, the shared list of processes, so that the others can detect differences:
  *
- *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x, if it wants to move]
+ *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x, if it wants to move]/?<pid>
+ *
+ * The role is `app`, `caller` for an app with `processes.runsShards: false`, or `command`. Earlier versions, too, give
+ * shards only to the role `app`.
  */
 import { hash } from 'node:crypto'
 import { defaultsOf, type Member } from '@sojourn/core/internal'
@@ -39,7 +42,7 @@ export const nonDefaultOptions = (session: SharedSettings['session']): SharedSet
 export const fingerprintOf = (value: unknown): string =>
   hash('sha256', `setting ${canonicalJson(value)}`).slice(0, FINGERPRINT_DIGITS)
 
-export const fingerprintsOf = (settings: SharedSettings, isCommand: boolean): Fingerprints => {
+export const fingerprintsOf = (settings: SharedSettings, isCommand: boolean, runsShards = true): Fingerprints => {
   if (isCommand) return { role: 'command' }
   const { secret, acceptedSecret, subjectKey = secret, encryption, session, sinks } = settings
   const values = [
@@ -48,7 +51,7 @@ export const fingerprintsOf = (settings: SharedSettings, isCommand: boolean): Fi
     ...Object.entries(nonDefaultOptions(session)).map(([name, value]) => [`session.${name}`, value] as const),
   ]
   const fingerprints = values.flatMap(([name, value]) => (value === undefined ? [] : [[name, fingerprintOf(value)]]))
-  return { role: 'app', ...Object.fromEntries(fingerprints) }
+  return { role: runsShards ? 'app' : 'caller', ...Object.fromEntries(fingerprints) }
 }
 
 /** The options of a process that can make the region move. */
@@ -78,6 +81,7 @@ export const withFingerprints = (
     new URLSearchParams(fingerprints as Record<string, string>),
     format,
     `${layout.shards}${layout.isLeaving ? LEAVING_FLAG : ''}`,
+    process.pid,
   ].join(SEPARATOR),
 })
 
@@ -85,7 +89,7 @@ export const withFingerprints = (
 export type ListedProcess = Readonly<ReturnType<typeof parseMember>>
 
 export const parseMember = ({ id, address: published }: Member) => {
-  const [address = '', query, format, layout] = published.split(SEPARATOR)
+  const [address = '', query, format, layout, pid] = published.split(SEPARATOR)
   const fingerprints: Fingerprints | undefined =
     query === undefined ? undefined : Object.fromEntries(new URLSearchParams(query))
   return {
@@ -96,14 +100,18 @@ export const parseMember = ({ id, address: published }: Member) => {
     /** The latest data format that it allows. Undefined if its version predates format 5. */
     format: Number(format) || undefined,
     layout: layout ? { shards: Number.parseInt(layout, 10), isLeaving: layout.endsWith(LEAVING_FLAG) } : undefined,
+    /** Its id in the operating system. A blocked process cannot be asked for it. */
+    pid: Number(pid) || undefined,
   }
 }
 
 export const membersOf = (processes: readonly ListedProcess[]): Member[] => processes.map(({ member }) => member)
 
-/** Returns the names of the options for which two processes would run a shard differently. */
-export const differingOptions = (a: Fingerprints, b: Fingerprints): string[] =>
-  Object.keys({ ...a, ...b }).filter((name) => name !== 'acceptedSecret' && a[name] !== b[name])
+/** Returns the names of the options in which two processes must agree, and do not. Only owners of shards need sinks. */
+export const differingOptions = (a: Fingerprints, b: Fingerprints): string[] => {
+  const ignored = ['role', 'acceptedSecret', ...(a.role === 'caller' || b.role === 'caller' ? ['events'] : [])]
+  return Object.keys({ ...a, ...b }).filter((name) => !ignored.includes(name) && a[name] !== b[name])
+}
 
 const acceptsSecretOf = ({ secret, acceptedSecret }: Fingerprints, other: Fingerprints): boolean =>
   other.secret === secret || other.secret === acceptedSecret

@@ -1,7 +1,8 @@
 /**
- * Decides which processes may run shards. The others, the *non-owners*, only make calls: commands while an app runs,
- * processes whose settings differ from the region's (ADR 44), and those that cannot read its format (ADR 48). Every
- * process computes the same answer from the roster, which lists the live processes and the owners of the shards.
+ * Decides which processes may run shards. The others, the *non-owners*, only make calls: those with `runsShards: false`,
+ * commands while an app runs, processes whose settings differ from the region's (ADR 44), and those that cannot read its
+ * format (ADR 48). A process that drains gets no shards while another one can replace it (ADR 89). Every process computes
+ * the same answer from the roster, which lists the live processes and the owners of the shards.
  */
 import { type Clock, FORMATS, type Roster, SojournError } from '@sojourn/core/internal'
 import type { FormatHost } from '@sojourn/replica'
@@ -24,6 +25,19 @@ export interface Roles {
   readonly eligible: Roster
   /** True if this process must not run shards. */
   readonly isNonOwner: boolean
+  /** False if no process may run shards, because all apps have `runsShards: false`. */
+  readonly hasCandidate: boolean
+  /** True if this process drains, and another one is ready for its shards. */
+  readonly hasSuccessor?: boolean
+}
+
+export const NO_CANDIDATE_TEXT =
+  'all processes of the region have processes.runsShards set to false. Start the one that runs the shards'
+
+export interface DrainingProcesses {
+  /** True if this process drains. */
+  readonly isDraining: boolean
+  has(id: string): boolean
 }
 
 interface SettingsGroup {
@@ -58,6 +72,11 @@ const leadingGroupIn = (processes: readonly ListedProcess[], { owners }: Roster,
     .reduce((largest, group) => (group.ids.length > largest.ids.length ? group : largest), first)
 }
 
+/** True if a process could run the shards of another one, even if their settings differ. */
+const canReplace = ({ fingerprints }: ListedProcess, other: ListedProcess, needsSecret: boolean): boolean =>
+  fingerprints === undefined ||
+  (fingerprints.role === 'app' && conflictOf(fingerprints, other.fingerprints ?? {}, needsSecret) === undefined)
+
 const CONFLICT_MESSAGES = {
   secret:
     'differs from that of the running processes of the region, perhaps only by a line break at its end. To rotate it, first give them the new one as acceptedSecret',
@@ -89,10 +108,12 @@ export class NonOwners implements FormatHost {
   #hasNewestFormat = false
   /** The monotonic time at which a roster last listed an app. */
   #appSeenAt = Number.NEGATIVE_INFINITY
+  /** The monotonic time since which no process may run shards. Undefined while one may. */
+  #noCandidateSince: number | undefined
 
   /** @param needsSecret true if the processes authenticate each other by their secret */
   constructor(settings: RegionSettings, host: RegionHost, needsSecret: boolean, onError: (error: unknown) => void) {
-    this.fingerprints = fingerprintsOf(settings.shared, host.isCommand === true)
+    this.fingerprints = fingerprintsOf(settings.shared, host.isCommand === true, settings.processes.runsShards)
     this.#awaitsRestart = host.visit !== undefined
     this.#needsSecret = needsSecret
     this.#clock = settings.clock
@@ -100,29 +121,52 @@ export class NonOwners implements FormatHost {
   }
 
   /** @param storedRoster the roster as stored, with fingerprints */
-  rolesIn(storedRoster: Roster): Roles {
+  rolesIn(storedRoster: Roster, drains: DrainingProcesses): Roles {
     const processes = storedRoster.members.map(parseMember)
     const owners = storedRoster.owners.map(
       (owner) => owner && (processes.find(({ member }) => member.id === owner.id) ?? parseMember(owner)),
     )
     this.processes = processes
-    const leading = leadingGroupIn(processes, storedRoster, this.#needsSecret)
+    const staying = processes.filter(({ member }) => !drains.has(member.id))
+    const isReplaced = (process: ListedProcess) =>
+      drains.has(process.member.id) && staying.some((other) => canReplace(other, process, this.#needsSecret))
+    const remaining = processes.filter((process) => !isReplaced(process))
+    const leading = leadingGroupIn(remaining, storedRoster, this.#needsSecret)
     const hasApp = this.#hasApp()
     const mayRunShards = ({ member, isCommand, fingerprints, format }: ListedProcess) =>
       (isCommand ? !hasApp : fingerprints === undefined || leading?.ids.includes(member.id) === true) &&
       !(this.#hasNewestFormat && format === undefined)
-    const isApp = this.fingerprints.role === 'app'
+    const { role } = this.fingerprints
+    const isApp = role !== 'command'
+    // A process that drains keeps its own settings in force until its successor has taken over, which may fail.
+    const inForce = drains.isDraining ? leadingGroupIn(processes, storedRoster, this.#needsSecret) : leading
     const hasOtherSettings =
-      isApp && leading !== undefined && differingOptions(this.fingerprints, leading.fingerprints).length > 0
-    this.#recordDifference(hasOtherSettings ? leading.fingerprints : undefined)
+      isApp && inForce !== undefined && differingOptions(this.fingerprints, inForce.fingerprints).length > 0
+    this.#recordDifference(hasOtherSettings && !drains.isDraining ? inForce.fingerprints : undefined)
+    const apps = processes.filter(({ isCommand }) => !isCommand)
+    const hasCandidate = apps.length === 0 || apps.some(({ fingerprints }) => fingerprints?.role !== 'caller')
+    this.#noCandidateSince = hasCandidate ? undefined : (this.#noCandidateSince ?? this.#clock.monotonic())
     const ownersThat = (counts: (owner: ListedProcess) => boolean) =>
       owners.map((owner) => (owner && counts(owner) ? owner.member : undefined))
     return {
       // An app's calls wait until a command has handed its shards over.
       roster: { members: membersOf(processes), owners: ownersThat(({ isCommand }) => !(isApp && isCommand)) },
       eligible: { members: membersOf(processes.filter(mayRunShards)), owners: ownersThat(mayRunShards) },
-      isNonOwner: isApp ? hasOtherSettings : hasApp,
+      isNonOwner: isApp ? hasOtherSettings || role === 'caller' : hasApp,
+      hasCandidate,
     }
+  }
+
+  /** How long no process has been listed that may run shards. */
+  get noCandidateMs(): number {
+    const now = this.#clock.monotonic()
+    return now - (this.#noCandidateSince ?? now)
+  }
+
+  /** Names a process for an operator, who needs its pid. Earlier versions publish none. */
+  nameOf(id: string): string {
+    const pid = this.processes.find(({ member }) => member.id === id)?.pid
+    return pid === undefined ? `process ${id}` : `process ${id} (pid ${pid})`
   }
 
   /** True if an app is running, or if this command still expects one to restart. */

@@ -21,7 +21,7 @@ import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
 import { LeaseLength } from './lease-length.js'
-import type { Roles } from './non-owners.js'
+import { NO_CANDIDATE_TEXT, type Roles } from './non-owners.js'
 import { OwnShard, type ShardStates } from './own-shard.js'
 import {
   countFailure,
@@ -32,12 +32,14 @@ import {
   type ShardEvent,
   type ShardState,
 } from './shard-state.js'
-import { HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, ROSTER_MS } from './shares.js'
+import { HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, type RegionView, ROSTER_MS } from './shares.js'
 
 /** A lease is renewed this many times within its period. */
 export const RENEWALS_PER_LEASE = 3
 /** This share of a lease stays unused, because clocks may run at slightly different speeds. */
 const CLOCK_MARGIN = 0.1
+/** How precisely the silence of a database is counted. */
+const SILENCE_TICKS_PER_LEASE = 12
 /** How often a closing process checks whether its database is away. */
 const OUTAGE_POLL_MS = 250
 /** How often the loop runs while the region moves. */
@@ -49,6 +51,8 @@ export interface ShardsOptions {
   readonly clock: Clock
   readonly grants: Grants
   readonly rolesIn: (roster: Roster) => Roles
+  /** Names a process in an error message. */
+  readonly nameOf: (id: string) => string
   readonly openReplica: (shard: number, storage: OpenedStorage, reserved: ReservedShard | undefined) => Promise<Replica>
   /** Called before the shard takes its first call. If it throws, the shard is released. */
   readonly onOpened: (shard: OwnShard) => void
@@ -60,6 +64,8 @@ export interface ShardsOptions {
   readonly onChange: (roster: Roster) => void
   readonly onError: (error: unknown) => void
 }
+
+const NO_ROSTER: Roster = { members: [], owners: [] }
 
 const expiryOf = (requestedAt: number, leaseMs = Number.POSITIVE_INFINITY): number =>
   requestedAt + leaseMs * (1 - CLOCK_MARGIN)
@@ -87,13 +93,16 @@ export class Shards implements ShardStates {
    */
   #phase: 'joined' | 'running' | 'closing' | 'gone' = 'joined'
   /** The last roster, and which processes may run shards. A shard that is still opening here has no owner in it. */
-  #roles: Roles = { roster: { members: [], owners: [] }, eligible: { members: [], owners: [] }, isNonOwner: false }
+  #roles: Roles = { roster: NO_ROSTER, eligible: NO_ROSTER, isNonOwner: false, hasCandidate: true }
   /** The monotonic times of the last round, and of the expiry of this process's leases. */
   #lastRoundAt = Number.NEGATIVE_INFINITY
   #leasesValidUntil = 0
   /** The monotonic time of the first renewal since the last answer. Undefined while none is unanswered. */
   #unansweredSince: number | undefined
-  /** After its own leases have expired, a process leaves the others until this monotonic time to regain theirs. */
+  /** Ticks from a renewal until the next answer, to count how long the database was silent while this process ran. */
+  readonly #silenceTask: Task
+  #observedSilenceMs = 0
+  /** After an outage of the database, a process leaves the others until this monotonic time to regain their leases. */
   #sparesOthersUntil = 0
   /** The failed attempts to read the roster since the last success. */
   #rosterFailure: Failure | undefined
@@ -112,6 +121,7 @@ export class Shards implements ShardStates {
     this.leaseLength = new LeaseLength(options.storage.leaseMs ?? 0)
     this.#states = Array.from({ length: this.count }, () => ELSEWHERE)
     this.#task = new Task(options.clock)
+    this.#silenceTask = new Task(options.clock)
   }
 
   /** The number of shards for each process, if they are evenly divided. */
@@ -125,6 +135,15 @@ export class Shards implements ShardStates {
 
   get roster(): Roster {
     return this.#roles.roster
+  }
+
+  /** False if no process may run shards. */
+  get hasCandidate(): boolean {
+    return this.#roles.hasCandidate
+  }
+
+  nameOf({ id }: Member): string {
+    return this.#options.nameOf(id)
   }
 
   /** The ids of the processes whose shards this one leaves free, because they may regain them in a moment. */
@@ -171,6 +190,12 @@ export class Shards implements ShardStates {
   errorOf(shard: number): unknown {
     const state = this.#states[shard]
     return state && 'failure' in state ? state.failure?.error : undefined
+  }
+
+  /** Like {@link errorOf}, but without STORE_FENCED: another process has taken that shard, so it will have an owner soon. */
+  lastingErrorOf(shard: number): unknown {
+    const error = this.errorOf(shard)
+    return isSojournError(error, 'STORE_FENCED') ? undefined : error
   }
 
   /** True while this process's leases are certainly valid. @param forMs requires them to last this much longer */
@@ -262,6 +287,7 @@ export class Shards implements ShardStates {
       this.#isRoundRequested ||
       (this.hasExpiringLeases && !this.areLeasesValid()) ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
+      (this.#wants === 'fewer' && this.all.length > 0) ||
       (this.#roles.isNonOwner ? this.all.length > 0 : isBelowShare(this.member.id, this.#roles.eligible))
     const idleMs = Math.min(leaseMs / RENEWALS_PER_LEASE, isMoving() ? MOVE_STEP_MS : leaseMs)
     const pauseMs = isUrgent ? backoffMs((this.#rosterFailure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : idleMs
@@ -275,7 +301,7 @@ export class Shards implements ShardStates {
     const requestedAt = clock.monotonic()
     this.#isRoundRequested = false
     this.#task.enter()
-    this.#unansweredSince ??= requestedAt
+    if (this.#unansweredSince === undefined) this.#beginSilence(requestedAt)
     const wantedMs = this.hasExpiringLeases ? this.leaseLength.ms : undefined
     // The storage may shorten the leases even if its answer is lost.
     this.#leasesValidUntil = Math.min(this.#leasesValidUntil, expiryOf(requestedAt, wantedMs))
@@ -283,6 +309,7 @@ export class Shards implements ShardStates {
       const roster = await this.storage.renew(wantedMs)
       if (this.#phase === 'gone') return
       this.#unansweredSince = undefined
+      this.#silenceTask.cancel()
       if (!this.#rosterFailure) this.leaseLength.record(clock.monotonic() - dueAt, clock.monotonic())
       this.#reconcile(rolesIn(roster), requestedAt, roster.leaseMs ?? this.storage.leaseMs)
       this.#rosterFailure = undefined
@@ -297,20 +324,32 @@ export class Shards implements ShardStates {
     this.#schedule()
   }
 
+  #beginSilence(now: number): void {
+    this.#unansweredSince = now
+    this.#observedSilenceMs = 0
+    if (!this.hasExpiringLeases) return
+    const tickMs = this.storage.leaseMs! / SILENCE_TICKS_PER_LEASE
+    this.#silenceTask.every(tickMs, () => {
+      this.#observedSilenceMs += tickMs
+    })
+  }
+
   /** Applies a roster. The leases count from `requestedAt`, because the storage renewed them no earlier than that. */
-  #reconcile({ roster, eligible, isNonOwner }: Roles, requestedAt: number, leaseMs: number | undefined): void {
+  #reconcile(roles: Roles, requestedAt: number, leaseMs: number | undefined): void {
+    const { roster, eligible, isNonOwner } = roles
     const hadAllOwners = this.roster.owners.length > 0 && !this.roster.owners.includes(undefined)
     const isListedAsOwn = (shard: number) => roster.owners[shard]?.id === this.member.id
     const owners = roster.owners.map((owner, shard) => (isListedAsOwn(shard) && !this.own(shard) ? undefined : owner))
     this.#roles = {
+      ...roles,
       roster: { ...roster, owners },
       eligible: { ...eligible, owners: eligible.owners.map((owner, shard) => owner && owners[shard]) },
-      isNonOwner,
     }
     const hadLeasesExpired = !this.areLeasesValid()
-    // The cause is probably the database, so the others' leases have expired, too. Reopening a shard takes longer.
-    // A shard that had no owner before must not wait again.
-    if (hadLeasesExpired && hadAllOwners)
+    // If the database was silent, the others' leases have expired, too, and regaining is faster than reopening. If only
+    // this process was paused, nothing speaks for them. A shard that had no owner before must not wait again.
+    const wasDatabaseSilent = this.#observedSilenceMs >= (this.storage.leaseMs ?? 0) / RENEWALS_PER_LEASE
+    if (hadLeasesExpired && wasDatabaseSilent && hadAllOwners)
       this.#sparesOthersUntil = this.#options.clock.monotonic() + this.leaseLength.ms
     this.#leasesValidUntil = expiryOf(requestedAt, leaseMs)
     for (let shard = 0; shard < this.count; shard++) {
@@ -327,14 +366,25 @@ export class Shards implements ShardStates {
     this.#rebalance()
   }
 
+  /** True while a shard is starting. If it moved now, its calls would wait for its links twice: here, and at the next owner. */
+  get #isStarting(): boolean {
+    return this.all.some((ownShard) => ownShard.isStarting)
+  }
+
+  get #wants(): RegionView['wants'] {
+    const { isNonOwner, hasSuccessor } = this.#roles
+    if (isNonOwner || this.#isClosing) return 'none'
+    const isPaused = this.#handoverBackoff.isPaused(this.#options.clock.monotonic())
+    if (!this.areLeasesValid() || isPaused || this.#isStarting) return 'keep'
+    return hasSuccessor ? 'fewer' : 'share'
+  }
+
   #rebalance(): void {
     const now = this.#options.clock.monotonic()
-    const { eligible, isNonOwner } = this.#roles
-    // The calls of a shard that is starting would wait for its links twice: here, and at the next owner.
-    const isStarting = this.all.some((ownShard) => ownShard.isStarting)
-    if (this.#phase === 'closing' && isStarting && eligible.members.length > 1) return void this.requestStep()
-    const mayGive = this.areLeasesValid() && !this.#handoverBackoff.isPaused(now) && !isStarting
-    const wants = isNonOwner || this.#isClosing ? 'none' : mayGive ? 'share' : 'keep'
+    const { eligible, hasSuccessor } = this.#roles
+    const hasOtherOwners = hasSuccessor || eligible.members.length > 1
+    if (this.#phase === 'closing' && this.#isStarting && hasOtherOwners) return void this.requestStep()
+    const wants = this.#wants
     const { take, give } = planHandovers(this.#states, {
       id: this.member.id,
       eligible,
@@ -344,7 +394,7 @@ export class Shards implements ShardStates {
     })
     for (const shard of take) void this.#acquire(shard)
     for (const shard of give) {
-      if (wants === 'share') this.#handoverBackoff.recordRelease(shard, now)
+      if (wants !== 'none') this.#handoverBackoff.recordRelease(shard, now)
       this.#apply(shard, { name: 'give' })
     }
   }
@@ -412,18 +462,16 @@ export class Shards implements ShardStates {
     while (!this.#isClosing) {
       const { firstUnserved } = this
       if (firstUnserved < 0 && this.roster.members.length > 0) return
-      const error = this.errorOf(firstUnserved)
-      // STORE_FENCED means that another process took the shard while it opened here, so it will have an owner soon.
-      if (error !== undefined && !isSojournError(error, 'STORE_FENCED')) throw error
+      const error = this.lastingErrorOf(firstUnserved)
+      if (error !== undefined) throw error
       const isLate = this.#options.clock.monotonic() > deadline
       // A database that has answered before may be in a failover.
       const mayRecover = this.hasExpiringLeases && this.roster.members.length > 0 && !isLate
       if (this.#rosterFailure && !mayRecover) throw this.#rosterFailure.error
-      if (isLate)
-        throw new SojournError(
-          'UNAVAILABLE',
-          `no process opened shard ${Math.max(0, firstUnserved)} in time. Look for a paused process with \`sojourn status\``,
-        )
+      if (isLate) {
+        const why = this.hasCandidate ? '. Look for a paused process with `sojourn status`' : `: ${NO_CANDIDATE_TEXT}`
+        throw new SojournError('UNAVAILABLE', `no process opened shard ${Math.max(0, firstUnserved)} in time${why}`)
+      }
       await this.nextChange()
     }
   }
@@ -442,6 +490,7 @@ export class Shards implements ShardStates {
       await this.nextChange()
     }
     outage.close()
+    this.#silenceTask.close()
     const lastRound = this.#task.close()
     if (this.isStorageAway) this.#phase = 'gone'
     else await lastRound

@@ -11,6 +11,8 @@ export const ROSTER_MS = 1_000
 export const RETRY_MS = 25
 /** If a shard stays free for this long, a process takes it even beyond its fair share. */
 const ORPHANED_MS = 250
+/** A process that drains takes a free shard only after this time, in which its successor has had every chance. */
+const UNWANTED_MS = 3_000
 /** How many shards may open or close at once. More would delay each other, and the renewal of the leases. */
 const MAX_CONCURRENT_HANDOVERS = 4
 
@@ -21,8 +23,11 @@ export interface RegionView {
   readonly eligible: Roster
   /** The process that was last seen to run each shard. */
   readonly previousOwners: ReadonlyMap<number, string>
-  /** The shards that it wants: `none` if it closes or is a non-owner, `keep` the current ones, or its fair `share`. */
-  readonly wants: 'none' | 'keep' | 'share'
+  /**
+   * The shards that it wants: `none` if it closes or is a non-owner, `keep` the current ones, its fair `share`, or
+   * `fewer` if it drains and has a successor.
+   */
+  readonly wants: 'none' | 'keep' | 'share' | 'fewer'
   /** The monotonic time. */
   readonly now: number
 }
@@ -36,11 +41,18 @@ export const planHandovers = (
   const [freeShards, ownShards] = [shardsIn('free'), shardsIn('open', 'paused')]
   const capacity = Math.max(0, MAX_CONCURRENT_HANDOVERS - shardsIn('opening', 'leaving').length)
   if (wants === 'none') return { take: [], give: ownShards.slice(0, capacity) }
+  const freeState = (shard: number) => states[shard] as Extract<ShardState<unknown>, { name: 'free' }>
+  if (wants === 'fewer') {
+    const unwanted = freeShards.filter((shard) => now - freeState(shard).since >= UNWANTED_MS)
+    // Shards leave only as fast as the successor opens them, because nobody serves a free one.
+    const count = shardsIn('paused').length > 0 ? 0 : Math.max(0, capacity - freeShards.length)
+    return { take: unwanted.slice(0, capacity), give: ownShards.slice(0, count) }
+  }
   const assignedShards = shardsToTake(id, freeShards, eligible, previousOwners)
   // After failing to open a shard, wait long enough for another process to take it, because that one may succeed.
   const retryMs = eligible.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
   const isDue = (shard: number) => {
-    const { since, failure } = states[shard] as Extract<ShardState<unknown>, { name: 'free' }>
+    const { since, failure } = freeState(shard)
     return (
       now - since >=
       (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : assignedShards.includes(shard) ? 0 : ORPHANED_MS)

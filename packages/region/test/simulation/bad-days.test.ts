@@ -1,36 +1,16 @@
 /** A region in a database that is slow or away, or whose processes cannot all serve. */
-import type { Region, RegionOptions } from '@sojourn/region'
+import type { RegionOptions } from '@sojourn/region'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { SECRET } from '../../../../test/support/regions/regions.js'
-import { MovingWorld, type Running } from '../../../../test/support/simulation/moving-world.js'
+import type { Running } from '../../../../test/support/simulation/moving-world.js'
+import { SHARDS, startSharedRegion } from '../../../../test/support/simulation/shared-region.js'
 import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
+import { DatabaseClient } from '../../../sim/src/processes/database-client.js'
 
-const SHARDS = 4
 const KEY = 'ab'.repeat(32)
 
-/** Starts one process with sessions in every shard. */
 const start = async (common: Partial<RegionOptions> = {}) => {
-  const world = new MovingWorld('bad days')
-  onTestFinished(() => world.close())
-  const open = (name: string, options: Partial<RegionOptions> = {}) =>
-    world.open(name, { location: 'db', shards: SHARDS, secret: SECRET, ...common, ...options })
-  const first = await open('eu-1')
-  const ids = await Promise.all(Array.from({ length: 24 }, async () => (await first.region.create({ n: 0 })).id))
-  const addSecond = async () => {
-    const second = await open('eu-2')
-    await world.until(() => [first, second].every(({ region }) => region.replicas.size === SHARDS / 2))
-    return second
-  }
-  /** Writes to every session, and returns the errors. */
-  const write = async (region: Region) =>
-    (await Promise.allSettled(ids.map((id) => region.increment(id, '/n', 1)))).flatMap((result) =>
-      result.status === 'rejected' ? result.reason : [],
-    )
-  const setWire = (how: 'block' | 'unblock', a: string, b: string) => {
-    world.network[how](a, b)
-    world.network[how](b, a)
-  }
-  return { world, open, first, ids, addSecond, write, setWire, database: world.places.get('db') as SimulatedDatabase }
+  const region = await startSharedRegion(common)
+  return { ...region, database: region.world.places.get('db') as SimulatedDatabase }
 }
 
 const replicasOf = (...processes: Running[]) => processes.flatMap(({ region }) => [...region.replicas.values()])
@@ -38,7 +18,7 @@ const expectSame = (now: readonly unknown[], before: readonly unknown[]) =>
   expect(now.map((replica) => before.indexOf(replica))).toEqual([...before.keys()])
 
 it.each([1_200, 2_000])('[LIVE-1] no call fails and no shard reopens if the database answers in %i ms', async (ms) => {
-  const { world, first, addSecond, write, database } = await start()
+  const { world, first, addSecond, write, database } = await start({ processes: { timeout: '5s' } })
   const second = await addSecond()
   const replicas = replicasOf(first, second)
   database.answerDelayMs = ms
@@ -85,6 +65,20 @@ it('[LIVE-1] after an outage of the database, each process goes on with its shar
   await world.after(5_000)
   expect(await write(first.region)).toEqual([])
   expectSame(replicasOf(first, second), replicas)
+})
+
+it('[LIVE-1] a process that wakes alone takes all shards at once', async () => {
+  const { world, first, addSecond, write } = await start()
+  const second = await addSecond()
+  await world.after(5_000)
+  second.host.pause()
+  await world.until(() => first.region.replicas.size === SHARDS)
+  first.host.pause()
+  await world.after(10_000)
+  second.host.resume()
+  const from = world.time.now
+  expect(await write(second.region)).toEqual([])
+  expect(world.time.now - from).toBeLessThan(1_000)
 })
 
 it('[LIVE-3] calls that are under way at an outage fail in time, and name the database', async () => {
@@ -230,4 +224,15 @@ it('[PROC-7] a refused rekey leaves the keys with which later shards open', asyn
   await expect(first.region.rekey({ active: 'two', key })).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
   await world.stop(second)
   expect(await write(first.region)).toEqual([])
+})
+
+it('[STORE-13] an idle process sends its database about one statement a second', async () => {
+  const { world } = await start({ shards: 16 })
+  // A minute after its start, each shard erases old data once.
+  await world.after(65_000)
+  const statements = vi.spyOn(DatabaseClient.prototype, 'query')
+  onTestFinished(() => statements.mockRestore())
+  await world.after(20_000)
+  expect(statements.mock.calls.length).toBeGreaterThan(15)
+  expect(statements.mock.calls.length).toBeLessThan(30)
 })

@@ -53,6 +53,8 @@ const findMissingEvents = function* ({ options, operations, openings, losses, di
  */
 const findNonOwnersWithShards = function* ({ openings, faultWindows, disagreement }: History) {
   const lastOpenings = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
+  for (const { region } of openings!.filter(({ role }) => role === 'caller'))
+    yield violation('GUEST-4', `a process of ${region} with runsShards: false has opened a shard`)
   for (const opening of openings!.filter(({ role }) => isNonOwner(role))) {
     const { region, shard, role, at } = opening
     const isBeforeFaults = !faultWindows.some((faultWindow) => faultWindow.region === region && faultWindow.from <= at)

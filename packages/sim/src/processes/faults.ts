@@ -44,7 +44,7 @@ export class ProcessFaults {
     trace.report(process.name, `*** ${step.fault} for ${(step.ms / 1_000).toFixed(1)} s`)
     if (!this.#apply(step, site, process)) return
     this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
-    const isStop = ['process-kill', 'process-close', 'region-kill'].includes(step.fault)
+    const isStop = ['process-kill', 'process-close', 'process-drain', 'region-kill'].includes(step.fault)
     const [from, until] = [time.now, time.now + step.ms]
     const mustServeFrom = step.toleratedMs === undefined ? undefined : from + step.toleratedMs
     this.faultWindows.push({ region: step.region, ways: [], from, until, isStop, mustServeFrom })
@@ -69,6 +69,8 @@ export class ProcessFaults {
         else process.stop()
         this.#repairs.scheduleRestart(process, ms)
         return true
+      case 'process-drain':
+        return this.#drain(step, process)
       case 'process-pause':
         if (!process.pause()) return false
         this.#repairs.scheduleRepair(ms, () => process.resume())
@@ -113,6 +115,18 @@ export class ProcessFaults {
       default:
         return this.#applyDatabaseFault(step, site, location, process)
     }
+  }
+
+  #drain({ ms, reset }: ProcessFaultStep, process: RegionProcess): boolean {
+    const { running, opened } = process
+    if (!running || !opened) return false
+    running.deliver(() => opened.drain())
+    this.#repairs.scheduleRepair(ms, () => {
+      if (process.running !== running) return
+      if (reset) process.kill()
+      process.restart(() => {})
+    })
+    return true
   }
 
   /** Turns a fault on, and turns it off again after `ms`. */

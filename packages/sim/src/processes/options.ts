@@ -21,6 +21,8 @@ const VALUES_BY_PATH: { readonly [path: string]: readonly DrawnOptions[string][]
   'events.takeoverAfter': [6_000],
   erasureInterval: [20_000],
   'session.maxPerSubject': [1, 2, 5],
+  // The role of a process decides this.
+  'processes.runsShards': [],
   'processes.maxGrants': [1],
   'processes.maxGrantsInAll': [2],
   // Each call names its own consistency levels, and the plan has already drawn `fsync` for each region.
@@ -65,6 +67,7 @@ export const withDrawnOptions = (
     ...(drawnOptions['events.sinks'] && { 'events.sinks': [sink] }),
     // A session option that differs from the apps' makes the script a non-owner, which runs no shard beside them.
     ...(role === 'script' && { 'session.atomic': ['/unused'] }),
+    ...(role === 'caller' && { 'processes.runsShards': false }),
   }
   for (const [path, value] of Object.entries(values)) {
     const [group, name] = path.split('.') as [string, string?]

@@ -40,6 +40,7 @@ export type ProcessFaultKind =
   | BadDayKind
   | StampFaultKind
   | AdminCallKind
+  | 'process-drain' // a process drains, serves for the step's duration, and is then killed (`reset`) or closed
   | 'region-backup'
   | 'region-restore'
 
@@ -83,9 +84,9 @@ export interface BatchStep {
 /**
  * How a process opens its region. An `app` calls `openRegion`, and a `script` does so with different settings. A
  * `command` acts like `sojourn import`. A `server` can open a restored region, and accepts no calls until it has caught
- * up.
+ * up. A `caller` is an app with `processes.runsShards: false`.
  */
-export type Role = 'app' | 'script' | 'command' | 'server'
+export type Role = 'app' | 'script' | 'command' | 'server' | 'caller'
 
 /** Returns true for the roles that make calls, but should run no shard while an app is available. */
 export const isNonOwner = (role: Role | undefined): boolean => role === 'script' || role === 'command'

@@ -1,6 +1,6 @@
 /**
  * One process of a simulated region that has several. It runs the real `hostRegion` on a virtual clock, network and
- * shared storage, in the role that the plan gives it (app, server, script or command).
+ * shared storage, in the role that the plan gives it (`Role`).
  */
 
 import type { EventSink, SharedEngine, Transport } from '@sojourn/core/internal'
@@ -15,13 +15,14 @@ import { linkOptions } from '../regions/region.js'
 import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
 import { withDrawnOptions } from './options.js'
-import { isNonOwner, type Role, type SitePlan } from './plan.js'
+import { isNonOwner, type ProcessFaultKind, type Role, type SitePlan } from './plan.js'
 
 const PROCESS_PORT = 7_300
 const CLOSED_PORT = 7_301
 const LOOPBACK = '//127.0.0.1:'
 /** How often a server checks whether a restored region has caught up. */
 const READY_POLL_MS = 50
+const SILENCING_FAULTS: readonly ProcessFaultKind[] = ['process-pause', 'process-apart']
 
 /** The region to which the process belongs. */
 export interface ProcessHost {
@@ -63,8 +64,12 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     this.#host = host
     const { sites, options = {} } = world.plan.processes!
     // The check of the session limit reports a shard that does not answer, and a process in a database an owner.
+    // In a directory, a process reports an owner that is paused or cut off for long [LIVE-4].
     const { storage, later = [] } = sites[host.name]!
-    if ('session.maxPerSubject' in options || [storage, ...later].includes('database'))
+    const hasSilentOwner = world.plan.steps.some(
+      (step) => step.do === 'process-fault' && step.region === host.name && SILENCING_FAULTS.includes(step.fault),
+    )
+    if ('session.maxPerSubject' in options || [storage, ...later].includes('database') || hasSilentOwner)
       this.expectedFaultCodes.add('UNAVAILABLE')
     const rolesIn = (site: SitePlan) => site.processes.map((processPlan) => processPlan.role)
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expectedFaultCodes.add('OPTIONS_DIFFER')

@@ -1,0 +1,68 @@
+/**
+ * Says why this process cannot serve the sessions that other processes run (ADR 88).
+ *
+ * In a database, a silent owner loses its leases, so only a broken network makes a process unhealthy (`contacts.ts`). In
+ * a directory, a blocked owner keeps its shards. Nobody can take them over, so the health check names it.
+ */
+import { type Member, SojournError } from '@sojourn/core/internal'
+import type { Processes } from '../routing/processes.js'
+import { NO_CANDIDATE_TEXT, type NonOwners } from '../shards/non-owners.js'
+import type { Shards } from '../shards/shards.js'
+
+/** The parts of a membership that know about the other processes. */
+interface RegionParts {
+  readonly shards: Shards
+  readonly processes: Processes
+  readonly nonOwners: NonOwners
+}
+
+const BLOCKED_REMEDY =
+  'Calls for its sessions wait. If its requests block it, set processes.runsShards to false in all workers, and let the primary of node:cluster or `sojourn serve` run the shards'
+
+export class OwnerHealth {
+  readonly #membership: RegionParts
+  readonly #timeoutMs: number
+  readonly #onError: (error: unknown) => void
+  /** The owners that were blocked at the last report. */
+  #reportedIds: readonly string[] = []
+
+  constructor(membership: RegionParts, timeoutMs: number, onError: (error: unknown) => void) {
+    this.#membership = membership
+    this.#timeoutMs = timeoutMs
+    this.#onError = onError
+  }
+
+  get reasons(): string[] {
+    const { processes, nonOwners, shards } = this.#membership
+    if (nonOwners.noCandidateMs >= this.#timeoutMs) return [NO_CANDIDATE_TEXT]
+    if (shards.hasExpiringLeases) return [processes.contacts?.obstacle ?? []].flat()
+    // A client pings its process. Without one, a process that has made no call yet would know nothing of the owners.
+    for (const owner of this.#otherOwners) processes.clientFor(owner)
+    return this.#blockedOwners.map((owner) => this.#describe(owner))
+  }
+
+  get #otherOwners(): Member[] {
+    const { roster, member } = this.#membership.shards
+    return roster.members.filter(({ id }) => id !== member.id && roster.owners.some((owner) => owner?.id === id))
+  }
+
+  get #blockedOwners(): Member[] {
+    const { processes, shards } = this.#membership
+    const { silences } = processes
+    if (shards.hasExpiringLeases) return []
+    return this.#otherOwners.filter(({ id }) => silences.isSilent(id) && silences.msOf(id) >= this.#timeoutMs)
+  }
+
+  #describe(owner: Member): string {
+    return `${this.#membership.shards.nameOf(owner)} runs shards, but has not answered for over ${this.#timeoutMs} ms`
+  }
+
+  /** Reports each owner that has become blocked as a fault. Call it regularly. */
+  report(): void {
+    const blocked = this.#blockedOwners
+    for (const owner of blocked)
+      if (!this.#reportedIds.includes(owner.id))
+        this.#onError(new SojournError('UNAVAILABLE', `${this.#describe(owner)}. ${BLOCKED_REMEDY}`))
+    this.#reportedIds = blocked.map(({ id }) => id)
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Decides how long a call waits for the owner of its shard, and says why it has failed (ADR 88).
+ *
+ * A call waits for as long as there is a reason to expect an owner: the owner is alive and merely busy, or it has died
+ * and its lease will end, or another process is opening the shard. Without such a reason, waiting would only pile
+ * requests up, so the call fails after the shorter `timeoutMs`. The reason is checked anew while the call waits.
+ */
+import { isSojournError, messageOf, quoted, SojournError } from '@sojourn/core/internal'
+import type { RegionSettings } from '../options.js'
+import { NO_CANDIDATE_TEXT } from '../shards/non-owners.js'
+import type { Shards } from '../shards/shards.js'
+import type { Processes } from './processes.js'
+
+export class Patience {
+  readonly #settings: RegionSettings
+  readonly #shards: Shards
+  readonly #processes: Processes
+
+  constructor(settings: RegionSettings, shards: Shards, processes: Processes) {
+    this.#settings = settings
+    this.#shards = shards
+    this.#processes = processes
+  }
+
+  /** How long every call may wait. A slow database or process adds to it, as it does to the leases. */
+  get minMs(): number {
+    return this.#settings.timeoutMs + this.#shards.leaseLength.extraMs
+  }
+
+  /** How long a call may wait while an owner is expected. */
+  get maxMs(): number {
+    return Math.max(this.minMs, this.#settings.maxWaitMs)
+  }
+
+  /** How long a call to this shard may wait in all, as things stand. */
+  msFor(shard: number): number {
+    return this.#expectsOwner(shard) ? this.maxMs : this.minMs
+  }
+
+  #expectsOwner(shard: number): boolean {
+    const shards = this.#shards
+    if (shards.hasExpiringLeases ? this.#isDatabaseSilent : shards.storageError) return false
+    const owner = shards.otherOwner(shard)
+    const { contacts, silences } = this.#processes
+    if (owner) return !(contacts && (contacts.isOutOfReach(owner.id) || silences.isOutOfReach(owner.id)))
+    return shards.hasCandidate && shards.lastingErrorOf(shard) === undefined
+  }
+
+  get #isDatabaseSilent(): boolean {
+    return 2 * this.#shards.silentMs > this.minMs
+  }
+
+  /** True if a call's attempt may hang, because the database or the shard's owner does not answer. */
+  isStuck(shard: number): boolean {
+    const owner = this.#shards.otherOwner(shard)
+    const { contacts, silences } = this.#processes
+    const isOwnerSilent =
+      owner !== undefined && (contacts ? !contacts.isReached(owner.id) : silences.isSilent(owner.id))
+    return isOwnerSilent || this.#isDatabaseSilent
+  }
+
+  /** Returns the error for a call that has waited `ms` in vain. */
+  errorFor(shard: number, ms: number): SojournError {
+    const { storageError, hasExpiringLeases, hasCandidate } = this.#shards
+    if (this.#isDatabaseSilent || (hasExpiringLeases && storageError)) {
+      const why = isSojournError(storageError) ? `: ${messageOf(storageError)}` : ''
+      const text = `the database of region ${quoted(this.#settings.region)} was unavailable for ${ms} ms${why}`
+      return new SojournError('UNAVAILABLE', text, { cause: storageError })
+    }
+    const owner = this.#shards.otherOwner(shard)
+    if (owner && hasExpiringLeases)
+      return new SojournError(
+        'UNAVAILABLE',
+        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${ms} ms. If that address cannot be reached from here, set its processes.host or processes.advertise`,
+      )
+    if (owner)
+      return new SojournError(
+        'UNAVAILABLE',
+        `${this.#shards.nameOf(owner)} runs shard ${shard}, but did not answer within ${ms} ms. If it is paused or blocked, continue or kill it`,
+      )
+    const cause = this.#shards.errorOf(shard)
+    const advice = hasCandidate ? '. If its owner is paused or blocked, continue or kill it' : `: ${NO_CANDIDATE_TEXT}`
+    const why = cause instanceof Error ? `: ${cause.message}` : advice
+    return new SojournError('UNAVAILABLE', `no process ran shard ${shard} within ${ms} ms${why}`, { cause })
+  }
+}
