@@ -1,9 +1,20 @@
 /**
- * Closes the process's regions after the last request, where the framework owns the HTTP server (ADR 74). SvelteKit
- * emits an event. Next.js and React Router hide their server, but Node.js announces it with each request.
+ * Stops the process's regions where the framework owns the HTTP server (ADR 74): they drain when the server stops
+ * listening, and close after its last request. The frameworks hide their server, but Node.js announces it with each
+ * request. SvelteKit also emits an event at the end.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import { closeShared, isLongLived, isProduction, node, pause, systemClock, WorkCounter } from '@sojourn/core/internal'
+import {
+  closeShared,
+  drainShared,
+  isLongLived,
+  isProduction,
+  node,
+  pause,
+  systemClock,
+  Task,
+  WorkCounter,
+} from '@sojourn/core/internal'
 
 interface RequestStart {
   readonly request: IncomingMessage
@@ -12,6 +23,8 @@ interface RequestStart {
 }
 
 const MAX_WAIT_FOR_SAVES_MS = 10_000
+/** How often a server is checked for the start of its closing, for which Node.js has no event. */
+const LISTENING_POLL_MS = 250
 
 /** Counts the saves that follow their responses, for which the closing waits. */
 export const pendingSaves = new WorkCounter()
@@ -25,10 +38,12 @@ export const closeAtEvent = (name: string): void => {
 
 /** The latest request. A process may have other servers, such as one for metrics. */
 let latest: { readonly host: string | undefined; readonly server: Server } | undefined
+/** The framework's server, once a request has shown it. */
+let frameworkServer: Server | undefined
 let closing: Promise<void> | undefined
 
 const remember = ({ request, server }: RequestStart): void => {
-  if (closing === undefined) latest = { host: request.headers.host, server }
+  if (frameworkServer === undefined) latest = { host: request.headers.host, server }
 }
 
 const subscribed = new Set<unknown>()
@@ -48,13 +63,32 @@ const waitForSaves = async (): Promise<void> => {
 }
 
 /**
- * In production, closes the regions when the server of this request has closed. It needs {@link watchRequests}.
+ * In production, drains the regions when the server of this request stops listening. An open stream can keep it from
+ * closing until the process is killed. It needs {@link watchRequests}.
  * @param host the request's `Host` header
+ */
+export const drainWithServer = (host: string | null): void => {
+  if (frameworkServer || latest?.host !== host || !isProduction()) return
+  const { server } = latest
+  frameworkServer = server
+  // A server that gets its connections from elsewhere never listens.
+  if (!server.listening) return
+  const polling = new Task(systemClock)
+  polling.every(LISTENING_POLL_MS, () => {
+    if (server.listening) return
+    polling.close()
+    drainShared()
+  })
+}
+
+/**
+ * Like {@link drainWithServer}, and closes the regions when that server has closed.
  * @returns a promise of that closing, or undefined while the server is not known
  */
 export const closeWithServer = (host: string | null): Promise<void> | undefined => {
-  if (closing || latest?.host !== host || !isProduction()) return closing
-  const { server } = latest
+  drainWithServer(host)
+  const server = frameworkServer
+  if (closing || server === undefined) return closing
   closing = new Promise((resolve) => server.once('close', resolve)).then(waitForSaves).then(closeRegions)
   return closing
 }

@@ -19,7 +19,7 @@ export type { DeviceTexts } from './devices/page.js'
 export { signalOf, type Watchable } from './end-signal.js'
 export { withStatus } from './error-status.js'
 export { formerSessions } from './former-sessions.js'
-export { closeAtEvent, closeWithServer, pendingSaves, watchRequests } from './framework-server.js'
+export { closeAtEvent, closeWithServer, drainWithServer, pendingSaves, watchRequests } from './framework-server.js'
 export { addCookies, answerFailure, hasSentHeaders, headersOf, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
 export { savingAtEnd, warnNoLateSave } from './late-saves.js'
@@ -32,6 +32,7 @@ export {
   type SessionsAccess,
   type SessionsOption,
   SessionsSource,
+  type ShutdownHooks,
 } from './opening.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {

@@ -20,12 +20,20 @@ import {
 } from '@sojourn/core/internal'
 import { statusOf, withStatus } from './error-status.js'
 import { watchRequests } from './framework-server.js'
+import { Holder, type StoppableStore } from './holders.js'
 import type { OpenSessions, ResilientSessions } from './sessions.js'
 
 /** A region or a client, a promise of it, or a function that opens it. */
 export type SessionsOption = SessionApi | PromiseLike<SessionApi> | (() => MaybePromise<SessionApi>)
 
-type OpenStore = ResilientSessions & { close?(): Promise<void> }
+type OpenStore = ResilientSessions & StoppableStore
+
+export interface ShutdownHooks {
+  /** For the hook that runs before the framework waits for its open requests. */
+  readonly drain: () => void
+  /** For the hook that runs after the last request. */
+  readonly release: () => Promise<void>
+}
 
 /** The functions with which every adapter hands out its store. They need no `this`. */
 export interface SessionsAccess<Default extends SessionApi = SessionApi> {
@@ -36,7 +44,12 @@ export interface SessionsAccess<Default extends SessionApi = SessionApi> {
    */
   readonly sessions: <S extends SessionApi = Default>() => Promise<S>
   /**
-   * Closes the region or client, so that other processes take over at once. Call it after the last request.
+   * Begins the stop, as `Region.drain` does, if the region is open. Requests are served until `close`.
+   * @example process.once('SIGTERM', drain)
+   */
+  readonly drain: () => void
+  /**
+   * Closes the region or client, unless another middleware in this process still uses it. Call it after the last request.
    * @example server.close(close)
    */
   readonly close: () => Promise<void>
@@ -63,9 +76,6 @@ export const isBuilding = (): boolean =>
 /** Nitro's build marks its requests with this header. */
 export const PRERENDER_HEADER = 'x-nitro-prerender'
 
-/** For each store, the number of apps that close it when they stop. The last of them does. */
-const holders = new WeakMap<object, number>()
-
 /** The sources by their `get`, which adapters may pass as `sessions` again. */
 const sources = new WeakMap<object, SessionsSource>()
 
@@ -88,7 +98,10 @@ export class SessionsSource {
   #store: OpenStore | undefined
   #opening: Promise<OpenStore> | undefined
   #isClosed = false
+  /** True if the app can close the store through this source. */
   #isHolder = false
+  #holder: Holder | undefined
+  #isBorrowed = false
   /** By the monotonic clock. */
   #retryAtMs = 0
   /** Throws if the open store does not suit the adapter, so that a health check fails, too. */
@@ -96,6 +109,13 @@ export class SessionsSource {
 
   static of(option: SessionsOption): SessionsSource {
     return sources.get(option) ?? new SessionsSource(option)
+  }
+
+  /** Returns the option `sessions` for an adapter within another one, which stops the store for both. */
+  static borrow(store: SessionApi): OpenSessions {
+    const source = new SessionsSource(store)
+    source.#isBorrowed = true
+    return source.get
   }
 
   private constructor(option: SessionsOption) {
@@ -133,9 +153,10 @@ export class SessionsSource {
     return store as SessionApi as S
   }
 
-  /** Adds `sessions` and `close` to the object that an adapter returns. */
+  /** Adds `sessions`, `drain` and `close` to the object that an adapter returns. */
   handOut<H extends object, S extends SessionApi = SessionApi>(adapter: H): H & SessionsAccess<S> {
-    return Object.assign(adapter, { sessions: this.sessions, close: this.close })
+    this.#becomeHolder()
+    return Object.assign(adapter, { sessions: this.sessions, drain: this.drain, close: this.close })
   }
 
   async #open(): Promise<OpenStore> {
@@ -146,9 +167,9 @@ export class SessionsSource {
     if (!OPEN_SESSIONS_RULE.takes(store, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')
     if (typeof option === 'function') warnIfReopened(option, store)
-    if (this.#isHolder) holders.set(store, (holders.get(store) ?? 0) + 1)
     unopened.delete(this)
     this.#store = store
+    if (this.#isHolder) this.#becomeHolder()
     return store
   }
 
@@ -165,27 +186,45 @@ export class SessionsSource {
     })
   }
 
-  readonly close = async (): Promise<void> => (await this.#stopOpening())?.close?.()
+  /** Counts this app among those that use the store, from the time when that is open. */
+  #becomeHolder(): void {
+    if (this.#isBorrowed) return
+    this.#isHolder = true
+    if (this.#store) this.#holder ??= new Holder(this.#store)
+  }
 
-  async #stopOpening(): Promise<OpenStore | undefined> {
+  readonly drain = (): void => {
+    if (this.#holder) this.#holder.drain()
+    else
+      this.#opening?.then(
+        () => this.#holder?.drain(),
+        () => {},
+      )
+  }
+
+  readonly close = (): Promise<void> => this.#release(() => true)
+
+  async #release(closes: (store: OpenStore) => boolean): Promise<void> {
     this.#isClosed = true
     unopened.delete(this)
-    return this.#store ?? this.#opening?.catch(() => undefined)
+    const store = this.#store ?? (await this.#opening?.catch(() => undefined))
+    this.#becomeHolder()
+    if (store) await this.#holder?.release(closes(store))
   }
 
   /**
-   * For a framework with a shutdown hook. Call it before the store opens.
-   * @param closesAny false to close only a region that the app's function has opened itself
-   * @returns the hook, which closes the function's result unless another app in this process still uses it
+   * Returns the functions for a framework's shutdown hooks. They stop only the result of the app's function, and only if
+   * no other app in this process still uses it.
+   * @param stopsAny false to stop only a region that the function has opened itself
    */
-  hold(closesAny: boolean): () => Promise<void> {
-    if (typeof this.#option !== 'function' || this.#isHolder) return async () => {}
-    this.#isHolder = true
-    return async () => {
-      const store = this.#isClosed ? undefined : await this.#stopOpening()
-      if (store === undefined) return
-      holders.set(store, holders.get(store)! - 1)
-      if (holders.get(store) === 0 && (closesAny || isShared(store))) await store.close?.()
+  hold(stopsAny: boolean): ShutdownHooks {
+    this.#becomeHolder()
+    const isOwn = (store: OpenStore) => typeof this.#option === 'function' && (stopsAny || isShared(store))
+    return {
+      drain: () => {
+        if (this.#store && isOwn(this.#store)) this.drain()
+      },
+      release: () => this.#release(isOwn),
     }
   }
 }

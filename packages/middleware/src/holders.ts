@@ -1,0 +1,69 @@
+/**
+ * Counts the apps of a process that use one region or client, so that only the last of them drains it, and closes it. A
+ * shop must not lose its sessions because the admin app beside it has stopped first (ADR 74).
+ */
+import { isLongLived, node } from '@sojourn/core/internal'
+
+export interface StoppableStore {
+  drain?(): void
+  close?(): Promise<void>
+}
+
+/** The stores that an app has asked to close, while another app still holds them. */
+const unclosed = new Set<StoppableStore>()
+
+/** An app with several middlewares may close only one. Its region is then handed over when nothing else is left to do. */
+const closeAtExit = (): void => {
+  for (const store of unclosed) store.close?.().catch(console.error)
+  unclosed.clear()
+}
+
+interface HolderCounts {
+  /** The apps that have not released the store. */
+  holding: number
+  /** Those of them that have not begun to stop. */
+  serving: number
+}
+
+const countsByStore = new WeakMap<StoppableStore, HolderCounts>()
+
+/** One app's use of a store. Repeating a call has no further effect on the counts. */
+export class Holder {
+  readonly #store: StoppableStore
+  readonly #counts: HolderCounts
+  #state: 'serving' | 'draining' | 'released' = 'serving'
+
+  constructor(store: StoppableStore) {
+    this.#store = store
+    this.#counts = countsByStore.get(store) ?? { holding: 0, serving: 0 }
+    countsByStore.set(store, this.#counts)
+    this.#counts.holding++
+    this.#counts.serving++
+  }
+
+  #stopServing(): void {
+    if (this.#state !== 'serving') return
+    this.#state = 'draining'
+    this.#counts.serving--
+  }
+
+  /** Drains the store, unless another app still serves. */
+  drain(): void {
+    this.#stopServing()
+    if (this.#counts.serving === 0) this.#store.drain?.()
+  }
+
+  /** @param closes false to leave the store open, unless another app has asked to close it */
+  async release(closes: boolean): Promise<void> {
+    const store = this.#store
+    this.#stopServing()
+    if (this.#state !== 'released') this.#counts.holding--
+    this.#state = 'released'
+    if (closes) unclosed.add(store)
+    if (!unclosed.has(store)) return
+    if (this.#counts.holding === 0) {
+      unclosed.delete(store)
+      await store.close?.()
+    } else if (isLongLived) node!.off('beforeExit', closeAtExit).once('beforeExit', closeAtExit)
+  }
+}
