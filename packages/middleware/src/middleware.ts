@@ -9,7 +9,6 @@ import {
   headerOf,
   isPositionToken,
   isSojournError,
-  isThenable,
   type MaybePromise,
   printUnsafe,
   refuseOption,
@@ -24,7 +23,7 @@ import { PRERENDER_HEADER, SessionsSource } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from './options.js'
 import { type IncomingRequest, rejectCrossSiteWrite } from './other-sites.js'
 import { plainFields } from './plain.js'
-import { RequestLock } from './request-lock.js'
+import { isAborted, RequestLock } from './request-lock.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
 import { type RequestSessionState, VISITOR } from './request-session-state.js'
 import { getSession, type OpenSessions, type ResilientSessions } from './sessions.js'
@@ -67,7 +66,7 @@ export class SessionMiddleware {
     }
     this.#Session = withOverridableMembers(Session, this.#settings.fields)
     // With an open store, the app's setup is complete, so print the collected warnings about unsafe settings.
-    if (typeof options.sessions !== 'function' && !isThenable(options.sessions)) printUnsafe()
+    if (this.source.store) printUnsafe()
   }
 
   /** @throws INVALID_OPTION if the store has no keys */
@@ -145,11 +144,12 @@ export class SessionMiddleware {
     }
     const findWithKeys = () => {
       cookieValues = settings.cookie.readAll(request)
-      return this.#findFirstLive(cookieValues)
+      return this.#findFirstLive(cookieValues, request)
     }
     const findSession = () =>
-      andThen(lacksKeys ? andThen(this.sessions(), findWithKeys) : this.#findFirstLive(cookieValues), (session) =>
-        session || formerId === undefined ? session : andThen(this.#adopt(formerId), this.#bound),
+      andThen(
+        lacksKeys ? andThen(this.sessions(), findWithKeys) : this.#findFirstLive(cookieValues, request),
+        (session) => (session || formerId === undefined ? session : andThen(this.#adopt(formerId), this.#bound)),
       )
     const onReadError = (error: unknown, isStoreDown: boolean) => {
       // With this option, the user continues as an anonymous visitor while the store is unreachable ("away").
@@ -187,9 +187,12 @@ export class SessionMiddleware {
   }
 
   /** Returns the first live session that the cookies name. A browser may send several: see `SessionCookie.readAll`. */
-  #findFirstLive([value, ...others]: readonly CookieValue[]): MaybePromise<Session | undefined> {
+  #findFirstLive([value, ...others]: readonly CookieValue[], request: object): MaybePromise<Session | undefined> {
     if (value === undefined) return undefined
-    return andThen(andThen(this.#readSession(value), this.#bound), (session) => session ?? this.#findFirstLive(others))
+    return andThen(
+      andThen(this.#readSession(value, request), this.#bound),
+      (session) => session ?? this.#findFirstLive(others, request),
+    )
   }
 
   readonly #bound = (session: Session | undefined): MaybePromise<Session | undefined> =>
@@ -204,9 +207,10 @@ export class SessionMiddleware {
   }
 
   /** With the option `follow`, waits until this region has the write whose position the cookie carries (`after`). */
-  #readSession({ id, after }: CookieValue): MaybePromise<Session | undefined> {
+  #readSession({ id, after }: CookieValue, request: object): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
-      if (!this.#settings.follow || after === undefined || !isPositionToken(after)) return getSession(sessions, id)
+      if (!this.#settings.follow || after === undefined || !isPositionToken(after))
+        return getSession(sessions, id, () => isAborted(request))
       return sessions.get(id, { after }).catch((error: unknown) => {
         // The region that made the write is unreachable, so settle for this region's state.
         if (isSojournError(error, 'QUORUM_UNMET')) return sessions.get(id, { read: 'local' })

@@ -34,8 +34,13 @@ export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCall
 /** Returns the session store (a region or a client), which is opened on first use. */
 export type OpenSessions = () => MaybePromise<ResilientSessions>
 
-export const getSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
-  sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)
+/** @param isAborted lets a region stop waiting for another process once the request has gone */
+export const getSession = (
+  sessions: ResilientSessions,
+  id: string,
+  isAborted?: () => boolean,
+): MaybePromise<Session | undefined> =>
+  sessions.getNow ? sessions.getNow<Data>(id, undefined, isAborted) : sessions.get<Data>(id)
 
 export const touchSession = (
   sessions: ResilientSessions,
