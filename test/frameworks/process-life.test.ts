@@ -6,6 +6,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { AnyData } from '@sojourn/core'
+import { deferred } from '@sojourn/core/internal'
 import express from 'express'
 import fastify from 'fastify'
 import { createApp, eventHandler, toNodeListener } from 'h3'
@@ -66,6 +67,7 @@ const warnings = () => {
 
 interface Access {
   sessions(): Promise<Region>
+  drain(): void
   close(): Promise<void>
 }
 
@@ -140,6 +142,19 @@ describe.each(Object.entries(ADAPTERS))('[OPEN-2] the region of an app on %s', (
     expect(options.sessions).toHaveBeenCalledTimes(1)
   })
 
+  it('of two apps with one region, only the last drains it, and only the last closes it', async () => {
+    const { options } = await appOptions()
+    const [shop, admin] = [await startApp(options), await startApp(options)]
+    const [region] = await Promise.all([shop.access.sessions(), admin.access.sessions()])
+    admin.access.drain()
+    await Promise.all([admin.access.close(), admin.access.close()])
+    expect([region.health().isHealthy, await region.count()]).toEqual([true, 0])
+    shop.access.drain()
+    expect([region.health().isHealthy, await region.count()]).toEqual([false, 0])
+    await shop.access.close()
+    await expect(region.count()).rejects.toThrow('REPLICA_CLOSED')
+  })
+
   it('[SECRET-1] with `signed`, the first request after a restart needs a cookie that the secret has signed', async () => {
     const { options } = await appOptions()
     const [before, browser] = [await startApp(options), new Browser()]
@@ -189,6 +204,54 @@ describe('[OPEN-2] one region for each process', () => {
     expect([await region!.count(), await own.count()]).toEqual([0, 0])
     await apps[1]!.close()
     await expect(region!.count()).rejects.toThrow('REPLICA_CLOSED')
+  })
+
+  it('a region that the app has opened closes with the last of its middlewares, or else before the exit', async () => {
+    const { options } = await appOptions()
+    const [region, forgotten] = [await options.sessions(), await options.sessions()]
+    const [first, second] = [onExpress({ sessions: region }), onKoa({ sessions: region })]
+    await first.close()
+    expect(await region.count()).toBe(0)
+    await second.close()
+    await expect(region.count()).rejects.toThrow('REPLICA_CLOSED')
+    onKoa({ sessions: forgotten })
+    await onExpress({ sessions: forgotten }).close()
+    const closeAtExit = process.listeners('beforeExit').at(-1)!
+    closeAtExit(0)
+    await expect(forgotten.count()).rejects.toThrow('REPLICA_CLOSED')
+  })
+
+  it('[PROC-22] Fastify drains the region before it waits for an open request', async () => {
+    const app = fastify()
+    const [entered, released] = [deferred(), deferred<string>()]
+    await app.register(onFastify, (await appOptions()).options)
+    app.get('/', () => {
+      entered.resolve()
+      return released.promise
+    })
+    const [region, url] = [await app.sojourn.sessions(), await app.listen({ port: 0, host: '127.0.0.1' })]
+    const response = fetch(url, { headers: { connection: 'close' } })
+    await entered.promise
+    const closing = app.close()
+    await until(() => !region.health().isHealthy, 'the drain')
+    expect(await region.count()).toBe(0)
+    released.resolve('done')
+    await Promise.all([(await response).text(), closing])
+  })
+
+  it('[LIVE-4] the read of a session can tell when its request has gone', async () => {
+    const handler = handlerOf((await appOptions()).options)
+    const cookie = (await handler(new Request('http://localhost/login?name=ada'))).headers.getSetCookie()[0]!
+    const [getNow, browser] = [vi.spyOn(await handler.sessions(), 'getNow'), new AbortController()]
+    const request = new Request('http://localhost', {
+      headers: { cookie: cookie.split(';')[0]! },
+      signal: browser.signal,
+    })
+    await handler(request)
+    const isAborted = getNow.mock.calls[0]![2]!
+    expect(isAborted()).toBe(false)
+    browser.abort()
+    expect(isAborted()).toBe(true)
   })
 
   it.each(['SVELTEKIT_FORK', 'IS_RR_BUILD_REQUEST'])('a build with %s opens nothing', async (variable) => {

@@ -3,7 +3,7 @@ import { ConfigurableModuleBuilder, Inject, type NestModule, type OnApplicationS
 import { HttpAdapterHost } from '@nestjs/core'
 import type { SessionApi } from '@sojourn/core'
 import { session as expressMiddleware } from '@sojourn/express'
-import { checkPeer, type MiddlewareOptions, SessionsSource } from '@sojourn/middleware'
+import { checkPeer, type MiddlewareOptions, SessionsSource, type ShutdownHooks } from '@sojourn/middleware'
 import { session as fastifyPlugin } from './fastify.js'
 
 export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
@@ -19,14 +19,13 @@ export const SESSIONS = 'sojourn sessions'
 const OPTIONS_TOKEN = 'sojourn options'
 const STORE_TOKEN = 'sojourn store'
 
-interface HeldStore {
+interface HeldStore extends ShutdownHooks {
   readonly sessions: SessionApi
-  readonly release: () => Promise<void>
 }
 
 const openStore = async ({ sessions }: MiddlewareOptions): Promise<HeldStore> => {
   const source = SessionsSource.of(sessions)
-  return { release: source.hold(true), sessions: await source.sessions() }
+  return { ...source.hold(true), sessions: await source.sessions() }
 }
 
 const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOptions>({
@@ -54,7 +53,7 @@ const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOpti
 export class SessionModule extends ConfigurableModuleClass implements NestModule, OnApplicationShutdown {
   readonly #options: MiddlewareOptions
   readonly #sessions: SessionApi
-  readonly #release: () => Promise<void>
+  readonly #store: HeldStore | undefined
   readonly #host: HttpAdapterHost
   #isMounted = false
 
@@ -62,7 +61,7 @@ export class SessionModule extends ConfigurableModuleClass implements NestModule
     super()
     this.#options = options
     this.#sessions = sessions
-    this.#release = store?.release ?? (async () => {})
+    this.#store = store
     this.#host = host
     // Mount at once, and so before any middleware that the app adds, such as Passport's.
     this.#mount()
@@ -79,13 +78,18 @@ export class SessionModule extends ConfigurableModuleClass implements NestModule
     const { httpAdapter } = this.#host
     if (this.#isMounted || !httpAdapter) return
     this.#isMounted = true
-    const options = { ...this.#options, sessions: this.#sessions }
+    const options = { ...this.#options, sessions: SessionsSource.borrow(this.#sessions) }
     if (httpAdapter.getType() === 'fastify') httpAdapter.getInstance().register(fastifyPlugin, options)
     else httpAdapter.use!(expressMiddleware(options))
   }
 
+  /** A hook of Nest, which runs before it waits for the open requests. */
+  beforeApplicationShutdown() {
+    this.#store?.drain()
+  }
+
   async onApplicationShutdown() {
-    await this.#release()
+    await this.#store?.release()
   }
 }
 

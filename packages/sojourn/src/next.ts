@@ -30,7 +30,9 @@ interface Cookies {
   set(cookie: object): unknown
 }
 
-export interface NextSessions<T extends object> extends RegionAccess {
+export interface NextSessions<T extends object> extends Omit<RegionAccess, 'drain'> {
+  /** Needed only with a custom server. It is always there, and optional only for objects that stand in for this one. */
+  readonly drain?: RegionAccess['drain']
   /**
    * Returns the session of this request, the same object at each call. After a change, call `session.save()` in
    * a route handler or server action, which also sets the cookie. Other changes are saved after the response.

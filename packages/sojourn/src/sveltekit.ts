@@ -3,10 +3,12 @@ import type { AnyData } from '@sojourn/core'
 import {
   type AppSession,
   closeAtEvent,
+  drainWithServer,
   isRenewal,
   type MiddlewareOptions,
   respond,
   SessionMiddleware,
+  watchRequests,
   withCookies,
 } from '@sojourn/middleware'
 import { parseSetCookie } from './parsed-cookie.js'
@@ -76,7 +78,9 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
   const middleware = new SessionMiddleware(options)
   // adapter-node emits this after its last request.
   closeAtEvent('sveltekit:shutdown')
+  watchRequests()
   return withRegion(middleware, async <E extends RequestEvent>({ event, resolve }: HandleInput<E>) => {
+    drainWithServer(event.request.headers.get('host'))
     const response = await respond(
       middleware,
       event.request,

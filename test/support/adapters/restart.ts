@@ -1,6 +1,8 @@
 /** Follows "Going to production" in docs/frameworks.md with the production build of an example. */
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { openRegion } from 'sojourn'
 import { expect, it, onTestFinished } from 'vitest'
@@ -62,11 +64,20 @@ const startInstance = async (folder: string, project: string, DATABASE_URL: stri
   return { url, child, said, requests: new Set<Promise<unknown>>() }
 }
 
+/** Begins a request whose body never comes, which keeps a server from closing as an event stream does. */
+const openUpload = async (url: string) => {
+  const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {})
+  socket.write('GET /health HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n')
+  await once(socket, 'data')
+  return socket
+}
+
 const OPTION_FILES: Record<string, string> = { hono: 'app.js', next: 'sessions.js', sveltekit: 'src/hooks.server.js' }
 
+const DRAINED = 'the region drains'
 const CLOSED = 'the region has closed'
 
-/** Returns the file that opens the example's region, with a line of output for the end of its hand-over. */
+/** Returns the file that opens the example's region, with a line of output for the start and the end of its stop. */
 export const withCloseReport = (folder: string): Record<string, string> => {
   const file = OPTION_FILES[folder]!
   const code = readFileSync(join(ROOT, 'examples', folder, file), 'utf8').replace(
@@ -76,6 +87,8 @@ export const withCloseReport = (folder: string): Record<string, string> => {
   const wrapper = `async function openRegion(options) {
     const region = await open(options)
     region.probes.onClose.push(() => console.log('${CLOSED}'))
+    const { drain } = region
+    region.drain = () => console.log('${DRAINED}') ?? drain.call(region)
     return region
   }`
   return { [file]: code + wrapper }
@@ -83,7 +96,7 @@ export const withCloseReport = (folder: string): Record<string, string> => {
 
 export const describeRestart = (folder: string, project: string | undefined): void => {
   it.skipIf(!project || !HAS_POSTGRES)(
-    `[OPEN-2] [EXAMPLE-1] two instances of examples/${folder} restart under load without a failed request`,
+    `[OPEN-2] [PROC-22] [EXAMPLE-1] two instances of examples/${folder} restart under load without a failed request`,
     async () => {
       expect(existsSync(join(project!, 'data')), 'a region that the build has opened').toBe(false)
       await using postgres = await PostgresServer.start()
@@ -112,7 +125,14 @@ export const describeRestart = (folder: string, project: string | undefined): vo
         for (const instance of first) {
           balanced.splice(balanced.indexOf(instance), 1)
           await Promise.all(instance.requests)
+          const upload = await openUpload(instance.url)
+          const { stdout: output } = instance.child
+          const isDrained = new Promise((resolve) =>
+            output.on('data', (text) => `${text}`.includes(DRAINED) && resolve(true)),
+          )
           instance.child.kill('SIGTERM')
+          await isDrained
+          upload.destroy()
           const { stdout, stderr } = await instance.said.ended
           expect([stdout, stderr]).toEqual([
             expect.stringContaining(CLOSED),
