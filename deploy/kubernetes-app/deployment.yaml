@@ -15,7 +15,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: app }
     spec:
-      # The app serves for five seconds after SIGTERM, and then hands its sessions over. So it needs no preStop hook.
+      # At SIGTERM, the app hands its sessions over, and serves for five more seconds. So it needs no preStop hook.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -59,7 +59,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          # For the file of a backup or restore.
+          # For the temporary files of commands.
           volumeMounts:
             - { name: tmp, mountPath: /tmp }
       volumes:

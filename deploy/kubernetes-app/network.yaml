@@ -9,10 +9,12 @@ spec:
     matchLabels: { app.kubernetes.io/name: app }
   policyTypes: [Ingress]
   ingress:
-    # The pods call each other, on ports that they choose at their start.
+    # The pods call each other, on ports that they choose at their start. A backup calls them, too.
     - from:
         - podSelector:
             matchLabels: { app.kubernetes.io/name: app }
+        - podSelector:
+            matchLabels: { app.kubernetes.io/name: app-backup }
     # Requests. Limit them to your ingress controller and Prometheus with `from`.
     - ports:
         - { protocol: TCP, port: http }

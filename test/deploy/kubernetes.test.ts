@@ -198,7 +198,18 @@ describe('[DEPLOY-1] the Kubernetes manifests of the app', () => {
     for (const manifest of app.manifests) {
       const selector = manifest.spec.selector ?? manifest.spec.podSelector
       expect(unknownNames(manifest)).toEqual([])
-      expect(selector.matchLabels ?? selector).toEqual(labels)
+      if (manifest.kind !== 'CronJob') expect(selector.matchLabels ?? selector).toEqual(labels)
     }
+  })
+
+  it("the backup runs in its own pod, with the app's image and secrets, and may call the app's pods", () => {
+    const [appPod, backupPod] = [app.find('Deployment', 'app'), app.find('CronJob', 'app-backup').spec.jobTemplate].map(
+      ({ spec }) => spec.template,
+    )
+    const [{ image, env }, backup] = [appPod.spec.containers[0], backupPod.spec.containers[0]]
+    expect([backup.image, backup.env]).toEqual([image, env.filter(({ valueFrom }: Manifest) => valueFrom)])
+    expect(backupPod.metadata.labels).not.toMatchObject(app.find('Service', 'app').spec.selector)
+    const [callers] = app.find('NetworkPolicy', 'app').spec.ingress
+    expect(callers.from).toContainEqual({ podSelector: { matchLabels: backupPod.metadata.labels } })
   })
 })

@@ -118,8 +118,11 @@ describe.runIf(hasCluster)('[CLUSTER-6] the manifests on Kubernetes', { timeout:
     using load = await namespace.startLoad('app')
     const status = 'npx sojourn status --location "$DATABASE_URL"'
     expect(await namespace.kubectl('exec', 'deploy/app', '--', 'sh', '-c', status)).toMatch(/eu\s+ready/)
-    const backup = 'npx sojourn backup /tmp/eu.backup --location "$DATABASE_URL" >&2 && wc -c </tmp/eu.backup'
-    expect(Number(await namespace.kubectl('exec', 'deploy/app', '--', 'sh', '-c', backup))).toBeGreaterThan(0)
+    await namespace.kubectl('create', 'job', 'backup', '--from=cronjob/app-backup')
+    await namespace.kubectl('wait', 'job/backup', '--for=jsonpath={.status.ready}=1', '--timeout=10m')
+    const size = await namespace.kubectl('exec', 'job/backup', '--', 'sh', '-c', 'wc -c </tmp/eu.backup')
+    expect(Number(size)).toBeGreaterThan(0)
+    await namespace.kubectl('delete', 'job', 'backup')
     await scaleUpAndDown(namespace, load, 'deployment/app', 2)
     await disturb(namespace, load, 'deployment/app', 2)
   })

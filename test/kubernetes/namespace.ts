@@ -91,7 +91,7 @@ export class Namespace {
    */
   async manifestsIn(folder: string): Promise<Manifest[]> {
     const manifests: Manifest[] = parseAllDocuments(await this.kubectl('kustomize', folder)).map((each) => each.toJS())
-    for (const pod of manifests.flatMap(({ spec }) => spec?.template?.spec ?? [])) {
+    for (const pod of manifests.flatMap(({ spec }) => (spec?.jobTemplate?.spec ?? spec)?.template?.spec ?? [])) {
       pod.shareProcessNamespace = true
       pod.containers[0].image = imageOf(pod.containers[0].image.split(':')[0])
     }

@@ -2,6 +2,7 @@
 import { StatefulSet } from 'kubernetes-models/apps/v1'
 import { Deployment } from 'kubernetes-models/apps/v1/Deployment'
 import { HorizontalPodAutoscaler } from 'kubernetes-models/autoscaling/v2'
+import { CronJob } from 'kubernetes-models/batch/v1'
 import { NetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1'
 import { PodDisruptionBudget } from 'kubernetes-models/policy/v1'
 import { ConfigMap, Service } from 'kubernetes-models/v1'
@@ -13,6 +14,7 @@ export type Manifest = any
 
 const KINDS: { readonly [kind: string]: new (manifest: Manifest) => { validate(): void } } = {
   ConfigMap,
+  CronJob,
   Deployment,
   HorizontalPodAutoscaler,
   NetworkPolicy,
