@@ -20,7 +20,9 @@ const STORES = {
 
 const store = await STORES[DATABASE_URL.split(':')[0]]()
 const app = express()
-app.get('/health', (_req, res) => res.sendStatus(200))
+let isStopping = false
+app.get('/health', (_req, res) => res.sendStatus(isStopping ? 503 : 200))
+app.get('/events', (_req, res) => res.type('text/event-stream').write(':\n\n'))
 app.use(express.json(), session({ store, secret: SOJOURN_SECRET, resave: false, saveUninitialized: false }))
 const show = ({ session }, res) => res.json({ user: session?.user ?? null, cart: session?.cart ?? [] })
 
@@ -37,3 +39,8 @@ app.post('/logout', (req, res, next) => req.session.destroy((error) => (error ? 
 
 const server = app.listen(PORT, HOST, () => process.send({ port: server.address().port }))
 process.on('disconnect', () => process.exit(1))
+process.once('SIGTERM', () => {
+  isStopping = true
+  server.prependListener('request', (_req, res) => res.setHeader('connection', 'close'))
+  setTimeout(() => server.close(() => process.exit()), 5000)
+})

@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { pause } from '../pause.js'
 import { ROOT } from '../soak/instance.js'
 import type { DayDatabase } from './database.js'
-import type { Deployment } from './deployment.js'
+import type { Backend, Deployment } from './deployment.js'
 
 export interface Scene {
   readonly database: DayDatabase
@@ -16,6 +16,8 @@ export interface Day {
   readonly what: string
   /** The day is skipped for a database without this fault. */
   readonly needs?: 'readOnly' | 'full'
+  /** True if Sojourn's instances share a directory. The rival still uses the database. */
+  readonly usesDirectory?: boolean
   /** Requests a second, if not the usual rate. */
   readonly rate?: number
   /** Runs after the logins, and before requests count. */
@@ -30,6 +32,14 @@ const SLOW_MS = 1_540
 const SLICE_CPU_MS = 40
 const MAX_SLICE_MS = 200
 const STALLS_MS = [300, 1_000, 500, 2_000, 700, 3_000]
+
+/** Longer than the timeout of a call, as a large export or a heap snapshot takes. */
+const BLOCKED_MS = 12_000
+/** The time from SIGTERM until the kill. */
+const GRACE_MS = 15_000
+/** These stalls are too short to lose a lease, and make it four times as long. */
+const LAST_STALLS_MS = [2_500, 2_500, 2_500, 2_500]
+const BETWEEN_STALLS_MS = 600
 
 const during = async (end: () => unknown, ms = FAULT_MS): Promise<void> => {
   await pause(ms)
@@ -49,12 +59,17 @@ const inEachApp =
   ({ apps }) =>
     Promise.all(apps.map(play))
 
+const freeze = ({ instance }: Backend, ms: number): Promise<void> => {
+  instance.signal('SIGSTOP')
+  return during(() => instance.signal('SIGCONT'), ms)
+}
+
 const starve = (app: Deployment) =>
   Promise.all(
-    app.backends.map(async ({ instance }, number) => {
+    app.backends.map(async (backend, number) => {
+      const { instance } = backend
       for (let step = 3 * number, end = Date.now() + 2 * FAULT_MS; Date.now() < end; step++) {
-        instance.signal('SIGSTOP')
-        await during(() => instance.signal('SIGCONT'), STALLS_MS[step % STALLS_MS.length])
+        await freeze(backend, STALLS_MS[step % STALLS_MS.length]!)
         const [cpuMs, sliceEnd] = [instance.cpuMs + SLICE_CPU_MS, Date.now() + MAX_SLICE_MS]
         while (instance.cpuMs < cpuMs && Date.now() < sliceEnd) await pause(5)
       }
@@ -110,12 +125,31 @@ export const DAYS: { readonly [name: string]: Day } = {
   starved: { what: 'Both instances get 3 % of a core, and stall for up to 3 s', rate: 2, play: inEachApp(starve) },
   frozen: {
     what: 'An instance is frozen',
-    play: inEachApp(({ backends: [first] }) => {
-      first!.instance.signal('SIGSTOP')
-      return during(() => first!.instance.signal('SIGCONT'))
-    }),
+    play: inEachApp(({ backends: [first] }) => freeze(first!, FAULT_MS)),
+  },
+  blocked: {
+    what: 'The worker that runs a shared directory is blocked for 12 s',
+    usesDirectory: true,
+    play: inEachApp(({ backends: [first] }) => freeze(first!, BLOCKED_MS)),
   },
   killed: { what: 'An instance is killed', play: inEachApp((app) => app.kill(app.backends[0]!)) },
+  stalled: {
+    what: 'An instance stalls four times, and is then killed',
+    play: inEachApp(async (app) => {
+      const first = app.backends[0]!
+      for (const ms of LAST_STALLS_MS) await freeze(first, ms).then(() => pause(BETWEEN_STALLS_MS))
+      await app.kill(first)
+    }),
+  },
+  stream: {
+    what: 'An instance with an open event stream is stopped, and killed after 15 s',
+    play: inEachApp(async (app) => {
+      const first = app.backends[0]!
+      await first.instance.openStream()
+      first.instance.signal('SIGTERM')
+      await during(() => app.kill(first), GRACE_MS)
+    }),
+  },
   'one-way': {
     what: 'One instance can no longer call the other',
     play: inEachApp(({ backends: [first] }) => {

@@ -100,7 +100,8 @@ const main = async (): Promise<number> => {
     if (isInterrupted || (day.needs && !kind[day.needs])) continue
     const database = await startDatabase(kind)
     const env = { DATABASE_URL: database.url, SOJOURN_SECRET: randomBytes(32).toString('base64') }
-    const apps = files.map((file) => new Deployment(file, env))
+    const ownEnv = day.usesDirectory ? { ...env, DATABASE_URL: mkdtempSync(join(directory, 'data-')) } : env
+    const apps = files.map((file, index) => new Deployment(file, index === 0 ? ownEnv : env))
     try {
       if (!(await playDay(name, day, database, apps))) throw new Error('Sojourn has broken a promise')
     } catch (error) {

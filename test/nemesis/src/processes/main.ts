@@ -36,7 +36,8 @@ const USAGE = `Runs one region in several processes of this machine, and judges 
   npm run nemesis:processes -- --bug mark-after-the-answer      with a seeded bug of the simulator
 
 Servers: ${Object.keys(SERVERS).join(', ')}.
-Faults: kill a process, pause one for longer than its lease, close one, scale their number; with --server, crash a server.
+Faults: kill a process, pause one for longer than its lease, close one, drain one and then kill it,
+scale their number; with --server, crash a server.
 Ends with 0 if no acknowledged write was lost, no old state was shown, and all histories are linearizable; otherwise with 1.
 The check of linearizability needs Go: INSTALL=1 test/services/porcupine.sh check
 `
@@ -67,8 +68,15 @@ const RECOVERY_MS = 120_000
 
 const say = (text: string) => void process.stdout.write(`${text}\n`)
 
-type Fault = 'kill' | 'pause' | 'close' | 'scale' | 'crash'
-const POSSIBLE: readonly Fault[] = ['kill', 'pause', 'close', 'scale', ...(values.server ? (['crash'] as const) : [])]
+type Fault = 'kill' | 'pause' | 'close' | 'drain' | 'scale' | 'crash'
+const POSSIBLE: readonly Fault[] = [
+  'kill',
+  'pause',
+  'close',
+  'drain',
+  'scale',
+  ...(values.server ? (['crash'] as const) : []),
+]
 const FAULTS = (values.faults?.split(',') ?? POSSIBLE) as readonly Fault[]
 
 class Round {
@@ -97,8 +105,9 @@ class Round {
       await pause(2 * LEASE_MS)
       return member.resume()
     }
+    if (fault === 'drain') await member.make('drain').then(() => pause(this.#random() * 2 * LEASE_MS))
     this.#members.splice(at, 1)
-    await (fault === 'kill' ? member.kill() : member.close())
+    await (fault === 'close' ? member.close() : member.kill())
     this.#members.push(await Member.start(this.#options))
   }
 }

@@ -66,6 +66,7 @@ const CALLS = {
   get: async (id: string) => (await region.get<Counted>(id))?.data.n,
   increment: async (id: string, path: string) => (await region.increment<Counted>(id, path)).data.n,
   end: async (id: string) => void (await region.end(id)),
+  drain: () => region.drain(),
   timed: (kind: Kind, id: string, value: number) => timedCall(region, kind, id, value),
 
   /** Creates sessions whose ids are a prefix and a number. */

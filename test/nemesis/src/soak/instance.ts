@@ -13,12 +13,13 @@ export const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
 const REGION_LINE = "region: 'eu',"
 const PROCESSES_LINE = 'processes: { host: HOST },'
 const LOGIN_LINE = 'req.session.user = req.body.user'
+const EVENTS_ROUTE = "app.get('/events', (_req, res) => res.type('text/event-stream').write(':\\n\\n'))\n"
 const TIMEOUT_MS = 30_000
 const HEALTH_EVERY_MS = 250
 
 /**
  * Copies the app into an empty directory, adds the probe, and returns the file. The variable `PROCESSES` can add
- * to the option of that name, and a login can store `tokens`.
+ * to the option of that name, a login can store `tokens`, and `/events` is an endless stream.
  * @param hasOptions lets the variable `OPTIONS` replace the name of the region with options of `openRegion`
  */
 export const installApp = (directory: string, hasOptions: boolean): string => {
@@ -34,7 +35,7 @@ export const installApp = (directory: string, hasOptions: boolean): string => {
     LOGIN_LINE,
     `if (req.body.tokens) req.session.tokens = req.body.tokens\n${LOGIN_LINE}`,
   )
-  writeFileSync(file, `${withTokens}import { probe } from ${probe}\nprobe(server, sessions)\n`)
+  writeFileSync(file, `${withTokens}${EVENTS_ROUTE}import { probe } from ${probe}\nprobe(server, sessions)\n`)
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
   return file
 }
@@ -103,7 +104,7 @@ export class Instance {
     return Number.parseInt(readFileSync(`/proc/${this.#child.pid}/schedstat`, 'utf8'), 10) / 1e6
   }
 
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+  signal(signal: 'SIGSTOP' | 'SIGCONT' | 'SIGTERM'): void {
     this.#child.kill(signal)
   }
 
@@ -141,6 +142,16 @@ export class Instance {
       })
         .on('error', reject)
         .end(body && JSON.stringify(body))
+    })
+  }
+
+  /** Opens an event stream, which stays open until the instance ends. */
+  openStream(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const target = { host: '127.0.0.1', port: this.#addresses!.port, path: '/events', agent: false }
+      request(target, (response) => resolve(void response.on('error', () => {}).resume()))
+        .on('error', reject)
+        .end()
     })
   }
 
