@@ -40,6 +40,8 @@ const server = app.listen(PORT)
 server.once('listening', () => console.log(`eu http://localhost:${server.address().port}`))
 
 const stop = () => {
+  // Other processes take the sessions over now, even if an open stream keeps this one from closing.
+  sessions.drain()
   // Proxies keep using their connections until a response closes them.
   server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
   // On Node.js 26, server.close() also drops connections whose first request is on its way. Give those a second.

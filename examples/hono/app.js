@@ -53,6 +53,8 @@ const server = serve({ fetch: app.fetch, port: Number(PORT), hostname: HOST }, (
 )
 
 const stop = () => {
+  // Other processes take the sessions over now, even if an open stream keeps this one from closing.
+  sessions.drain()
   // Proxies keep using their connections until a response closes them.
   server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
   // On Node.js 26, server.close() also drops connections whose first request is on its way. Give those a second.

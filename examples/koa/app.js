@@ -32,6 +32,8 @@ app.use(async (ctx) => {
 const server = app.listen(PORT, () => console.log(`eu http://localhost:${server.address().port}`))
 
 const stop = () => {
+  // Other processes take the sessions over now, even if an open stream keeps this one from closing.
+  sessions.drain()
   // Proxies keep using their connections until a response closes them.
   server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
   // On Node.js 26, server.close() also drops connections whose first request is on its way. Give those a second.

@@ -141,6 +141,8 @@ const stop = () => {
   if (isStopping) return
   isStopping = true
   for (const socket of sockets.clients) socket.close(1001)
+  // Other processes take the sessions over now, even if an open stream keeps this one from closing.
+  sessions.drain()
   // Proxies keep using their connections until a response closes them.
   server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
   // On Node.js 26, server.close() also drops connections whose first request is on its way. Give those a second.

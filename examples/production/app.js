@@ -16,8 +16,7 @@ const sessions = await openRegion({
 registerMetrics(sessions, register)
 
 const app = express()
-let isStopping = false
-app.get('/health', (_req, res) => res.sendStatus(!isStopping && sessions.health().isHealthy ? 200 : 503))
+app.get('/health', (_req, res) => res.sendStatus(sessions.health().isHealthy ? 200 : 503))
 app.get('/metrics', async (_req, res) => res.type(register.contentType).send(await register.metrics()))
 
 const cookie = { keys: sessions.cookieKeys }
@@ -46,8 +45,8 @@ app.post('/logout', async (req, res) => {
 const server = app.listen(PORT, HOST)
 
 process.once('SIGTERM', () => {
+  sessions.drain()
   // Keep serving for five seconds, while the load balancer moves its connections away.
-  isStopping = true
   server.prependListener('request', (_req, res) => res.setHeader('connection', 'close'))
   setTimeout(() => server.close(() => sessions.close()), 5000)
 })

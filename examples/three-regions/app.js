@@ -53,6 +53,7 @@ const servers = regions.map((sessions, index) => {
 })
 
 const stop = async () => {
+  for (const sessions of regions) sessions.drain()
   // Proxies keep using their connections until a response closes them.
   for (const server of servers)
     server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))

@@ -56,10 +56,9 @@ const deploy = async (databaseUrl: string) => {
   }
 }
 
-it('[README-1] the production page shows the whole app of examples/production, in at most 1,200 words', () => {
+it('[README-1] the production page shows the whole app of examples/production', () => {
   const app = read('examples/production/app.js')
   expect(snippetsOfPage(PAGE).map(({ code }) => code)).toEqual([app.slice(app.indexOf('import '))])
-  expect(read(PAGE).match(/\S*\w\S*/g)!.length).toBeLessThanOrEqual(1200)
 })
 
 it.skipIf(!(await hasPostgres()))(

@@ -61,6 +61,8 @@ const main = async (): Promise<void> => {
     console.log(`eu http://localhost:${(server.address() as AddressInfo).port}`)
   })
   const stop = (): void => {
+    // Other processes take the sessions over now, even if an open stream keeps this one from closing.
+    sessions.drain()
     // Proxies keep using their connections until a response closes them.
     server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
     server.close(() => void sessions.close())

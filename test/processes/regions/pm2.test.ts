@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { expectFrozenWorkerDelaysNobody, writeCallerApp } from '../../support/adapters/callers.js'
 import { startLoad, Visitor } from '../../support/adapters/workers.js'
 import { freePort } from '../../support/free-port.js'
 import { emptyDirectory, snippetsOfPage } from '../../support/pages/snippets.js'
@@ -30,8 +31,8 @@ afterAll(() => rm(tools, { recursive: true, force: true }))
 
 const NEEDS_REGISTRY = 'PM2 cannot be installed without a registry'
 
-/** Starts an app with four workers, and returns its address and the command. */
-const start = async (directory: string, app: string) => {
+/** Returns the command, and the address at which the apps that it starts will listen. */
+const pm2In = async (directory: string) => {
   const port = await freePort()
   const env = {
     PATH: process.env.PATH,
@@ -41,16 +42,22 @@ const start = async (directory: string, app: string) => {
     PM2_DISABLE_VERSION_CHECK: 'true',
     COOKIE_SECRET: 'a secret of the tests, at length',
     TEST_PORT: String(port),
+    SOJOURN_ADMIN_PORT: String(await freePort()),
   }
   const pm2 = (...args: string[]) => run(join(tools, 'node_modules/.bin/pm2'), args, { cwd: directory, env })
   onTestFinished(async () => {
     await pm2('kill')
     await rm(directory, { recursive: true, force: true })
   })
+  return { pm2, url: `http://localhost:${port}` }
+}
+
+/** Starts an app with four workers, and returns its address and the command. */
+const start = async (directory: string, app: string) => {
+  const { pm2, url } = await pm2In(directory)
   // The machine may be busy for longer than PM2 waits by default.
   const patience = ['--kill-timeout', '60000', '--listen-timeout', '60000']
   await pm2('start', app, '--name', 'app', '-i', '4', ...patience, '--node-args', `--import ${HOOKS}`)
-  const url = `http://localhost:${port}`
   const pids = new Set<number>()
   const visitor = new Visitor()
   await until(async () => {
@@ -74,6 +81,19 @@ describe('PM2 in cluster mode', () => {
     await Promise.all(Array.from({ length: 20 }, () => visitor.ask(url)))
     expect((await visitor.ask(url)).body).toEqual({ views: before + 21 })
     expect(visitor.sessions).toBe(1)
+  })
+
+  it("[GUEST-4] [README-1] with the manual's server as the owner, a frozen worker delays no other one", async ({
+    skip,
+  }) => {
+    skip(!isInstalled, NEEDS_REGISTRY)
+    const directory = await emptyDirectory()
+    await writeCallerApp(directory)
+    // Only the workers get the hooks, which would also move the ports of the server.
+    await writeFile(join(directory, 'app.mjs'), `import ${JSON.stringify(HOOKS)}\n`, { flag: 'a' })
+    const { pm2, url } = await pm2In(directory)
+    await pm2('start', 'ecosystem.config.cjs')
+    await expectFrozenWorkerDelaysNobody(url, 4)
   })
 
   it('[PROC-2] PM2 reloads an app that closes its server, without a failed request', async ({ skip }) => {

@@ -3,6 +3,8 @@ import { Server } from 'node:http'
 
 const { listen, emit } = Server.prototype
 Server.prototype.listen = function mapped(_port, ...rest) {
+  // Tests keep a connection to each process, and may be slow to use it.
+  this.keepAliveTimeout = 0
   return listen.call(this, Number(process.env.TEST_PORT ?? 0), ...rest)
 }
 Server.prototype.emit = function named(event, ...values) {

@@ -3,7 +3,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
-import { request } from 'node:http'
+import { type Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { emptyDirectory } from '../pages/snippets.js'
@@ -27,11 +27,11 @@ export class Visitor {
   /** The last count that it saw. */
   views = 0
 
-  /** Rejects if there was no answer. */
-  ask(url: string, method = 'GET'): Promise<Answer> {
+  /** Rejects if there was no answer. @param agent keeps the connection, and so the process */
+  ask(url: string, method = 'GET', agent: Agent | false = false): Promise<Answer> {
     return new Promise((resolve, reject) => {
       const headers = this.#cookie === '' ? {} : { cookie: this.#cookie }
-      const sent = request(url, { method, agent: false, headers }, async (response) => {
+      const sent = request(url, { method, agent, headers }, async (response) => {
         try {
           let text = ''
           for await (const chunk of response) text += chunk
