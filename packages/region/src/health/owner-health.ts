@@ -48,9 +48,8 @@ export class OwnerHealth {
 
   get #blockedOwners(): Member[] {
     const { processes, shards } = this.#membership
-    const { silences } = processes
     if (shards.hasExpiringLeases) return []
-    return this.#otherOwners.filter(({ id }) => silences.isSilent(id) && silences.msOf(id) >= this.#timeoutMs)
+    return this.#otherOwners.filter(({ id }) => processes.silences.isSilent(id, this.#timeoutMs))
   }
 
   #describe(owner: Member): string {

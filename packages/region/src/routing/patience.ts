@@ -50,13 +50,15 @@ export class Patience {
     return 2 * this.#shards.silentMs > this.minMs
   }
 
-  /** True if a call's attempt may hang, because the database or the shard's owner does not answer. */
-  isStuck(shard: number): boolean {
+  /**
+   * True if a call's attempt may hang, because the database or the shard's owner does not answer.
+   * @param limitMs how long the owner of a directory may be silent. A call such as `endAll` may rightly take longer
+   */
+  isStuck(shard: number, limitMs: number): boolean {
+    if (this.#isDatabaseSilent) return true
     const owner = this.#shards.otherOwner(shard)
     const { contacts, silences } = this.#processes
-    const isOwnerSilent =
-      owner !== undefined && (contacts ? !contacts.isReached(owner.id) : silences.isSilent(owner.id))
-    return isOwnerSilent || this.#isDatabaseSilent
+    return owner !== undefined && (contacts ? !contacts.isReached(owner.id) : silences.isSilent(owner.id, limitMs))
   }
 
   /** Returns the error for a call that has waited `ms` in vain. */

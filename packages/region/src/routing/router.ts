@@ -261,7 +261,7 @@ export class Router {
       if (this.#forwarder || now - startedAt < patience.minMs) break
       const isAborted = call.isAborted?.() === true
       const limitMs = isAborted ? patience.minMs : patience.msFor(shard)
-      if (now - startedAt < limitMs || !(patience.isStuck(shard) || (isAborted && !routed.isSent))) continue
+      if (now - startedAt < limitMs || !(patience.isStuck(shard, limitMs) || (isAborted && !routed.isSent))) continue
       const error = patience.errorFor(shard, limitMs)
       reject(routed.mayHaveApplied || (routed.isSent && call.declaration.changes) ? asUncertain(error) : error)
       routed.isAbandoned = true
@@ -396,7 +396,7 @@ export class Router {
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
     if (this.#settings.clock.monotonic() - startedAt >= limitMs) throw this.patience.errorFor(shard, limitMs)
     // A blocked owner keeps its shards of a directory. Its connection tells when it answers again, or has died.
-    if (this.#shards.hasExpiringLeases || !this.patience.isStuck(shard)) this.#shards.requestStep()
+    if (this.#shards.hasExpiringLeases || !this.patience.isStuck(shard, 0)) this.#shards.requestStep()
     return this.#shards.nextChange(changes)
   }
 }

@@ -48,23 +48,24 @@ export class Silences {
   }
 
   /** Returns 0 for a process that answers, or is not watched. */
-  msOf(id: string): number {
+  #msOf(id: string): number {
     return this.#byProcess.get(id)?.ms ?? 0
   }
 
-  isSilent(id: string): boolean {
-    return this.msOf(id) >= MIN_SILENCE_MS
+  /** @param forMs requires a silence of at least this length */
+  isSilent(id: string, forMs = 0): boolean {
+    return this.#msOf(id) >= Math.max(MIN_SILENCE_MS, forMs)
   }
 
   /** Records that a process has sent a request, which shows that it runs. */
   onCalledBy(id: string): void {
-    if (this.isSilent(id)) this.#byProcess.get(id)!.calledUsAtMs ??= this.msOf(id)
+    if (this.isSilent(id)) this.#byProcess.get(id)!.calledUsAtMs ??= this.#msOf(id)
   }
 
   /** True if a process runs, and still does not answer. The network is then at fault, and its lease will not expire. */
   isOutOfReach(id: string): boolean {
     const calledUsAtMs = this.#byProcess.get(id)?.calledUsAtMs
-    return calledUsAtMs !== undefined && this.msOf(id) >= calledUsAtMs + MIN_SILENCE_MS
+    return calledUsAtMs !== undefined && this.isSilent(id, calledUsAtMs + MIN_SILENCE_MS)
   }
 
   close(): void {

@@ -39,6 +39,18 @@ describe('[LIVE-4] an owner that is blocked', () => {
     expect(elapsedMs()).toBeLessThan(31_500)
   })
 
+  it('a call with a longer timeout of its own outlasts a short block', async () => {
+    const common = { location: 'directory', shards: 1, peers: { us: null }, processes: { timeout: '3s' } } as const
+    const { world, open, first, ids } = await startSharedRegion(common)
+    const other = await open('eu-2')
+    const writing = other.region.increment(ids[0]!, '/n', 1, { write: 'all', timeout: '10s' }).catch((error) => error)
+    await world.after(4_000)
+    first.host.pause()
+    await world.after(2_000)
+    first.host.resume()
+    expect(await writing).toMatchObject({ code: 'QUORUM_UNMET' })
+  })
+
   it('a `processes.timeout` that the app has set is binding', async () => {
     const { other, ids, write, elapsedMs } = await blockOwner({ timeout: '2s' })
     expect(await write(other.region)).toHaveLength(ids.length)
