@@ -221,6 +221,12 @@ describe('[OPEN-2] one region for each process', () => {
     await expect(forgotten.count()).rejects.toThrow('REPLICA_CLOSED')
   })
 
+  it('[PROC-22] a region that opens after the stop has begun is drained', async () => {
+    const handler = handlerOf((await appOptions()).options)
+    handler.drain()
+    expect((await handler.sessions()).health().isHealthy).toBe(false)
+  })
+
   it('[PROC-22] Fastify drains the region before it waits for an open request', async () => {
     const app = fastify()
     const [entered, released] = [deferred(), deferred<string>()]

@@ -44,7 +44,7 @@ export interface SessionsAccess<Default extends SessionApi = SessionApi> {
    */
   readonly sessions: <S extends SessionApi = Default>() => Promise<S>
   /**
-   * Begins the stop, as `Region.drain` does, if the region is open. Requests are served until `close`.
+   * Begins the stop, as `Region.drain` does, unless another middleware in this process still serves. Requests are served until `close`.
    * @example process.once('SIGTERM', drain)
    */
   readonly drain: () => void
@@ -97,6 +97,7 @@ export class SessionsSource {
   readonly #option: SessionsOption
   #store: OpenStore | undefined
   #opening: Promise<OpenStore> | undefined
+  #isDraining = false
   #isClosed = false
   /** True if the app can close the store through this source. */
   #isHolder = false
@@ -190,16 +191,14 @@ export class SessionsSource {
   #becomeHolder(): void {
     if (this.#isBorrowed) return
     this.#isHolder = true
-    if (this.#store) this.#holder ??= new Holder(this.#store)
+    if (this.#store === undefined || this.#holder) return
+    this.#holder = new Holder(this.#store)
+    if (this.#isDraining) this.#holder.drain()
   }
 
   readonly drain = (): void => {
-    if (this.#holder) this.#holder.drain()
-    else
-      this.#opening?.then(
-        () => this.#holder?.drain(),
-        () => {},
-      )
+    this.#isDraining = true
+    this.#holder?.drain()
   }
 
   readonly close = (): Promise<void> => this.#release(() => true)
