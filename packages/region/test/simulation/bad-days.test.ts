@@ -228,8 +228,8 @@ it('[PROC-7] a refused rekey leaves the keys with which later shards open', asyn
 
 it('[STORE-13] an idle process sends its database about one statement a second', async () => {
   const { world } = await start({ shards: 16 })
-  // A minute after its start, each shard erases old data once.
-  await world.after(65_000)
+  // Background work of the shards begins a minute after their start.
+  await world.after(55_000)
   const statements = vi.spyOn(DatabaseClient.prototype, 'query')
   onTestFinished(() => statements.mockRestore())
   await world.after(20_000)

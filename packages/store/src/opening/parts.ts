@@ -70,9 +70,11 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   // Start a new feed under a new id: sequences that a crash has lost may already have reached peers.
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
+  const isNew = state === undefined && journal.head === 0 && !unmarked.hadMarker
   await writer.beginIncarnation(incarnation, recovered.progress)
   const erasure = new Erasure(parts)
-  await erasure.start()
+  // A new store has nothing to erase until data is replaced.
+  if (!isNew) await erasure.start()
   return { ...parts, storage, gate, erasure, recovered, incarnation, inherited }
 }
 

@@ -67,13 +67,15 @@ const countedEngine = () => {
 
 const ADDRESSES = ['12 St James Square', '7 Rue de la Paix', '221 Baker Street']
 
-const place = async () => {
+/** @param isNew false for a store that was opened before, whose first erasure is due a minute after each start */
+const place = async (isNew = false) => {
   const location = await emptyPlace()
   const [time, { count, engine }] = [handClock(), countedEngine()]
   const ports = { clock: time.clock, storage: engine }
   const session = { maxLifetime: '30d', idleTimeout: '30d' } as const
   const open = (more: Partial<ReplicaOptions> = {}) =>
     openReplica({ region: 'eu', location, subjectKey: 'a key of sixteen characters', ports, session, ...more })
+  if (!isNew) await (await open()).close()
   return { ...time, count, open, shown: () => filesWith(location, ...ADDRESSES) }
 }
 
@@ -115,6 +117,18 @@ describe('[ERASE-1] erasure of deleted data', () => {
     // Hours of this clock pass faster than the disk compacts, so only the last process has the time to finish.
     await using _last = await open()
     await pass(4)
+    await until(async () => (await shown()).length === 0, 'files without the address')
+  })
+
+  test('a new store is compacted only after data was replaced', async () => {
+    const { pass, count, open, shown } = await place(true)
+    await using replica = await open()
+    const { id } = await replica.create({ address: ADDRESSES[0] })
+    await pass(2)
+    expect(count.begun).toBe(0)
+    await replica.end(id)
+    await pass(13)
+    await until(() => count.over > 0, 'a compaction')
     await until(async () => (await shown()).length === 0, 'files without the address')
   })
 
