@@ -20,7 +20,7 @@ export { signalOf, type Watchable } from './end-signal.js'
 export { withStatus } from './error-status.js'
 export { formerSessionOf } from './former-session.js'
 export { formerSessions } from './former-sessions.js'
-export { closeAtEvent, closeWithServer, pendingSaves, watchRequests } from './framework-server.js'
+export { closeAtEvent, closeWithServer, drainWithServer, pendingSaves, watchRequests } from './framework-server.js'
 export { addCookies, answerFailure, hasSentHeaders, headersOf, holdResponse } from './held-response.js'
 export { KeyValues, warnOfUntimedValue } from './key-values.js'
 export { savingAtEnd, warnNoLateSave, warnNoSaveInAfter } from './late-saves.js'
@@ -33,6 +33,7 @@ export {
   type SessionsAccess,
   type SessionsOption,
   SessionsSource,
+  type ShutdownHooks,
 } from './opening.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {

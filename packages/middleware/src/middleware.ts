@@ -10,7 +10,6 @@ import {
   isPositionToken,
   isProduction,
   isSojournError,
-  isThenable,
   type MaybePromise,
   printUnsafe,
   refuseOption,
@@ -27,7 +26,7 @@ import { PRERENDER_HEADER, SessionsSource } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings, PLACEHOLDER_KEY } from './options.js'
 import { guardWrite, type IncomingRequest, isRead } from './other-sites.js'
 import { plainFields } from './plain.js'
-import { RequestLock } from './request-lock.js'
+import { isAborted, RequestLock } from './request-lock.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
 import { type RequestSessionState, VISITOR } from './request-session-state.js'
 import { getPresentedSession, getSession, type OpenSessions, type ResilientSessions } from './sessions.js'
@@ -80,7 +79,7 @@ export class SessionMiddleware {
     }
     this.#Session = withOverridableMembers(Session, this.#settings.fields)
     // With an open store, the app's setup is complete, so print the collected warnings about unsafe settings.
-    if (typeof options.sessions !== 'function' && !isThenable(options.sessions)) printUnsafe()
+    if (this.source.store) printUnsafe()
   }
 
   /** @throws INVALID_OPTION if the store has no keys */
@@ -237,7 +236,7 @@ export class SessionMiddleware {
   #readSession({ id, after }: CookieValue, request: IncomingRequest): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isPositionToken(after))
-        return getPresentedSession(sessions, id)
+        return getPresentedSession(sessions, id, () => isAborted(request))
       return sessions.get(id, { after }).catch(async (error: unknown) => {
         if (!isSojournError(error, 'QUORUM_UNMET')) throw error
         // Without a link to the region that made the write, settle for this region's state, so that it can serve alone.

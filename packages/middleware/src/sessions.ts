@@ -41,12 +41,23 @@ export const getSession = (
   sessions: ResilientSessions,
   id: string,
   options?: ReadOptions,
+  isAborted?: () => boolean,
 ): MaybePromise<Session | undefined> =>
-  sessions.getNow ? sessions.getNow<Data>(id, options) : sessions.get<Data>(id, options)
+  sessions.getNow ? sessions.getNow<Data>(id, options, isAborted) : sessions.get<Data>(id, options)
 
-/** Reads the session of a request's cookie. If it is not here, the region asks its peers before the user is a guest. */
-export const getPresentedSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
-  andThen(getSession(sessions, id), (found) => found ?? readFromPeers((options) => getSession(sessions, id, options)))
+/**
+ * Reads the session of a request's cookie. If it is not here, the region asks its peers before the user is a guest.
+ * @param isAborted lets a region stop waiting for another process once the request has gone
+ */
+export const getPresentedSession = (
+  sessions: ResilientSessions,
+  id: string,
+  isAborted?: () => boolean,
+): MaybePromise<Session | undefined> =>
+  andThen(
+    getSession(sessions, id, undefined, isAborted),
+    (found) => found ?? readFromPeers((options) => getSession(sessions, id, options, isAborted)),
+  )
 
 export const touchSession = (
   sessions: ResilientSessions,
