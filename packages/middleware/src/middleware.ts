@@ -236,7 +236,7 @@ export class SessionMiddleware {
   #readSession({ id, after }: CookieValue, request: IncomingRequest): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isPositionToken(after))
-        return getPresentedSession(sessions, id, () => isAborted(request))
+        return getPresentedSession(sessions, id, () => isAborted(request as object))
       return sessions.get(id, { after }).catch(async (error: unknown) => {
         if (!isSojournError(error, 'QUORUM_UNMET')) throw error
         // Without a link to the region that made the write, settle for this region's state, so that it can serve alone.
