@@ -4,6 +4,7 @@ import { SojournError } from '@sojourn/core/internal'
 import { type AppSession, type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions, type Regions } from '../support/regions/region.js'
+import { until } from '../support/until.js'
 
 const KEYS = ['signs the cookies of the tests, at length']
 
@@ -105,6 +106,36 @@ describe('the session middleware of every framework', () => {
     await expect(browser.visit(all)).rejects.toMatchObject({ code: 'QUORUM_UNMET', status: 503 })
     await regions.cut('eu', 'us')
     expect(await browser.visit(all)).toEqual({ cart: { tea: 1 } })
+  })
+
+  it('[CATCH-11] a login survives a write in a region that cannot get it, and that write is reported as `away`', async () => {
+    regions = await openRegions(['eu', 'us'], { consistency: { timeout: 100 } })
+    const dropped: string[] = []
+    const browser = browse({ sessions: regions.eu, onDropped: (reason) => dropped.push(reason) })
+    await regions.cut('eu', 'us')
+    await browser.visit((session) => Object.assign(session, { user: 'ada' }))
+    browser.move(regions.us)
+    await browser.visit((session) => Object.assign(session, { theme: 'dark' }))
+    expect(await browser.visit(all)).toEqual({ theme: 'dark' })
+    regions.heal('eu', 'us')
+    await regions.settled()
+    expect([await browser.visit(all), dropped]).toEqual([{ user: 'ada' }, ['away']])
+  })
+
+  it('[QUO-8] [CATCH-12] with `follow`, a logout holds although the region of the login has fallen silent', async () => {
+    regions = await openRegions(['eu', 'us'], { each: { us: { consistency: { timeout: 100 } } } })
+    const { eu, us } = regions
+    const guest = await eu.create({})
+    await regions.settled()
+    regions.stall('eu', 'us')
+    const { id, written } = await eu.elevate(guest.id, { subject: 'ada' })
+    const middleware = new SessionMiddleware({ sessions: us, follow: true })
+    const cookie = `${middleware.cookieName}=${id}!${written}`
+    await expect(async () => middleware.open({ method: 'GET', headers: { cookie } })).rejects.toThrow('QUORUM_UNMET')
+    await (await middleware.open({ method: 'POST', headers: { cookie } })).destroy()
+    await regions.cut('eu', 'us')
+    regions.heal('eu', 'us')
+    await until(async () => (await eu.get(id)) === undefined, 'the logout')
   })
 
   it('[WEB-3] removing the user from a session ends it, and the other data moves to a new session', async () => {

@@ -57,8 +57,8 @@ export class Channel {
   hasCacheGrants = false
   /** When the latest answered ping was sent (monotonic). All changes before that time have been reported. */
   invalidationsCurrentAt = Number.NEGATIVE_INFINITY
-  /** The same moment by the wall clock, which also runs while the machine is suspended. */
-  invalidationsCurrentAtWall = Number.NEGATIVE_INFINITY
+  /** When its answer arrived, by the wall clock, which also runs while the machine is suspended. */
+  lastPongAtWall = Number.NEGATIVE_INFINITY
   readonly #settings: ClientSettings
   readonly #clock: Clock
   readonly #handler: ChannelHandler
@@ -211,7 +211,7 @@ export class Channel {
     this.#pingSentTimes.splice(0, number - firstUnanswered + 1)
     const isFirst = this.invalidationsCurrentAt === Number.NEGATIVE_INFINITY
     this.invalidationsCurrentAt = sentAt
-    this.invalidationsCurrentAtWall = this.#clock.now() - (this.#clock.monotonic() - sentAt)
+    this.lastPongAtWall = this.#clock.now()
     // The server read its clock after the ping was sent, so this offset is an upper bound.
     this.#clockOffset = serverTime - sentAt
     if (isFirst) this.#handler.onFirstPong(this)

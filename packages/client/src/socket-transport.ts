@@ -294,11 +294,9 @@ export class SocketTransport implements CallTransport {
   readonly #latestTimeOrInfinity = (channel: Channel): number => {
     const { clock, nearCache } = this.#settings
     const maxStaleMs = channel.hasCacheGrants ? Math.min(nearCache!.maxStaleMs, GRANT_USE_MS) : nearCache!.maxStaleMs
-    const isFresh =
-      this.#isCurrent(channel) &&
-      clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs &&
-      clock.now() - channel.invalidationsCurrentAtWall <= maxStaleMs + SUSPENSION_MS
-    return isFresh ? channel.latestServerTime : Number.POSITIVE_INFINITY
+    const isFresh = this.#isCurrent(channel) && clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs
+    const hasSlept = clock.now() - channel.lastPongAtWall > maxStaleMs + SUSPENSION_MS
+    return isFresh && !hasSlept ? channel.latestServerTime : Number.POSITIVE_INFINITY
   }
 
   /** Returns an error if a new call cannot be accepted now. */

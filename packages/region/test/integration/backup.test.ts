@@ -5,6 +5,7 @@ import type { Row } from '@sojourn/core/internal'
 import { fillRegion, forgetRestored, hostRegion, isRestored, openRegion } from '@sojourn/region'
 import { WholeRegion } from '@sojourn/region/admin'
 import { expect, it } from 'vitest'
+import { SECRET } from '../../../../test/support/regions/regions.js'
 import { temporary } from '../../../../test/support/regions/replica.js'
 import { until } from '../../../../test/support/until.js'
 
@@ -61,4 +62,24 @@ it('[BACKUP-3] an app cannot open a sharded directory by any path while it is fl
   await forgetRestored(server.storage)
   await using app = await openRegion({ region: 'eu', location })
   expect(await app.count()).toBe(0)
+})
+
+it('[BACKUP-3] an app with peers opens a restored region, and serves once every peer has reported', async () => {
+  const directory = await temporary()
+  const location = join(directory, 'eu')
+  const options = { region: 'eu', location, shards: 2, secret: SECRET, listen: { port: 0 }, peers: { us: null } }
+  const before = await openRegion({ ...options, peers: {} })
+  const [ended, kept] = await Promise.all([before.create({}), before.create({})])
+  await before.close()
+  await writeFile(join(location, 'restored.note'), '0')
+
+  await using eu = await openRegion(options)
+  await expect(eu.get(ended.id)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await until(() => /restored from a backup/.test(JSON.stringify(eu.health())), 'the reason')
+
+  await using us = await openRegion({ ...options, region: 'us', location: join(directory, 'us'), peers: { eu: null } })
+  await us.end(ended.id)
+  await us.addPeer('eu', `ws://127.0.0.1:${eu.address!.port}`)
+  await until(async () => eu.health().isHealthy && !(await isRestored(eu.storage)), 'the report of us')
+  expect([await eu.get(ended.id), await eu.get(kept.id)]).toMatchObject([undefined, { id: kept.id }])
 })

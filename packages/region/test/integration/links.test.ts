@@ -1,15 +1,16 @@
 /** Links between regions of several shards, whose processes share one address. */
 import { once } from 'node:events'
+import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
 import { sessionKey } from '@sojourn/core'
-import type { Region } from '@sojourn/region'
+import { openRegion, type Region } from '@sojourn/region'
 import { openReplica, type Replica, type ReplicaOptions, type ReplicaStatus } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '../../../../test/support/free-port.js'
 import { linked, type ManyProcesses, regionsOf, runs } from '../../../../test/support/regions/processes.js'
 import { openProxy } from '../../../../test/support/regions/proxy.js'
 import { SECRET } from '../../../../test/support/regions/regions.js'
-import { refuses } from '../../../../test/support/regions/replica.js'
+import { refuses, temporary } from '../../../../test/support/regions/replica.js'
 import { Opened } from '../../../../test/support/regions/serve.js'
 import { until } from '../../../../test/support/until.js'
 
@@ -164,3 +165,24 @@ describe('processes that listen on the same port', () => {
     expect((await eu.join({ listen: { port } })).address?.port).toBe(port)
   })
 })
+
+it.each([
+  [426, /answers, but not with a WebSocket.*Upgrade/],
+  [502, /"isHealthy":true/],
+])(
+  '[HEALTH-2] an empty region takes its peer for absent only if a proxy says so: status %i',
+  async (status, health) => {
+    await using proxy = createHttpServer((_request, response) => response.writeHead(status).end()).listen(
+      0,
+      '127.0.0.1',
+    )
+    await once(proxy, 'listening')
+    const peers = { us: `ws://127.0.0.1:${(proxy.address() as AddressInfo).port}` }
+    const links = { heartbeat: 100, timeout: 1_000 }
+    await using eu = await openRegion({ region: 'eu', location: await temporary(), secret: SECRET, peers, links })
+    eu.on('fault', () => {})
+    const statuses = () => [...eu.replicas.values()].map((replica) => replica.status().links.us!)
+    await until(() => statuses().every(({ standing, lastError }) => standing === 'alone' && lastError), 'the timeout')
+    await until(() => health.test(JSON.stringify(eu.health())), `${health}`)
+  },
+)

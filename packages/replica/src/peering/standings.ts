@@ -62,7 +62,7 @@ interface PeerState {
   wasLevel: boolean
   /** Until then: the latest link on which the peer has announced how much it has. */
   announcement: Link['peerHead'] | undefined
-  /** The number of our commits when the first link opened. */
+  /** The number of our commits when the first link opened. Undefined until then. */
   ownHeadAtFirstLink: number | undefined
 }
 
@@ -351,7 +351,7 @@ export class Standings {
   get isCaughtUp(): boolean {
     const isDone = ([region, peer]: [string, PeerState]) =>
       this.#review(peer).wasLevel ||
-      (peer.announcement === undefined && this.#standingOf(peer) === 'alone' && !this.#isAwaited(region, peer))
+      (peer.ownHeadAtFirstLink === undefined && this.#standingOf(peer) === 'alone' && !this.#isAwaited(region, peer))
     this.#hasCaughtUp ||= [...this.#peers].every(isDone)
     return this.#hasCaughtUp && !this.isFilling
   }

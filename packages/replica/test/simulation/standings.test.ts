@@ -16,12 +16,15 @@ const options = {
   limits: { maxUnackedBytes: 2_048, targetFrameBytes: 1_024, maxUnknownIdsPerSecond: UNKNOWN_IDS_PER_SECOND },
 }
 
-const linked = async (names = ['eu', 'us']) => {
-  const world = new RegionWorld(calmPlan(names, options, { latencyMs: LATENCY_MS }))
+/** Starts two regions on a thin link, which can be cut from the beginning. */
+const linked = async (isCut = false) => {
+  const names = ['eu', 'us']
+  const world = new RegionWorld(calmPlan(names, options, { latencyMs: LATENCY_MS, bytesPerMs: 20 }))
   const { time, network } = world
   const region = (name: string) => world.regions.get(name)!
   const replica = (name: string) => region(name).replica!
   const done = <T>(call: T | Promise<T>) => world.runUntilDone(Promise.resolve(call))
+  if (isCut) network.cut(['eu>us', 'us>eu'], true)
   world.start()
   await time.advance(6_000)
   const timed = async <T>(call: T | Promise<T>): Promise<[T, number]> => {
@@ -109,9 +112,10 @@ describe('[CATCH-10] having caught up', () => {
   })
 
   it('of two regions that have never been filled, only the smaller one waits for the other', async () => {
-    const { time, eu, us, done, cut, heal, crowd } = await linked()
-    await cut()
-    await Promise.all([crowd(), done(us.create({}))])
+    const { time, eu, us, done, heal, crowd } = await linked(true)
+    await crowd()
+    await done(us.create({}))
+    expect(await us.isCaughtUp()).toBe(true)
     await heal()
     await time.advance(4 * LATENCY_MS)
     expect([await eu.isCaughtUp(), await us.isCaughtUp()]).toEqual([true, false])

@@ -110,8 +110,8 @@ export const CLIENT_MUTATIONS: readonly SeededBug[] = [
     'trust-an-old-ping',
     'the near cache answers however long the server has been silent',
     'client/dist/socket-transport.js',
-    'this.#isCurrent(channel) && clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs',
-    'this.#isCurrent(channel)',
+    'return isFresh && !hasSlept ?',
+    'return this.#isCurrent(channel) ?',
     50,
   ),
   mutation(

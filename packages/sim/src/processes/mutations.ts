@@ -86,8 +86,8 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
     'answer-regions-as-a-former-owner',
     'a majority read counts the answer of a process whose lease has expired',
     'replica/dist/options.js',
-    '...{ isOwner,',
-    '...{ isOwner: () => true,',
+    '...{ ...hooks,',
+    '...{ ...hooks, isOwner: () => true,',
     20,
   ),
   mutation(

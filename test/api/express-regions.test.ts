@@ -1,0 +1,24 @@
+/** `SojournStore` in a region that a login has not reached. */
+import type { RequestHandler } from 'express'
+import { afterEach, expect, it } from 'vitest'
+import { Browser } from '../support/adapters/browser.js'
+import { closeOpened, login, regionsOf, serve, show } from '../support/adapters/express-app.js'
+
+afterEach(closeOpened)
+
+const logout: RequestHandler = (req, res, next) => req.session.destroy((error) => (error ? next(error) : res.json({})))
+
+it('[CATCH-12] a logout during a cut ends the session of the cookie, although express-session has replaced its id', async () => {
+  const regions = await regionsOf(['eu', 'us'])
+  const routes = { '/': show, '/login': login, '/logout': logout }
+  const [eu, us] = [await serve(regions.eu, routes), await serve(regions.us, routes)]
+  await regions.cut('eu', 'us')
+  const browser = new Browser()
+  await browser.json('GET', `${eu.url}/login`)
+  const thief = browser.copy()
+  await browser.json('GET', `${us.url}/logout`)
+  expect(await thief.json('GET', eu.url)).toMatchObject({ user: 'ada' })
+  regions.heal('eu', 'us')
+  await regions.settled()
+  for (const { url } of [eu, us]) expect(await thief.json('GET', url)).not.toHaveProperty('user')
+})
