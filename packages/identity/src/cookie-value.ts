@@ -2,7 +2,7 @@
  * Encodes and decodes the value of a session cookie. It holds the session id and, optionally, the position of the
  * session's last write (so that another region can wait for it), the time of issue, and a signature.
  */
-import { MAX_ID_CHARS, oldKeyCookies, SojournError } from '@sojourn/core/internal'
+import { MAX_ID_CHARS, oldKeyCookies, SojournError, sessionKey } from '@sojourn/core/internal'
 import { MAC_BYTES, type SecretKeys, sign, signerOf } from './hmac.js'
 import type { SerializeOptions } from './options.generated.js'
 import { isPosition } from './options.js'
@@ -17,12 +17,18 @@ export interface CookieValue {
   readonly issuedAt?: number
   /** True for the spare cookie, which holds a visitor's session without overwriting the main cookie. Not enumerable. */
   readonly isSpare?: boolean
-  /** True for a spare cookie that was issued because the main one opened no session. Not enumerable. */
-  readonly isStandIn?: boolean
+  /** For a spare cookie that was issued because the main one opened no session: a mark of that id. Not enumerable. */
+  readonly standsInFor?: string | undefined
 }
 
-/** @internal Marks a stand-in. It precedes the position, where earlier versions ignore it. */
-export const STAND_IN = 's.'
+const STAND_IN = /^s[\da-f]{8}\./
+
+/**
+ * @internal Returns the mark of a spare cookie that stands in for the session of an id. It goes before the position,
+ * where earlier versions ignore it.
+ * @example cookie.serialize(guest, { spare: true, after: standInMark(id) })
+ */
+export const standInMark = (id: string): string => `s${sessionKey(`stand-in for ${id}`).slice(0, 8)}.`
 
 /** Only the middleware needs the fields after `after`, so they are getters, which are not enumerable. */
 class IssuedValue implements CookieValue {
@@ -30,12 +36,12 @@ class IssuedValue implements CookieValue {
   declare readonly after?: string
   readonly #issuedAt: number
   readonly #isSpare: boolean
-  readonly #isStandIn: boolean
+  readonly #standsInFor: string | undefined
 
   constructor(id: string, after: string, issuedAt: number, isSpare: boolean) {
     this.id = id
-    this.#isStandIn = isSpare && after.startsWith(STAND_IN)
-    const position = this.#isStandIn ? after.slice(STAND_IN.length) : after
+    this.#standsInFor = isSpare ? STAND_IN.exec(after)?.[0] : undefined
+    const position = after.slice(this.#standsInFor?.length)
     if (position !== '') this.after = position
     this.#issuedAt = issuedAt
     this.#isSpare = isSpare
@@ -49,8 +55,8 @@ class IssuedValue implements CookieValue {
     return this.#isSpare
   }
 
-  get isStandIn(): boolean {
-    return this.#isStandIn
+  get standsInFor(): string | undefined {
+    return this.#standsInFor
   }
 }
 

@@ -40,6 +40,8 @@ export interface FormerSessions {
   idIn(headers: RequestHeaders): string | undefined
   /** @internal Returns the session with that id, from Sojourn or from the previous store. */
   find(id: string, adopter: Adopter): MaybePromise<Session | undefined>
+  /** @internal True if the former cookie of a session that `find` has just returned had no lifetime. */
+  endsWithBrowser?(id: string): boolean
 }
 
 /** The Sojourn store that receives adopted sessions, and the functions that convert them. */

@@ -7,7 +7,7 @@
  * no live session (ADR 36).
  */
 import { type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
-import { type CookieValue, STAND_IN } from '@sojourn/identity'
+import { type CookieValue, standInMark } from '@sojourn/identity'
 import type { MiddlewareSettings } from './options.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 import type { RequestSessionState } from './request-session-state.js'
@@ -63,8 +63,8 @@ export class BrowserCookies {
   #spareId: string | undefined
   /** True if the browser may have another session, so an anonymous one must go into the spare cookie. */
   #needsSpare: boolean
-  /** True if the spare cookie stands in for a session that the region did not have, not one that the browser withheld. */
-  readonly #isSpareStandIn: boolean
+  /** Marks the id that opened nothing when the spare cookie was issued. Undefined if the browser had withheld its cookie. */
+  readonly #spareStandsInFor: string | undefined
   /** The session as the browser's cookie describes it: as the request read it, or as the cookie was last set. */
   #lastSent: CookieFields | undefined
   /** The last use that the cookie's expiry reflects, in ms since the epoch. A WebSocket may have used it later. */
@@ -87,11 +87,13 @@ export class BrowserCookies {
     this.#hasMainCookie = values.length > 0 && !values[0]!.isSpare
     this.#spareId = values.at(-1)?.isSpare ? values.at(-1)!.id : undefined
     this.#needsSpare = found ? matchingCookie?.isSpare === true : values.length > 0
-    this.#isSpareStandIn = found ? values.at(-1)?.isStandIn === true : this.#hasMainCookie
+    this.#spareStandsInFor = !found && this.#hasMainCookie ? standInMark(values[0]!.id) : values.at(-1)?.standsInFor
     this.#lastSent = matchingCookie && found
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
     this.#lastWritePosition = settings.follow ? this.#lastSent?.written : undefined
-    this.#endsWithBrowser = this.#renewedAt === ENDS_WITH_BROWSER
+    this.#endsWithBrowser = matchingCookie
+      ? this.#renewedAt === ENDS_WITH_BROWSER
+      : found !== undefined && settings.adoptFrom?.endsWithBrowser?.(found.id) === true
   }
 
   get endsWithBrowser(): boolean {
@@ -189,13 +191,13 @@ export class BrowserCookies {
     if (!hasChanged && !this.needsUpdate(session)) return NO_COOKIES
     // Report the data of another session in the spare cookie as lost, because that is about to be cleared.
     if (!hasChanged && this.#hasStaleSpare && sessionKey(this.#spareId!) !== sessionKey(session.id))
-      reportDrop(this.#isSpareStandIn ? 'away' : 'displaced', this.#settings.onDropped)
+      reportDrop(this.#spareStandsInFor === standInMark(session.id) ? 'away' : 'displaced', this.#settings.onDropped)
     if (isLogin) this.#needsSpare = false
     else if (this.#cookielessRequest) this.#needsSpare = isCookieWithheld(this.#cookielessRequest, this.#settings)
     if (!this.#needsSpare) this.#cookielessRequest = undefined
     const spare = this.#needsSpare
     const sessionCookies = cookie.serializeAll(session, {
-      after: spare && this.#isSpareStandIn ? STAND_IN + (writePosition ?? '') : writePosition,
+      after: spare && this.#spareStandsInFor ? this.#spareStandsInFor + (writePosition ?? '') : writePosition,
       issuedAt: Math.floor(session.lastUsedAt),
       spare,
       ...this.#browserEndOptions,

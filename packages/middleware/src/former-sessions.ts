@@ -15,14 +15,19 @@ import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './ad
 import { formerSessionOf } from './former-session.js'
 import type { FormerSessionsOptions } from './options.generated.js'
 import { FORMER_OPTIONS } from './options.js'
-import { getSession, ignoring } from './sessions.js'
+import { getPresentedSession, ignoring } from './sessions.js'
 import { warnOfDefaultTimeout } from './shorter-timeout.js'
 
 const readFormerOptions = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
+/** More than the requests that run at one time. */
+const MAX_NOTED_IDS = 4_096
+
 class SignedSessions extends Adoption implements FormerSessions {
   readonly #cookieName: string
   readonly #secrets: readonly (string | Uint8Array)[]
+  /** The latest adopted sessions whose cookie ended with the browser. Parallel requests no longer see that in the data. */
+  readonly #idsWithoutLifetime = new Set<string>()
 
   constructor(options: FormerSessionsOptions) {
     const { store, secret, cookie, timeout } = readFormerOptions(options)
@@ -36,9 +41,27 @@ class SignedSessions extends Adoption implements FormerSessions {
   }
 
   find(id: string, adopter: Adopter): MaybePromise<Session | undefined> {
-    return andThen(getSession(adopter.sessions, id), (found) =>
-      found ? completeMigration(found, adopter) : this.take(id, adopter),
+    return andThen(getPresentedSession(adopter.sessions, id), (found) =>
+      found
+        ? completeMigration(this.#noteCookie(id, found), adopter)
+        : this.take(id, {
+            ...adopter,
+            dataOf: (legacy) => adopter.dataOf(this.#noteCookie(id, { data: legacy }).data),
+          }),
     )
+  }
+
+  #noteCookie<S extends { readonly data: object }>(id: string, session: S): S {
+    const { idleTimeoutMs, fixedEnd } = formerSessionOf(id, session.data)
+    const { cookie } = session.data as { readonly cookie?: unknown }
+    const hadNoLifetime = typeof cookie === 'object' && idleTimeoutMs === undefined && fixedEnd === undefined
+    const ids = this.#idsWithoutLifetime
+    if (hadNoLifetime && ids.add(id).size > MAX_NOTED_IDS) ids.delete(ids.values().next().value!)
+    return session
+  }
+
+  endsWithBrowser(id: string): boolean {
+    return this.#idsWithoutLifetime.has(id)
   }
 }
 

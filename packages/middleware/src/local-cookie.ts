@@ -31,7 +31,8 @@ export const needsLocalCookie = (request: IncomingRequest, secureName: string): 
     isLocalUrl(host === undefined ? url : `http://${host}`) &&
     !socket?.encrypted &&
     !url.startsWith('https:') &&
-    header('forwarded') === undefined &&
+    (header('forwarded') ?? header('via')) === undefined &&
+    LOOPBACK_ADDRESS.test(header('x-real-ip') ?? '::1') &&
     (header('x-forwarded-proto') ?? 'http') === 'http' &&
     isLocalUrl(`http://${header('x-forwarded-host') ?? 'localhost'}`) &&
     LOOPBACK_ADDRESS.test(header('x-forwarded-for') ?? '::1')

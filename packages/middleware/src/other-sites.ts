@@ -1,5 +1,5 @@
 /** Recognizes cross-site requests, to reject forged writes (CSRF) and to detect when `SameSite` withheld a cookie. */
-import { headerOf, isSojournError, type RequestHeaders, SojournError } from '@sojourn/core/internal'
+import { headerOf, isSojournError, messageOf, type RequestHeaders, SojournError } from '@sojourn/core/internal'
 import { checkOrigin } from '@sojourn/identity'
 import type { MiddlewareSettings } from './options.js'
 
@@ -41,7 +41,7 @@ export const guardWrite = (
     if (!isSojournError(error, 'CSRF_REFUSED')) throw error
     // Only `false` exempts, so that a function without a result leaves the check on.
     if (isChecked !== true && isChecked(request) === false) return
-    const message = `${error.message}. To exempt a route, such as the callback of a SAML login, give the option checkOrigin a function that returns false for it`
+    const message = `${messageOf(error)}. To exempt a route, such as the callback of a SAML login, give the option checkOrigin a function that returns false for it`
     throw new SojournError('CSRF_REFUSED', message, { reason: error.reason! })
   }
 }

@@ -97,15 +97,12 @@ export const nextStepText = (location: string, servesAtOnce: boolean): string =>
       'You can start the app. Sessions that were logged out after the backup are live again.',
       `To log everybody out, run \`sojourn end --all --location ${shownLocation}\`.`,
     ].join('\n')
-  const [serveCommand, acceptHint] = isDatabase(location)
-    ? [
-        'SOJOURN_LOCATION=<address> sojourn serve',
-        'restore again into an empty location, with --dangerously-serve-at-once',
-      ]
-    : [`sojourn serve --data ${shownLocation}`, `remove ${restoredNoteOf(location)}`]
+  const acceptHint = isDatabase(location)
+    ? 'restore again into an empty location, with --dangerously-serve-at-once'
+    : `remove ${restoredNoteOf(location)}`
   return [
-    'The app cannot open this region yet, because sessions that were logged out after the backup would be live again.',
-    `- With peers, fetch their logouts: run \`${serveCommand}\` with the app's region, secret and peers. Stop it when it logs "ready", and start the app.`,
+    'Sessions that were logged out after the backup must not be live again.',
+    '- With peers, start the app. It fetches their logouts, and serves once every peer has reported.',
     `- Without peers, those logouts are lost. To accept that, ${acceptHint}.`,
   ].join('\n')
 }

@@ -228,13 +228,17 @@ export class Standings {
     return [...this.#peers.values()].flatMap(({ link }) => (link && !link.hasCaughtUp ? link : []))
   }
 
-  /** @throws UNAVAILABLE if the replica knows that it lacks logouts, and asking about a session would not help */
-  checkMayServe(): void {
+  /** Writes are not refused here: they fail by themselves, and show when there is space again. @throws UNAVAILABLE */
+  checkMayRead(): void {
     if (this.#missesCommits)
       throw new SojournError(
         'UNAVAILABLE',
         'the storage of this region refuses writes, so it misses the logouts of other regions, and serves no session. Free some space, or repair it',
       )
+  }
+
+  /** @throws UNAVAILABLE for a restored store, until all peers have reported */
+  checkMayServe(): void {
     if (this.#lacksReports)
       throw new SojournError(
         'UNAVAILABLE',

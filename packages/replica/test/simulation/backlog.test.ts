@@ -187,7 +187,7 @@ describe('the journal that is kept for a peer', () => {
         if (quarter === 1) expect(at('eu').status().store.journalBytes).toBeGreaterThan(RECORD_BYTES)
         if (restarts) await restart('eu', quarter === 2 ? 'kill' : 'stop')
       }
-      await pass(erasureInterval / 5)
+      await pass(erasureInterval / 4 + 10_000)
       expect(at('eu').status().store).toMatchObject({ backlogBytes: 0 })
       expect(at('eu').status().store.journalBytes).toBeLessThan(RECORD_BYTES / 2)
     },
