@@ -33,6 +33,20 @@ const moved = async (options: Parameters<typeof session>[0]) => {
 }
 
 describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
+  it.each([undefined, 10 * MINUTE_MS])(
+    'the new cookie has a lifetime only if the former had one: %s',
+    async (maxAge) => {
+      const store = new MemoryStore()
+      const { eu } = await regionsOf(['eu'])
+      const legacy = await serve(eu, { '/login': login }, { session: { store, cookie: { ...(maxAge && { maxAge }) } } })
+      const browser = new Browser()
+      await browser.json('GET', `${legacy.url}/login`)
+      const url = await moved({ sessions: eu, adoptFrom: formerSessions({ store, ...SIGNED }) })
+      const cookies = (await browser.request('GET', url)).headers.getSetCookie()
+      expect(cookies.map((cookie) => cookie.includes('Max-Age'))).toEqual([maxAge !== undefined])
+    },
+  )
+
   it('adoptFrom moves a login to a new cookie at its first request, and a logout is then final', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])

@@ -121,6 +121,18 @@ describe('the session middleware of every framework', () => {
     expect([await browser.visit(all), dropped]).toEqual([{ user: 'ada' }, ['away']])
   })
 
+  it('[CATCH-12] `regenerate`, with which Passport logs out, ends a session that has not arrived', async () => {
+    const { eu, us, cut, heal, settled } = await open()
+    const browser = browse({ sessions: eu })
+    await cut('eu', 'us')
+    await browser.visit((session) => Object.assign(session, { user: 'ada' }))
+    browser.move(us)
+    await browser.visit((session) => session.regenerate())
+    heal('eu', 'us')
+    await settled()
+    expect(await eu.count()).toBe(0)
+  })
+
   it('[QUO-8] [CATCH-12] with `follow`, a logout is stored although the region of the login has fallen silent', async () => {
     regions = await openRegions(['eu', 'us'], { each: { us: { consistency: { timeout: 100 } } } })
     const { eu, us } = regions

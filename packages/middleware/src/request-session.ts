@@ -296,7 +296,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (keep) this.#saver.idleTimeout = previousSaver.idleTimeout
     this.#browserCookies.onLogout(keep !== undefined)
     const ending = saveInOrder(this.#saveOrder, () =>
-      this.#endSessions({ state: previousSaver.state, reason: 'logout' }, ...(keep ? [] : this.#otherCookies())),
+      this.#endSessions({ state: previousSaver.state, reason: 'logout' }, ...this.#otherCookies(keep !== undefined)),
     )
     try {
       this.#options.send?.(this.#responseCookies())
@@ -306,8 +306,12 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** A cookie that another one hides, or whose session looks expired to a wrong clock, could open it after a logout. */
-  #otherCookies(): SessionToEnd[] {
-    const others = this.#options.values.filter(({ id }) => id !== '' && id !== this.found?.id)
+  #otherCookies(isRegenerated: boolean): SessionToEnd[] {
+    const { values } = this.#options
+    const foundAt = values.findIndex(({ id }) => id === this.found?.id)
+    // Passport logs out with `regenerate`. It discards the cookies that opened nothing, whose sessions may be elsewhere.
+    const discarded = isRegenerated && foundAt >= 0 ? values.slice(0, foundAt) : values
+    const others = discarded.filter(({ id }) => id !== '' && id !== this.found?.id)
     return others.map(({ id }) => ({ state: { name: 'away', find: () => ({ id }) }, reason: 'logout' }))
   }
 

@@ -48,8 +48,13 @@ export interface RegionContext {
   /** True once the app has called `drain`. */
   readonly isDraining: () => boolean
   readonly onError: (error: unknown) => void
-  /** Pending while the region comes from a backup, and not all peers have reported what ended since. */
-  readonly restore: { isPending: boolean }
+  /** What the notes of the region said at the start. `HealthCheck` clears both when the region has caught up. */
+  readonly lacks: {
+    /** The region comes from a backup, and not all peers have reported what ended since. */
+    reports: boolean
+    /** Its first copy of the peers' sessions is not complete. */
+    firstCopy: boolean
+  }
 }
 
 interface MemberContext extends RegionContext, LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
@@ -249,7 +254,8 @@ export class Membership {
         ...{ shard, shards: count, archive: settings.archive, formatHost: nonOwners },
         skipsLinkWait: isCutOff || reserved?.isStarting === false,
         windows: links.windows,
-        isRestored: () => this.#context.restore.isPending,
+        isRestored: () => this.#context.lacks.reports,
+        wasFilling: () => this.#context.lacks.firstCopy,
         dropCopies: () => {
           this.#grants.invalidateAll()
           host.leaving?.()

@@ -55,6 +55,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     const onShardOpened = (ownShard: OwnShard) => {
       events.watch(ownShard.replica)
       desired.apply(ownShard)
+      ownShard.replica.on('link', () => this.#healthCheck?.onLinkChange())
     }
     this.#events = events
     this.#desired = desired
@@ -66,7 +67,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       onShardOpened,
       isDraining: () => this.#isDraining,
       onError: events.emitFault,
-      restore: { isPending: false },
+      lacks: { reports: false, firstCopy: false },
     }
     this.#placement = new Placement(this.#context, (status) => events.emitMove(status))
   }
@@ -78,7 +79,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       if (!host.isCommand) await region.#desired.fetchKeys()
       await region.#placement.open()
       const awaitsAll =
-        region.#context.restore.isPending ||
+        region.#context.lacks.reports ||
         (host.readiness?.awaitsAllIfRestored === true && (await isRestored(region.storage)))
       region.#healthCheck = new HealthCheck(region.#context, () => region.membership, awaitsAll)
       if (!host.isCommand) region.#healthCheck.start()

@@ -179,6 +179,8 @@ export interface ShardRole extends LinkShard {
   readonly dropCopies?: () => void
   /** Returns true while the store comes from a backup, and not all peers have reported what ended since. */
   readonly isRestored?: () => boolean
+  /** Returns true if the region's first copy of its peers' sessions was interrupted, and has not been completed since. */
+  readonly wasFilling?: () => boolean
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined
   /** Paces the links to each peer, together with those of the other shards of the process. */

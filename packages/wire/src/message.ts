@@ -279,6 +279,9 @@ const messages = union({
 
   /** Follows a heartbeat while the receiver is behind, and once after that: the sender's estimate of what it lacks. */
   backlog: [27, { bytes: uint, lagMs: uint, isLagging: flag }],
+
+  /** Like `ask`. The receiver first fetches the record from its peers that the sender has no link with. */
+  search: [28, { request: uint, key, version: optional(version) }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -297,6 +300,7 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   stored: 'lanes',
   seek: 'lanes',
   backlog: 'lanes',
+  search: 'lanes',
 }
 
 type MessageOfType<T extends Message['type']> = Extract<Message, { type: T }>

@@ -118,6 +118,8 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     const { eu } = JSON.parse((await commandHere(['status', '--json'], env)).stdout).regions
     expect(eu).toMatchObject({ replica: { sessions: 3 }, servers: [{ shards: [] }, { role: 'app', shards: [0] }] })
     expect(await commandHere(['backup', join(folder, 'eu.backup')], env)).toMatchObject({ code: 0 })
+    // Otherwise it would take the app's shard while the directory is being removed.
+    await server.stop()
   })
 
   it('beside an app of an earlier version, `sojourn end` works, and other commands ask for an upgrade', async () => {

@@ -13,6 +13,9 @@ import { awaitedRefusal, Readiness, type ShardProgress } from './readiness.js'
 /** The result of `Region.health`. */
 export type Health = { readonly isHealthy: true } | { readonly isHealthy: false; readonly reason: string }
 
+/** The note that a region has begun to copy the sessions of its peers. Without it, a restart would forget that. */
+export const FILLING_NOTE = 'filling'
+
 const MIN_POLL_MS = 50
 const MAX_POLL_MS = 500
 const CAUGHT_UP: ShardProgress = { links: {} }
@@ -27,6 +30,7 @@ export class HealthCheck {
   #statuses: ReadonlyMap<number, ReplicaStatus> = new Map()
   #pollCount = 0
   #isCaughtUp = false
+  #hasNotedFilling = false
   readonly #reportedPeers = new Set<string>()
 
   /** @param awaitsAll true for a restored region, which needs the logouts of every peer */
@@ -69,16 +73,34 @@ export class HealthCheck {
     this.#task.after(this.#pollCount++ && backoffMs(this.#pollCount, MIN_POLL_MS, MAX_POLL_MS), async () => {
       await this.#task.track(this.#askOwners()).catch(this.#context.onError)
       if (this.#task.isClosed) return
+      await this.#task.track(this.#updateNotes()).catch(this.#context.onError)
       if (!this.readiness.isCaughtUp) this.#reportRefusals()
-      else await this.#task.track(this.#endRestore()).catch(this.#context.onError)
+      if (!this.readiness.isCaughtUp || this.#isFilling || this.#hasNotedFilling) this.start()
     })
   }
 
-  /** Every peer has reported, so the next start need not wait for all of them again. */
-  async #endRestore(): Promise<void> {
-    if (!this.#context.restore.isPending) return
-    this.#context.restore.isPending = false
-    await forgetRestored(this.#membership().shards.storage)
+  /** A region that was alone at first may find a peer that has more. */
+  onLinkChange(): void {
+    if (this.#isFilling) this.start()
+  }
+
+  get #isFilling(): boolean {
+    return this.#membership().shards.all.some(({ replica }) => replica.states.catchUp.isFilling)
+  }
+
+  /** Tells the next start what the region still lacks. */
+  async #updateNotes(): Promise<void> {
+    const { lacks } = this.#context
+    const { storage } = this.#membership().shards
+    const isFilling = this.#isFilling || [...this.#statuses.values()].some((status) => status.isFilling)
+    if (isFilling && !lacks.firstCopy && !this.#hasNotedFilling) {
+      await storage.notes?.write(FILLING_NOTE, '1')
+      this.#hasNotedFilling = true
+    }
+    if (isFilling || !this.readiness.isCaughtUp) return
+    if (lacks.reports) await forgetRestored(storage)
+    if (lacks.firstCopy || this.#hasNotedFilling) await storage.notes?.write(FILLING_NOTE, undefined)
+    lacks.reports = lacks.firstCopy = this.#hasNotedFilling = false
   }
 
   async #askOwners(): Promise<boolean> {
@@ -109,8 +131,7 @@ export class HealthCheck {
   async isCaughtUp(): Promise<boolean> {
     if (!this.#isCaughtUp && (await this.#askOwners()))
       this.#isCaughtUp ||= [...this.#statuses.values()].every(({ isCaughtUp }) => isCaughtUp !== false)
-    const isFilling = this.#membership().shards.all.some(({ replica }) => replica.states.catchUp.isFilling)
-    return this.#isCaughtUp && !isFilling && (!this.#context.restore.isPending || this.readiness.isCaughtUp)
+    return this.#isCaughtUp && !this.#isFilling && (!this.#context.lacks.reports || this.readiness.isCaughtUp)
   }
 
   close(): void {

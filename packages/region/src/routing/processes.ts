@@ -111,11 +111,18 @@ export class Processes {
       limits: { ...SCAN_LIMITS, maxTokenPercent: 100, maxWatchedBytesInAll: processes.maxGrantsInAll * WEIGHTS.watch },
       // The port also takes links that other processes relay, whose frames may be larger.
       listenForSockets: (options, accept) =>
-        sockets.listen({ ...options, maxFrameBytes: Math.max(options.maxFrameBytes, limits.maxFrameBytes) }, (socket) =>
-          dispatchByFirstFrame(
-            accept(socket),
-            (frame) => acceptRelayed(socket, frame) ?? serveRequest(socket, frame, isMember, answer, failed),
-          ),
+        sockets.listen(
+          {
+            ...options,
+            name: 'processes',
+            option: 'processes.port',
+            maxFrameBytes: Math.max(options.maxFrameBytes, limits.maxFrameBytes),
+          },
+          (socket) =>
+            dispatchByFirstFrame(
+              accept(socket),
+              (frame) => acceptRelayed(socket, frame) ?? serveRequest(socket, frame, isMember, answer, failed),
+            ),
         ),
       clock,
       random,

@@ -186,3 +186,18 @@ it.each([
     await until(() => health.test(JSON.stringify(eu.health())), `${health}`)
   },
 )
+
+it('[CATCH-10] a region whose first copy was interrupted stays unhealthy after a restart without its peer', async () => {
+  const links = { heartbeat: 100, timeout: 1_000 }
+  const options = { region: 'us', location: await temporary(), secret: SECRET, listen: { port: 0 }, links }
+  const first = await openRegion({ ...options, peers: { eu: null } })
+  await first.storage.notes!.write('filling', '1')
+  await first.close()
+  await using us = await openRegion({ ...options, peers: { eu: null } })
+  const isAlone = () => [...us.replicas.values()].every((replica) => replica.status().links.eu!.standing === 'alone')
+  await until(isAlone, 'the timeout')
+  expect([us.health().isHealthy, await us.isCaughtUp()]).toEqual([false, false])
+  const peers = { us: `ws://127.0.0.1:${us.address!.port}` }
+  await using _eu = await openRegion({ ...options, region: 'eu', location: await temporary(), peers })
+  await until(async () => us.health().isHealthy && !(await us.storage.notes!.read('filling')), 'the copy')
+})

@@ -21,6 +21,8 @@ interface Question {
   readonly key: SessionKey
   /** The local version of the record when the question was sent. */
   readonly version: string | undefined
+  /** True unless a quorum is counted. A peer then also asks the regions that we have no link with. */
+  readonly isSearch: boolean
   /** Set if the local record is unverified. The question clears only this corruption, not one that is found later. */
   readonly corruptionId: number | undefined
   tally: QuorumTally
@@ -39,6 +41,8 @@ interface Question {
 export class QuorumReads {
   readonly #context: RepairContext
   readonly #questions = new Map<number, Question>()
+  /** The records that are being fetched for a peer. */
+  readonly #forwarded = new Set<SessionKey>()
   #lastRequestId = 0
 
   constructor(context: RepairContext) {
@@ -95,16 +99,31 @@ export class QuorumReads {
       }
       const question: Question = {
         ...{ key, version: versionOf(localRecord), corruptionId, tally, unanswered, mergesInFlight: 0 },
-        ...{ responses: new Map(), timer, caller, settle },
+        ...{ responses: new Map(), timer, caller, settle, isSearch: typeof level !== 'number' },
       }
       this.#questions.set(request, question)
       for (const peer of unanswered) this.#sendQuestion(peer, request, question)
     })
   }
 
-  #sendQuestion(peer: Peer, request: number, { key, version }: Question): void {
+  /**
+   * Fetches a record for a peer, from the regions that it has no link with. Each record is fetched once at a time, so
+   * that a search cannot go round in a ring of regions.
+   */
+  async fetchFor(asker: Peer, key: SessionKey): Promise<void> {
+    const { links, settings } = this.#context
+    const others = [...links].flatMap(({ peer }) => (asker.directFeeds.has(peer.feed) ? [] : peer))
+    if (others.length === 0 || this.#forwarded.has(key)) return
+    this.#forwarded.add(key)
+    // The asker must still be waiting when we answer.
+    await Promise.allSettled(others.map((peer) => this.askRegions(key, peer, settings.timeoutMs / 2)))
+    this.#forwarded.delete(key)
+  }
+
+  #sendQuestion(peer: Peer, request: number, { key, version, isSearch }: Question): void {
     const link = this.#context.links.get(peer.region)
-    if (link?.peer === peer) link.send({ type: 'ask', request, key, version })
+    if (link?.peer === peer)
+      link.send({ type: isSearch && link.can('lanes') ? 'search' : 'ask', request, key, version })
   }
 
   /** Resends the unanswered questions when a peer's connection is replaced. */

@@ -19,7 +19,10 @@ export const versionOf = (stored: JournaledRead): string | undefined =>
   stored.state === 'held' ? recordVersion(stored.record) : undefined
 
 /** Answers a peer's question, with our record if it differs from the peer's version. */
-export const answerQuestion = async ({ store }: ReplicaContext, query: VersionQuery): Promise<VersionReply> => {
+export const answerQuestion = async (
+  { store }: ReplicaContext,
+  query: Omit<VersionQuery, 'type'>,
+): Promise<VersionReply> => {
   const { request, key, version } = query
   const stored = await store.journaled(key)
   const reply = (what: VersionReply['what'], record?: Uint8Array): VersionReply => ({

@@ -6,20 +6,24 @@
  * questions are limited per second.
  */
 import type { ResolvedId } from '@sojourn/core/internal'
-import { DEFAULT_LIMITS, deferred, isVisible, matchSecret } from '@sojourn/core/internal'
+import { DEFAULT_LIMITS, deferred, isVisible, matchSecret, SojournError } from '@sojourn/core/internal'
 import type { Runtime } from '../runtime.js'
 import type { CatchUp } from './catch-up.js'
 
 /** How long an id that the linked peers did not know is not asked about again, unless a link opens. */
 const UNKNOWN_FOR_MS = 60_000
+const REPORT_INTERVAL_MS = 600_000
+const FLOOD_TEXT =
+  'too many requests have cookies that no region knows (limits.maxUnknownIdsPerSecond), so a user who changes the region just after a login may be taken for a guest. Sign the cookies, which keeps made-up ones away, or raise the limit'
 
 export class UnknownIds {
   readonly #runtime: Runtime
   readonly #catchUp: CatchUp
   readonly #perSecond: number
-  /** The latest questions by id, oldest first. Those that found their session are removed. The rate bounds the rest. */
+  /** The latest questions by id, oldest first. Only those that all linked peers denied stay. The rate bounds them. */
   readonly #questions = new Map<string, { readonly askedAt: number; readonly isFound: Promise<boolean> }>()
   #linksOpened = 0
+  #reportedAt = Number.NEGATIVE_INFINITY
   /** The questions that may be asked now (a token bucket), and when that was computed. */
   #allowance = { questions: 0, at: Number.NEGATIVE_INFINITY }
 
@@ -32,18 +36,18 @@ export class UnknownIds {
   /** Returns true if the id opens its session, perhaps only after a peer has supplied it. It never fails for a peer. */
   async opensAfterAsking(id: ResolvedId): Promise<boolean> {
     const state = await this.#stateOf(id)
-    if (state !== 'unknown') return state === 'open'
+    if (state !== 'unknown' || this.#runtime.links.standings.isAlone) return state === 'open'
     const now = this.#runtime.clock.monotonic()
     const name = `${id.key}${id.secret ?? ''}`
     const earlier = this.#recentQuestions(now).get(name)
     if (earlier) return earlier.isFound
     if (!this.#takeAllowance(now)) return false
-    const question = { askedAt: now, isFound: this.#ask(id, now).catch(() => false) }
-    this.#questions.set(name, question)
-    if (!(await question.isFound)) return false
-    this.#questions.delete(name)
-    this.#allowance.questions++
-    return true
+    const asking = this.#ask(id, now).catch(() => 'unanswered' as const)
+    this.#questions.set(name, { askedAt: now, isFound: asking.then((outcome) => outcome === 'open') })
+    const outcome = await asking
+    if (outcome !== 'unknown') this.#questions.delete(name)
+    if (outcome === 'open') this.#allowance.questions++
+    return outcome === 'open'
   }
 
   /** A session that has expired here may have been renewed elsewhere. A superseded secret never opens again. */
@@ -73,11 +77,15 @@ export class UnknownIds {
     const { questions, at } = this.#allowance
     const allowed = Math.min(this.#perSecond, questions + ((now - at) / 1_000) * this.#perSecond)
     this.#allowance = { questions: allowed < 1 ? allowed : allowed - 1, at: now }
+    if (allowed < 1 && now - this.#reportedAt >= REPORT_INTERVAL_MS) {
+      this.#reportedAt = now
+      this.#runtime.reportFault(new SojournError('OVERLOADED', FLOOD_TEXT, { limit: this.#perSecond }))
+    }
     return allowed >= 1
   }
 
   /** Ends at the first peer that knows the id. A link that has just been lost gets as long as an answer to return. */
-  async #ask(id: ResolvedId, now: number): Promise<boolean> {
+  async #ask(id: ResolvedId, now: number): Promise<'open' | 'ended' | 'unknown' | 'unanswered'> {
     const { links, settings } = this.#runtime
     const answered = new Set<string>()
     const known = deferred()
@@ -90,6 +98,7 @@ export class UnknownIds {
       await Promise.race([known.promise, Promise.all(asking)])
       return answered.size >= settings.peers.size || (await this.#stateOf(id)) !== 'unknown'
     })
-    return (await this.#stateOf(id)) === 'open'
+    const state = await this.#stateOf(id)
+    return state === 'unknown' && [...links].some(({ peer }) => !answered.has(peer.region)) ? 'unanswered' : state
   }
 }

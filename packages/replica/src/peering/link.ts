@@ -341,6 +341,9 @@ export class Link {
       case 'ask':
         this.#closeOnFailure(this.#answer(message))
         break
+      case 'search':
+        this.#closeOnFailure(reads.fetchFor(this.peer, message.key).then(() => this.#answer(message)))
+        break
       case 'tell':
         this.#closeOnFailure(
           reads.handleResponse(this.peer, message).then((repair) => this.#sendIfAny(repair, 'answers')),
@@ -399,7 +402,7 @@ export class Link {
   }
 
   /** Answers a question with our copy of a record. */
-  async #answer(question: VersionQuery): Promise<void> {
+  async #answer(question: Omit<VersionQuery, 'type'>): Promise<void> {
     const reply = await answerQuestion(this.#context, question)
     // If we may have lost the shard, we stay silent, and the peer asks again when the next owner has linked.
     if (!this.#context.settings.isOwner()) return

@@ -204,6 +204,11 @@ export class Standings {
     return unlinkedSince + settings.linkTimeoutMs - clock.monotonic()
   }
 
+  /** True if no peer is linked, or expected back. */
+  get isAlone(): boolean {
+    return [...this.#peers.values()].every((peer) => this.#standingOf(peer) === 'alone')
+  }
+
   /** The time since the start, or since the last pause. */
   get ageMs(): number {
     return this.#context.clock.monotonic() - this.#wokeAt
@@ -330,6 +335,8 @@ export class Standings {
 
   /** True while a replica that has never been filled waits for a peer that has more. Of two, only the smaller waits. */
   #isFilledBy(peer: PeerState): boolean {
+    if (this.#context.settings.wasFilling?.())
+      return [...this.#peers.values()].every((each) => !this.#review(each).wasLevel)
     this.#hasBeenFilled ||= this.#hasSource
     return !this.#hasBeenFilled && (this.#review(peer).announcement?.target ?? 0) > (peer.ownHeadAtFirstLink ?? 0)
   }

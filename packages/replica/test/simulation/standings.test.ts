@@ -16,9 +16,8 @@ const options = {
   limits: { maxUnackedBytes: 2_048, targetFrameBytes: 1_024, maxUnknownIdsPerSecond: UNKNOWN_IDS_PER_SECOND },
 }
 
-/** Starts two regions on a thin link, which can be cut from the beginning. */
-const linked = async (isCut = false) => {
-  const names = ['eu', 'us']
+/** Starts regions on thin links. That between eu and us can be cut from the beginning. */
+const linked = async (isCut = false, names = ['eu', 'us']) => {
   const world = new RegionWorld(calmPlan(names, options, { latencyMs: LATENCY_MS, bytesPerMs: 20 }))
   const { time, network } = world
   const region = (name: string) => world.regions.get(name)!
@@ -147,6 +146,24 @@ describe('[CATCH-11] an id that opens nothing here', () => {
     expect([await waits([id]), await waits(['lost']), await waits(['lost'])]).toEqual([0, 1, 0])
     await time.advance(1_000)
     expect(await waits(Array.from({ length: 100 }, (_, n) => `made up ${n}`))).toBe(UNKNOWN_IDS_PER_SECOND)
+  })
+
+  it('a region that has no link with the region of a login finds it through a third', async () => {
+    const { eu, us, done, crowd } = await linked(true, ['ap', 'eu', 'us'])
+    await crowd()
+    const { id } = await done(eu.create({}))
+    expect(await done(presented(us, id))).toMatchObject({ id })
+  })
+
+  it('a question that got no answer is asked again', async () => {
+    const { time, network, eu, us, done, crowd } = await linked()
+    network.block('eu', 'us')
+    await crowd()
+    const { id } = await done(eu.create({}))
+    expect(await done(presented(us, id))).toBeUndefined()
+    network.unblock('eu', 'us')
+    await time.advance(3_000)
+    expect([us.getNow(id), await done(presented(us, id))]).toMatchObject([undefined, { id }])
   })
 
   it('a region that is alone takes an unknown id for a guest at once', async () => {

@@ -70,6 +70,7 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
     linked: few(id),
   }),
   resume: message('resume', { epoch: number, from: number, linked: few(id) }),
+  search: message('search', { request: number, key: id, version: maybe(id) }),
   ask: message('ask', { request: number, key: id, version: maybe(id) }),
   tell: message('tell', {
     request: number,
