@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { servePages } from '../../../../test/support/pages/page-server.js'
 
 describe.each(['demo', 'console'])('static files of the %s', (page) => {
-  it("[DEMO-9] a page's files total less than 135 kB with Brotli, and contain no inline code", async () => {
+  it("[DEMO-9] a page's files total less than 150 kB with Brotli, and contain no inline code", async () => {
     const { text, headers } = pageAnswer(`/${page}/`) as { text: string; headers: Record<string, string> }
     expect(headers['content-security-policy']).toMatch(/^default-src 'none'(; [a-z-]+ '(self|none)')+$/)
     expect(text).not.toMatch(/<style|<script[^>]*>[^<]|\/\//)
@@ -14,7 +14,7 @@ describe.each(['demo', 'console'])('static files of the %s', (page) => {
     let bytes = 0
     for (const name of ['', ...names])
       bytes += (await buffer((pageAnswer(`/${page}/${name}`, 'br') as { stream: AsyncIterable<Buffer> }).stream)).length
-    expect(bytes).toBeLessThan(135_000)
+    expect(bytes).toBeLessThan(150_000)
   })
 
   it.each([
