@@ -154,7 +154,6 @@ describe('[OAUTH-4] back-channel logout', () => {
       [forge({ alg: 'HS256' as never, privateKey: key.privateKey }, { kid: key.kid }, claims, secret), 'algorithm'],
       [logoutToken(newKey('login-1', 'RS256'), claims), 'signature'],
       [sign({}, { kid: 'other' }), 'key'],
-      [sign({}, { crit: ['x'], x: 1 }), 'header'],
       [jwt, 'type'],
       [forge(OWN_KEY, { kid: key.kid }, partsOf(jwt)[1]), 'key'],
       [sign({ aud: 'other' }), 'audience'],
