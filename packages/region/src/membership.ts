@@ -48,7 +48,7 @@ export interface RegionContext {
   /** True once the app has called `drain`. */
   readonly isDraining: () => boolean
   readonly onError: (error: unknown) => void
-  /** What the notes of the region said at the start. `HealthCheck` clears both when the region has caught up. */
+  /** The data that the region lacked at the start, according to its notes. `HealthCheck` clears both when the region has caught up. */
   readonly lacks: {
     /** The region comes from a backup, and not all peers have reported what ended since. */
     reports: boolean

@@ -39,7 +39,7 @@ export class Runtime implements ReplicaContext {
   readonly conflicts: Conflicts
   /** How far each region has replicated the writes of each other region. */
   readonly progress: ReplicationProgress
-  /** What each peer lacks of this replica's writes. */
+  /** The writes of this replica that each peer lacks. */
   readonly backlogs: Backlogs
   readonly writes: WriteQuorum
   /** Merges the writes of peers into the store. */

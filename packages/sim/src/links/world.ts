@@ -138,7 +138,8 @@ class LinkWorld {
   #checkClaim(): void {
     const status = this.#newcomer?.replica?.status()
     if (!status?.isCaughtUp) return
-    const [has, needs] = [status.sessions + status.tombstones, this.#newcomer!.sessions]
+    const has = status.sessions + status.tombstones
+    const needs = this.#newcomer!.sessions
     if (has >= needs || Object.values(status.links).every(({ toReceive }) => toReceive === undefined)) return
     this.#violations.push({ rule: 'CATCH-10', what: `us has caught up with ${has} of ${needs} sessions` })
     this.#newcomer = undefined
