@@ -75,7 +75,8 @@ class LinkWorld {
     await this.#logIn(this.#setting.sessions)
     await world.waitForAgreement(30)
     setBandwidth(this.#setting.bytesPerMs)
-    await this.#runTraffic(3_000)
+    // The window must first forget the fast network (ADR 82).
+    await this.#runTraffic(8_000)
     await this.#awaitLevel(await this.#causeMishap())
     await this.#checkLedger()
     const crashes = world.unexpectedErrors.map((what) => ({ rule: 'crash', what }))
