@@ -182,6 +182,8 @@ describe('the journal that is kept for a peer', () => {
       world.regions.get('us')!.kill()
       const { id } = await run(at('eu').create({ token: 'x'.repeat(RECORD_BYTES) }))
       await run(at('eu').end(id))
+      // The simulated disk may keep the last three entries that it is told to drop.
+      for (let count = 0; count < 3; count++) await run(at('eu').create({}))
       for (let quarter = 1; quarter <= 3; quarter++) {
         await pass(erasureInterval / 4)
         if (quarter === 1) expect(at('eu').status().store.journalBytes).toBeGreaterThan(RECORD_BYTES)
