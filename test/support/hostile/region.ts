@@ -48,7 +48,7 @@ export const openBoth = async (more: Partial<ReplicaOptions> = {}) => {
     limits,
     ...more,
   })
-  // A replica without peers has caught up for good, so no call waits for the answers of the hostile peer.
+  // A replica without peers has caught up for good, so no list waits for the hostile peer.
   for (const peer of ['b', 'c']) a.removePeer(peer)
   expect(a.status().isCaughtUp).toBe(true)
   for (const peer of ['b', 'c']) a.addPeer(peer, null)

@@ -114,6 +114,8 @@ export class Standings {
 
   remove(region: string): void {
     this.#peers.delete(region)
+    // Without peers, the waits of the start are over, even if others are added later.
+    if (this.#peers.size === 0) this.#wokeAt = this.#linkWaitEndsAt = Number.NEGATIVE_INFINITY
     this.#wakeWaiters()
   }
 
