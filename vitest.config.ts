@@ -10,13 +10,43 @@ const ENTRY_POINTS = readdirSync(new URL('./packages/sojourn/src', import.meta.u
   .filter((file) => file.endsWith('.cts'))
   .map((file) => file.slice(0, -'.cts'.length))
 
+/** The test files with this ending, in the packages and in `test`. */
+const named = (ending: string) => [`packages/*/test/**/*${ending}`, `test/**/*${ending}`]
+
+/** V8 allocates an object as old if its like have survived before, so this file needs a process without a past. */
+const ALONE = 'test/load/young-requests.ci.test.ts'
+
 /** Tests of the session API in which the order of calls, their time or their subject counts. */
 const OF_A_REGION = ['end-signal', 'identity-api', 'provider-sessions', 'session-lifetime'].map(
   (name) => `test/api/${name}.test.ts`,
 )
 
-/** V8 allocates an object as old if its like have survived before, so this file needs a process without a past. */
-const ALONE = 'test/long/young-requests.test.ts'
+/** Runs tests of the session API again, through another way to reach it (test/support/regions/entry-point.ts). */
+const through = (door: string, include: string[]) => ({ name: `ci:${door}`, include, env: { SOJOURN_DOOR: door } })
+
+/**
+ * The three tiers of tests. A file's name says its tier, and each tier is a project, or several with one prefix.
+ *
+ *   x.test.ts        quick   npm test
+ *   x.ci.test.ts     ci      npm run test:ci, which .ci/run calls after npm test
+ *   x.full.test.ts   full    npm run test:all, which runs all three tiers, in the parts of tools/suite
+ */
+const TIERS = [
+  // An `exclude` here would replace the one of the command line.
+  { name: 'quick', include: [...named('.test.ts'), '!**/*.{ci,full}.test.ts'] },
+
+  { name: 'ci', include: [...named('.ci.test.ts'), `!${ALONE}`] },
+  { name: 'ci:alone', include: [ALONE], isolate: true },
+  // The session API answers the same through a client, also through one that has no connection.
+  through('client', ['test/api/*.test.ts']),
+  through('fetch', ['test/api/*.test.ts']),
+  // And through openRegion: with four shards that this member runs, and with one that another member runs.
+  through('region', OF_A_REGION),
+  through('neighbour', OF_A_REGION),
+
+  // These files always include their slow variants, which tests know by `EVERYTHING`.
+  { name: 'full', include: named('.full.test.ts'), env: { SOJOURN_TESTS: 'all' } },
+]
 
 const { TEST_REPORTS } = process.env
 
@@ -24,6 +54,8 @@ export default defineConfig({
   resolve: {
     // Tests run the sources, so that a stale build can never pass for the code.
     alias: {
+      // The code that tests share. test/tsconfig.json has the same name for it.
+      '#support': fileURLToPath(new URL('./test/support', import.meta.url)),
       // The first that fits counts, and a package's name fits its other entry points, too.
       '@sojourn/core/internal': source('core', 'internal'),
       ...Object.fromEntries(['core', 'wire', 'net', 'client'].map((n) => [`@sojourn/${n}/edge`, source(n, 'edge')])),
@@ -78,27 +110,7 @@ export default defineConfig({
     // Ends a test that hangs. It is no measure of speed: other programs may have the processors for minutes.
     testTimeout: 300_000,
     hookTimeout: 300_000,
-    projects: [
-      {
-        extends: true,
-        test: {
-          name: 'all',
-          // An `exclude` here would replace the one of the command line.
-          include: ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts', `!${ALONE}`],
-          globalSetup: 'test/support/scratch.ts',
-        },
-      },
-      { extends: true, test: { name: 'alone', include: [ALONE], isolate: true } },
-      // The session API answers the same through a client.
-      { extends: true, test: { name: 'client', include: ['test/api/*.test.ts'], env: { SOJOURN_DOOR: 'client' } } },
-      // Also if it has no connection.
-      { extends: true, test: { name: 'fetch', include: ['test/api/*.test.ts'], env: { SOJOURN_DOOR: 'fetch' } } },
-      // And through openRegion: with four shards that this member runs, and with one that another member runs.
-      ...['region', 'neighbour'].map((name) => ({
-        extends: true as const,
-        test: { name, include: OF_A_REGION, env: { SOJOURN_DOOR: name } },
-      })),
-    ],
+    projects: TIERS.map((tier) => ({ extends: true, test: { ...tier, globalSetup: 'test/support/scratch.ts' } })),
     // What runs in processes of its own (the demo, servers, examples) runs what `tsc -b` built, and does not count.
     coverage: { include: ['packages/*/src/**'], exclude: ['packages/sim/**'], reporter: ['text', 'html'] },
   },

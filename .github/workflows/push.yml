@@ -32,6 +32,6 @@ jobs:
           npm init -y
           npm install ../sojourn-0.3.0.tgz express
       - name: The README's app
-        run: node test/suite/dist/readme-app.js ../shop
+        run: node tools/suite/dist/readme-app.js ../shop
       - if: ${{ !cancelled() }}
         run: npm test

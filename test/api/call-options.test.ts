@@ -1,7 +1,7 @@
 /** Invalid options of session calls, and invalid event names, are refused. */
 import { type Duration, openReplica, type Replica, type WriteOptions, webSocketTransport } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { closeOpened, open, refuses } from '../support/regions/replica.js'
+import { closeOpened, open, refuses } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 

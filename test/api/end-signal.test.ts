@@ -2,8 +2,8 @@
 import { MAX_RECENT_ENDS } from '@sojourn/core/internal'
 import { endSignal } from 'sojourn'
 import { afterEach, describe, expect, it } from 'vitest'
-import { aborted, settled, socketsOf } from '../support/adapters/signals.js'
-import { closeOpened, open, openStepped } from '../support/regions/replica.js'
+import { aborted, settled, socketsOf } from '#support/adapters/signals.js'
+import { closeOpened, open, openStepped } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 

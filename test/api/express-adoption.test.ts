@@ -4,10 +4,10 @@ import { sessionKey } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
 import session, { MemoryStore, type SessionData } from 'express-session'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { closeOpened, login, MINUTE_MS, regionsOf, serve, show, view } from '../support/adapters/express-app.js'
-import { FRAMEWORKS, type Route } from '../support/adapters/frameworks.js'
-import { steppedClock } from '../support/regions/region.js'
+import { Browser } from '#support/adapters/browser.js'
+import { closeOpened, login, MINUTE_MS, regionsOf, serve, show, view } from '#support/adapters/express-app.js'
+import { FRAMEWORKS, type Route } from '#support/adapters/frameworks.js'
+import { steppedClock } from '#support/regions/region.js'
 
 afterEach(closeOpened)
 

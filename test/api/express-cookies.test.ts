@@ -3,7 +3,7 @@ import { SojournStore } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
+import { Browser } from '#support/adapters/browser.js'
 import {
   closeOpened,
   login,
@@ -13,9 +13,9 @@ import {
   regionsOf,
   serve,
   show,
-} from '../support/adapters/express-app.js'
-import { steppedClock } from '../support/regions/region.js'
-import { until } from '../support/until.js'
+} from '#support/adapters/express-app.js'
+import { steppedClock } from '#support/regions/region.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

@@ -1,7 +1,7 @@
 /** The store with frameworks other than Express, whose sessions are copies of the store's objects. */
 import { SojournStore } from '@sojourn/express'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
+import { Browser } from '#support/adapters/browser.js'
 import {
   closeOpened,
   expectIdleTimeout,
@@ -10,7 +10,7 @@ import {
   overtake,
   pause,
   regionsOf,
-} from '../support/adapters/express-app.js'
+} from '#support/adapters/express-app.js'
 import {
   FRAMEWORKS,
   fastifyApp,
@@ -18,8 +18,8 @@ import {
   OLDER_FRAMEWORKS,
   type Route,
   underKoa,
-} from '../support/adapters/frameworks.js'
-import { steppedClock } from '../support/regions/region.js'
+} from '#support/adapters/frameworks.js'
+import { steppedClock } from '#support/regions/region.js'
 
 afterEach(closeOpened)
 

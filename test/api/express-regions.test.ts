@@ -1,8 +1,8 @@
 /** `SojournStore` in a region that a login has not reached. */
 import type { RequestHandler } from 'express'
 import { afterEach, expect, it } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { closeOpened, login, regionsOf, serve, show } from '../support/adapters/express-app.js'
+import { Browser } from '#support/adapters/browser.js'
+import { closeOpened, login, regionsOf, serve, show } from '#support/adapters/express-app.js'
 
 afterEach(closeOpened)
 

@@ -1,7 +1,7 @@
 /** Express requests with `SojournStore`: concurrent writes, regenerate, save and reload. */
 import type { RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
+import { Browser } from '#support/adapters/browser.js'
 import {
   closeOpened,
   gate,
@@ -12,7 +12,7 @@ import {
   serve,
   show,
   view,
-} from '../support/adapters/express-app.js'
+} from '#support/adapters/express-app.js'
 
 afterEach(closeOpened)
 

@@ -4,7 +4,7 @@ import type { SessionApi } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
+import { Browser } from '#support/adapters/browser.js'
 import {
   closeOpened,
   expectIdleTimeout,
@@ -13,8 +13,8 @@ import {
   regionsOf,
   serve,
   show,
-} from '../support/adapters/express-app.js'
-import { steppedClock } from '../support/regions/region.js'
+} from '#support/adapters/express-app.js'
+import { steppedClock } from '#support/regions/region.js'
 
 afterEach(closeOpened)
 

@@ -3,10 +3,10 @@ import { SojournStore } from '@sojourn/express'
 import { isSojournError, sessionKey } from '@sojourn/replica'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { closeOpened, MINUTE_MS, regionsOf } from '../support/adapters/express-app.js'
-import { isEmbedded } from '../support/regions/entry-point.js'
-import { steppedClock } from '../support/regions/region.js'
-import { until } from '../support/until.js'
+import { closeOpened, MINUTE_MS, regionsOf } from '#support/adapters/express-app.js'
+import { isEmbedded } from '#support/regions/entry-point.js'
+import { steppedClock } from '#support/regions/region.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

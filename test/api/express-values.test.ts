@@ -4,10 +4,10 @@ import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import fc from 'fast-check'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { closeOpened, login, regionsOf, serve, show } from '../support/adapters/express-app.js'
-import { runs } from '../support/runs.js'
-import { until } from '../support/until.js'
+import { Browser } from '#support/adapters/browser.js'
+import { closeOpened, login, regionsOf, serve, show } from '#support/adapters/express-app.js'
+import { runs } from '#support/runs.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

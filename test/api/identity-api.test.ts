@@ -2,10 +2,10 @@
 import { NEXT_ID, systemClock } from '@sojourn/core/internal'
 import { type Replica, type SessionApi, type SubjectSession, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { isSharded } from '../support/regions/entry-point.js'
-import { openRegions } from '../support/regions/region.js'
-import { closeOpened, HOUR, listen, MINUTE, open, openStepped, refuses } from '../support/regions/replica.js'
-import { until } from '../support/until.js'
+import { isSharded } from '#support/regions/entry-point.js'
+import { openRegions } from '#support/regions/region.js'
+import { closeOpened, HOUR, listen, MINUTE, open, openStepped, refuses } from '#support/regions/replica.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

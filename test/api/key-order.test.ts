@@ -1,11 +1,11 @@
 /** The order of keys through the session API, compared with that of plain JavaScript objects. */
 import type { AnyData } from '@sojourn/core'
 import { afterEach, describe, expect, it } from 'vitest'
-import { anyObject, moveAnything } from '../support/documents/key-moves.js'
-import { openRegions } from '../support/regions/api-regions.js'
-import { closeOpened, open, temporary } from '../support/regions/replica.js'
-import { runs } from '../support/runs.js'
-import { seeded } from '../support/seeded.js'
+import { anyObject, moveAnything } from '#support/documents/key-moves.js'
+import { openRegions } from '#support/regions/api-regions.js'
+import { closeOpened, open, temporary } from '#support/regions/replica.js'
+import { runs } from '#support/runs.js'
+import { seeded } from '#support/seeded.js'
 
 afterEach(closeOpened)
 

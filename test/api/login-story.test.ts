@@ -7,8 +7,8 @@ import { systemClock } from '@sojourn/core'
 import { sessionCookie, sessionTokens } from '@sojourn/identity'
 import type { Replica } from '@sojourn/replica'
 import { expect, test } from 'vitest'
-import { openRegions } from '../support/regions/region.js'
-import { until } from '../support/until.js'
+import { openRegions } from '#support/regions/region.js'
+import { until } from '#support/until.js'
 
 const collect = async <T>(list: AsyncIterable<T>): Promise<T[]> => {
   const all: T[] = []

@@ -2,7 +2,7 @@
 import { systemClock } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { closeOpened, open, refuses } from '../support/regions/replica.js'
+import { closeOpened, open, refuses } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 

@@ -1,10 +1,10 @@
 /** Logins with the session of an identity provider, and back-channel logouts that end them. */
 import { EVERY_SID, type LazySession, systemClock } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions } from '../support/regions/api-regions.js'
-import { isEmbedded } from '../support/regions/entry-point.js'
-import { closeOpened, listen, open, refuses } from '../support/regions/replica.js'
-import { until } from '../support/until.js'
+import { openRegions } from '#support/regions/api-regions.js'
+import { isEmbedded } from '#support/regions/entry-point.js'
+import { closeOpened, listen, open, refuses } from '#support/regions/replica.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

@@ -3,9 +3,9 @@ import type { Row, Storage, StorageEngine } from '@sojourn/core/internal'
 import { sessionKey } from '@sojourn/replica'
 import { levelEngine } from '@sojourn/store'
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions, steppedClock } from '../support/regions/region.js'
-import { closeOpened, listen, MINUTE, open, refuses, temporary } from '../support/regions/replica.js'
-import { until } from '../support/until.js'
+import { openRegions, steppedClock } from '#support/regions/region.js'
+import { closeOpened, listen, MINUTE, open, refuses, temporary } from '#support/regions/replica.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

@@ -3,10 +3,10 @@ import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openReplica, type Replica, type ReplicaOptions, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { freePort } from '../support/free-port.js'
-import { isEmbedded } from '../support/regions/entry-point.js'
-import { openRegions, SECRET } from '../support/regions/region.js'
-import { all, closeOpened, EVERYTHING, open, refuses, temporary } from '../support/regions/replica.js'
+import { freePort } from '#support/free-port.js'
+import { isEmbedded } from '#support/regions/entry-point.js'
+import { openRegions, SECRET } from '#support/regions/region.js'
+import { all, closeOpened, EVERYTHING, open, refuses, temporary } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 

@@ -1,8 +1,8 @@
 /** The status of a replica, and its limits on pending writes. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions, SECRET } from '../support/regions/region.js'
-import { all, closeOpened, open } from '../support/regions/replica.js'
-import { until } from '../support/until.js'
+import { openRegions, SECRET } from '#support/regions/region.js'
+import { all, closeOpened, open } from '#support/regions/replica.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

@@ -1,8 +1,8 @@
 /** The data that a session can hold, and the calls that change it. */
 import { runInNewContext, runInThisContext } from 'node:vm'
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions } from '../support/regions/api-regions.js'
-import { all, closeOpened, EVERYTHING, MINUTE, open, openStepped, refuses } from '../support/regions/replica.js'
+import { openRegions } from '#support/regions/api-regions.js'
+import { all, closeOpened, EVERYTHING, MINUTE, open, openStepped, refuses } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 

@@ -1,7 +1,7 @@
 /** Creating, reading, renewing, rotating and ending sessions. */
 import { type Duration, openReplica, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions } from '../support/regions/api-regions.js'
+import { openRegions } from '#support/regions/api-regions.js'
 import {
   all,
   closeOpened,
@@ -12,7 +12,7 @@ import {
   open,
   openStepped,
   refuses,
-} from '../support/regions/replica.js'
+} from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 

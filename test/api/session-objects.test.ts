@@ -4,8 +4,8 @@
  */
 import type { RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { closeOpened, gate, overtake, pause, regionsOf, serve, show } from '../support/adapters/express-app.js'
+import { Browser } from '#support/adapters/browser.js'
+import { closeOpened, gate, overtake, pause, regionsOf, serve, show } from '#support/adapters/express-app.js'
 
 afterEach(closeOpened)
 

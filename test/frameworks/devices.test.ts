@@ -7,8 +7,8 @@ import type { Replica } from '@sojourn/replica'
 import express from 'express'
 import { devicesHandler, devicesRouter } from 'sojourn/devices'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { openRegions } from '../support/regions/region.js'
+import { Browser } from '#support/adapters/browser.js'
+import { openRegions } from '#support/regions/region.js'
 
 const FIREFOX = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0'
 const PAGE = { accept: 'text/html' }

@@ -2,8 +2,8 @@
 import type { AnyData } from '@sojourn/core'
 import { type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
 import { expect, it } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { regionOfTest, sessionApp } from '../support/adapters/session-app.js'
+import { Browser } from '#support/adapters/browser.js'
+import { regionOfTest, sessionApp } from '#support/adapters/session-app.js'
 
 /** What a browser sends from a page with `Referrer-Policy: no-referrer`. */
 const FROM_PROVIDER = { origin: 'null', 'sec-fetch-site': 'same-site' }

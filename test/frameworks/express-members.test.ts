@@ -3,8 +3,8 @@ import { createRequire } from 'node:module'
 import { promisify } from 'node:util'
 import { doubleCsrf } from 'csrf-csrf'
 import { describe, expect, it } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { type Handler, sessionApp } from '../support/adapters/session-app.js'
+import { Browser } from '#support/adapters/browser.js'
+import { type Handler, sessionApp } from '#support/adapters/session-app.js'
 
 const require = createRequire(import.meta.url)
 const DAY_MS = 86_400_000

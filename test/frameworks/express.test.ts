@@ -3,9 +3,9 @@ import { createServer, type RequestListener } from 'node:http'
 import { Readable } from 'node:stream'
 import { session } from '@sojourn/express'
 import type { Response } from 'express'
-import { change, describeAnswers, serving } from '../support/adapters/answers.js'
-import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/adapters/contract.js'
-import { overHttp2 } from '../support/adapters/http2.js'
+import { change, describeAnswers, serving } from '#support/adapters/answers.js'
+import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
+import { overHttp2 } from '#support/adapters/http2.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (response: Response) => unknown> = {

@@ -2,9 +2,9 @@
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { session } from 'sojourn/fastify'
-import { change, describeAnswers, serving } from '../support/adapters/answers.js'
-import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/adapters/contract.js'
-import { overHttp2 } from '../support/adapters/http2.js'
+import { change, describeAnswers, serving } from '#support/adapters/answers.js'
+import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
+import { overHttp2 } from '#support/adapters/http2.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (reply: FastifyReply) => unknown> = {

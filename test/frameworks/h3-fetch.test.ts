@@ -3,8 +3,8 @@ import { Readable } from 'node:stream'
 import type { AnyData } from '@sojourn/core'
 import { session } from 'sojourn/nuxt'
 import { expect, it } from 'vitest'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { regionOfTest } from '../support/adapters/session-app.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
 
 /** Returns a function that runs a handler in one browser. As in h3, the answer of `onError` gets no prepared header. */
 const visitor = async (onError?: (error: unknown, event: AnyData) => Response) => {

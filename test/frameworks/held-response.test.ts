@@ -7,10 +7,10 @@ import { session } from '@sojourn/express'
 import { holdResponse } from '@sojourn/middleware'
 import express, { type ErrorRequestHandler, type RequestHandler } from 'express'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { change, serving } from '../support/adapters/answers.js'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { regionOfTest } from '../support/adapters/session-app.js'
-import { openRegions } from '../support/regions/region.js'
+import { change, serving } from '#support/adapters/answers.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
+import { openRegions } from '#support/regions/region.js'
 
 // It has no types.
 const compression: (options: object) => RequestHandler = createRequire(import.meta.url)('compression')

@@ -6,12 +6,12 @@ import expressSession from 'express-session'
 import { SojournStore } from 'sojourn'
 import { session } from 'sojourn/express'
 import { expect, it, onTestFinished } from 'vitest'
-import { serving } from '../support/adapters/answers.js'
-import { Browser } from '../support/adapters/browser.js'
-import { regionOfTest, sessionApp } from '../support/adapters/session-app.js'
-import { anyObject, moveAnything } from '../support/documents/key-moves.js'
-import { runs } from '../support/runs.js'
-import { seeded } from '../support/seeded.js'
+import { serving } from '#support/adapters/answers.js'
+import { Browser } from '#support/adapters/browser.js'
+import { regionOfTest, sessionApp } from '#support/adapters/session-app.js'
+import { anyObject, moveAnything } from '#support/documents/key-moves.js'
+import { runs } from '#support/runs.js'
+import { seeded } from '#support/seeded.js'
 
 /** Returns the text that each of a browser's requests finds. Each makes random changes, and some save twice. */
 const textsWith = async (middleware: AnyData): Promise<string[]> => {

@@ -2,8 +2,8 @@
 import type { MiddlewareOptions } from '@sojourn/middleware'
 import { sessionHandler } from 'sojourn/fetch'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { regionOfTest, sessionApp } from '../support/adapters/session-app.js'
+import { Browser } from '#support/adapters/browser.js'
+import { regionOfTest, sessionApp } from '#support/adapters/session-app.js'
 
 const PLAIN = /^sid=(?!.*Secure)/
 const SECURE = /^__Host-sid.*; Secure/

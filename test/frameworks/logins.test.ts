@@ -1,12 +1,12 @@
-/** Edge cases of logins, logouts and cookies. browsing.test.ts combines them at random. */
+/** Edge cases of logins, logouts and cookies. browsing.ci.test.ts combines them at random. */
 import { setImmediate } from 'node:timers/promises'
 import { type SessionApi, SojournError } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
 import { SessionMiddleware } from '@sojourn/middleware'
 import { describe, expect, it, vi } from 'vitest'
-import { Browser } from '../support/adapters/browser.js'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { type Handler, regionOfTest, sessionApp } from '../support/adapters/session-app.js'
+import { Browser } from '#support/adapters/browser.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { type Handler, regionOfTest, sessionApp } from '#support/adapters/session-app.js'
 
 const MINUTE_MS = 60_000
 const OTHER_SITE = { 'sec-fetch-site': 'cross-site', origin: 'https://bank.example' }

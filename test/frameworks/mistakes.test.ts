@@ -11,7 +11,7 @@ import { session as forExpress } from 'sojourn/express'
 import { session as forFastify, type MiddlewareOptions } from 'sojourn/fastify'
 import { session as forKoa } from 'sojourn/koa'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { serving } from '../support/adapters/answers.js'
+import { serving } from '#support/adapters/answers.js'
 
 const APPS: Record<string, (options: MiddlewareOptions) => Server | Promise<Server>> = {
   Express: (options) =>

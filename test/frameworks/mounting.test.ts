@@ -6,9 +6,9 @@ import Koa from 'koa'
 import { session } from 'sojourn/express'
 import { session as koaSession } from 'sojourn/koa'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { serving } from '../support/adapters/answers.js'
-import { CONTRACT_OPTIONS, describeFramework } from '../support/adapters/contract.js'
-import { openRegions } from '../support/regions/region.js'
+import { serving } from '#support/adapters/answers.js'
+import { CONTRACT_OPTIONS, describeFramework } from '#support/adapters/contract.js'
+import { openRegions } from '#support/regions/region.js'
 import { answer } from './routes.mjs'
 
 describeFramework('Express, with the session mounted twice', (sessions) => {

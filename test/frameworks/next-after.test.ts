@@ -1,8 +1,8 @@
 /** Changes inside `after` of Next.js, with a model of its tasks. */
 import type { AnyData } from '@sojourn/core'
 import { afterAll, expect, it, vi } from 'vitest'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { regionOfTest } from '../support/adapters/session-app.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
 
 /** The tasks of a request. As in Next.js, the functions all start when the response has left. */
 class Tasks {

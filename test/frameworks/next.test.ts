@@ -6,8 +6,8 @@ import { openReplica, type Replica } from '@sojourn/replica'
 import { sessionHandler } from 'sojourn/fetch'
 import { session } from 'sojourn/next'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { regionOfTest } from '../support/adapters/session-app.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
 
 vi.mock('next/headers.js', () => ({
   cookies: async () => ({ getAll: () => [], set() {} }),

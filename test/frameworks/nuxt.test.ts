@@ -4,9 +4,9 @@ import { Readable } from 'node:stream'
 import { createApp, createError, eventHandler, type H3Event, sendRedirect, toNodeListener } from 'h3'
 import { session } from 'sojourn/nuxt'
 import { afterAll, beforeAll, vi } from 'vitest'
-import { change, describeAnswers, serving } from '../support/adapters/answers.js'
-import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/adapters/contract.js'
-import { overHttp2 } from '../support/adapters/http2.js'
+import { change, describeAnswers, serving } from '#support/adapters/answers.js'
+import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
+import { overHttp2 } from '#support/adapters/http2.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (event: H3Event) => unknown> = {

@@ -8,10 +8,10 @@ import { session as expressSession } from 'sojourn/express'
 import { session as fastifySession } from 'sojourn/fastify'
 import { session as koaSession } from 'sojourn/koa'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { serving } from '../support/adapters/answers.js'
-import { Browser } from '../support/adapters/browser.js'
-import type { StartApp } from '../support/adapters/contract.js'
-import { openRegions } from '../support/regions/region.js'
+import { serving } from '#support/adapters/answers.js'
+import { Browser } from '#support/adapters/browser.js'
+import type { StartApp } from '#support/adapters/contract.js'
+import { openRegions } from '#support/regions/region.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: these packages have no types.
 const load = async (name: string): Promise<any> => (await import(name)).default

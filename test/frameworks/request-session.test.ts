@@ -1,4 +1,4 @@
-/** Where a request's session differs from express-session's. stacks.test.ts covers where they agree. */
+/** Where a request's session differs from express-session's. stacks.ci.test.ts covers where they agree. */
 import { createServer } from 'node:http'
 import type { AnyData } from '@sojourn/core'
 import { SessionMiddleware } from '@sojourn/middleware'
@@ -11,10 +11,10 @@ import { session as onKoa } from 'sojourn/koa'
 import { session as onNuxt } from 'sojourn/nuxt'
 import { session as onSvelteKit } from 'sojourn/sveltekit'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { serving } from '../support/adapters/answers.js'
-import { Browser } from '../support/adapters/browser.js'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { type Handler, regionOfTest, sessionApp } from '../support/adapters/session-app.js'
+import { serving } from '#support/adapters/answers.js'
+import { Browser } from '#support/adapters/browser.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { type Handler, regionOfTest, sessionApp } from '#support/adapters/session-app.js'
 
 const MINUTE_MS = 60_000
 const TOO_LARGE = 'x'.repeat(530_000)
@@ -208,7 +208,7 @@ describe('[WEB-11] cookie renewals', () => {
     onTestFinished(() => warned.mockRestore())
     // The warning comes once, and another file in this process may have caused it.
     vi.resetModules()
-    const fresh = await import('../support/adapters/session-app.js')
+    const fresh = await import('#support/adapters/session-app.js')
     const { url, clock } = await fresh.sessionApp({ '/page': cached })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)

@@ -8,8 +8,8 @@ import { session as onFastify } from 'sojourn/fastify'
 import { session as onHono } from 'sojourn/hono'
 import { session as onNuxt } from 'sojourn/nuxt'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { type Handler, regionOfTest, sessionApp } from '../support/adapters/session-app.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { type Handler, regionOfTest, sessionApp } from '#support/adapters/session-app.js'
 
 const TOO_LARGE = 'x'.repeat(530_000)
 

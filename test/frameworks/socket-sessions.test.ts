@@ -4,8 +4,8 @@ import type { AnyData } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
 import { session } from 'sojourn/express'
 import { expect, it, onTestFinished } from 'vitest'
-import { openRegions } from '../support/regions/region.js'
-import { steppedClock } from '../support/regions/regions.js'
+import { openRegions } from '#support/regions/region.js'
+import { steppedClock } from '#support/regions/regions.js'
 
 /** @param response what the socket library passes as the response */
 const openSocket = async (response: object = {}, isVisitor = false) => {

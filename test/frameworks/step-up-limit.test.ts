@@ -3,9 +3,9 @@ import { connect } from '@sojourn/client'
 import { listenForClients } from '@sojourn/server'
 import { sessionHandler } from 'sojourn/fetch'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { ANYBODY } from '../support/regions/entry-point.js'
-import { Opened } from '../support/regions/serve.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { ANYBODY } from '#support/regions/entry-point.js'
+import { Opened } from '#support/regions/serve.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

@@ -10,7 +10,7 @@ import type { AnyData, SessionApi, SyncSessionCalls } from '@sojourn/core/intern
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
-import { Opened } from '../support/regions/serve.js'
+import { Opened } from '#support/regions/serve.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

@@ -1,7 +1,7 @@
 /** A save copies only the items that a request has changed. */
 import { type AppSession, SessionMiddleware, snapshotOf } from '@sojourn/middleware'
 import { expect, onTestFinished, test } from 'vitest'
-import { openRegions } from '../support/regions/region.js'
+import { openRegions } from '#support/regions/region.js'
 
 const line = (id: number) => ({ id, quantity: 1, options: { size: 'M' }, tags: ['new'] })
 type Line = ReturnType<typeof line>

@@ -3,8 +3,8 @@ import { inspect } from 'node:util'
 import type { AnyData } from '@sojourn/core'
 import { type RequestSession, SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
-import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
-import { Opened } from '../support/regions/serve.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { Opened } from '#support/regions/serve.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The programs to which test/deploy gives our alerts and the balancer's configuration. The tests start them themselves.
+# The programs to which test/deployment/files gives our alerts and the balancer's configuration. The tests start them themselves.
 #
 #   deploy-tools.sh check   fails if Prometheus or nginx is not installed
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The languages and libraries of the apps in test/services-protocols/apps.
+# The languages and libraries of the apps in test/services/protocols/apps.
 #
 #   languages.sh check [language]        fails if it is not installed; without a language, checks all
 #   languages.sh run language [arg…]     becomes the language's interpreter, or its compiled app
@@ -14,7 +14,7 @@ if [[ $* == check ]]; then
 fi
 [[ ${1:-} =~ ^(check|run)$ && " ${LANGUAGES[*]} " == *" ${2:-} "* ]] || fail "use check or run, with one of: ${LANGUAGES[*]}"
 language=$2
-cd "$here/../services-protocols/apps/$language"
+cd "$here/protocols/apps/$language"
 # A changed app is built again.
 built=$programs/languages/$language-$(cat ./* | cksum | cut -d' ' -f1)
 

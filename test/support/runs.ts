@@ -2,8 +2,8 @@
 import fc from 'fast-check'
 
 /**
- * `npm test` uses a fixed seed, so that a commit always has the same result. `npm run check` uses a new seed each time,
- * as does SOJOURN_SEED=random. A number repeats that seed. Failures print it.
+ * Tests use a fixed seed, so that a commit always has the same result. SOJOURN_SEED=random takes a new seed each time,
+ * and a number repeats that seed. Failures print it.
  */
 const { SOJOURN_SEED = '20261127' } = process.env
 if (!/^(-?\d+|random)$/.test(SOJOURN_SEED))

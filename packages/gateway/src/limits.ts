@@ -3,7 +3,7 @@ import { budgeted, defaultsOf, limit, type SettingsOf, SojournError } from '@soj
 
 const MB = 1024 * 1024
 
-/** The memory of each item in bytes, as measured by test/long/client-weights.test.ts and rounded up. */
+/** The memory of each item in bytes, as measured by test/load/client-weights.full.test.ts and rounded up. */
 export const WEIGHTS = {
   /** A watched session. */
   watch: 320,

@@ -1,5 +1,5 @@
 /**
- * Runs scenarios: handwritten text files, such as those in test/scenarios, that script one situation on simulated
+ * Runs scenarios: handwritten text files, such as those in packages/sim/test/scenarios, that script one situation on simulated
  * regions. A file holds both the commands and their expected output, so a test plays it and compares the text.
  */
 import { type Duration, parseDuration, type Session } from '@sojourn/core/internal'

@@ -18,6 +18,7 @@ export const bundled = async (file: string): Promise<string> => {
     configLoader: 'native',
     mode: 'demo',
     logLevel: 'error',
+    resolve: { alias: { '#support': join(ROOT, 'test/support') } },
     define: { 'import.meta.url': 'location.href' },
     plugins: [{ name: 'vitest-in-page', resolveId: { order: 'pre', handler } }],
     build: { write: false, rolldownOptions: { input: join(ROOT, file), output: { format: 'iife', strict: true } } },

@@ -17,10 +17,10 @@ export const linkedProject = async (): Promise<string> => {
   return folder
 }
 
-/** Runs test/suite/src/readme-app.ts with the built packages. @param runtime the program, and its first arguments */
+/** Runs tools/suite/src/readme-app.ts with the built packages. @param runtime the program, and its first arguments */
 export const expectReadmeApp = async ([program, ...args]: readonly string[], database?: string): Promise<void> => {
   const cwd = await linkedProject()
-  const script = [join(ROOT, 'test/suite/dist/readme-app.js'), '.', ...(database ? [database] : [])]
+  const script = [join(ROOT, 'tools/suite/dist/readme-app.js'), '.', ...(database ? [database] : [])]
   const { code, stdout, stderr } = await run(program!, [...args, ...script], { cwd, env: QUIET })
   const printed = stripVTControlCharacters(stdout + stderr)
   expect({ code, passed: printed.match(/passed:/g)?.length }, printed).toEqual({ code: 0, passed: database ? 4 : 3 })

@@ -1,4 +1,4 @@
-// Rows written without waiting for the disk until LevelDB ends its log, and then one that waits for it (see rows-sync.test.ts).
+// Rows written without waiting for the disk until LevelDB ends its log, and then one that waits for it (see rows-sync.ci.test.ts).
 import { accessSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { levelEngine } from '@sojourn/store'

@@ -17,7 +17,7 @@ const WAIT_MS = 90_000
 /** The reason why the cluster cannot run here, if there is one. */
 export const whyNoCluster = async (): Promise<string | undefined> => {
   if (process.env.SOJOURN_CLUSTER !== '1')
-    return 'SOJOURN_CLUSTER is not 1; `npm run test:cluster` sets it (needs a Docker engine, and takes minutes)'
+    return 'SOJOURN_CLUSTER is not 1; `npm run test:all -- containers` sets it (needs a Docker engine, and takes minutes)'
   const info = await run('docker', ['info'])
   if (info.code === 127) return 'there is no docker on the PATH'
   if (info.code !== 0 || /^ERROR/m.test(info.stdout + info.stderr)) return 'no Docker engine answers `docker info`'
@@ -142,7 +142,10 @@ export class Cluster implements AsyncDisposable {
   }
 
   #arguments(...args: readonly string[]): string[] {
-    const files = ['docker-compose.yml', 'test/cluster/publish.yml'].flatMap((file) => ['-f', join(ROOT, file)])
+    const files = ['docker-compose.yml', 'test/deployment/containers/publish.yml'].flatMap((file) => [
+      '-f',
+      join(ROOT, file),
+    ])
     return [...this.#compose.slice(1), '--project-directory', ROOT, '-p', this.#project, ...files, ...args]
   }
 

@@ -2,7 +2,7 @@
 import { load, save } from '@automerge/automerge'
 import { exportDocument } from '@sojourn/automerge'
 import { describe, expect, it } from 'vitest'
-import { openRegions } from '../../../../test/support/regions/region.js'
+import { openRegions } from '#support/regions/region.js'
 
 describe('exportDocument', () => {
   it("[API-1] exportDocument returns the session's data as a loadable document, with the same bytes in every region", async () => {

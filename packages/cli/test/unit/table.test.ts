@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { ROOT } from '../../../../test/support/sources.js'
+import { ROOT } from '#support/sources.js'
 import { argumentName, commandPaths, flagName } from '../../src/commands/command.js'
 import { COMMANDS } from '../../src/commands/table.js'
 import { SETTING_FLAGS } from '../../src/flags/settings-flags.js'

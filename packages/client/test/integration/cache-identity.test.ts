@@ -1,10 +1,10 @@
 /** The near cache with rotated ids, logins and cutoffs. */
 import type { ReplicaOptions } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { direct, joined } from '../../../../test/support/hostile/client.js'
-import { openRegions, steppedClock } from '../../../../test/support/regions/region.js'
-import { Opened } from '../../../../test/support/regions/serve.js'
-import { until } from '../../../../test/support/until.js'
+import { direct, joined } from '#support/hostile/client.js'
+import { openRegions, steppedClock } from '#support/regions/region.js'
+import { Opened } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

@@ -1,7 +1,7 @@
 /** A client keeps the order of calls across reconnects and shard moves. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { Gate, Opened } from '../../../../test/support/regions/serve.js'
-import { until } from '../../../../test/support/until.js'
+import { Gate, Opened } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

@@ -1,7 +1,7 @@
 /** A client that calls the owner of each shard directly. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { Gate, Opened, type Served, type ServeOptions } from '../../../../test/support/regions/serve.js'
-import { until } from '../../../../test/support/until.js'
+import { Gate, Opened, type Served, type ServeOptions } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 import { mayDial, tlsOptionsFor } from '../../src/owners.js'
 
 const opened = new Opened()

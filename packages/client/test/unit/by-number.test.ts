@@ -1,7 +1,7 @@
 /** The table in which a client looks up its pending calls by number. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
+import { runs } from '#support/runs.js'
 import { NumberTable } from '../../src/by-number.js'
 
 interface Item {

@@ -2,7 +2,7 @@
 import { sessionKey } from '@sojourn/core'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
+import { runs } from '#support/runs.js'
 import type { Channel } from '../../src/channel.js'
 import { NearCache } from '../../src/near-cache.js'
 import { SessionSnapshot } from '../../src/session-snapshot.js'

@@ -2,7 +2,7 @@
 import { buffer } from 'node:stream/consumers'
 import { pageAnswer } from '@sojourn/console'
 import { describe, expect, it } from 'vitest'
-import { servePages } from '../../../../test/support/pages/page-server.js'
+import { servePages } from '#support/pages/page-server.js'
 
 describe.each(['demo', 'console'])('static files of the %s', (page) => {
   it("[DEMO-9] a page's files total less than 150 kB with Brotli, and contain no inline code", async () => {

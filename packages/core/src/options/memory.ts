@@ -40,7 +40,7 @@ export const BUDGET_RULE: OptionRule<Size, number> = {
   read: budgetOf,
 }
 
-/** Estimates the memory of cached sessions, with their decoded data. test/long/memory.test.ts measures it. */
+/** Estimates the memory of cached sessions, with their decoded data. test/load/memory.ci.test.ts measures it. */
 export const cacheWeight = ({ entries, bytes }: { readonly entries: number; readonly bytes: number }): number =>
   1_200 * entries + 3 * bytes
 

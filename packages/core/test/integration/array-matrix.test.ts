@@ -1,8 +1,8 @@
 /** The results of concurrent array edits in two regions, as the manual lists them. */
 import { expect, it } from 'vitest'
-import type { Draft } from '../../../../test/support/documents/list-world.js'
-import { openRegions, steppedClock } from '../../../../test/support/simulation/virtual-regions.js'
-import { until } from '../../../../test/support/until.js'
+import type { Draft } from '#support/documents/list-world.js'
+import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
+import { until } from '#support/until.js'
 
 // Every pair of array edits, made in two partitioned regions. eu makes the first edit, and us later makes the second.
 

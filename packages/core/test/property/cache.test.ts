@@ -1,7 +1,7 @@
 /** Property tests of the cache. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
+import { runs } from '#support/runs.js'
 import { type Bookmark, Cache } from '../../src/cache.js'
 
 const key = fc.nat(12).map((n) => `k${n}`)

@@ -14,8 +14,8 @@ import {
   shownByAutomerge,
   sorted,
   toAutomerge,
-} from '../../../../test/support/documents/changes.js'
-import { runs } from '../../../../test/support/runs.js'
+} from '#support/documents/changes.js'
+import { runs } from '#support/runs.js'
 import { decodeChange, encodeChange } from '../../src/document/automerge/change.js'
 import type { Change, Op, OpId, Scalar } from '../../src/document/automerge/op.js'
 import { isInteger } from '../../src/document/automerge/op.js'

@@ -14,9 +14,9 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { comparable, newRecordOf } from '../../../../test/support/documents/records.js'
-import { type Author, worlds } from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+import { comparable, newRecordOf } from '#support/documents/records.js'
+import { type Author, worlds } from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 
 const ACTOR = '0a'.repeat(16)
 const KEY = '0b'.repeat(16)

@@ -24,8 +24,8 @@ import {
   MAX_DEPTH,
   pointerTo,
   receive,
-} from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+} from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 
 const ACTOR = '0a'.repeat(16)
 const OPTIONS = { maxDepth: MAX_DEPTH }

@@ -25,7 +25,7 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { newRecordOf } from '../../../../test/support/documents/records.js'
+import { newRecordOf } from '#support/documents/records.js'
 import {
   actorIds,
   CHANGE_LIMITS,
@@ -39,8 +39,8 @@ import {
   RECORD_LIMITS,
   withField,
   withoutField,
-} from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+} from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import { applyChange, changeFault, readinessOf } from '../../src/document/fold.js'
 
 // The replicas send each write once over unreliable links, and then compare their records.

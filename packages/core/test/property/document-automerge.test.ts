@@ -4,8 +4,8 @@ import type { ChangeDelta, FoldedDocument, LiveOp, Registers, Scalar } from '@so
 import { decodeChange, EMPTY_FOLD, isMap } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { CHANGE_LIMITS, dataOf, play, receive, worlds } from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+import { CHANGE_LIMITS, dataOf, play, receive, worlds } from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import type { ChangeHash } from '../../src/document/automerge/op.js'
 import { liveValue } from '../../src/document/live.js'
 

@@ -12,7 +12,7 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { newRecordOf } from '../../../../test/support/documents/records.js'
+import { newRecordOf } from '#support/documents/records.js'
 import {
   actorIds,
   awkwardKey,
@@ -24,8 +24,8 @@ import {
   pointerTo,
   RECORD_LIMITS,
   withField,
-} from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+} from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import { joinFolds } from '../../src/document/fold.js'
 
 const ACTOR = '0a'.repeat(16)

@@ -2,9 +2,9 @@
 import { createDocument, type DiffOptions, EMPTY_FOLD, editsFor, encodeRecord, mutate } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { newRecordOf } from '../../../../test/support/documents/records.js'
-import { awkwardKey, dataTrees, MAX_DEPTH, pathsOf, pointerTo } from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+import { newRecordOf } from '#support/documents/records.js'
+import { awkwardKey, dataTrees, MAX_DEPTH, pathsOf, pointerTo } from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import { sliceEncodedParts } from '../../src/record/codec.js'
 
 const ACTOR = '0a'.repeat(16)

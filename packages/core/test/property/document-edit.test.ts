@@ -15,8 +15,8 @@ import {
   withField,
   withoutField,
   worlds,
-} from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+} from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import { joinFolds } from '../../src/document/fold.js'
 
 const OPTIONS = { maxDepth: MAX_DEPTH }

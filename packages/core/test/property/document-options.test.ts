@@ -11,7 +11,7 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { foldByDefinition } from '../../../../test/support/documents/fold-definition.js'
+import { foldByDefinition } from '#support/documents/fold-definition.js'
 import {
   actorIds,
   CHANGE_LIMITS,
@@ -23,8 +23,8 @@ import {
   receive,
   withField,
   withoutField,
-} from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+} from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import type { ChangeHash } from '../../src/document/automerge/op.js'
 import { joinFolds } from '../../src/document/fold.js'
 import type { Mutation } from '../../src/document/mutate.js'

@@ -18,9 +18,9 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { cutoffs, exceptions, identities, newRecordOf } from '../../../../test/support/documents/records.js'
-import { createdFold, RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+import { cutoffs, exceptions, identities, newRecordOf } from '#support/documents/records.js'
+import { createdFold, RECORD_LIMITS } from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import { joinCredentials, newCredentials, supersede } from '../../src/logins/credentials.js'
 import { joinCutoffs, withCutoff } from '../../src/logins/cutoff.js'
 

@@ -17,8 +17,8 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { newRecordOf, records } from '../../../../test/support/documents/records.js'
-import { runs } from '../../../../test/support/runs.js'
+import { newRecordOf, records } from '#support/documents/records.js'
+import { runs } from '#support/runs.js'
 
 const ACTORS = ['0a', '0b', '0c'].map((byte) => byte.repeat(16))
 const IDLE = 100

@@ -11,8 +11,8 @@ import {
   receive,
   withField,
   withoutField,
-} from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+} from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import { joinFolds } from '../../src/document/fold.js'
 import { fromScalar } from '../../src/document/value.js'
 

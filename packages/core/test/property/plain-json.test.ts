@@ -1,7 +1,7 @@
 /** Compares the quick check of stored JSON with the full parser. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
+import { runs } from '#support/runs.js'
 import { isPlainJson } from '../../src/document/plain-json.js'
 import { dataFromJson } from '../../src/document/value.js'
 

@@ -11,7 +11,7 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { ends, leases, limits, records } from '../../../../test/support/documents/records.js'
+import { ends, leases, limits, records } from '#support/documents/records.js'
 import {
   actorIds,
   awkwardKey,
@@ -22,8 +22,8 @@ import {
   pointerTo,
   RECORD_LIMITS,
   receive,
-} from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+} from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 
 const liveOf = (document: FoldedDocument): fc.Arbitrary<SessionRecord> =>
   fc.record({ kind: fc.constant('live' as const), document: fc.constant(document), idle: leases, limit: limits })

@@ -2,7 +2,7 @@
 import type { FoldedDocument, LiveOp, Register } from '@sojourn/core/internal'
 import { ByteWriter, decodeRecord, encodeRecord, MapNode, newIdleDeadline } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-import { RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
+import { RECORD_LIMITS } from '#support/documents/worlds.js'
 import type { ValueSummary } from '../../src/document/live.js'
 import { sliceEncodedParts } from '../../src/record/codec.js'
 

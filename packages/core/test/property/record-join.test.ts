@@ -4,9 +4,9 @@ import type { End, IdleDeadline, LiveRecord, SessionRecord, Stamp } from '@sojou
 import { isVisible, joinRecords, recordVersion, sameRecord, versionHash } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { ends, type Records, records } from '../../../../test/support/documents/records.js'
-import { createdFold, dataOf } from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+import { ends, type Records, records } from '#support/documents/records.js'
+import { createdFold, dataOf } from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 
 const KEY = '5e'.repeat(16)
 const three = fc.tuple(fc.nat(999), fc.nat(999), fc.nat(999))

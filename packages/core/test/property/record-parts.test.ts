@@ -15,9 +15,9 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { newRecordOf } from '../../../../test/support/documents/records.js'
-import { createdFold, RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
-import { runs } from '../../../../test/support/runs.js'
+import { newRecordOf } from '#support/documents/records.js'
+import { createdFold, RECORD_LIMITS } from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
 import type { UnknownParts } from '../../src/record/record.js'
 
 const ACTOR = '0a'.repeat(16)

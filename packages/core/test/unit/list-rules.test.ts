@@ -1,12 +1,6 @@
 /** Examples of two concurrent writes to arrays and objects: the result, and the conflicts that are reported. */
 import { describe, expect, test } from 'vitest'
-import {
-  type Change,
-  type Declared,
-  type Draft,
-  listRegions,
-  meet,
-} from '../../../../test/support/documents/list-world.js'
+import { type Change, type Declared, type Draft, listRegions, meet } from '#support/documents/list-world.js'
 
 const set =
   (fields: object): Change =>

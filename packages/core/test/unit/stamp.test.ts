@@ -10,7 +10,7 @@ import {
   nextStamp,
 } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { createdFold, RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
+import { createdFold, RECORD_LIMITS } from '#support/documents/worlds.js'
 
 const ACTOR = '0a'.repeat(16)
 const OTHER = '0b'.repeat(16)

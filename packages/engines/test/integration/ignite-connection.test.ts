@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { createServer } from 'node:tls'
 import { openRegion } from '@sojourn/region'
 import { expect, it, onTestFinished } from 'vitest'
-import { CertificateDirectory } from '../../../../test/support/regions/certificates.js'
+import { CertificateDirectory } from '#support/regions/certificates.js'
 
 it.each([
   ['another protocol', Buffer.from('HTTP/1.1 400 Bad Request\r\n'), /Check the port/],

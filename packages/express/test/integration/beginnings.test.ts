@@ -2,18 +2,10 @@
 import { SojournStore } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../../../../test/support/adapters/browser.js'
-import {
-  closeOpened,
-  login,
-  MINUTE_MS,
-  pause,
-  regionsOf,
-  serve,
-  show,
-} from '../../../../test/support/adapters/express-app.js'
-import { type Route, underKoa } from '../../../../test/support/adapters/frameworks.js'
-import { steppedClock } from '../../../../test/support/regions/region.js'
+import { Browser } from '#support/adapters/browser.js'
+import { closeOpened, login, MINUTE_MS, pause, regionsOf, serve, show } from '#support/adapters/express-app.js'
+import { type Route, underKoa } from '#support/adapters/frameworks.js'
+import { steppedClock } from '#support/regions/region.js'
 
 afterEach(closeOpened)
 

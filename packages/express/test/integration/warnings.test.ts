@@ -4,9 +4,9 @@ import { sessionKey } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { Browser } from '../../../../test/support/adapters/browser.js'
-import { closeOpened, login, regionsOf, serve, show } from '../../../../test/support/adapters/express-app.js'
-import { until } from '../../../../test/support/until.js'
+import { Browser } from '#support/adapters/browser.js'
+import { closeOpened, login, regionsOf, serve, show } from '#support/adapters/express-app.js'
+import { until } from '#support/until.js'
 
 /** The default idle timeout has its own warning. */
 const CHOSEN_TIMEOUT = { session: { idleTimeout: '30m' } } as const

@@ -2,8 +2,8 @@
 import { readLines, sendHttpRequest } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Gate, Opened, type Served, type ServeOptions } from '../../../../test/support/regions/serve.js'
-import { until } from '../../../../test/support/until.js'
+import { Gate, Opened, type Served, type ServeOptions } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

@@ -6,11 +6,11 @@ import { readView } from '@sojourn/core/internal'
 import type { Bearer, TokenBook } from '@sojourn/server'
 import { encodeData } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
-import { direct, joined } from '../../../../test/support/hostile/client.js'
-import { hex } from '../../../../test/support/hostile/peer.js'
-import { codeOf } from '../../../../test/support/refusal.js'
-import { Gate, Opened } from '../../../../test/support/regions/serve.js'
-import { until } from '../../../../test/support/until.js'
+import { direct, joined } from '#support/hostile/client.js'
+import { hex } from '#support/hostile/peer.js'
+import { codeOf } from '#support/refusal.js'
+import { Gate, Opened } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

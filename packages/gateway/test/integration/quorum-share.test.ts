@@ -2,11 +2,11 @@
 import type { Client } from '@sojourn/client'
 import type { Bearer, TokenBook } from '@sojourn/server'
 import { afterEach, describe, expect, it } from 'vitest'
-import { direct, joined, NOTHING } from '../../../../test/support/hostile/client.js'
-import { codeOf } from '../../../../test/support/refusal.js'
-import { openRegions, type Regions } from '../../../../test/support/regions/region.js'
-import { Opened, type Served } from '../../../../test/support/regions/serve.js'
-import { until } from '../../../../test/support/until.js'
+import { direct, joined, NOTHING } from '#support/hostile/client.js'
+import { codeOf } from '#support/refusal.js'
+import { openRegions, type Regions } from '#support/regions/region.js'
+import { Opened, type Served } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

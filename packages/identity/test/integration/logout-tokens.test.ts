@@ -3,16 +3,9 @@ import { createSecretKey } from 'node:crypto'
 import { EVERY_SID } from '@sojourn/core/internal'
 import { type Jwks, type LogoutTokensOptions, logoutTokens, readIssuerKeys } from '@sojourn/identity'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import {
-  CLIENT_ID,
-  jwksOf,
-  logoutClaims,
-  logoutToken,
-  PROVIDER,
-  publicJwk,
-} from '../../../../test/support/logins/logouts.js'
-import { forge, newKey, unsigned } from '../../../../test/support/logins/tokens.js'
-import { steppedClock } from '../../../../test/support/regions/region.js'
+import { CLIENT_ID, jwksOf, logoutClaims, logoutToken, PROVIDER, publicJwk } from '#support/logins/logouts.js'
+import { forge, newKey, unsigned } from '#support/logins/tokens.js'
+import { steppedClock } from '#support/regions/region.js'
 
 const key = newKey('login-1', 'RS256')
 const other = newKey('login-1', 'RS256')

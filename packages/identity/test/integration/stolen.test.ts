@@ -5,9 +5,9 @@ import { resolveId } from '@sojourn/core/internal'
 import { checkCsrf, csrfToken, sessionCookie, sessionTokens } from '@sojourn/identity'
 import { openReplica, type SessionApi } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { all, closeOpened, listen, open, refuses, temporary } from '../../../../test/support/regions/replica.js'
-import { openRegions, steppedClock } from '../../../../test/support/simulation/virtual-regions.js'
-import { until } from '../../../../test/support/until.js'
+import { all, closeOpened, listen, open, refuses, temporary } from '#support/regions/replica.js'
+import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

@@ -4,10 +4,10 @@ import type { SessionApi } from '@sojourn/core/internal'
 import { sessionCookie, sessionTokens } from '@sojourn/identity'
 import { openReplica } from '@sojourn/replica'
 import { expect, it, onTestFinished } from 'vitest'
-import { AUDIENCE, ISSUER, newKey } from '../../../../test/support/logins/tokens.js'
-import { steppedClock } from '../../../../test/support/regions/region.js'
-import { Opened } from '../../../../test/support/regions/serve.js'
-import { until } from '../../../../test/support/until.js'
+import { AUDIENCE, ISSUER, newKey } from '#support/logins/tokens.js'
+import { steppedClock } from '#support/regions/region.js'
+import { Opened } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 
 const HOUR = 3_600_000
 const key = newKey('a')

@@ -3,7 +3,7 @@ import { sessionCookie } from '@sojourn/identity'
 import fc from 'fast-check'
 import { Cookie } from 'tough-cookie'
 import { describe, expect, it } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
+import { runs } from '#support/runs.js'
 
 const key = 'k'.repeat(32)
 const cookies = [sessionCookie(), sessionCookie({ keys: [key] })]

@@ -11,8 +11,8 @@ import {
 } from '@sojourn/identity'
 import { exportPKCS8, exportSPKI, generateKeyPair } from 'jose'
 import { describe, expect, it, vi } from 'vitest'
-import { CLIENT_ID, logoutClaims, logoutToken, PROVIDER, publicJwk } from '../../../../test/support/logins/logouts.js'
-import { AUDIENCE, ISSUER, newKey } from '../../../../test/support/logins/tokens.js'
+import { CLIENT_ID, logoutClaims, logoutToken, PROVIDER, publicJwk } from '#support/logins/logouts.js'
+import { AUDIENCE, ISSUER, newKey } from '#support/logins/tokens.js'
 
 const ALGORITHMS: readonly TokenAlgorithm[] = [
   'EdDSA',

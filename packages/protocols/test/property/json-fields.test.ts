@@ -1,7 +1,7 @@
 /** Property test of writing merged fields back into the text of a JSON object. */
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
+import { runs } from '#support/runs.js'
 import { applyFields, parseFields, TEXT_LEAVES } from '../../src/keyspace/json-fields.js'
 
 const space = fc.constantFrom('', '', ' ', '\n\t')

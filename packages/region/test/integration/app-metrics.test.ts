@@ -4,9 +4,9 @@ import { AggregatorRegistry, Gauge, Registry } from 'prom-client'
 import { openRegion, type RegionOptions } from 'sojourn'
 import { registerMetrics } from 'sojourn/metrics'
 import { afterEach, describe, expect, it } from 'vitest'
-import { closeOpened, temporary } from '../../../../test/support/regions/replica.js'
-import { Opened } from '../../../../test/support/regions/serve.js'
-import { readSource } from '../../../../test/support/sources.js'
+import { closeOpened, temporary } from '#support/regions/replica.js'
+import { Opened } from '#support/regions/serve.js'
+import { readSource } from '#support/sources.js'
 
 const opened = new Opened()
 afterEach(() => opened.close().then(closeOpened))

@@ -2,8 +2,8 @@
 import { type Member, type SharedEngine, SojournError, type Storage, systemClock } from '@sojourn/core/internal'
 import { openRegion } from '@sojourn/region'
 import { expect, it } from 'vitest'
-import { Database } from '../../../../test/support/stores/database.js'
-import { until } from '../../../../test/support/until.js'
+import { Database } from '#support/stores/database.js'
+import { until } from '#support/until.js'
 
 const LEASE_MS = 3_000
 

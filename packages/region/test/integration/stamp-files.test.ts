@@ -3,10 +3,10 @@ import { copyFileSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { openRegion, type Region } from '@sojourn/region'
 import { afterAll, afterEach, expect, it } from 'vitest'
-import { closeOpened, temporary } from '../../../../test/support/regions/replica.js'
-import { Opened } from '../../../../test/support/regions/serve.js'
-import { mountSmall } from '../../../../test/support/stores/small-disk.js'
-import { until } from '../../../../test/support/until.js'
+import { closeOpened, temporary } from '#support/regions/replica.js'
+import { Opened } from '#support/regions/serve.js'
+import { mountSmall } from '#support/stores/small-disk.js'
+import { until } from '#support/until.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

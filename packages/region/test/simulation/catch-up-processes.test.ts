@@ -1,7 +1,7 @@
 /** A region of several processes that starts while its peer is down. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { SECRET } from '../../../../test/support/regions/regions.js'
-import { VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
+import { SECRET } from '#support/regions/regions.js'
+import { VirtualProcesses } from '#support/simulation/virtual-processes.js'
 
 let world: VirtualProcesses
 afterEach(() => world.close())

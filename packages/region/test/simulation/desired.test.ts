@@ -1,6 +1,6 @@
 /** Keys, peers and listeners of a region whose shards change their owner, in virtual time. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { MovingWorld, type Running } from '../../../../test/support/simulation/moving-world.js'
+import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
 
 const [a, b] = ['a'.repeat(64), 'b'.repeat(64)]
 const OLD = { keys: { a }, active: 'a' }

@@ -1,6 +1,6 @@
 /** A process that is cut off from its database, but not from other regions. */
 import { expect, it, onTestFinished } from 'vitest'
-import { MovingWorld, type Running } from '../../../../test/support/simulation/moving-world.js'
+import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
 
 const secret = 'the secret of these tests, long enough'
 const url = (region: string, isDialed = true) => ({ [region]: isDialed ? `ws://${region}:7100` : null })

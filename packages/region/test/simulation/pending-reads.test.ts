@@ -2,7 +2,7 @@
 import { sessionKey } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
+import { VirtualProcesses } from '#support/simulation/virtual-processes.js'
 
 const start = async () => {
   const world = new VirtualProcesses('pending', { subjectKey: 'the key of subjects in these tests' })

@@ -2,8 +2,8 @@
 import { isSojournError, type Session } from '@sojourn/core'
 import type { Region } from '@sojourn/region'
 import { afterEach, describe, expect, it } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
-import { VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
+import { runs } from '#support/runs.js'
+import { VirtualProcesses } from '#support/simulation/virtual-processes.js'
 import { Prng } from '../../../sim/src/machine/prng.js'
 
 interface Counted {

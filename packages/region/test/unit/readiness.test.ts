@@ -3,7 +3,7 @@
 import { Readiness } from '@sojourn/region'
 import type { ErrorCode, LinkStatus } from '@sojourn/replica'
 import { expect, it } from 'vitest'
-import { steppedClock } from '../../../../test/support/regions/region.js'
+import { steppedClock } from '#support/regions/region.js'
 
 const link = (state: LinkStatus['state'], toReceive?: number, held = 0): LinkStatus => ({
   state,

@@ -1,7 +1,7 @@
 /** The faults of a region whose app does not listen to them. */
 import { SojournError } from '@sojourn/core/internal'
 import { expect, it, vi } from 'vitest'
-import { steppedClock } from '../../../../test/support/regions/region.js'
+import { steppedClock } from '#support/regions/region.js'
 import type { RegionSettings } from '../../src/options.js'
 import type { Probes } from '../../src/probes.js'
 import { RegionEvents } from '../../src/region-events.js'

@@ -2,7 +2,7 @@
 import { DEFAULT_LIMITS } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { closeOpened, open, refuses, temporary } from '../../../../test/support/regions/replica.js'
+import { closeOpened, open, refuses, temporary } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 

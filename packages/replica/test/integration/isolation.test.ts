@@ -1,7 +1,7 @@
 /** `isolate()` over real sockets, where a connection takes time to close. */
 import { expect, it } from 'vitest'
-import { openRegions } from '../../../../test/support/regions/region.js'
-import { until } from '../../../../test/support/until.js'
+import { openRegions } from '#support/regions/region.js'
+import { until } from '#support/until.js'
 
 it('an isolated region ignores a write that arrives while its link is still closing', async () => {
   await using regions = await openRegions(['eu', 'us'])

@@ -1,7 +1,7 @@
 /** Tests opening a replica with invalid `ports`. */
 import { openReplica } from '@sojourn/replica'
 import { expect, it } from 'vitest'
-import { refuses } from '../../../../test/support/regions/replica.js'
+import { refuses } from '#support/regions/replica.js'
 
 class Engine {
   async open() {}

@@ -1,7 +1,7 @@
 /** Tests the detection of options that must be equal in all regions. */
 import { expect, it } from 'vitest'
-import { openRegions } from '../../../../test/support/regions/region.js'
-import { until } from '../../../../test/support/until.js'
+import { openRegions } from '#support/regions/region.js'
+import { until } from '#support/until.js'
 
 const linkOf = (replica: { status(): { links: Record<string, unknown> } }, peer: string) => replica.status().links[peer]
 

@@ -2,12 +2,12 @@
 import { type SojournError, sessionKey } from '@sojourn/core'
 import { encodeData, type FromClient, LINK_DIALECT, withoutCapability } from '@sojourn/wire'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { direct, joined, NOTHING } from '../../../../test/support/hostile/client.js'
-import { linkAs } from '../../../../test/support/hostile/peer.js'
-import { a, closeBoth, expectRefusal, open, openBoth } from '../../../../test/support/hostile/region.js'
-import { codeOf } from '../../../../test/support/refusal.js'
-import { Opened } from '../../../../test/support/regions/serve.js'
-import { until } from '../../../../test/support/until.js'
+import { direct, joined, NOTHING } from '#support/hostile/client.js'
+import { linkAs } from '#support/hostile/peer.js'
+import { a, closeBoth, expectRefusal, open, openBoth } from '#support/hostile/region.js'
+import { codeOf } from '#support/refusal.js'
+import { Opened } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 
 const OLDER = { max: 1, capabilities: [] }
 

@@ -2,7 +2,7 @@
 import { type Data, isAtOrBelow, pointerSet } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
+import { runs } from '#support/runs.js'
 import { select, selectionOf } from '../../src/outbox/selection.js'
 
 const selected = (data: object, ...sinks: string[][]) =>

@@ -1,7 +1,7 @@
 /** Tests quorum writes when two regions are connected only through a third. */
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+import { calmPlan } from '#support/simulation/calm-plan.js'
 
 const REGIONS = ['ap', 'eu', 'us']
 

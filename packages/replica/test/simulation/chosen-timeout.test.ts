@@ -10,8 +10,8 @@ import {
 import { RegionWorld } from '@sojourn/sim'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { runs } from '../../../../test/support/runs.js'
-import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+import { runs } from '#support/runs.js'
+import { calmPlan } from '#support/simulation/calm-plan.js'
 
 const MINUTE = 60_000
 const [SHORT, USUAL, LONG] = [MINUTE, 10 * MINUTE, 1_000 * MINUTE]

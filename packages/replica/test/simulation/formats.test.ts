@@ -1,10 +1,10 @@
 /** Tests how regions switch to the newest storage format. `links.maxVersion` imitates an earlier version. */
 import { levelEngine } from '@sojourn/store'
 import { afterEach, describe, expect, it } from 'vitest'
-import type { Regions } from '../../../../test/support/regions/regions.js'
-import { closeOpened, temporary } from '../../../../test/support/regions/replica.js'
-import { openRegions } from '../../../../test/support/simulation/virtual-regions.js'
-import { until } from '../../../../test/support/until.js'
+import type { Regions } from '#support/regions/regions.js'
+import { closeOpened, temporary } from '#support/regions/replica.js'
+import { openRegions } from '#support/simulation/virtual-regions.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 

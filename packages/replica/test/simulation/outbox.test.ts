@@ -3,8 +3,8 @@ import { decodeRecord, NO_RECORD_LIMITS } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { expect, it, onTestFinished } from 'vitest'
-import { memorySink } from '../../../../test/support/services/memory-sink.js'
-import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+import { memorySink } from '#support/services/memory-sink.js'
+import { calmPlan } from '#support/simulation/calm-plan.js'
 
 type Options = Partial<ReplicaOptions>
 

@@ -2,7 +2,7 @@
 import type { Replica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+import { calmPlan } from '#support/simulation/calm-plan.js'
 
 const REGIONS = ['ap', 'eu', 'us']
 

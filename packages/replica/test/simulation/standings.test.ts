@@ -3,8 +3,8 @@ import { readFromPeers } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { SECRET } from '../../../../test/support/regions/regions.js'
-import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+import { SECRET } from '#support/regions/regions.js'
+import { calmPlan } from '#support/simulation/calm-plan.js'
 
 const LATENCY_MS = 50
 const CROWD = 300

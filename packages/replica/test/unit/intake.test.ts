@@ -12,8 +12,8 @@ import {
 } from '@sojourn/core/internal'
 import { RecordStore } from '@sojourn/store'
 import { expect, it } from 'vitest'
-import { StoreMachine } from '../../../../test/support/stores/store-machine.js'
-import { keyOf } from '../../../../test/support/stores/store-world.js'
+import { StoreMachine } from '#support/stores/store-machine.js'
+import { keyOf } from '#support/stores/store-world.js'
 import { Intake } from '../../src/peering/intake.js'
 
 const key = keyOf(1)

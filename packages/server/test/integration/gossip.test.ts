@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { deferred, systemClock } from '@sojourn/core/internal'
 import { expect, it, onTestFinished } from 'vitest'
-import { SECRET } from '../../../../test/support/regions/region.js'
+import { SECRET } from '#support/regions/region.js'
 // These classes are not exported by their package.
 import { Gossip } from '../../src/members/gossip.js'
 import { Members } from '../../src/members/members.js'

@@ -3,9 +3,9 @@ import { randomBytes } from 'node:crypto'
 import { systemClock } from '@sojourn/core/internal'
 import { logReplica, openLog } from '@sojourn/server'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { connect, linkAs } from '../../../../test/support/hostile/peer.js'
-import { a, changes, closeBoth, expectService, openBoth } from '../../../../test/support/hostile/region.js'
-import { until } from '../../../../test/support/until.js'
+import { connect, linkAs } from '#support/hostile/peer.js'
+import { a, changes, closeBoth, expectService, openBoth } from '#support/hostile/region.js'
+import { until } from '#support/until.js'
 
 beforeEach(() => openBoth())
 afterEach(closeBoth)

@@ -2,8 +2,8 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
-import { closeOpened, temporary } from '../../../../test/support/regions/replica.js'
-import { startServer } from '../../../../test/support/regions/servers.js'
+import { closeOpened, temporary } from '#support/regions/replica.js'
+import { startServer } from '#support/regions/servers.js'
 
 afterEach(closeOpened)
 

@@ -5,8 +5,8 @@ import { type Duration, parseDuration } from '@sojourn/core/internal'
 import { loadConfig } from '@sojourn/server'
 import { PROFILES } from 'sojourn'
 import { afterEach, describe, expect, it } from 'vitest'
-import { closeOpened, HOUR, MINUTE, openStepped } from '../../../../test/support/regions/replica.js'
-import { openServers, TOKENS } from '../../../../test/support/regions/servers.js'
+import { closeOpened, HOUR, MINUTE, openStepped } from '#support/regions/replica.js'
+import { openServers, TOKENS } from '#support/regions/servers.js'
 
 afterEach(closeOpened)
 

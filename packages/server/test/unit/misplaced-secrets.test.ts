@@ -7,7 +7,7 @@ import { openRegion } from '@sojourn/region'
 import { session } from 'sojourn/express'
 import { logoutTokens } from 'sojourn/identity'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { temporary } from '../../../../test/support/regions/replica.js'
+import { temporary } from '#support/regions/replica.js'
 import { SETTINGS } from '../../src/config/catalogue.js'
 import { loadConfig } from '../../src/config/load.js'
 

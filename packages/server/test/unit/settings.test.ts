@@ -7,7 +7,7 @@ import { isSojournError } from '@sojourn/core/internal'
 import { loadConfig, parseTokens, settingsTable, Tokens } from '@sojourn/server'
 import { SETTINGS } from '@sojourn/server/parts'
 import { afterAll, describe, expect, it } from 'vitest'
-import { ROOT } from '../../../../test/support/sources.js'
+import { ROOT } from '#support/sources.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'sojourn-settings-'))
 afterAll(() => rmSync(directory, { recursive: true }))

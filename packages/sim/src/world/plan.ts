@@ -1,7 +1,7 @@
 /**
  * The plan of a world (one simulated run): its regions, network and disks, and a timed list of steps, which are calls
  * of users and faults. Plans are plain data, so they can be drawn from a seed, shrunk, and stored as JSON. Renaming a
- * key breaks the stored plans in test/long/found-worlds.
+ * key breaks the stored plans in packages/sim/test/bugs/found-worlds.
  */
 import type { ClientOptions } from '@sojourn/client'
 import type { Level } from '@sojourn/core/internal'

@@ -1,11 +1,11 @@
-/** Plays the scripted situations in test/scenarios on simulated regions, and compares their output. */
+/** Plays the scripted situations in packages/sim/test/scenarios on simulated regions, and compares their output. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { runScenario, ScenarioError } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { ROOT } from '../../../../test/support/sources.js'
+import { ROOT } from '#support/sources.js'
 
-const FOLDER = join(ROOT, 'test/scenarios')
+const FOLDER = join(ROOT, 'packages/sim/test/scenarios')
 
 describe('scenarios', () => {
   const names = readdirSync(FOLDER).filter((name) => name.endsWith('.txt'))

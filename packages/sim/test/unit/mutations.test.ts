@@ -1,13 +1,13 @@
 /**
- * Checks that the seeded (deliberate) bugs still match the compiled product. `test/long/mutations.test.ts` checks that
+ * Checks that the seeded (deliberate) bugs still match the compiled product. `packages/sim/test/bugs/mutations.full.test.ts` checks that
  * the simulator detects them.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ALL_MUTATIONS, type FoundWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
+import { filesBelow, ROOT, readSource } from '#support/sources.js'
 import { OWN_BUGS } from '../../../../test/nemesis/src/bugs.js'
-import { filesBelow, ROOT, readSource } from '../../../../test/support/sources.js'
 
 describe('seeded bugs', () => {
   it('[SIM-4] the simulator has at least twenty seeded bugs, each with a unique name', () => {
@@ -16,7 +16,7 @@ describe('seeded bugs', () => {
   })
 
   it('[SIM-4] [NEM-5] every seeded bug quotes text that exists in the compiled product', () => {
-    const stored = filesBelow('test/long/found-worlds', '.json').map((name) => {
+    const stored = filesBelow('packages/sim/test/bugs/found-worlds', '.json').map((name) => {
       const { bug } = JSON.parse(readSource(name).text) as FoundWorld
       return { name, edits: typeof bug === 'string' ? [] : bug }
     })

@@ -5,8 +5,8 @@ import type { Journal, SojournError, StorageEngine } from '@sojourn/core/interna
 import type { Fault } from '@sojourn/replica'
 import { levelEngine } from '@sojourn/store'
 import { expect, test } from 'vitest'
-import { openRegions } from '../../../../test/support/regions/region.js'
-import { until } from '../../../../test/support/until.js'
+import { openRegions } from '#support/regions/region.js'
+import { until } from '#support/until.js'
 
 test('[STORE-1] after another owner appends to its journal, a replica rejects all calls until it is reopened', async () => {
   let journal: Journal | undefined

@@ -7,12 +7,12 @@ import { openRegion, visitRegion } from '@sojourn/region'
 import { decodeBackup } from '@sojourn/server/parts'
 import { copyOfRecords, EncryptedEngine, fillStore, levelEngine, recordsIn } from '@sojourn/store'
 import { afterEach, describe, expect, test } from 'vitest'
-import { closeOpened, open, refuses, temporary } from '../../../../test/support/regions/replica.js'
-import { until } from '../../../../test/support/until.js'
+import { closeOpened, open, refuses, temporary } from '#support/regions/replica.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
-const FIXTURE = join(import.meta.dirname, '../../../../test/fixtures/store-format-3')
+const FIXTURE = join(import.meta.dirname, '../../../../test/support/fixtures/store-format-3')
 const { now, sessions, gone } = JSON.parse(readFileSync(`${FIXTURE}.json`, 'utf8')) as {
   now: number
   sessions: Record<string, object>
@@ -47,7 +47,7 @@ describe('earlier storage formats', () => {
     ['clear', undefined],
     ['sealed', { keys: { fixture: Buffer.alloc(32, 9) }, active: 'fixture' }],
   ] as const)('[STORE-1] a %s store of format 4', (name, encryption) => {
-    const fixture = join(import.meta.dirname, '../../../../test/fixtures/store-format-4')
+    const fixture = join(import.meta.dirname, '../../../../test/support/fixtures/store-format-4')
     const wrote = JSON.parse(readFileSync(`${fixture}.json`, 'utf8')) as {
       now: number
       subjectKey: string

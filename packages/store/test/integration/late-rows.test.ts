@@ -1,8 +1,8 @@
 /** Tests replicas on an engine that always reads asynchronously, as a remote database does. */
 import { levelEngine } from '@sojourn/store'
 import { expect, it } from 'vitest'
-import { openRegions } from '../../../../test/support/regions/region.js'
-import { lateEngine } from '../../../../test/support/stores/late-engine.js'
+import { openRegions } from '#support/regions/region.js'
+import { lateEngine } from '#support/stores/late-engine.js'
 
 it("[STORE-1] a region that reads its rows asynchronously applies peers' changes to records that are not cached", async () => {
   await using regions = await openRegions(['eu', 'us'], {

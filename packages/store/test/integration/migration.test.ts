@@ -15,12 +15,12 @@ import type { ReplicaOptions } from '@sojourn/replica'
 import { decodeBackup } from '@sojourn/server/parts'
 import { fillStore, type Migration, reportingLevelEngine } from '@sojourn/store'
 import { afterEach, describe, expect, test } from 'vitest'
-import { closeOpened, open, refuses, temporary } from '../../../../test/support/regions/replica.js'
-import { until } from '../../../../test/support/until.js'
+import { closeOpened, open, refuses, temporary } from '#support/regions/replica.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
-const FIXTURE = join(import.meta.dirname, '../../../../test/fixtures/store-format-1')
+const FIXTURE = join(import.meta.dirname, '../../../../test/support/fixtures/store-format-1')
 const { now, kept, followed, chosen, gone, expiresAt } = JSON.parse(readFileSync(`${FIXTURE}.json`, 'utf8')) as {
   now: number
   kept: string

@@ -2,7 +2,7 @@
 import { SojournError, type StorageEngine } from '@sojourn/core/internal'
 import { levelEngine } from '@sojourn/store'
 import { afterEach, expect, it } from 'vitest'
-import { closeOpened, open, temporary } from '../../../../test/support/regions/replica.js'
+import { closeOpened, open, temporary } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 

@@ -2,7 +2,7 @@
 import { DEFAULT_LIMITS, type Journal, type Rows } from '@sojourn/core/internal'
 import { RegionWorld } from '@sojourn/sim'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+import { calmPlan } from '#support/simulation/calm-plan.js'
 import { WorldTime } from '../../../sim/src/machine/time.js'
 import { SavedIndex } from '../../src/index/saved-index.js'
 import { SessionIndex } from '../../src/index/session-index.js'

@@ -3,16 +3,7 @@ import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { isSojournError, type Storage, systemRandom } from '@sojourn/core/internal'
 import { EncryptedEngine, levelEngine } from '@sojourn/store'
 import { describe, expect, test } from 'vitest'
-import {
-  emptyPlace,
-  entriesOf,
-  putAll,
-  raw,
-  ringOf,
-  rowsOf,
-  sealedEngine,
-  within,
-} from '../../../../test/support/stores/encrypted.js'
+import { emptyPlace, entriesOf, putAll, raw, ringOf, rowsOf, sealedEngine, within } from '#support/stores/encrypted.js'
 
 const put = (storage: Storage, rows: Readonly<Record<string, string>>): Promise<void> =>
   putAll(

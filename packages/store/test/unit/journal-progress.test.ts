@@ -1,6 +1,6 @@
 /** Tests the replication progress that is appended to the journal once a second. */
 import { expect, it } from 'vitest'
-import { keyOf, StoreWorld } from '../../../../test/support/stores/store-world.js'
+import { keyOf, StoreWorld } from '#support/stores/store-world.js'
 
 const opened = async (appendMs: number) => {
   const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs, isRemote: false })

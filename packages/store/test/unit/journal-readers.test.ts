@@ -2,7 +2,7 @@
 import { type SessionKey, systemClock } from '@sojourn/core/internal'
 import { completeStorage, IN_MEMORY, type JournalPart, type JournalReader, levelEngine } from '@sojourn/store'
 import { describe, expect, it } from 'vitest'
-import { keyOf, StoreWorld, type StoreWorldOptions } from '../../../../test/support/stores/store-world.js'
+import { keyOf, StoreWorld, type StoreWorldOptions } from '#support/stores/store-world.js'
 import type { StoreContext } from '../../src/context.js'
 import { encodeEntry } from '../../src/journal/entry.js'
 import { JournalReaders } from '../../src/journal/readers.js'

@@ -1,7 +1,7 @@
 /** Checks that peers and readers see only the state of a record that the journal has accepted. */
 import { DEFAULT_LIMITS, decodeRecord, recordVersion } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
-import { keyOf, StoreWorld } from '../../../../test/support/stores/store-world.js'
+import { keyOf, StoreWorld } from '#support/stores/store-world.js'
 
 it('[DOC-2] peers are sent the journaled state of a record, never a pending commit that may still fail', async () => {
   const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs: 50, isRemote: false })

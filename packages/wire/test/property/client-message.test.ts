@@ -3,8 +3,8 @@ import { ByteWriter, isSojournError } from '@sojourn/core/internal'
 import { decodeData, encodeData, readFromClient, readFromServer, writeFromClient, writeFromServer } from '@sojourn/wire'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { HOSTILE_DATA, spoiled } from '../../../../test/support/hostile/values.js'
-import { runs } from '../../../../test/support/runs.js'
+import { HOSTILE_DATA, spoiled } from '#support/hostile/values.js'
+import { runs } from '#support/runs.js'
 
 const short = fc.string({ unit: 'grapheme', maxLength: 60 })
 /** Texts of every encoded length, and those that begin with characters that msgpackr drops. */

@@ -3,8 +3,8 @@ import { isSojournError } from '@sojourn/core/internal'
 import { decodeMessage, encodeMessage, LANES, type Message } from '@sojourn/wire'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { array, bin, HOSTILE_VALUES, spoiled } from '../../../../test/support/hostile/values.js'
-import { runs } from '../../../../test/support/runs.js'
+import { array, bin, HOSTILE_VALUES, spoiled } from '#support/hostile/values.js'
+import { runs } from '#support/runs.js'
 
 const number = fc.maxSafeNat()
 const hex = (bytes: number) => {

@@ -1,0 +1,79 @@
+/** Overlapping requests with the default options, compared with the same requests in sequence. */
+import { isDeepStrictEqual } from 'node:util'
+import fc from 'fast-check'
+import { describe, expect, test } from 'vitest'
+import {
+  anyHandler,
+  anySession,
+  type Handler,
+  isAmong,
+  isKept,
+  ordersOf,
+  serially,
+} from '#support/documents/handlers.js'
+import { type Draft, listRegions, meet } from '#support/documents/list-world.js'
+import { runs } from '#support/runs.js'
+import { type Seeded, seeded } from '#support/seeded.js'
+
+/** All requests read the same data, and each writes in its region. */
+const overlap = ({ below }: Seeded, data: Draft, handlers: readonly Handler[], regionCount: number) => {
+  const regions = listRegions(data).slice(0, regionCount)
+  // Half of the sessions have lists already.
+  if (below(2) === 0)
+    for (const key of ['cart', 'roles']) for (const edit of ['push', 'pop']) regions[0]!.write((s) => s[key][edit](0))
+  meet(regions)
+  const reads = regions.map((region) => region.data)
+  for (const [index, { run }] of handlers.entries()) {
+    const at = index < regionCount ? index : below(regionCount)
+    regions[at]!.now += 1 + below(3)
+    regions[at]!.write(run, {}, reads[at])
+  }
+  const isByRecords = below(3) === 0
+  if (isByRecords) for (const to of regions) for (const from of regions) to.join(from)
+  else meet(regions)
+  for (const region of regions) expect(JSON.stringify(region.data)).toBe(JSON.stringify(regions[0]!.data))
+  const conflicts = regions.flatMap((region) => region.conflicts)
+  return { result: structuredClone(regions[0]!.data), conflicts, isByRecords }
+}
+
+const changedFields = (data: Draft, handler: Handler): string[] =>
+  Object.keys(data).filter((key) => !isDeepStrictEqual(data[key], serially(data, [handler])[key]))
+
+describe.each([
+  [2, 1],
+  [2, 2],
+  [3, 1],
+  [3, 2],
+  [3, 3],
+])('%i overlapping requests in %i regions', (requestCount, regionCount) => {
+  test('[LIST-7] [CONFLICT-1] overlapping requests act like some of them in sequence, and each lost edit is reported', () =>
+    fc.assert(
+      fc.property(fc.noShrink(fc.noBias(fc.integer())), (seed) => {
+        const random = seeded(seed)
+        const data = anySession(random)
+        const handlers = Array.from({ length: requestCount }, () => anyHandler(random))
+        const { result, conflicts, isByRecords } = overlap(random, data, handlers, regionCount)
+        const story = `${handlers.map(({ name }) => name).join(' | ')}: ${JSON.stringify([data, result, conflicts])}`
+
+        const orders = ordersOf(handlers).slice(1)
+        const results = orders.map((order) => serially(data, order))
+        // A documented limitation: a request changes two fields, and a later one overwrites one of them.
+        const isByField = handlers.some((handler) => changedFields(data, handler).length > 1)
+        const fieldOf = (key: string) => results.map((one) => one[key])
+        if (isByField) for (const key of Object.keys(data)) expect(isAmong(result[key], fieldOf(key)), story).toBe(true)
+        else expect(isAmong(result, results), story).toBe(true)
+
+        const items = new Set(handlers.map(({ item }) => item))
+        if (items.size === requestCount && !items.has(undefined)) {
+          const ofAll = results.filter((_, at) => orders[at]!.length === requestCount)
+          expect([isAmong(result, ofAll), conflicts], story).toEqual([true, []])
+        }
+
+        // A record has no trace of a deleted field.
+        const traceable = handlers.filter(({ name }) => !(isByRecords && regionCount > 1 && name.startsWith('delete')))
+        const isLost = traceable.some((handler) => !isKept(data, serially(data, [handler]), result))
+        if (isLost) expect(conflicts, story).not.toEqual([])
+      }),
+      { numRuns: runs(400) },
+    ))
+})

@@ -1,0 +1,125 @@
+/** The size and CPU cost of arrays that are edited element by element. */
+import { describe, expect, test } from 'vitest'
+import { type Change, type Draft, listRegions } from '#support/documents/list-world.js'
+import { EVERYTHING } from '#support/runs.js'
+import { seeded } from '#support/seeded.js'
+import { elementsOf } from '../../src/document/arrays/list.js'
+import { tokensOf } from '../../src/document/identity.js'
+import { visibleAt } from '../../src/document/visible.js'
+
+const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
+
+describe('[LIST-5] the size of edited arrays', () => {
+  const { below } = seeded(1)
+  let id = 10
+  const line = () => ({ id: id++, quantity: 1 })
+  const CHANGES: Record<string, Change> = {
+    'as a queue': ({ cart }) => cart.push(line()) && cart.shift(),
+    'always in the same gap': ({ cart }) => cart.splice(5, 0, line()) && cart.splice(id % 2 ? 4 : 6, 1),
+    'in every way, also by assignment': (draft) =>
+      [
+        () => draft.cart.splice(below(10), 1) && draft.cart.splice(below(10), 0, line()),
+        () => draft.cart[below(10)].quantity++,
+        () => draft.cart.sort(() => below(3) - 1),
+        () => draft.cart.reverse(),
+        () => Object.assign(draft, { cart: Array.from({ length: 10 }, line) }),
+      ][below(5)]!(),
+  }
+
+  test.each(Object.keys(CHANGES))(
+    'the record of a ten-element array stays below 2 kB when the array is repeatedly edited %s',
+    (name) => {
+      const [region] = listRegions({ cart: lines(10) })
+      let largest = 0
+      const many = name.startsWith('in every way') ? 100_000 : 10_000
+      for (let count = EVERYTHING ? many : 250; count > 0; count--) {
+        const meant = region.write(CHANGES[name]!, { merge: ['/cart'] })
+        if (count % 50 === 0) expect(region.data).toEqual(meant)
+        region.items.length = 0
+        largest = Math.max(largest, region.bytes.length)
+      }
+      expect(largest).toBeLessThan(2_048)
+    },
+  )
+})
+
+test.each<[string, Change]>([
+  ['added', ({ cart }) => cart.push({ id: -1 })],
+  ['removed', ({ cart }) => cart.pop()],
+  ['changed', ({ cart }) => cart[99].quantity++],
+])('[LIST-5] the other elements of an array keep their object identity when one element is %s', (_, change) => {
+  const [region, peer] = listRegions({ cart: lines(99) })
+  region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
+  peer.take(region)
+  const before = [region.data.cart, peer.data.cart]
+  const meant = region.write(change)
+  peer.take(region)
+  for (const [at, { data }] of [region, peer].entries()) {
+    expect(data).toEqual(meant)
+    expect(data.cart.filter((line: object) => before[at].includes(line))).toHaveLength(
+      99 + Number(data.cart.length > 100),
+    )
+  }
+})
+
+test('[LIST-5] an edit of an array decodes only the elements that it changes', () => {
+  const [region, peer] = listRegions({ cart: lines(99) })
+  region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
+  peer.take(region)
+  const decodedBy = ({ record }: typeof region, act: () => void): number => {
+    // Only the last document is cached, so new regions make this record decode its bytes again.
+    listRegions({})
+    const elements = elementsOf(visibleAt([record.document.registers], 'cart')!.maps!)
+    act()
+    return elements.filter(({ maps }) => maps[0]!.value.isDecoded).length
+  }
+  const add = () => region.write(({ cart }) => cart.push({ id: -1 }))
+  const count = () => region.write(({ cart }) => cart[50].quantity++, { counters: ['/cart/*/quantity'] })
+  expect(decodedBy(region, add)).toBe(0)
+  expect(decodedBy(peer, () => peer.take(region))).toBe(0)
+  expect(decodedBy(region, count)).toBe(1)
+})
+
+test('[DATA-1] [LIST-5] a date in one array element is copied for each caller, while the other elements stay shared', () => {
+  const [region] = listRegions({ cart: lines(3), visits: 0 })
+  region.write(({ cart }) => cart.push({ id: 3, added: new Date(7) }))
+  const [first] = region.data.cart
+  region.write((draft) => draft.visits++)
+  region.write(({ cart }) => cart[1].quantity++)
+  const copy: Draft = region.view.data
+  expect(copy).toEqual(region.data)
+  expect(tokensOf(copy)).toEqual(tokensOf(region.data))
+  expect(copy.cart[0]).toBe(first)
+  expect([copy, copy.cart, copy.cart[3]].every(Object.isFrozen)).toBe(true)
+  copy.cart[3].added.setTime(9)
+  expect(region.data.cart[3].added).toEqual(new Date(7))
+})
+
+test('[LIST-5] an array that is never edited is encoded exactly as in document format 1', () => {
+  const [now, before] = listRegions({ roles: ['admin'], cart: lines(100) })
+  before.format = 1
+  for (const region of [now, before]) region.write((draft) => Object.assign(draft, { more: lines(100) }))
+  // The extra bytes are the time of the one operation.
+  expect(now.bytes.length - before.bytes.length).toBe(7)
+})
+
+test.each<[string, Change]>([
+  ['pushed to', ({ cart }) => cart.push({ id: -cart.length })],
+  ['reversed', ({ cart }) => cart.reverse()],
+  ['edited in every element', ({ cart }) => cart.map((line: Draft) => line.quantity++)],
+  ['copied in reverse', (draft) => Object.assign(draft, { cart: structuredClone(draft.cart).reverse() })],
+])('[LIST-5] CPU time grows linearly with the length of an array that is %s', (_, change) => {
+  const cpuOf = (length: number) => {
+    const [region, peer] = listRegions({ cart: lines(length) })
+    const before = process.cpuUsage()
+    const meant = region.write(change, { merge: ['/cart'] })
+    peer.take(region)
+    const { user, system } = process.cpuUsage(before)
+    expect(peer.data).toEqual(meant)
+    return user + system
+  }
+  const least = (length: number) => Math.min(cpuOf(length), cpuOf(length))
+  const long = least(1_000)
+  // Quadratic work would take 100 times as long.
+  expect(long).toBeLessThan(40 * Math.max(least(100), 1_000))
+})

@@ -1,0 +1,133 @@
+/** Processes of one region whose settings differ. */
+import { once } from 'node:events'
+import { statSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { systemClock } from '@sojourn/core'
+import { openRegion, type Region, type RegionOptions, visitRegion } from '@sojourn/region'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
+import { temporary } from '#support/regions/replica.js'
+import { Opened } from '#support/regions/serve.js'
+import { memorySink } from '#support/services/memory-sink.js'
+import { until } from '#support/until.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+const APP = { shards: 4, subjectKey: 'the key of all subjects', session: { idleTimeout: '1d' } } as const
+const HOUR_MS = 3_600_000
+
+const directory = async () => {
+  const place = { region: 'eu', location: join(await temporary(), 'eu') }
+  return {
+    location: place.location,
+    enter: async (options: Partial<RegionOptions> = {}) => opened.add(await openRegion({ ...place, ...options })),
+    visit: async () => opened.add(await visitRegion(place)),
+  }
+}
+
+/** Lets every process read the roster until they run these numbers of shards. */
+const untilRunning = (regions: readonly Region[], counts: readonly number[]) =>
+  until(
+    async () => {
+      for (const region of regions) await region.refresh()
+      return regions.every((region, at) => region.replicas.size === counts[at])
+    },
+    `the processes to run ${counts.join(', ')} shards`,
+  )
+
+/** Checks that no shard moves, although every process has read the roster several times. */
+const expectStaying = async (regions: readonly Region[], counts: readonly number[]) => {
+  for (let round = 0; round < 5; round++) for (const region of regions) await region.refresh()
+  expect(regions.map(({ replicas }) => replicas.size)).toEqual(counts)
+}
+
+describe('[GUEST-1] a CLI command that joins a region', () => {
+  it("a command runs no shard while an app is running, and its calls use the app's settings", async () => {
+    const { enter, visit } = await directory()
+    const sink = memorySink()
+    const app = await enter({ ...APP, events: [sink] })
+    const command = await visit()
+    await expectStaying([app, command], [4, 0])
+    const made = await Promise.all(Array.from({ length: 8 }, () => command.create({}, { subject: 'ada' })))
+    for (const { livesForMs } of made) expect(livesForMs).toBeGreaterThan(23 * HOUR_MS)
+    await until(() => sink.events.length >= made.length, 'the events')
+  })
+
+  it("without an app, a command runs the shards with the app's session lifetimes, until an app starts", async () => {
+    const { enter, visit } = await directory()
+    await (await enter(APP)).close()
+    const command = await visit()
+    const { id, livesForMs } = await command.create({})
+    expect(livesForMs).toBeGreaterThan(23 * HOUR_MS)
+    const app = await enter(APP)
+    expect(app.replicas.size).toBe(4)
+    await app.elevate(id, { subject: 'ada' })
+    expect((await command.endSubject('ada')).ended).toBe(1)
+  })
+})
+
+describe('[GUEST-1] a process whose settings differ from those of its region', () => {
+  it('a process with different settings reports them, and runs no shard until the others have left', async () => {
+    const { enter } = await directory()
+    const app = await enter(APP)
+    let aheadMs = 0
+    const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + aheadMs }
+    const script = await enter({ ports: { clock } })
+    const faults: string[] = []
+    script.on('fault', ({ message }) => faults.push(message))
+    aheadMs = 2_000
+    await expectStaying([app, script], [4, 0])
+    expect(faults).toEqual([expect.stringMatching(/^OPTIONS_DIFFER: .* subjectKey, session.idleTimeout\. /)])
+    expect(script.status().processes.map(({ address }) => address)).not.toContainEqual(expect.stringContaining('?'))
+    await app.close()
+    await untilRunning([script], [4])
+  })
+
+  it('a process with different settings gets its share of the shards once most processes have its settings', async () => {
+    const { enter } = await directory()
+    const changed = { ...APP, session: { idleTimeout: '2d' } } as const
+    const [old, first] = [await enter(APP), await enter(changed)]
+    await expectStaying([old, first], [4, 0])
+    const second = await enter(changed)
+    await untilRunning([old, first, second], [0, 2, 2])
+    expect((await old.create({})).livesForMs).toBeGreaterThan(47 * HOUR_MS)
+  })
+
+  it('a process with different settings does not take the only shard, however many processes share them', async () => {
+    const { enter } = await directory()
+    await expectStaying([await enter({ session: APP.session }), await enter(), await enter()], [1, 0, 0])
+  })
+
+  it('a starting process causes no handover before it has published its settings', async () => {
+    const { location, enter } = await directory()
+    let stoppedAt: number | undefined
+    const clock = { ...systemClock, now: () => stoppedAt ?? systemClock.now() }
+    const app = await enter({ ...APP, ports: { clock } })
+    const socket = join(location, 'processes', 'ab.sock')
+    stoppedAt = systemClock.now()
+    const starting = createServer((connection) => connection.destroy()).listen(socket)
+    onTestFinished(() => void starting.close())
+    await once(starting, 'listening')
+    stoppedAt = Math.round(statSync(socket).mtimeMs)
+    await expectStaying([app], [4])
+    expect(app.status().processes).toHaveLength(1)
+    // Only a process of an earlier version stays without settings.
+    stoppedAt += 3_500
+    await app.refresh()
+    expect(app.status().processes).toHaveLength(2)
+  })
+
+  it.each([
+    ['subjectKey', { subjectKey: 'another key of all subjects' }],
+    ['subjectKey', { subjectKey: undefined, secret: 'a secret that is the key by default' }],
+    ['encryption', { encryption: { active: 'a', keys: { a: new Uint8Array(32).fill(7) } } }],
+  ])("a process is refused, and causes no handover, if its %s differs from the region's", async (option, other) => {
+    const { enter } = await directory()
+    const app = await enter(APP)
+    const before = [...app.replicas.values()]
+    await expect(enter({ ...APP, ...other })).rejects.toMatchObject({ code: 'INVALID_OPTION', option })
+    await app.refresh()
+    expect([...app.replicas.values()].filter((replica) => before.includes(replica))).toHaveLength(4)
+  })
+})

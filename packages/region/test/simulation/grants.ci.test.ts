@@ -1,0 +1,311 @@
+/** Copies of sessions that other processes cache, and their invalidation, in virtual time. */
+import { isSojournError } from '@sojourn/core/internal'
+import { GRANT_MS } from '@sojourn/wire'
+import { afterEach, describe, expect, it } from 'vitest'
+import { SECRET } from '#support/regions/region.js'
+import { runs } from '#support/runs.js'
+import { type VirtualProcess, VirtualProcesses } from '#support/simulation/virtual-processes.js'
+import { Prng } from '../../../sim/src/machine/prng.js'
+
+interface Counted {
+  readonly n: number
+}
+
+let world: VirtualProcesses
+afterEach(() => world.close())
+
+/** @param earlier the processes that have no version stamps */
+const openThree = async (seed: string, earlier: readonly string[] = ['owner', 'holder', 'other']) => {
+  world = new VirtualProcesses(seed, { subjectKey: SECRET })
+  for (const name of earlier) world.earlier.add(name)
+  const owner = await world.open('owner')
+  return { owner, holder: await world.open('holder'), other: await world.open('other') }
+}
+
+/** Returns the state at once if the process has a copy. */
+const copyOf = ({ region }: VirtualProcess, id: string): Counted | undefined => {
+  const found = region.getNow<Counted>(id)
+  return found instanceof Promise ? undefined : found?.data
+}
+
+/** How long a call takes in virtual time. */
+const timed = async <T>(call: Promise<T>): Promise<number> => {
+  const start = world.time.now
+  await call
+  return world.time.now - start
+}
+
+describe('[GUAR-2] cached copies that the owner invalidates by a message', () => {
+  it('a process answers reads from its cached copy until the session changes', async () => {
+    const { owner, holder, other } = await openThree('copies')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(5 * GRANT_MS)
+    expect(copyOf(holder, id)).toEqual({ n: 0 })
+    for (const [n, writer] of [owner, other, holder].entries()) {
+      const took = await timed(writer.region.update(id, { n: n + 1 }))
+      expect(took).toBeLessThan(10)
+      // The process that changes a session also gets a copy of the result.
+      expect(copyOf(holder, id)).toEqual(writer === holder ? { n: n + 1 } : undefined)
+      expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: n + 1 })
+      expect(copyOf(holder, id)).toEqual({ n: n + 1 })
+    }
+  })
+
+  it('a cached copy is invalidated even if its process also tried a wrong id of the session', async () => {
+    const { owner, holder } = await openThree('wrong id')
+    const { id } = await owner.region.rotate((await owner.region.create<Counted>({ n: 0 })).id)
+    const wrong = `${id.split('.')[0]}.${'x'.repeat(22)}`
+    const found = await Promise.all([wrong, id].map((each) => holder.region.get<Counted>(each)))
+    expect(found.map((session) => session?.data)).toEqual([undefined, { n: 0 }])
+    await world.after(GRANT_MS)
+    expect(copyOf(holder, id)).toEqual({ n: 0 })
+    await owner.region.update(id, { n: 1 })
+    expect(copyOf(holder, id)).toBeUndefined()
+  })
+
+  it('a change waits for the cached copy in a paused process to expire, and that copy is not used again', async () => {
+    const { owner, holder, other } = await openThree('paused')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(GRANT_MS)
+    holder.process.pause()
+    const write = timed(owner.region.update(id, { n: 1 }))
+    await world.after(10)
+    const read = timed(other.region.get(id))
+    for (const took of [await write, await read]) {
+      expect(took).toBeGreaterThan(GRANT_MS / 2)
+      expect(took).toBeLessThanOrEqual(GRANT_MS + 1)
+    }
+    // The process reads before it handles the messages that have arrived.
+    expect(copyOf(holder, id)).toBeUndefined()
+    holder.process.resume()
+    expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: 1 })
+  })
+
+  it('a read that sees a change not yet in the journal waits until cached copies are invalidated', async () => {
+    const { owner, holder } = await openThree('pending')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(GRANT_MS)
+    expect(copyOf(owner, id)).toEqual({ n: 0 })
+    const write = owner.region.update(id, { n: 1 })
+    // In the same tick as the write, so the owner already has the new state.
+    const read = owner.region.getNow<Counted>(id)
+    expect(read).toBeInstanceOf(Promise)
+    expect((await read)?.data).toEqual({ n: 1 })
+    expect(copyOf(holder, id)).toBeUndefined()
+    await write
+  })
+
+  it('a change still waits for a cached copy if the connection closes before the invalidation is confirmed', async () => {
+    const { owner, holder } = await openThree('lost')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(GRANT_MS)
+    world.part('owner', 'holder')
+    const write = timed(owner.region.update(id, { n: 1 }))
+    await world.after(1)
+    world.reset('owner', 'holder')
+    expect(await write).toBeGreaterThan(GRANT_MS / 2)
+    expect(copyOf(holder, id)).toBeUndefined()
+    world.join('owner', 'holder')
+  })
+
+  it('a cached copy is no longer used once the next owner of its shard has answered a change', async () => {
+    const { owner, holder, other } = await openThree('taken over')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(GRANT_MS)
+    holder.process.pause()
+    owner.process.kill(true)
+    const killedAt = world.time.now
+    await other.region.update(id, { n: 1 })
+    expect(world.owner).toBe('other')
+    expect(world.time.now - killedAt).toBeGreaterThan(GRANT_MS / 2)
+    expect(copyOf(holder, id)).toBeUndefined()
+    // New sessions have no former copies.
+    expect(await timed(other.region.create({ n: 0 }))).toBeLessThan(10)
+    holder.process.resume()
+    expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: 1 })
+  })
+
+  /** Callers in all processes write and read one session, while processes pause and connections fail. */
+  const shake = async (seed: string, mayDie: boolean, earlier: readonly string[]) => {
+    const random = new Prng(seed)
+    const { owner, holder, other } = await openThree(seed, earlier)
+    const all = [owner, holder, other]
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    const endsAt = world.time.now + 8_000
+    const stale: string[] = []
+    let answered = 0
+    let copies = 0
+    const caller = async (at: VirtualProcess) => {
+      while (world.time.now < endsAt && at.process.isAlive()) {
+        await world.after(random.exponential(20))
+        // A paused process makes no calls.
+        if (at.process.isPaused || !at.process.isAlive()) continue
+        const least = answered
+        try {
+          if (random.chance(0.1)) {
+            const { data } = await at.region.update<{ n: number }>(id, (draft) => void draft.n++)
+            answered = Math.max(answered, data.n)
+            continue
+          }
+          const found = at.region.getNow<Counted>(id)
+          if (!(found instanceof Promise) && at.name !== world.owner) copies++
+          const data = (await found)?.data
+          if (data === undefined || data.n < least) stale.push(`${at.name} showed ${data?.n} after ${least}`)
+          // After the end of its owner, a session may show a write that nobody has answered.
+          if (!mayDie) answered = Math.max(answered, data?.n ?? 0)
+        } catch (error) {
+          if (!isSojournError(error)) throw error
+        }
+      }
+    }
+    const trouble = async () => {
+      while (world.time.now < endsAt) {
+        await world.after(random.exponential(300))
+        const [a, b] = random.chance(0.5) ? [holder, owner] : [other, owner]
+        const ms = random.exponential(600)
+        if (mayDie && owner.process.isAlive() && random.chance(0.2)) owner.process.kill(true)
+        else if (random.chance(0.4)) {
+          a.process.pause()
+          await world.after(ms)
+          a.process.resume()
+        } else {
+          world.part(a.name, b.name)
+          if (random.chance(0.5)) world.reset(a.name, b.name)
+          await world.after(ms)
+          world.join(a.name, b.name)
+        }
+      }
+    }
+    const callers = [...all, ...all].map(caller)
+    // The calls of a dead process are never answered.
+    await Promise.race([Promise.all([trouble(), ...callers]), world.after(20_000)])
+    return { stale, copies, answered, lateMs: world.time.now - endsAt }
+  }
+
+  /** The processes without version stamps. */
+  const VERSIONS = [[], ['owner', 'holder', 'other'], ['holder'], ['other'], ['owner']]
+
+  it.each([false, true])(
+    'no process shows an older state than an earlier answer, despite pauses and partitions (owners die: %s)',
+    async (mayDie) => {
+      for (let n = 0; n < runs(25); n++) {
+        const seed = `shaken ${mayDie} ${n}`
+        const { stale, copies, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
+        if (!mayDie) expect({ seed, isLate: lateMs > 7_000 }).toEqual({ seed, isLate: false })
+        expect({ seed, stale }).toEqual({ seed, stale: [] })
+        expect(Math.min(copies, answered)).toBeGreaterThan(10)
+        await world.close()
+      }
+    },
+  )
+
+  it('an update function loses no increment, whichever processes run it on their cached copies', async () => {
+    const all = Object.values(await openThree('counted'))
+    const { id } = await all[0]!.region.create<Counted>({ n: 0 })
+    const count = async ({ region }: VirtualProcess) => {
+      for (let n = 0; n < 20; n++) await region.update<{ n: number }>(id, (draft) => void draft.n++)
+    }
+    await Promise.all([...all, ...all].map(count))
+    for (const { region } of all) expect((await region.get<Counted>(id))?.data).toEqual({ n: 120 })
+  })
+})
+
+describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps', () => {
+  /** Three processes, of which the holder has a copy of a session. */
+  const withCopy = async (seed: string, earlier: readonly string[] = []) => {
+    const three = await openThree(seed, earlier)
+    const { id } = await three.owner.region.create({ n: 0, cart: { a: 1 } }, { subject: 'ada' })
+    await three.holder.region.get(id)
+    await world.after(GRANT_MS)
+    await three.holder.region.get(id)
+    expect(copyOf(three.holder, id)).toMatchObject({ n: 0 })
+    return { ...three, id }
+  }
+
+  type Change = (region: VirtualProcess['region'], id: string) => Promise<unknown>
+  it.each<[string, Change]>([
+    ['an update', (region, id) => region.update(id, { n: 1 })],
+    ['a logout', (region, id) => region.end(id)],
+    ['a new secret', (region, id) => region.rotate(id)],
+    ['a cutoff', (region) => region.endSubject('ada')],
+    ['an end of all', (region) => region.endAll()],
+  ])(
+    '%s invalidates a cached copy by its version stamp, without waiting for a paused process',
+    async (name, change) => {
+      const { holder, other, id } = await withCopy(name)
+      holder.process.pause()
+      expect(await timed(change(other.region, id))).toBeLessThan(20)
+      expect(copyOf(holder, id)).toBeUndefined()
+      holder.process.resume()
+    },
+  )
+
+  it('an owner pushes only the next three changes to a process that makes no further call about the session', async () => {
+    const { owner, holder, id } = await withCopy('pushed')
+    const followed: boolean[] = []
+    for (let n = 1; n <= 4; n++) {
+      const { data } = await owner.region.update(id, { n, cart: { a: null, [`b${n}`]: n } })
+      await world.after(5)
+      const copy = copyOf(holder, id)
+      if (copy) expect(copy).toEqual(data)
+      followed.push(copy !== undefined)
+    }
+    expect(followed).toEqual([true, true, true, false])
+  })
+
+  it('a cached copy that has missed a change does not apply later pushed changes', async () => {
+    const { owner, holder, id } = await withCopy('missed')
+    await owner.region.update(id, { list: [1] })
+    await owner.region.update(id, { n: 1 })
+    await world.after(5)
+    expect((await holder.region.get(id))?.data).toMatchObject({ n: 1, list: [1] })
+  })
+
+  it('a version stamp changes before a read shows a write that was not yet in the journal', async () => {
+    const { owner, holder, id } = await withCopy('pending')
+    const write = owner.region.update(id, { n: 1 })
+    expect((await owner.region.get<Counted>(id))?.data.n).toBe(1)
+    expect(copyOf(holder, id)?.n).not.toBe(0)
+    await write
+  })
+
+  it.each([
+    ['at once', [], false, 0],
+    ['by expiry if the file was deleted', [], true, GRANT_MS],
+    ['by expiry if the next owner has no version stamps', ['other'], false, GRANT_MS],
+    ['by expiry if their process has no version stamps', ['holder'], false, GRANT_MS],
+  ])(
+    "when a shard's owner dies, copies with version stamps are invalidated %s",
+    async (name, earlier, isDeleted, waitMs) => {
+      const { owner, holder, other, id } = await withCopy(name, earlier)
+      holder.process.pause()
+      if (isDeleted) world.marks.deleteAll()
+      owner.process.kill(true)
+      await other.region.count()
+      const took = await timed(other.region.update(id, { n: 1 }))
+      expect(Math.abs(took - waitMs)).toBeLessThan(50)
+      expect(copyOf(holder, id)).toBeUndefined()
+      holder.process.resume()
+    },
+  )
+
+  it.each(['full', 'broken'] as const)(
+    'no process reads a stale copy when version stamps cannot be written to a %s disk',
+    async (state) => {
+      const { owner, holder, id } = await withCopy(state)
+      world.marks.state = state
+      const took = await timed(owner.region.update(id, { n: 1 }))
+      expect(took > GRANT_MS / 2).toBe(state === 'broken')
+      expect((await holder.region.get<Counted>(id))?.data.n).toBe(1)
+      await world.after(GRANT_MS)
+      await holder.region.get(id)
+      // A file that stays would tell the next owner that nothing was granted.
+      expect(copyOf(holder, id)?.n).toBe(state === 'full' ? 1 : undefined)
+    },
+  )
+})

@@ -1,0 +1,79 @@
+/** The health check of a region's processes. */
+import { expect, it, onTestFinished } from 'vitest'
+import { SECRET } from '#support/regions/regions.js'
+import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
+
+const start = () => {
+  const world = new MovingWorld('health')
+  onTestFinished(() => world.close())
+  const open = (name: string, peers: readonly string[] = [], secret = SECRET) =>
+    world.open(name, {
+      ...{ location: `db-${name.split('-')[0]}`, shards: 2, secret },
+      peers: Object.fromEntries(peers.map((peer) => [peer, `ws://${peer}:7100`])),
+    })
+  return { world, open }
+}
+
+const HEALTHY = { isHealthy: true }
+const isHealthy = ({ region }: Running) => region.health().isHealthy
+const unhealthy = (reason: string) => ({ isHealthy: false, reason: expect.stringContaining(reason) })
+
+it('[HEALTH-1] a process is healthy from its opening until it closes, except while its database is away', async () => {
+  const { world, open } = start()
+  const [good, cut] = [await open('eu-1'), await open('eu-2')]
+  expect([good.region.health(), cut.region.health()]).toEqual([HEALTHY, HEALTHY])
+  expect(await cut.region.isCaughtUp()).toBe(true)
+  world.network.block('eu-2', 'db-eu')
+  await world.after(3_000)
+  expect([good.region.health(), cut.region.health()]).toEqual([HEALTHY, unhealthy('storage')])
+  expect(await cut.region.isCaughtUp()).toBe(true)
+  world.network.unblock('eu-2', 'db-eu')
+  await world.until(() => isHealthy(cut), 10_000)
+  const closing = cut.region.close()
+  expect(cut.region.health()).toEqual(unhealthy('closed'))
+  await closing
+})
+
+it('[HEALTH-1] a process stays healthy while another one hands over, or is killed', async () => {
+  const { world, open } = start()
+  const [staying, closing, killed] = [
+    await open('eu-1', ['us']),
+    await open('eu-2', ['us']),
+    await open('eu-3', ['us']),
+  ]
+  expect(staying.region.health()).toEqual(unhealthy('no link to "us" yet'))
+  await world.after(20_000)
+  void world.stop(closing)
+  world.kill(killed.host)
+  for (let step = 0; step < 1_200; step++, await world.after(50)) expect(staying.region.health()).toEqual(HEALTHY)
+})
+
+it.each([
+  ['has another secret', ['sa'], `${SECRET}, mistyped`, 'LINK_SECRET'],
+  ['does not know it', [], SECRET, 'LINK_REGION'],
+])('[HEALTH-2] a new region has not caught up while its peer %s, and says why', async (_, known, secret, code) => {
+  const { world, open } = start()
+  const eu = await open('eu-1', known)
+  const { id } = await eu.region.create({})
+  await world.after(10_000)
+  const added = [await open('sa-1', ['eu'], secret), await open('sa-2', ['eu'], secret)]
+  await world.after(30_000)
+  for (const { region, faults } of added) {
+    expect([await region.isCaughtUp(), region.health()]).toEqual([false, unhealthy(code)])
+    expect(faults).toEqual([expect.stringContaining(`${code}: the region cannot catch up with "eu"`)])
+  }
+  expect(eu.region.health()).toEqual(HEALTHY)
+  await world.restart(eu, { ...eu.options, secret, peers: { sa: null } })
+  await world.until(() => added.every(isHealthy))
+  expect((await added[0]!.region.get(id))?.id).toBe(id)
+})
+
+it('[HEALTH-2] another peer stands in for one that refuses, but only if it has sessions', async () => {
+  const { world, open } = start()
+  await open('eu-1')
+  const [us, sa] = [await open('us-1', ['eu', 'sa']), await open('sa-1', ['eu', 'us'])]
+  await world.after(30_000)
+  expect([us, sa].map(isHealthy)).toEqual([false, false])
+  for (let count = 0; count < 20; count++) await us.region.create({})
+  await world.until(() => isHealthy(sa), 5_000)
+})

@@ -1,0 +1,27 @@
+/** Checks that the simulator detects every seeded bug, so that a clean run means something. */
+import { AIMED_BUGS, ALL_MUTATIONS, aimedAt, BASIC_PLANS, runPlan, tryMutation, type WorldKind } from '@sojourn/sim'
+import { describe, expect, it } from 'vitest'
+import { EVERYTHING } from '#support/runs.js'
+import { expectClean } from '#support/simulation/clean-world.js'
+
+describe('the simulator', () => {
+  it.runIf(EVERYTHING).each(AIMED_BUGS)(
+    '[SIM-1] the simulator finds no violation in the plans that target the seeded bug %s while that bug is off',
+    async (bug) => {
+      const { worlds = 'regions' } = ALL_MUTATIONS.find(({ name }) => name === bug)!
+      for (let seed = 1; seed <= 5; seed++)
+        expectClean(await runPlan(aimedAt(bug, BASIC_PLANS[worlds as WorldKind](seed))), bug)
+    },
+  )
+
+  // Searching for all of them takes minutes. found-worlds.ci.test.ts replays some from stored plans.
+  it.runIf(EVERYTHING).concurrent.each(ALL_MUTATIONS.map((each) => [each.name, each] as const))(
+    '[SIM-4] the simulator detects the seeded bug %s',
+    { timeout: 1_800_000 },
+    async (_, mutation) => {
+      const caught = await tryMutation(mutation)
+      expect(caught, `${mutation.what}: no checker noticed within ${mutation.within} seeds`).toBeDefined()
+      expect(caught!.what).not.toContain('a mutation no longer applies')
+    },
+  )
+})

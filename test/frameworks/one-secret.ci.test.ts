@@ -1,0 +1,128 @@
+/** An Express app that signs its cookies with the keys of its region, begins to sign, and rotates its secret. */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type AnyData, systemClock } from '@sojourn/core/internal'
+import { type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
+import { openRegion, type Region, type RegionOptions } from '@sojourn/region'
+import { registerMetrics } from '@sojourn/region/admin'
+import express from 'express'
+import { Registry } from 'prom-client'
+import { session } from 'sojourn/express'
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { serving } from '#support/adapters/answers.js'
+
+const [OLD, NEW] = ['the secret of the region until today', 'the secret of the region from tomorrow']
+
+let location: string
+let aheadMs: number
+const clock = { ...systemClock, now: () => systemClock.now() + aheadMs }
+
+beforeEach(async () => {
+  location = await mkdtemp(join(tmpdir(), 'sojourn-secret-'))
+  aheadMs = 0
+  onTestFinished(() => rm(location, { recursive: true, force: true }))
+})
+
+/** Lets enough time pass that the next request renews its session. */
+const awaitRenewal = () => {
+  aheadMs += 5 * 60_000
+}
+
+const signed = (sessions: Region): SessionCookieOptions => ({ keys: sessions.cookieKeys })
+
+/** Starts one instance of the app. */
+const start = async (options: Partial<RegionOptions>, cookieOf = signed) => {
+  const sessions = await openRegion({ region: 'eu', location, shards: 1, ports: { clock }, ...options })
+  const app = express().use(session({ sessions, cookie: cookieOf(sessions), subject: (data) => data.user }))
+  app.get('/login', (req: AnyData, res) => res.json(Object.assign(req.session, { user: 'ada' }).user))
+  app.get('/', (req: AnyData, res) => res.json(req.session.user ?? null))
+  const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await Promise.all([stop(), sessions.close()])))
+  const get = (path: string, cookie: string) => fetch(url + path, { headers: { cookie } })
+  const cookieIn = (response: Response) => response.headers.getSetCookie()[0]!.split(';')[0]!
+  return {
+    sessions,
+    login: async () => cookieIn(await get('/login', '')),
+    renew: async (cookie: string) => cookieIn(await get('/', cookie)),
+    usersOf: (...cookies: string[]) => Promise.all(cookies.map(async (cookie) => (await get('/', cookie)).json())),
+  }
+}
+
+it('[SECRET-1] with cookieKeys, an id opens its session only with a valid signature', async () => {
+  const app = await start({ secret: OLD })
+  const cookie = await app.login()
+  const [bare] = cookie.split('!')
+  const forged = cookie.replace(/[^!]+$/, 'A'.repeat(43))
+  expect(await app.usersOf(cookie, bare!, forged)).toEqual(['ada', null, null])
+})
+
+it('[SECRET-1] cookieKeys are the same in every region and version, and undefined without a secret', async () => {
+  await using keyed = await openRegion({ region: 'us', location: ':memory:', secret: OLD, subjectKey: NEW })
+  await using keyless = await openRegion({ region: 'us', location: ':memory:', acceptedSecret: OLD })
+  // From `openssl kdf`.
+  expect(keyed.cookieKeys!.map((key) => Buffer.from(key).toString('hex'))).toEqual([
+    '8d6bd02366225f9e4dc6fca395220a9ee7dba0f6638d079508f38a27154be077',
+  ])
+  expect(keyless.cookieKeys).toBeUndefined()
+})
+
+it('[SECRET-1] an app that does not ask for cookieKeys accepts the unsigned cookies that it writes itself', async () => {
+  const app = await start({ secret: OLD }, () => ({}))
+  const created = await app.sessions.create({ user: 'ada' }, { subject: 'ada' })
+  expect(await app.usersOf(sessionCookie().serialize(created).split(';')[0]!)).toEqual(['ada'])
+})
+
+it('[SECRET-2] a rolling deploy with acceptUnsigned starts signing cookies without logging an active user out', async () => {
+  const before = await start({ secret: OLD }, () => ({}))
+  const during = await start({ secret: OLD }, (sessions) => ({ ...signed(sessions), acceptUnsigned: true }))
+  const [unsigned, fresh] = [await before.login(), await during.login()]
+  for (const app of [before, during]) expect(await app.usersOf(unsigned, fresh)).toEqual(['ada', 'ada'])
+
+  awaitRenewal()
+  const renewed = await during.renew(unsigned)
+  const after = await start({ secret: OLD })
+  expect(await after.usersOf(renewed, fresh, unsigned)).toEqual(['ada', 'ada', null])
+})
+
+it('[SECRET-3] a rolling rotation of the secret logs no active user out, and then refuses cookies of the old secret', async () => {
+  let app = await start({ secret: OLD })
+  const first = await app.login()
+  let cookies = [first]
+  const steps = [{ secret: OLD, acceptedSecret: NEW }, { secret: NEW, acceptedSecret: OLD }, { secret: NEW }]
+  for (const step of steps) {
+    const next = await start({ ...step, subjectKey: OLD })
+    cookies.push(await app.login(), await next.login())
+    for (const each of [app, next]) expect(await each.usersOf(...cookies)).toEqual(cookies.map(() => 'ada'))
+    await app.sessions.close()
+    app = next
+    awaitRenewal()
+    cookies = await Promise.all(cookies.map(app.renew))
+  }
+  expect(await app.usersOf(first, cookies[0]!)).toEqual([null, 'ada'])
+  await app.sessions.endSubject('ada')
+  expect(await app.usersOf(...cookies)).toEqual(cookies.map(() => null))
+})
+
+it('[SECRET-3] a metric counts each request whose cookie the old secret has signed', async () => {
+  const before = await start({ secret: OLD })
+  const old = await before.login()
+  await before.sessions.close()
+  const app = await start({ secret: NEW, acceptedSecret: OLD, subjectKey: OLD })
+  const registry = new Registry()
+  registerMetrics(app.sessions, registry)
+  const uses = async () => (await registry.getSingleMetric('sojourn_old_key_cookies_total')!.get()).values[0]!.value
+  const [usesBefore, fresh] = [await uses(), await app.login()]
+  expect(await app.usersOf(old, fresh, old, fresh)).toEqual(Array(4).fill('ada'))
+  expect((await uses()) - usesBefore).toBe(2)
+})
+
+it('[SECRET-1] white space around a secret causes a warning that does not show it', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  await start({ secret: `${OLD}\n` })
+  const warnings = warn.mock.calls.map(([message]) => message).join()
+  expect(warnings).toContain('secret has white space around it')
+  expect(warnings).not.toContain(OLD)
+})

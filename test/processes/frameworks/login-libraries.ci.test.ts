@@ -1,0 +1,111 @@
+/** The real express-openid-connect, with the recipe of docs/logins.md. */
+import { randomUUID } from 'node:crypto'
+import { rm, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { AnyData } from '@sojourn/core'
+import express, { type Express } from 'express'
+import { exportJWK, generateKeyPair, SignJWT } from 'jose'
+import { SojournStore } from 'sojourn'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { serving } from '#support/adapters/answers.js'
+import { install } from '#support/adapters/project.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
+import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
+
+const installed = await install('login-libraries', { 'express-openid-connect': '3.4.0' })
+
+const LOGOUT = { events: { 'http://schemas.openid.net/event/backchannel-logout': {} } }
+
+const listening = async (app: Express) => {
+  const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await stop()))
+  return url
+}
+
+/** A provider whose code is the nonce of the login, and whose only user is ada. */
+const startProvider = async () => {
+  const { privateKey, publicKey } = await generateKeyPair('RS256')
+  const app = express().use(express.urlencoded())
+  const issuer = await listening(app)
+  const token = (claims: object) =>
+    new SignJWT({ iss: issuer, aud: 'shop', sub: 'ada', jti: randomUUID(), ...claims })
+      .setProtectedHeader({ alg: 'RS256' })
+      .setIssuedAt()
+      .setExpirationTime('1h')
+      .sign(privateKey)
+  const answers: Record<string, (body: AnyData) => Promise<object>> = {
+    '/keys': async () => ({ keys: [await exportJWK(publicKey)] }),
+    '/token': async ({ code }) => ({
+      token_type: 'Bearer',
+      access_token: code,
+      id_token: await token({ nonce: code }),
+    }),
+    '/.well-known/openid-configuration': async () => ({
+      issuer,
+      jwks_uri: `${issuer}/keys`,
+      token_endpoint: `${issuer}/token`,
+      authorization_endpoint: `${issuer}/authorize`,
+    }),
+  }
+  app.use(async (req, res) => void res.json(await answers[req.path]!(req.body)))
+  return { issuer, token }
+}
+
+const startApp = async (stores: object) => {
+  const { auth } = createRequire(join(installed!, 'package.json'))('express-openid-connect')
+  const [{ issuer, token }, app] = [await startProvider(), express()]
+  const baseURL = await listening(app)
+  const client = { clientID: 'shop', clientSecret: 'of the shop', authorizationParams: { response_type: 'code' } }
+  app.use(auth({ issuerBaseURL: issuer, baseURL, secret: 'of the cookies', authRequired: false, ...client, ...stores }))
+  app.get('/', (req: AnyData, res) => res.json(req.oidc.user?.sub ?? null))
+  const cookies = new Map<string, string>()
+  const get = async (path: string) => {
+    const headers = { cookie: [...cookies.values()].join('; ') }
+    const response = await fetch(baseURL + path, { headers, redirect: 'manual' })
+    for (const [pair = ''] of response.headers.getSetCookie().map((line) => line.split(';')))
+      cookies.set(pair.split('=')[0]!, pair)
+    return response
+  }
+  const user = async () => (await get('/')).json()
+  /** Logs in, and out at the provider. Returns the user after each. */
+  return async () => {
+    const { searchParams } = new URL((await get('/login')).headers.get('location')!)
+    await get(`/callback?code=${searchParams.get('nonce')}&state=${searchParams.get('state')}`)
+    const before = await user()
+    const body = new URLSearchParams({ logout_token: await token(LOGOUT) })
+    await fetch(`${baseURL}/backchannel-logout`, { method: 'POST', body })
+    return [before, await user()]
+  }
+}
+
+describe.skipIf(!installed)('[EXPR-16] express-openid-connect', () => {
+  const watchWarnings = () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    return () => warn.mock.calls.map(([, options]) => (options as AnyData)?.code)
+  }
+
+  it('express-openid-connect applies every back-channel logout of a user with the stores from the manual', async () => {
+    const directory = await emptyDirectory()
+    onTestFinished(() => rm(directory, { recursive: true }))
+    const file = join(directory, 'openid-stores.mjs')
+    await writeFile(file, snippetsOfPage('docs/logins.md').find(({ mark }) => mark === 'file: openid-stores.mjs')!.code)
+    const { stores } = await import(pathToFileURL(file).href)
+    const round = await startApp(stores((await regionOfTest()).sessions))
+    for (let count = 0; count < 3; count++) expect(await round()).toEqual(['ada', null])
+  })
+
+  it('express-openid-connect causes one warning if it keeps its logouts in a SojournStore', async () => {
+    const codes = watchWarnings()
+    const store = new SojournStore({ sessions: (await regionOfTest()).sessions })
+    const round = await startApp({ session: { store }, backchannelLogout: true })
+    await round()
+    expect(codes()).not.toContain('SOJOURN_ENDED_ID')
+    await round()
+    await round()
+    expect(codes().filter((code) => code === 'SOJOURN_ENDED_ID')).toHaveLength(1)
+  })
+})

@@ -1,0 +1,48 @@
+/** The guard of docs/frameworks.md, in the development server of Next.js with Turbopack. */
+import { expect, it, onTestFinished } from 'vitest'
+import { buildProject, inFullRun, startProject } from '#support/adapters/project.js'
+import { snippetsOfPage } from '#support/pages/snippets.js'
+
+const { code: guard } = snippetsOfPage('docs/frameworks.md').find(({ code }) => code.includes('function guard'))!
+
+const FILES = {
+  'package.json': JSON.stringify({ type: 'module', scripts: { start: 'next dev --turbopack --hostname localhost' } }),
+  // Version 15 has no `cacheComponents`.
+  'next.config.js': "export default { serverExternalPackages: ['sojourn', 'prom-client'] }",
+  'app/[path]/route.js': `import { getSession } from '../../sessions.js'
+export const GET = () => new Response('account')
+export const POST = async () => {
+  const session = await getSession()
+  session.user = 'ada'
+  await session.save()
+  return new Response()
+}`,
+}
+
+const VERSIONS = {
+  '15.5.31': { 'middleware.js': guard },
+  '16.5.2': { 'proxy.js': guard.replace(/^export const config.*$/m, '') },
+}
+
+await inFullRun('a guard in Next.js', async () => {
+  for (const [next, files] of Object.entries(VERSIONS)) {
+    const project = await buildProject(
+      'examples/next',
+      { next, react: '19.2.0', 'react-dom': '19.2.0' },
+      { ...FILES, ...files },
+    )
+
+    it.skipIf(!project)(
+      `[README-1] the manual's route guard lets only logged-in users through in Next.js ${next}`,
+      async () => {
+        const { url, stop } = await startProject(project!)
+        onTestFinished(stop)
+        const statusOf = async (cookie = '') =>
+          (await fetch(`${url}/account`, { headers: { cookie }, redirect: 'manual' })).status
+        expect(await statusOf()).toBe(307)
+        const login = await fetch(`${url}/login`, { method: 'POST' })
+        expect(await statusOf(login.headers.getSetCookie().at(-1)?.split(';')[0])).toBe(200)
+      },
+    )
+  }
+})

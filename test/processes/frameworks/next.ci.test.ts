@@ -1,0 +1,17 @@
+/** Next.js, in the oldest and the newest major version that `sojourn/next` supports. */
+import { describeExample } from '#support/adapters/example.js'
+import { describeProject, inFullRun } from '#support/adapters/project.js'
+
+const REACT = { react: '19.2.0', 'react-dom': '19.2.0' }
+const NEWEST = { next: '16.5.2', ...REACT }
+const TRAITS = {
+  hasLastingCookies: true,
+  endings: { 'thrown-redirect': 'saved', 'thrown-refusal': 'saved', 'after-cancel': 'needs save', setsCookies: false },
+} as const
+
+await describeProject('Next.js 16', 'next', NEWEST, TRAITS)
+
+await inFullRun('Next.js 15, and the example', async () => {
+  await describeProject('Next.js 15', 'next', { next: '15.5.0', ...REACT }, TRAITS)
+  await describeExample('next', NEWEST, { restarts: true })
+})

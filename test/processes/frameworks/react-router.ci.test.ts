@@ -1,0 +1,19 @@
+/** React Router in framework mode, from the first version with middleware. */
+import { describeExample } from '#support/adapters/example.js'
+import { describeProject, inFullRun, NODE_24 } from '#support/adapters/project.js'
+
+const versions = (version: string) =>
+  Object.fromEntries(
+    ['react-router', '@react-router/dev', '@react-router/node', '@react-router/serve'].map((name) => [name, version]),
+  )
+
+const FLAG_OF_7 = { 'react-router.config.js': 'export default { future: { v8_middleware: true } }' }
+const endings = { 'thrown-redirect': 'saved', 'thrown-refusal': 'saved' } as const
+
+await describeProject('React Router 8', 'react-router', { ...versions('8.5.5'), ...NODE_24 }, { endings })
+
+await inFullRun('React Router 7, and the example', async () => {
+  await describeProject('React Router 7.9', 'react-router', versions('7.9.0'), { files: FLAG_OF_7 })
+  await describeProject('React Router 7', 'react-router', versions('7.18.7'), { files: FLAG_OF_7, endings })
+  await describeExample('react-router', versions('7.18.7'))
+})

@@ -1,0 +1,100 @@
+/** TypeScript knows the fields of a session in each framework, and keeps the types of other session libraries. */
+import { expect, it } from 'vitest'
+import { compile } from '#support/pages/compiled.js'
+import { snippetsOfPage } from '#support/pages/snippets.js'
+
+const HEAD = `import fastify, { type FastifyRequest } from 'fastify'
+import type { MiddlewareOptions } from 'sojourn/fastify'
+declare module 'fastify' {
+  interface Session {
+    user?: string
+  }
+}
+declare const options: MiddlewareOptions
+declare const request: FastifyRequest
+export const user: string | undefined = request.session.user
+`
+
+const APPS = {
+  Fastify: `${HEAD}
+import { session } from 'sojourn/fastify'
+await fastify().register(session, options)
+request.session.remember('30 days')
+request.session.set('user', 'ada')
+// @ts-expect-error
+request.session.set('user', 1)
+// @ts-expect-error
+request.session.unknown`,
+  'Fastify with @fastify/session': `${HEAD}
+import session from '@fastify/session'
+import { SojournStore } from 'sojourn/fastify'
+await fastify().register(session, { secret: 'a secret', store: new SojournStore({ sessions: options.sessions as never }) })
+request.session.touch()
+// @ts-expect-error
+request.session.remember('30 days')`,
+  Koa: `import Koa from 'koa'
+import { type MiddlewareOptions, session } from 'sojourn/koa'
+declare const options: MiddlewareOptions
+new Koa().use(session<{ user?: string }>(options)).use((ctx) => {
+  const user: string | undefined = ctx.session.user
+  ctx.session.remember('30 days')
+  // @ts-expect-error
+  ctx.session.user = 1
+  ctx.body = user
+})`,
+  Nuxt: `import { createApp, defineEventHandler } from 'h3'
+import { type AppSession, type MiddlewareOptions, session } from 'sojourn/nuxt'
+declare module 'h3' {
+  interface H3EventContext {
+    session: AppSession<{ user?: string }>
+  }
+}
+declare const options: MiddlewareOptions
+createApp().use(defineEventHandler(session(options))).use(defineEventHandler(({ context }) => {
+  // @ts-expect-error
+  context.session.user = 1
+  return context.session.user
+}))`,
+}
+
+const { code: manualOptions } = snippetsOfPage('docs/frameworks.md').find(({ mark }) => mark === 'file: session.mjs')!
+/** The manual's options, with the type of their comment as an annotation. */
+const OPTIONS = manualOptions.replace(/\/\*\* @type \{(.*)\} \*\/\nexport const options/, 'export const options: $1')
+
+it.each(['express', 'hono', 'koa', 'next', 'nuxt', 'sveltekit'])(
+  "the manual's options compile for sojourn/%s, and a misspelt field in `subject` does not",
+  async (adapter) => {
+    const app = `${OPTIONS}
+import { session } from 'sojourn/${adapter}'
+type Shop = { user?: string; cart: string[] }
+export const { sessions, close } = session<Shop>(options)
+session({ ...options, subject: (session) => session.passport?.user })
+session({ ...options, subject: (session: Shop) => session.user })
+// @ts-expect-error
+session<Shop>({ ...options, subject: (session) => session.typo })
+// @ts-expect-error
+export const wrong: typeof options = { ...options, subject: (session) => session.typo }`
+    expect(await compile([app], 'bundler')).toEqual({ errors: '', emitted: [] })
+  },
+)
+
+it.each(Object.entries(APPS))('TypeScript checks the declared session fields of an app on %s', async (_name, app) => {
+  expect(await compile([app], 'bundler')).toEqual({ errors: '', emitted: [] })
+})
+
+it('names and types of earlier releases still compile', async () => {
+  const app = `import { Guest, serveConsole } from '@sojourn/server'
+import { SojournStore } from 'sojourn'
+import { session } from 'sojourn/express'
+import type { MiddlewareOptions } from 'sojourn/fetch'
+declare const options: MiddlewareOptions
+const onDropped = (reason: 'ended' | 'away' | 'displaced') => console.log(reason)
+session({ ...options, onDropped })
+new SojournStore({ sessions: options.sessions, onDropped })
+// @ts-expect-error
+session({ ...options, onDropped: (reason: number) => console.log(reason) })
+const others: Guest[] = []
+const join = () => Guest.join({ visit: { location: 'data' }, showData: [], others: () => others, failed() {} })
+await serveConsole(join, 0, console.error)`
+  expect(await compile([app], 'bundler')).toEqual({ errors: '', emitted: [] })
+})

@@ -1,0 +1,332 @@
+/** The snippets of README.md and docs/ work as the pages say, without changes. */
+import { createHmac } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { Browser } from '#support/adapters/browser.js'
+import { compile } from '#support/pages/compiled.js'
+import {
+  emptyDirectory,
+  PAGES,
+  type PageSnippet,
+  type Running,
+  runSnippet,
+  snippetsOfPage,
+} from '#support/pages/snippets.js'
+import { run } from '#support/processes/program.js'
+import { Opened } from '#support/regions/serve.js'
+import { hasRedis, startRedis } from '#support/services/redis.js'
+import { ROOT } from '#support/sources.js'
+import { until } from '#support/until.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+const snippets = PAGES.flatMap(snippetsOfPage)
+const nameOf = ({ page, line }: PageSnippet): string => `${page}:${line}`
+const marked = (mark: string) =>
+  snippets.filter((snippet) => snippet.mark === mark).map((snippet) => [nameOf(snippet), snippet] as const)
+
+/** How a test runs a snippet, here, in docs-shell.ci.test.ts and in services/postgres/scaling.full.test.ts. */
+const WAYS: { readonly [mark: string]: readonly string[] } = {
+  'run: script': ['js', 'ts'],
+  'run: page': ['js'],
+  'run: region': ['js', 'ts'],
+  'run: app': ['js', 'ts'],
+  'run: second region of the app': ['js'],
+  'run: path of growth': ['js'],
+  'run: login app': ['js'],
+  'run: framework': ['js', 'ts'],
+  'run: client': ['js', 'ts'],
+  'run: app from redis': ['js'],
+  'run: types only, for the module declares and does nothing': ['ts'],
+  'run: import from redis': ['sh'],
+  'run: server': ['sh'],
+  'run: operators of the server': ['sh'],
+  'run: transcript of the demo': ['console'],
+  'run: transcript of the demo, started again': ['console'],
+}
+
+describe("[README-1] the annotations of the manual's snippets", () => {
+  it('every snippet of the manual has an annotation that says how it is tested, or why it is not run', () => {
+    expect(snippets.length).toBeGreaterThan(30)
+    const strays = snippets.filter(({ mark = '', language }) => {
+      if (/^not run: .{20,}/.test(mark)) return false
+      return mark.startsWith('file: ') ? language !== 'js' : !WAYS[mark]?.includes(language)
+    })
+    expect(strays.map((snippet) => `${nameOf(snippet)}: ${snippet.mark}`)).toEqual([])
+  })
+
+  it('every known annotation is used by some snippet', () => {
+    expect(Object.keys(WAYS).filter((mark) => marked(mark).length === 0)).toEqual([])
+  })
+
+  it('every code fence of a page is recognized as a snippet', () => {
+    for (const page of PAGES) {
+      const fences = readFileSync(join(ROOT, page), 'utf8').match(/^```/gm)?.length ?? 0
+      expect(snippetsOfPage(page), page).toHaveLength(fences / 2)
+    }
+  })
+})
+
+const typed = snippets.filter(({ language, mark }) => language === 'ts' && !mark?.startsWith('not run: '))
+const emitted = new Map<string, string>()
+
+beforeAll(async () => {
+  const made = await compile(
+    typed.map(({ code }) => code),
+    'nodenext',
+  )
+  for (const [index, code] of made.emitted.entries()) emitted.set(nameOf(typed[index]!), code)
+})
+
+describe("[README-2] the manual's TypeScript snippets", () => {
+  it.each(['nodenext', 'bundler'] as const)(
+    "the manual's TypeScript snippets compile in strict mode with the module resolution %s",
+    async (resolution) => {
+      expect(typed.length).toBeGreaterThan(3)
+      const codes = typed.map(({ code }) => code)
+      expect((await compile(codes, resolution)).errors).toBe('')
+    },
+  )
+
+  it('a snippet with an invalid duration fails to compile', async () => {
+    const wrong = "import type { Duration } from 'sojourn'\nexport const idle: Duration = '30 months'\n"
+    expect((await compile([wrong], 'bundler')).errors).toContain('30 months')
+  })
+})
+
+/** The JavaScript of a snippet. */
+const javaScriptOf = (snippet: PageSnippet): { readonly code: string } =>
+  snippet.language === 'ts' ? { code: emitted.get(nameOf(snippet)) ?? '' } : snippet
+
+/** The files that a page tells its reader to save, next to each snippet of the page. */
+const filesOf = ({ page }: PageSnippet): Record<string, string> =>
+  Object.fromEntries(
+    snippets.flatMap(({ page: other, mark = '', code }) =>
+      other === page && mark.startsWith('file: ') ? [[mark.slice('file: '.length), code]] : [],
+    ),
+  )
+
+const endedWell = async (running: Running): Promise<void> => {
+  expect({ code: await running.ended(), output: running.output() }).toMatchObject({ code: 0 })
+}
+
+/** Runs a script to its end. It must print the values in the comments after its calls. */
+const expectScript = async (script: { readonly code: string }): Promise<void> => {
+  await using running = await runSnippet(script)
+  await endedWell(running)
+  const bare = (text: string) => text.replaceAll("'", '')
+  for (const [, comment] of script.code.matchAll(/console\.log\(.*\) +\/\/ ('[^'\n]*'|\{.*\})/g))
+    expect(bare(running.output())).toContain(bare(comment!))
+}
+
+describe.each(marked('run: script'))("the manual's script %s", (_name, snippet) => {
+  it("[README-1] the manual's script runs to completion in one region without a secret", () =>
+    expectScript(javaScriptOf(snippet)))
+})
+
+describe.each(PAGES.filter((page) => marked('run: page').some(([, snippet]) => snippet.page === page)))(
+  'the snippets of %s',
+  (page) => {
+    it('[README-1] the snippets of a page form one program, which runs to completion', () =>
+      expectScript({
+        code: marked('run: page')
+          .filter(([, snippet]) => snippet.page === page)
+          .map(([, { code }]) => code)
+          .join('\n'),
+      }))
+  },
+)
+
+describe.each(marked('run: region'))("the manual's region snippet %s", (_name, snippet) => {
+  it("[README-1] the manual's region snippet listens for its peers, and keeps running while they are down", async () => {
+    await using running = await runSnippet(javaScriptOf(snippet), { env: { SOJOURN_SECRET: 'a secret of the tests' } })
+    expect(await running.port(7101)).toBeGreaterThan(0)
+    await until(() => running.output().includes('us'), 'the links')
+    expect(running.output()).not.toMatch(/\bError\b|SojournError/)
+  })
+})
+
+describe.each(marked('run: app'))("the manual's app %s", (_name, snippet) => {
+  it("[README-1] the manual's app keeps a separate session for each browser on http://localhost", async () => {
+    await using running = await runSnippet(javaScriptOf(snippet))
+    const url = `http://localhost:${await running.port(3000)}`
+    const browser = new Browser()
+    expect(await browser.json('GET', url)).toEqual({ views: 1 })
+    expect(await browser.json('GET', url)).toEqual({ views: 2 })
+    // Another browser gets its own session.
+    expect(await new Browser().json('GET', url)).toEqual({ views: 1 })
+    expect(running.output()).toBe('')
+  })
+})
+
+describe('the app on the demo page', () => {
+  it('[DEMO-7] the app on the demo page keeps the items of overlapping requests, and drops the cart at a logout', async () => {
+    const code = readFileSync(join(ROOT, 'packages/console/web/demo/express-shop.mjs'), 'utf8')
+    await using running = await runSnippet({ code })
+    const url = `http://localhost:${await running.port(3000)}`
+    const browser = new Browser()
+    const add = (item: string, from = browser) => from.json('POST', `${url}/cart/${item}`)
+    await add('tea')
+    await Promise.all([add('honey'), add('milk')])
+    expect((await add('bread')).sort()).toEqual(['bread', 'honey', 'milk', 'tea'])
+    const old = browser.copy()
+    await browser.request('POST', `${url}/logout`)
+    expect(await add('jam', old)).toEqual(['jam'])
+  })
+})
+
+describe.each(marked('run: second region of the app'))('the regions of %s', (_name, lines) => {
+  it("[README-1] the manual's two regions share one view counter, and one keeps serving when the other is down", async () => {
+    const [, app] = marked('run: app').find(([, { page }]) => page === lines.page)!
+    const code = app.code.replace(/^.*openRegion\(.*\n/m, () => lines.code)
+    const browser = new Browser()
+    const viewsAt = async (running: Running) =>
+      (await browser.json('GET', `http://localhost:${await running.port(3000)}`)).views
+    await using eu = await runSnippet({ code })
+    expect([await viewsAt(eu), await viewsAt(eu)]).toEqual([1, 2])
+    const env = { REGION: 'us' }
+    await using us = await runSnippet({ code }, { env, ports: { 7101: await eu.port(7101) } })
+    const url = `http://localhost:${await us.port(3000)}`
+    // A copy, because a region that lacks the session starts another.
+    await until(async () => (await browser.copy().json('GET', url)).views === 3, 'the session to arrive')
+    await eu[Symbol.asyncDispose]()
+    expect(await viewsAt(us)).toBe(4)
+    expect([eu.output(), us.output()]).toEqual(['', ''])
+  })
+})
+
+describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) => {
+  it("[README-1] the manual's app logs a visitor in under a new id, and keeps the visitor's cart", async () => {
+    await using running = await runSnippet(javaScriptOf(snippet))
+    const url = `http://localhost:${await running.port(3000)}`
+    const browser = new Browser()
+    await browser.json('GET', url)
+    const guest = browser.copy()
+    await browser.json('POST', `${url}/login/ada`)
+    expect(await browser.json('GET', url)).toEqual({ user: 'ada', cart: { tea: 1 } })
+    expect((await guest.json('GET', url)).user).toBe(null)
+    expect(await browser.json('GET', `${url}/devices`)).toEqual([expect.objectContaining({ isThis: true })])
+    const old = browser.copy()
+    await browser.json('POST', `${url}/logout`)
+    expect((await old.json('GET', url)).user).toBe(null)
+    const phone = new Browser()
+    await phone.json('POST', `${url}/login/ada`)
+    expect(await phone.json('POST', `${url}/logout-everywhere`)).toMatchObject({ ended: 1 })
+    expect((await phone.json('GET', url)).user).toBe(null)
+    expect(running.output()).toBe('')
+  })
+
+  it("[README-1] the manual's app sets a Secure cookie in production, and only over HTTPS", async () => {
+    const production = { NODE_ENV: 'production', SUBJECT_KEY: 'a secret of the tests, at length' }
+    const env = { ...production, COOKIE_SECRET: 'another secret of the tests, at length' }
+    await using running = await runSnippet(javaScriptOf(snippet), { env })
+    const url = `http://localhost:${await running.port(3000)}`
+    // The cookie is set only over HTTPS, which the proxy in front reports.
+    expect((await fetch(url)).headers.getSetCookie()).toEqual([])
+    const response = await fetch(url, { headers: { 'x-forwarded-proto': 'https' } })
+    expect([response.status, response.headers.getSetCookie()]).toEqual([200, [expect.stringContaining('; Secure;')]])
+    await using secretless = await runSnippet(javaScriptOf(snippet), { env: production })
+    expect(await secretless.ended()).toBe(1)
+    expect(secretless.output()).toContain('Set COOKIE_SECRET')
+  })
+})
+
+describe.each(marked('run: framework'))("the manual's app %s", (_name, snippet) => {
+  it("[README-1] the manual's app logs a user in under a new id, and recognizes the user in later requests", async () => {
+    const secret = 'a secret of the tests, at length'
+    const env = { APP_URL: 'http://localhost:3000', SOJOURN_SECRET: secret }
+    await using running = await runSnippet(javaScriptOf(snippet), { env, files: filesOf(snippet) })
+    const url = `http://localhost:${await running.port(3000)}`
+    const browser = new Browser()
+    const logIn = (username: string) => browser.json('POST', `${url}/login`, { username, password: 'any' })
+    expect(await browser.json('GET', url)).toEqual({ user: null })
+    expect(await logIn('ada')).toEqual({ user: 'ada' })
+    const old = browser.copy()
+    expect(await logIn('bob')).toEqual({ user: 'bob' })
+    expect(await browser.json('GET', url)).toEqual({ user: 'bob' })
+    expect(await old.json('GET', url)).toEqual({ user: null })
+  })
+})
+
+describe.each(marked('run: client'))("the manual's client snippet %s", (_name, snippet) => {
+  it("[README-1] the manual's client snippet connects to a server that has the token shown on the page", async () => {
+    const shop = { name: 'shop', scope: 'write' } as const
+    const tokens = { check: (token: string) => (token === 'a-token-of-the-shop' ? shop : undefined) }
+    const { listener } = await opened.serve({ tokens })
+    await using running = await runSnippet(javaScriptOf(snippet), { ports: { 7401: listener.address.port } })
+    await until(() => listener.status().totals.accepted > 0, running.output)
+    expect(running.output()).toBe('')
+  })
+})
+
+// Moving from Redis.
+
+/** The session as connect-redis stores it, under its id. */
+const oldSession = (views: number) =>
+  JSON.stringify({
+    cookie: { originalMaxAge: 600_000, expires: new Date(4e12), httpOnly: true, path: '/' },
+    views,
+    user: 'ada',
+  })
+
+/** Signs an id as express-session does, with the secret of the page. */
+const cookieOf = (sid: string): string => {
+  const mac = createHmac('sha256', 'as before').update(sid).digest('base64').replace(/=+$/, '')
+  return `connect.sid=${encodeURIComponent(`s:${sid}.${mac}`)}`
+}
+
+describe.runIf(hasRedis)("[README-1] the manual's migration from Redis", () => {
+  const [, app] = marked('run: app from redis')[0]!
+  const [, command] = marked('run: import from redis')[0]!
+
+  it("sessions from Redis that have no maxAge get connect-redis's default idle timeout of one day", () => {
+    expect(app.code).toContain("session: { idleTimeout: '1d' }")
+  })
+
+  it('sessions from Redis keep working in the app, and stay ended after a logout', async () => {
+    await using redis = await startRedis()
+    const { client } = redis
+    await client.set('sess:ada', oldSession(7))
+    await using running = await runSnippet(javaScriptOf(app), {
+      env: { COOKIE_SECRET: 'as before' },
+      ports: { 6379: redis.port },
+    })
+    const url = `http://localhost:${await running.port(3000)}`
+    /** The app's answer, and whether the session is `ada`'s: true as long as no cookie names another. */
+    const ask = async (method: string, path = '/') => {
+      const response = await fetch(url + path, { method, headers: { cookie: cookieOf('ada') } })
+      const isAdas = response.headers.getSetCookie().every((cookie) => cookie.startsWith(cookieOf('ada')))
+      return { ...((await response.json()) as { views?: number }), isAdas }
+    }
+    // Two at a time: the session moves once, and keeps its data.
+    const both = await Promise.all([ask('GET'), ask('GET')])
+    expect(both.map(({ views }) => views).sort()).toEqual([8, expect.toBeOneOf([8, 9])])
+    expect(await ask('GET')).toEqual({ views: expect.toBeOneOf([9, 10]), isAdas: true })
+    expect(JSON.parse((await client.get('sess:ada')) ?? '').views).toBe(7)
+    await ask('POST', '/logout')
+    expect(await client.get('sess:ada')).not.toBeNull()
+    expect(await ask('GET')).toEqual({ views: 1, isAdas: false })
+    expect(running.output()).toBe('')
+  })
+
+  it("the manual's import command imports all sessions from Redis", async () => {
+    await using redis = await startRedis()
+    const { client } = redis
+    for (let n = 0; n < 300; n++) await client.set(`sess:${n}`, oldSession(n))
+    await client.set('something else', 'is left alone')
+    const cwd = await emptyDirectory()
+    const env = {
+      NODE_OPTIONS: `--import ${join(ROOT, 'test/support/pages/mapped-ports.mjs')}`,
+      TEST_PORTS: JSON.stringify({ 6379: redis.port }),
+    }
+    expect(await run('sh', ['-ec', command.code], { cwd, env })).toEqual({
+      code: 0,
+      stdout: 'imported: 300\n',
+      stderr: '',
+    })
+    await rm(cwd, { recursive: true })
+  })
+})

@@ -1,0 +1,76 @@
+/** Regions and the client over `fetch` in Bun and Deno, as their makers publish them on npm. */
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { afterEach, expect, it } from 'vitest'
+import { install } from '#support/adapters/project.js'
+import { expectReadmeApp, linkedProject, QUIET } from '#support/pages/readme-app.js'
+import { output } from '#support/processes/program.js'
+import { closeOpened } from '#support/regions/replica.js'
+import { Opened } from '#support/regions/serve.js'
+import { EVERYTHING } from '#support/runs.js'
+import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
+import { ROOT } from '#support/sources.js'
+
+const installed = await install('runtimes', { bun: '1.5.0', deno: '2.9.6' })
+
+const opened = new Opened()
+afterEach(() => opened.close())
+afterEach(closeOpened)
+
+const inEach = it.skipIf(!installed).each([['bun'], ['deno', '--allow-all']])
+
+const programFor = (url: string): string => `
+import { connect } from '@sojourn/client'
+const sessions = await connect({ url: '${url}', timeout: '30s' })
+const { id } = await sessions.create({ cart: { tea: 1 } })
+await sessions.update(id, (draft) => { draft.cart.tea += 1 })
+console.log(JSON.stringify((await sessions.get(id)).data))
+await sessions.close()`
+
+inEach('[EDGE-4] the client over fetch runs in %s', async (runtime, ...args) => {
+  const { listener } = await opened.serve()
+  const input = programFor(`http://127.0.0.1:${listener.address.port}`)
+  const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, '-'], {
+    cwd: ROOT,
+    input,
+    env: QUIET,
+  })
+  expect(JSON.parse(printed)).toEqual({ cart: { tea: 2 } })
+})
+
+inEach("[RUN-1] the README's app runs in %s, with other processes and regions", async (runtime, ...args) => {
+  await using database =
+    (EVERYTHING || runtime === 'bun') && (await hasPostgres()) ? await PostgresServer.start() : undefined
+  await expectReadmeApp([join(installed!, 'node_modules/.bin', runtime), 'run', ...args], database?.url)
+})
+
+const THREADS = `
+import { once } from 'node:events'
+import { isMainThread, parentPort, Worker } from 'node:worker_threads'
+import { openRegion } from 'sojourn'
+const open = () => openRegion({ region: 'eu', location: 'x'.repeat(150), expectEmpty: true })
+if (isMainThread) {
+  const worker = new Worker(new URL(import.meta.url))
+  const [id] = await once(worker, 'message')
+  const sessions = await open()
+  await sessions.increment(id, '/n')
+  await worker.terminate()
+  console.log(JSON.stringify((await sessions.increment(id, '/n')).data))
+  process.exit()
+}
+parentPort.postMessage((await (await open()).create({ n: 1 })).id)
+setInterval(() => {}, 1000)
+`
+
+inEach(
+  "[LOCK-2] in %s, another thread takes over the shards of a terminated one, even if the directory's path is long",
+  async (runtime, ...args) => {
+    const cwd = await linkedProject()
+    await writeFile(join(cwd, 'threads.mjs'), THREADS)
+    const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, 'threads.mjs'], {
+      cwd,
+      env: QUIET,
+    })
+    expect(printed).toBe('{"n":3}')
+  },
+)

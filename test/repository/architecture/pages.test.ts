@@ -1,0 +1,94 @@
+/** The documentation pages: a short README, links that work, and a reference that has every call. */
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname, join, normalize } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { PAGES } from '#support/pages/snippets.js'
+import { filesBelow, ROOT } from '#support/sources.js'
+
+const MAX_README_LINES = 200
+
+const ALL = [
+  ...PAGES,
+  'ARCHITECTURE.md',
+  'SECURITY.md',
+  'CONTRIBUTING.md',
+  'test/nemesis/README.md',
+  ...filesBelow('examples', 'README.md'),
+]
+
+const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
+
+describe('[README-3] the README', () => {
+  it(`the README has at most ${MAX_README_LINES} lines`, () => {
+    expect(read('README.md').trimEnd().split('\n').length).toBeLessThanOrEqual(MAX_README_LINES)
+  })
+})
+
+/** The anchor that GitHub gives a heading. */
+const anchorOf = (heading: string): string =>
+  heading
+    .replace(/`/g, '')
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N} _-]/gu, '')
+    .replace(/ /g, '-')
+
+const LINKING = [
+  ...ALL,
+  'SPEC.md',
+  'CHANGELOG.md',
+  '.changeset/README.md',
+  ...filesBelow('docs/adr', '.md'),
+  ...['packages', 'deploy', 'bench'].flatMap((folder) => filesBelow(folder, 'README.md')),
+]
+
+describe('[README-5] links', () => {
+  it.each(LINKING)('every link in %s has an existing target', (page) => {
+    const text = read(page).replace(/^```[\s\S]*?^```$/gm, '')
+    const targets = [...text.matchAll(/\]\(([^)\s]+)\)|(?:src|srcset)="([^"]+)"/g)].map(
+      ([, link, source]) => link ?? source!,
+    )
+    const dead = targets.filter((target) => {
+      if (/^https?:/.test(target)) return false
+      const [path = '', anchor] = target.split('#')
+      const file = path === '' ? page : normalize(join(dirname(page), path))
+      if (!existsSync(join(ROOT, file))) return true
+      if (anchor === undefined) return false
+      return ![...read(file).matchAll(/^#+ (.*)$/gm)].some(([, heading]) => anchorOf(heading!) === anchor)
+    })
+    expect(dead).toEqual([])
+  })
+})
+
+describe('[README-4] docs/api.md', () => {
+  const page = read('docs/api.md')
+  /** The public methods and getters of a class or an interface. */
+  const callsOf = (path: string, declaration: string): string[] => {
+    const source = read(path)
+    const body = source.slice(source.indexOf(declaration))
+    const members = body
+      .slice(0, body.search(/^}/m))
+      .replace(/\/\*\*(?:(?!\*\/)[\s\S])*@internal(?:(?!\*\/)[\s\S])*\*\/\n.*/g, '')
+    return [...members.matchAll(/^ {2}(?:async \*?|get |readonly )?([a-z]\w+)\??(?:<[^>]*>)?[(:]/gm)].map(
+      ([, name]) => name!,
+    )
+  }
+
+  it('docs/api.md has an example of each call of the session API', () => {
+    const calls = callsOf('packages/core/src/api/session.ts', 'export interface SessionApi').filter(
+      (name) => name !== 'answersWithinMs',
+    )
+    expect(calls).toEqual(expect.arrayContaining(['create', 'endSubject', 'lifetimes', 'now']))
+    const code = [...page.matchAll(/^```js$[\s\S]*?^```$/gm)].join('\n')
+    expect(calls.filter((name) => !page.includes(`\n### ${name}\n`) || !code.includes(`sessions.${name}(`))).toEqual([])
+  })
+
+  it.each([
+    ['packages/replica/src/replica.ts', 'export class Replica'],
+    ['packages/client/src/client.ts', 'export class Client'],
+    ['packages/region/src/region.ts', 'export class Region'],
+  ])('docs/api.md mentions every public method of the class in %s', (path, declaration) => {
+    const calls = callsOf(path, declaration)
+    expect(calls).toContain('status')
+    expect(calls.filter((name) => !new RegExp(`\`${name}\\b|^### ${name}$`, 'm').test(page))).toEqual([])
+  })
+})

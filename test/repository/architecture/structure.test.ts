@@ -1,0 +1,264 @@
+/** The direction of imports, the use of ports, dead code and error codes. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { filesBelow, ROOT, readSource, resolveImport, type Source, testFiles } from '#support/sources.js'
+
+/** The packages that each package may import: the arrows in ARCHITECTURE.md. */
+const MAY_IMPORT: Record<string, readonly string[]> = {
+  core: [],
+  wire: ['core'],
+  net: ['core'],
+  store: ['core'],
+  engines: ['core', 'net'],
+  events: ['core', 'net', 'engines'],
+  replica: ['core', 'wire', 'net', 'store'],
+  middleware: ['core', 'identity'],
+  express: ['core', 'middleware'],
+  client: ['core', 'wire', 'net'],
+  gateway: ['core', 'wire', 'net', 'replica'],
+  region: ['core', 'wire', 'net', 'store', 'engines', 'events', 'client', 'replica', 'gateway'],
+  protocols: ['core', 'wire', 'net', 'region'],
+  server: ['protocols', 'console', 'core', 'wire', 'net', 'store', 'events', 'replica', 'region', 'identity'],
+  cli: ['core', 'wire', 'net', 'store', 'events', 'client', 'middleware', 'region', 'server'],
+  automerge: ['core'],
+  console: ['net'],
+  identity: ['core'],
+  sojourn: [
+    'cli',
+    'client',
+    'core',
+    'engines',
+    'events',
+    'express',
+    'identity',
+    'middleware',
+    'region',
+    'replica',
+    'store',
+  ],
+  sim: ['core', 'wire', 'client', 'middleware', 'net', 'region', 'replica', 'server'],
+}
+
+/** Packages that are not part of the product, with several entry points. */
+const TOOLS: Record<string, readonly string[]> = {
+  sim: ['index', 'main', 'bugs/mutant', 'bugs/mutation-loader', 'bugs/mutation-hooks', 'shop', 'shop/replay'],
+}
+
+/** Each entry point has a twin for CommonJS. */
+const entryPointsOf = (name: string): readonly string[] =>
+  TOOLS[name]?.map((entry) => `packages/${name}/src/${entry}.ts`) ??
+  filesBelow(`packages/${name}/src`, '.cts').map((path) => path.replace('.cts', '.ts'))
+
+/** The only file that uses the real clock, timers and randomness. */
+const SYSTEM = 'packages/core/src/ports/system.ts'
+
+/** The simulator lets promises settle between two events, and measures its own speed. */
+const OUTSIDE = ['packages/sim/src/machine/time.ts', 'packages/sim/src/main.ts']
+
+const BANNED: readonly [pattern: RegExp, what: string][] = [
+  [/\bDate\.now\b|\bnew Date\(\s*\)/, 'the wall clock'],
+  [/\bperformance\b|\bhrtime\b/, 'the monotonic clock'],
+  [/\bset(Timeout|Interval|Immediate)\b|timers\/promises|AbortSignal\.timeout/, 'a timer'],
+  [/\bnextTick\b|\bqueueMicrotask\b/, 'the end of a tick'],
+  [
+    /\bMath\.random\b|\brandom(Bytes|UUID|Int|Fill|FillSync)\b|\bgetRandomValues\b|\bwebcrypto\.(?!(Crypto|JsonWeb)Key\b)/,
+    'entropy',
+  ],
+]
+
+const packages = Object.keys(MAY_IMPORT)
+/** The package of an import: `ws`, `@sojourn/core`, `msgpackr`. */
+const packageOf = (target: string): string => target.split('/', target.startsWith('@') ? 2 : 1).join('/')
+const sourcesOf = (name: string): Source[] => filesBelow(`packages/${name}/src`, '.ts').map(readSource)
+const all = packages.flatMap(sourcesOf)
+const product = packages.filter((name) => !(name in TOOLS)).flatMap(sourcesOf)
+
+describe('[ARCH-1] dependencies between packages', () => {
+  it.each(packages)('@sojourn/%s imports only its own files and its declared dependencies', (name) => {
+    const manifest = JSON.parse(readFileSync(join(ROOT, `packages/${name}/package.json`), 'utf8'))
+    // A package of Sojourn that is only a peer may be missing, so nothing may import it.
+    const peers = Object.entries(manifest.peerDependencies ?? {}).filter(([peer]) => !peer.startsWith('@sojourn/'))
+    const installed = { ...manifest.dependencies, ...Object.fromEntries(peers) }
+    // Private packages are used only here, together with their development dependencies.
+    const declared = Object.keys(manifest.private ? { ...installed, ...manifest.devDependencies } : installed)
+    const allowed = MAY_IMPORT[name]!.map((other) => `@sojourn/${other}`)
+    expect(declared.filter((dependency) => dependency.startsWith('@sojourn/')).sort()).toEqual([...allowed].sort())
+    const strays: string[] = []
+    for (const source of sourcesOf(name))
+      for (const target of source.imports) {
+        if (target.startsWith('node:')) continue
+        if (target.startsWith('.')) {
+          if (!resolveImport(source, target).startsWith(`packages/${name}/src/`))
+            strays.push(`${source.path}: ${target}`)
+        } else if (!declared.includes(packageOf(target)) && !isTypeOnly(source, target))
+          strays.push(`${source.path}: ${target}`)
+      }
+    expect(strays).toEqual([])
+  })
+})
+
+/**
+ * Type-only imports need no package at run time; their types are development dependencies. Sojourn's own packages
+ * always count.
+ */
+const isTypeOnly = (source: Source, target: string): boolean => {
+  if (target.startsWith('@sojourn/')) return false
+  const all = [...source.code.matchAll(new RegExp(`\\b(?:import|export)\\b[^']*'${target}'`, 'g'))]
+  return all.length > 0 && all.every(([statement]) => /^(import|export) type\b/.test(statement))
+}
+
+describe('[ARCH-2] time, randomness and I/O', () => {
+  it('only the file that implements the system ports uses time, randomness and I/O directly', () => {
+    const strays = all
+      .filter(({ path }) => path !== SYSTEM && !OUTSIDE.includes(path))
+      .flatMap(({ path, code }) =>
+        BANNED.filter(([pattern]) => pattern.test(code)).map(([, what]) => `${path}: ${what}`),
+      )
+    expect(strays).toEqual([])
+  })
+
+  it('the patterns that ban direct use of the system do match the file that implements the system ports', () => {
+    const system = readSource(SYSTEM)
+    for (const [pattern, what] of BANNED) {
+      if (what === 'entropy') expect(system.code).toMatch(/randomBytes/)
+      else expect(system.code, what).toMatch(pattern)
+    }
+  })
+
+  it('only the net package opens sockets', () => {
+    const modules = ['ws', 'node:http', 'node:https', 'node:http2', 'node:tls', 'node:net', 'node:dgram']
+    const users = product.filter((source) =>
+      modules.some((name) => source.imports.includes(name) && !isTypeOnly(source, name)),
+    )
+    const strays = users.map(({ path }) => path).filter((path) => !path.startsWith('packages/net/'))
+    // One checks addresses and opens nothing; the other looks for free ports for a cluster on one machine.
+    expect(strays).toEqual(['packages/server/src/admin/hosts.ts', 'packages/cli/src/dev/plan.ts'])
+    expect(users.length).toBeGreaterThan(5)
+    const fetchers = product.filter(({ code }) => /(?<!consumer\.|#)\bfetch\(/.test(code)).map(({ path }) => path)
+    expect(fetchers).toEqual(['packages/net/src/fetch.ts'])
+  })
+
+  it('only the listed files access the disk', () => {
+    const importers: Record<string, readonly string[]> = {
+      level: ['packages/store/src/engines/level-rows.ts', 'packages/store/src/engines/level-module.ts'],
+      'node:fs': [
+        'packages/store/src/engines/level.ts',
+        'packages/store/src/engines/level-rows.ts',
+        'packages/store/src/engines/segment-journal.ts',
+        'packages/store/src/directory/private-directory.ts',
+        'packages/cli/src/backup/backup.ts',
+        'packages/cli/src/terminal/counted.ts',
+        'packages/cli/src/dev/files.ts',
+        'packages/cli/src/admin/directory-owner.ts',
+        'packages/cli/src/backup/restore.ts',
+        'packages/console/src/pages.ts',
+        'packages/net/src/local-address.ts',
+        'packages/net/src/local-socket.ts',
+        'packages/net/src/text-file.ts',
+        'packages/region/src/directory.ts',
+        'packages/region/src/stamp-files.ts',
+        'packages/server/src/files.ts',
+        'packages/store/src/directory/layout.ts',
+        'packages/store/src/directory/small-files.ts',
+        'packages/store/src/directory/lock.ts',
+        'packages/store/src/migration/flat-directory.ts',
+        'packages/store/src/directory/region-marker.ts',
+        'packages/store/src/directory/restored-note.ts',
+      ],
+      'node:fs/promises': [
+        'packages/cli/src/import/json-lines.ts',
+        'packages/events/src/archive/directory.ts',
+        'packages/events/src/sinks/file.ts',
+        'packages/events/src/sinks/json-lines.ts',
+        'packages/region/src/admin/resources.ts',
+        'packages/server/src/files.ts',
+      ],
+    }
+    for (const [module, paths] of Object.entries(importers))
+      expect(
+        product
+          .filter(({ imports }) => imports.includes(module))
+          .map(({ path }) => path)
+          .sort(),
+      ).toEqual([...paths].sort())
+  })
+})
+
+describe('[ARCH-3] dead code', () => {
+  it.each(packages)('every file of @sojourn/%s is reachable from an entry point', (name) => {
+    const byPath = new Map(sourcesOf(name).map((source) => [source.path, source]))
+    const reached = new Set<string>()
+    const visit = (path: string): void => {
+      const source = byPath.get(path)
+      if (source === undefined || reached.has(path)) return
+      reached.add(path)
+      for (const target of source.imports) if (target.startsWith('.')) visit(resolveImport(source, target))
+    }
+    for (const entry of entryPointsOf(name)) visit(entry)
+    expect([...byPath.keys()].filter((path) => !reached.has(path))).toEqual([])
+  })
+
+  it('every export is used by another file', () => {
+    const users = [...all, ...testFiles().map(readSource), ...filesBelow('demo/src', '.ts').map(readSource)]
+    const unused: string[] = []
+    for (const source of all) {
+      // Node.js calls the exports of loader hooks.
+      if (source.path.endsWith('/index.ts') || source.path.endsWith('-hooks.ts')) continue
+      for (const [, kind, name] of source.code.matchAll(/^export (const|class|interface|type|function) (\w+)/gm)) {
+        const uses = (user: Source) => user.code.match(new RegExp(`\\b${name}\\b`, 'g'))?.length ?? 0
+        // A type used only in its own file may be exported, for readers of the declarations.
+        const isType = kind === 'interface' || kind === 'type'
+        const isUsed = (isType && uses(source) > 1) || users.some((user) => user.path !== source.path && uses(user) > 0)
+        if (!isUsed) unused.push(`${source.path}: ${name}`)
+      }
+    }
+    expect(unused).toEqual([])
+  })
+
+  it('every file starts with a comment that describes it', () => {
+    const opens = /^(#![^\n]*\n)?(\/\/\/ <reference[^\n]*\n)?\/\*\*/
+    const plain = all.filter(({ path }) => !path.endsWith('.generated.ts'))
+    expect(plain.filter(({ text }) => !opens.test(text)).map(({ path }) => path)).toEqual([])
+  })
+})
+
+describe('[ARCH-4] error codes', () => {
+  const table = readSource('packages/core/src/errors/errors.ts')
+  const codes = [...table.code.matchAll(/^ {2}([A-Z_]+):/gm)].map((match) => match[1]!)
+
+  it('every code in the error table is used somewhere', () => {
+    const elsewhere = all.filter(({ path }) => path !== table.path)
+    expect(codes.length).toBeGreaterThan(20)
+    expect(codes.filter((code) => !elsewhere.some((source) => source.code.includes(code)))).toEqual([])
+  })
+
+  it('the product throws only SojournError, apart from listed exceptions', () => {
+    const strays = product.flatMap(({ path, code }) =>
+      [...code.matchAll(/throw new (\w+)/g)]
+        .filter(([, name]) => name !== 'SojournError')
+        .map(([text]) => `${path}: ${text}`),
+    )
+    const allowed = [
+      // Caught in the same file.
+      'packages/core/src/document/value.ts',
+      'packages/store/src/contract/runner.ts',
+      // A response that waits throws as one that has begun.
+      'packages/middleware/src/held-response.ts: throw new HeadersSent',
+      // Hono answers with its status.
+      'packages/sojourn/src/hono.ts: throw new HTTPException',
+    ]
+    expect(strays.filter((stray) => !allowed.some((start) => stray.startsWith(start)))).toEqual([])
+  })
+})
+
+describe('[ARCH-7] type names', () => {
+  it('no two files export a class, an interface or a type of the same name', () => {
+    const names = all.flatMap(({ code }) => [
+      ...new Set(code.match(/(?<=^export (?:abstract )?(?:class|interface|type) )\w+/gm)),
+    ])
+    const shared = new Set(names.filter((name, at) => names.indexOf(name) < at))
+    // Both are public, in `sojourn/client` and `sojourn/replica`.
+    expect([...shared]).toEqual(['LinkChange'])
+  })
+})

@@ -1,0 +1,116 @@
+/** The pages with figures, the targets, and the arguments of `npm run bench`. */
+import { describe, expect, it } from 'vitest'
+import { readSource } from '#support/sources.js'
+import { readArguments } from '../../../bench/src/arguments.js'
+import { fill, PAGES, showOrigin } from '../../../bench/src/pages.js'
+import { BESIDE, CONTROL, noisyRows, type Result, SUITE_NAMES, savedResults } from '../../../bench/src/results.js'
+import { showFigure, showTable } from '../../../bench/src/table.js'
+import { judge, TARGETS } from '../../../bench/src/targets.js'
+
+const results = savedResults()
+const resultOf = (name: string): Result => results.find(({ suite }) => suite === name)!
+
+describe('[BENCH-1] the benchmark pages', () => {
+  it.each(PAGES)('the benchmark pages match bench/results (if not, run node bench/dist/readme.js): %s', (page) => {
+    const { text } = readSource(page)
+    expect(text).toContain('<!-- figures: ')
+    expect(text).toBe(fill(text, results))
+  })
+
+  it('the benchmark pages have a table for each suite, and a figure in each headline', () => {
+    for (const suite of SUITE_NAMES) expect(readSource('bench/README.md').text).toContain(`<!-- figures: ${suite} -->`)
+    expect(fill('<!-- figures: headlines -->\n<!-- /figures -->', results)).not.toContain('–')
+  })
+
+  it('the benchmark pages name the suites that were measured at another commit', () => {
+    const first = results[0]!
+    const origin = showOrigin([first, { ...first, suite: 'server', commit: 'abcdef1' }])
+    expect(origin).toMatch(/figures of process are from .* figures of server are from .*abcdef1/)
+  })
+
+  it('the benchmark pages show a loss as a ratio below one, and a missing figure as a dash', () => {
+    const rows = [{ name: 'writes', unit: '/s', values: { theirs: 20_040, ours: 5_010 } }] as const
+    expect(showTable({ columns: ['theirs', 'ours', 'skipped'], rows })).toMatch(
+      /20,000\/s \| 5,000\/s \(0\.25×\) \| +– \|/,
+    )
+  })
+
+  it('the benchmark pages mark a wait that was given up, and its target counts as missed', () => {
+    const rows = [{ name: 'row', unit: 'ms', values: { theirs: 20, ours: 30 }, lowerBounds: ['ours'] }] as const
+    expect(showTable({ columns: ['theirs', 'ours'], rows })).toMatch(/\| +20 ms \| > 30 ms \|/)
+    const target = { suite: 'links', row: 'row', column: 'ours', max: 1_000, unit: 'ms' } as const
+    expect(judge(target, { ...resultOf('links'), rows })).toMatchObject({ measured: '> 30 ms', outcome: 'missed' })
+  })
+
+  it('the benchmark pages compare rates round by round, and show the middle half of those ratios', () => {
+    const rounds = { theirs: [100, 200, 400, 100, 100], ours: [200, 380, 840, 900, 50] }
+    const rows = [{ name: 'reads', unit: '/s', values: { theirs: 100, ours: 380 }, rounds }] as const
+    expect(showTable({ columns: ['theirs', 'ours'], rows })).toContain('380/s (2×, 1.9–2.1)')
+  })
+
+  it('a row is too noisy to be saved if its first column differs from its own copy by more than a tenth', () => {
+    const rowWith = (copy: number) =>
+      ({ name: `${copy}`, unit: '/s', values: { theirs: 100, [CONTROL]: copy } }) as const
+    expect(noisyRows({ columns: ['theirs'], rows: [88, 92, 109, 112].map(rowWith) })).toEqual([
+      '88 (0.88×)',
+      '112 (1.12×)',
+    ])
+    expect(results.flatMap(noisyRows)).toEqual([])
+  })
+
+  it.each([
+    [0, 'ms', '0 ms'],
+    [0.0374, 'ms', '37 µs'],
+    [161.7, 'ms', '160 ms'],
+    [5_738, 'ms', '5.7 s'],
+    [16_009, 'B', '16 kB'],
+    [275e6, 'B', '280 MB'],
+    [Number.NaN, 'B', '–'],
+  ] as const)('the benchmark pages round a figure and scale its unit: %s %s is shown as %s', (value, unit, shown) =>
+    expect(showFigure(value, unit)).toBe(shown),
+  )
+})
+
+describe('[BENCH-1] the benchmark targets', () => {
+  it('all benchmark targets refer to figures in the saved results', () => {
+    const own = TARGETS.filter((target) => !('to' in target && target.to === BESIDE))
+    expect(own.filter((target) => judge(target, resultOf(target.suite)).outcome === 'not measured')).toEqual([])
+  })
+
+  it.each([
+    [{ minRatio: 1.5, to: 'theirs' }, 'reached'],
+    [{ minRatio: 1.6, to: 'theirs' }, 'missed'],
+    [{ minRatio: 1, to: 'skipped' }, 'not measured'],
+    [{ maxRatio: 0.5, to: BESIDE }, 'reached'],
+    [{ maxRatio: 0.4, to: BESIDE }, 'missed'],
+    [{ max: 29, unit: 'ms' }, 'missed'],
+  ] as const)(
+    'a benchmark target counts as reached, missed or not measured according to its bounds: %j is %s',
+    (bound, outcome) => {
+      const rows = [{ name: 'row', unit: 'ms', values: { ours: 30, theirs: 20, [BESIDE]: 60 } }] as const
+      const target = { suite: 'process', row: 'row', column: 'ours', ...bound } as const
+      expect(judge(target, { ...resultOf('process'), rows }).outcome).toBe(outcome)
+    },
+  )
+})
+
+describe('the arguments of the benchmarks', () => {
+  it('the benchmarks accept former suite names, with a warning that names the new ones', () => {
+    const warnings: string[] = []
+    const { suites } = readArguments(['--only', 'throughput, workers,lag,cpu'], (text) => warnings.push(text))
+    expect(suites).toEqual(['process', 'workers', 'regions'])
+    expect(warnings).toContain('the suite "regions" has replaced "lag"')
+  })
+
+  it.each([
+    ['--only sinks', '"sinks" was removed'],
+    ['--only worker', 'The suites are process, sizes, workers'],
+    ['--patience long', 'Give a number of seconds'],
+    ['--rows cut,rain', 'there is no "rain"'],
+    ['--sessions 10', 'Give a whole number from 500'],
+    ['--save --rows cut', 'Leave out --rows and --sessions'],
+    ['--beside docs', 'npm run build'],
+  ])('the benchmarks refuse invalid arguments with the reason: %s', (line, reason) =>
+    expect(() => readArguments(line.split(' '), () => {})).toThrow(reason),
+  )
+})

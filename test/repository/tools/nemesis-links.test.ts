@@ -1,0 +1,117 @@
+/** The judge, the audit and the arguments of `npm run nemesis:links`. */
+import { describe, expect, it } from 'vitest'
+import { hasPassed, type Outcome, rowOf, whyNotLevel } from '../../nemesis/src/links/judge.js'
+import { readSettings } from '../../nemesis/src/links/settings.js'
+import { Users } from '../../nemesis/src/links/users.js'
+import { randomFrom } from '../../nemesis/src/processes/random.js'
+import type { Request } from '../../nemesis/src/soak/instance.js'
+import type { ShardLinks } from '../../nemesis/src/soak/probe.js'
+
+describe('[NEM-2] level links', () => {
+  const shard = (peer: string, link: Partial<ShardLinks['links'][string]> = {}, sessions = 100): ShardLinks => ({
+    sessions,
+    links: { [peer]: { state: 'live', unacked: 0, toReceive: 0, ...link } },
+  })
+  const judge = (...eu: ShardLinks[]) => whyNotLevel({ eu, us: [shard('eu'), shard('eu')] }, 2, 40)
+
+  it('links are level with a few commits in flight, in any state but down', () =>
+    expect(judge(shard('us', { unacked: 20 }), shard('us', { unacked: 20, state: 'lagging' }))).toBeUndefined())
+
+  it.each([
+    ['us has not acknowledged 42 commits of eu', [shard('us', { unacked: 21 }), shard('us', { unacked: 21 })]],
+    ['eu lacks 41 commits of us', [shard('us'), shard('us', { toReceive: 41 })]],
+    ['us has not reported to eu', [shard('us'), shard('us', { toReceive: undefined })]],
+    ['1 of 2 links from eu to us are down', [shard('us'), shard('us', { state: 'down' })]],
+    ['2 of 2 links from eu to us are down', [shard('ap'), shard('ap')]],
+    ['eu runs 1 of 2 shards', [shard('us')]],
+    ['the regions have 150, 200 sessions', [shard('us'), shard('us', {}, 50)]],
+  ])('links are not level if %s', (reason, shards) => expect(judge(...shards)).toBe(reason))
+})
+
+describe('[NEM-2] the outcome of a bad link', () => {
+  const outcome: Outcome = {
+    name: 'cut',
+    regions: 2,
+    mbit: 2,
+    patienceMs: 60_000,
+    levelMs: 4_240,
+    wireBytes: 3e6,
+    changedBytes: 6e5,
+    logoutsMs: [300, 100, 200],
+    requests: 5_000,
+    failed: 3,
+    wrong: 0,
+  }
+
+  it('a situation passes with failed requests, but not with a wrong answer or a lasting backlog', () =>
+    expect([outcome, { ...outcome, wrong: 1 }, { ...outcome, levelMs: undefined }].map(hasPassed)).toEqual([
+      true,
+      false,
+      false,
+    ]))
+
+  it('the row of a situation shows its figures, and the limit of a wait that was given up', () => {
+    expect(rowOf(outcome)).toBe('| cut | 2 | 2 | 4.2 s | 3.0 MB / 0.60 MB (5.0×) | 0.2 s / 0.3 s | 3 of 5,000 | 0 |')
+    expect(rowOf({ ...outcome, levelMs: undefined, logoutsMs: [100, 200, Number.POSITIVE_INFINITY] })).toMatch(
+      /\| > 60 s \| .* \| 0\.2 s \/ > 60 s \|/,
+    )
+  })
+})
+
+describe('[NEM-2] the audit after a bad link', () => {
+  type Store = Map<string, { user: string; cart: string[] }>
+
+  /** The production app, on a map. */
+  const answer = (store: Store, { method, path, cookie = '', body }: Request) => {
+    const user = (body as { user: string } | undefined)?.user
+    if (user) store.set(user, { user, cart: [] })
+    if (path === '/logout') store.delete(cookie)
+    const session = store.get(user ?? cookie)
+    const item = path.split('/cart/')[1]
+    if (session && item)
+      session.cart = method === 'POST' ? [...session.cart, item] : session.cart.filter((other) => other !== item)
+    return { status: 200, text: JSON.stringify(session ?? { user: null, cart: [] }), cookie: user }
+  }
+
+  /** Three users log in and edit their carts in `eu`, and the first logs out. Returns the wrong answers. */
+  const audit = async (damage: (stores: { eu: Store; us: Store }) => unknown) => {
+    const stores: { eu: Store; us: Store } = { eu: new Map(), us: new Map() }
+    const pick = (region: string) => ({ send: async (request: Request) => answer(stores[region as 'eu'], request) })
+    const users = new Users(pick, randomFrom(1), () => {})
+    await users.logIn('eu', 3)
+    await users.edit('eu', 3)
+    await users.resize(2, 'eu')
+    stores.us = structuredClone(stores.eu)
+    damage(stores)
+    await users.audit(['eu', 'us'], 'all')
+    return users.tally.wrong
+  }
+
+  it('the audit accepts regions that equal the ledger', async () => expect(await audit(() => {})).toBe(0))
+
+  it.each<[string, Parameters<typeof audit>[0]]>([
+    ['a session that did not arrive', ({ us }) => us.delete('user-2')],
+    ['an edit that did not arrive', ({ us }) => us.get('user-2')!.cart.pop()],
+    ['an edit that all regions lost', ({ eu, us }) => [eu, us].map((store) => store.get('user-2')!.cart.pop())],
+    ['a logout that did not arrive', ({ us }) => us.set('user-1', { user: 'user-1', cart: [] })],
+  ])('the audit finds %s', async (_, damage) => expect(await audit(damage)).toBeGreaterThan(0))
+})
+
+describe('[NEM-4] the arguments of `npm run nemesis:links`', () => {
+  it('a run on PostgreSQL has sixteen shards, and a larger run is more patient', () => {
+    expect(readSettings([])).toMatchObject({ shards: 1, patienceMs: 102_000, minutes: undefined })
+    expect(readSettings(['--server', 'postgres', '--sessions', '4000'])).toMatchObject({
+      shards: 16,
+      patienceMs: 174_000,
+    })
+  })
+
+  it.each([
+    ['--only cut,rain', 'there is no situation "rain"'],
+    ['--server redis', 'Give directory or postgres'],
+    ['--sessions 1.5', 'Give a positive whole number'],
+    ['--minutes 0', 'Give a positive number'],
+  ])('`npm run nemesis:links` refuses %s', (line, reason) =>
+    expect(() => readSettings(line.split(' '))).toThrow(reason),
+  )
+})

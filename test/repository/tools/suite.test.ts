@@ -1,0 +1,48 @@
+/** The runner of the whole test suite: its summary, and its coverage of all test folders. */
+import { describe, expect, it } from 'vitest'
+import { testFiles } from '#support/sources.js'
+import { PARTS } from '../../../tools/suite/src/parts.js'
+import { type FileReport, showReports } from '../../../tools/suite/src/reports.js'
+
+const file = (path: string, status: string, ...tests: string[]): FileReport => ({
+  name: `${process.cwd()}/${path}`,
+  status,
+  assertionResults: tests.map((each, index) => ({ status: each, fullName: `case ${index}` })),
+})
+
+describe('[CI-1] the test runner', () => {
+  it('a test run ends with a summary of passed and skipped tests, and counts a file that did not load as failed', () => {
+    const files = [
+      file('test/services/sinks/kafka.full.test.ts', 'passed', 'passed', 'skipped', 'skipped', 'skipped'),
+      file('packages/core/test/unit/a.test.ts', 'failed', 'passed', 'failed'),
+      file('packages/core/test/unit/b.test.ts', 'failed'),
+    ]
+    expect(
+      showReports(
+        files,
+        [['install kafka', 'SKIPPED', '3']],
+        ['packages/core/test/unit/a.test.ts', 'test/load/rot.full.test.ts'],
+      ),
+    ).toBe(`Skipped:
+  test/services/sinks/kafka.full.test.ts
+    case 1
+    case 2
+    and 1 more
+  test/load/rot.full.test.ts: the whole file
+
+tests           passed  failed  skipped
+packages/core/       1       2        0
+test/services/       1       0        3
+
+step           result   seconds
+install kafka  SKIPPED        3
+
+2 passed, 2 failed, 3 skipped`)
+  })
+
+  it('`npm run test:all` runs every test file', () => {
+    const filters = Object.values(PARTS).flatMap(({ commands }) => commands.join(' ').split(' '))
+    const isRun = (path: string) => filters.some((filter) => filter.startsWith('test/') && path.includes(filter))
+    expect(testFiles('.test.ts').filter((path) => !isRun(path))).toEqual([])
+  })
+})

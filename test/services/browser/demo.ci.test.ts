@@ -1,0 +1,176 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+import { describe, expect, it } from 'vitest'
+import { expectAccessible, hasChromium, inEachFont, useChromium } from '#support/pages/chromium.js'
+import { overlapsIn } from '#support/pages/overlaps.js'
+import { servePages } from '#support/pages/page-server.js'
+import { output } from '#support/processes/program.js'
+import { EVERYTHING } from '#support/runs.js'
+import { ROOT } from '#support/sources.js'
+import { until } from '#support/until.js'
+
+/** Frames come at once and seem long. They stop while the page contains the text `holdAt`. */
+const fastFrames = (holdAt: string) => `
+  window.holdAt = ${JSON.stringify(holdAt)}
+  window.requestAnimationFrame = (frame) => setTimeout(() => {
+    if (window.holdAt && document.body.textContent.includes(window.holdAt)) requestAnimationFrame(frame)
+    else frame(performance.now() + 1000)
+  })`
+
+const runUntil = async (page: Page, text: string) => {
+  await page.evaluate(`window.holdAt = ${JSON.stringify(text)}`)
+  await page.getByText(text).waitFor()
+}
+
+const press = async (page: Page, ...names: string[]) => {
+  for (const name of names) await page.getByRole('button', { name }).click()
+}
+
+/** Acknowledged and lost writes of Sojourn, then of the blob. */
+const totals = async (page: Page) => (await page.locator('.figure b').allTextContents()).map(Number)
+
+/** Waits for the carts of Europe, America and Asia. One stands for all three. */
+const carts = (page: Page, store: 'sojourn' | 'blob', eu: string, us = eu, ap = eu) => {
+  let shown = ''
+  const matches = async () => {
+    shown = (await page.locator(`.${store} .cart`).allTextContents()).map((text) => text.trim()).join()
+    return shown === [eu, us, ap].join()
+  }
+  return until(matches, () => `${[eu, us, ap]} in ${store}, which shows ${shown}`)
+}
+
+describe.runIf(hasChromium)('the demo in a browser', () => {
+  const openPage = useChromium()
+  const open = async (holdAt: string, query = '') =>
+    openPage(`${await servePages()}/demo${query}`, {
+      reducedMotion: 'reduce',
+      prepare: (page) => page.addInitScript(fastFrames(holdAt)),
+    })
+
+  it('[DEMO-7] [DEMO-9] the demo plays a four-step tour by itself, and each step ends with the announced totals', async () => {
+    const page = await open(': 1 of 3 writes')
+    await runUntil(page, ': 1 of 3 writes')
+    expect(await totals(page)).toEqual([3, 0, 3, 1])
+    await carts(page, 'sojourn', '1 tea 1 honey')
+    await carts(page, 'blob', '1 honey')
+
+    await runUntil(page, '#4')
+    expect(await page.locator('.dot').count()).toBe(1)
+    await expectAccessible(page, 'demo')
+    await runUntil(page, ': 2 of 5 writes')
+    expect(await totals(page)).toEqual([5, 0, 5, 2])
+    await carts(page, 'sojourn', '2 tea 2 honey')
+
+    await runUntil(page, 'of the 7 writes')
+    expect(await totals(page)).toEqual([7, 0, 7, 2])
+    await carts(page, 'sojourn', 'Logged out', 'Logged out', '3 tea 2 honey')
+
+    await runUntil(page, ': 3 of 7 writes')
+    expect(await totals(page)).toEqual([7, 0, 7, 3])
+    await carts(page, 'sojourn', 'Logged out')
+    await carts(page, 'blob', '1 tea 2 honey')
+    await press(page, '#6')
+    expect(await page.locator('.why').textContent()).toMatch(
+      /won over #7 \(tea in Asia\).*1\.2 s later.*still logged in/,
+    )
+    await press(page, 'Stop Asia')
+    await expectAccessible(page)
+  })
+
+  it.runIf(EVERYTHING)(
+    '[DEMO-7] [DEMO-9] the demo stops its tour at the first click, and lets the visitor control links, regions and the logout',
+    async () => {
+      const page = await open('#1')
+      await runUntil(page, '#1')
+      await page.getByRole('slider', { name: 'Europe–America' }).press('End')
+      await page.getByText('400 ms').waitFor()
+      await runUntil(page, 'fingerprint')
+      expect(await totals(page)).toEqual([1, 0, 1, 0])
+
+      await page.getByRole('button', { name: 'Cut Europe–Asia' }).press('Enter')
+      const { x, y, width, height } = (await page.locator('.map-target').last().boundingBox())!
+      await page.mouse.click(x + 0.35 * width, y + height / 2)
+      await press(page, 'Add tea in Europe', 'Add honey in Asia', 'Stop Asia')
+      await carts(page, 'sojourn', '1 tea', '1 tea', 'Stopped')
+      await press(page, 'Start Asia')
+      await carts(page, 'sojourn', '1 tea', '1 tea', '1 honey')
+      // America relays between the other two.
+      await press(page, 'Heal America–Asia')
+      await carts(page, 'sojourn', '1 tea 1 honey')
+      await carts(page, 'blob', '1 honey')
+      await press(page, 'Log out in Asia')
+      await carts(page, 'sojourn', 'Logged out')
+      expect(await totals(page)).toEqual([4, 0, 4, 1])
+      await press(page, 'Start over')
+      await page.getByText('Writes appear here').waitFor()
+    },
+  )
+
+  it.runIf(EVERYTHING)(
+    '[DEMO-9] the demo has no labels that overlap, and shows both scores on the first screen of a phone',
+    async () => {
+      const page = await open(': 1 of 3 writes')
+      for (const moment of [': 1 of 3 writes', 'of the 7 writes', ': 3 of 7 writes']) {
+        await runUntil(page, moment)
+        for (const [width, height] of [
+          [1366, 650],
+          [360, 640],
+        ] as const) {
+          await page.setViewportSize({ width, height })
+          await inEachFont(page, async (font) =>
+            expect(await overlapsIn(page), `${moment} ${width} ${font}`).toEqual([]),
+          )
+        }
+      }
+      const scores = page.locator('.comparison')
+      expect(await scores.locator('p').allTextContents()).toEqual([
+        'Sojourn0 of 7 writes lost',
+        'Plain store3 of 7 writes lost',
+      ])
+      const { y, height } = (await scores.boundingBox())!
+      expect(y + height).toBeLessThan(400)
+    },
+  )
+
+  it("[DEMO-7] the demo shows the shop's Express code, avoids internal jargon, and links to the manual", async () => {
+    const page = await open(': 1 of 3 writes')
+    await runUntil(page, ': 1 of 3 writes')
+    await press(page, '#2')
+    await page.locator('.why').waitFor()
+    const code = await page.getByRole('region', { name: 'App code' }).locator('pre').innerText()
+    expect(code).toBe(readFileSync(join(ROOT, 'packages/console/web/demo/express-shop.mjs'), 'utf8').trim())
+    expect(await page.locator('body').innerText()).not.toMatch(/blob|seed/i)
+    await page.getByRole('link', { name: 'Manual', exact: true }).click()
+    await page.locator('a[href="manual-console.html"]').first().click()
+    await page.getByRole('heading', { name: 'Sign in' }).waitFor()
+    await expectAccessible(page)
+  })
+
+  it.runIf(EVERYTHING)(
+    '[DEMO-6] the demo shows a command that replays random clicks in Node.js and produces the same frames',
+    async () => {
+      const page = await open('#1', '?seed=7')
+      await runUntil(page, '#1')
+      await press(page, 'random clicks')
+      await page.getByText('Clicking at random').waitFor()
+      await runUntil(page, 'fingerprint')
+      const [fingerprint] = /fingerprint \w+/.exec(await page.getByText('fingerprint').innerText())!
+      const words = (await page.getByLabel('Replay command').inputValue()).replace('npm run replay -- ', '').split(' ')
+      const [acknowledged, lost, inBlob, lostInBlob] = await totals(page)
+      const replayed = await output(process.execPath, [join(ROOT, 'packages/sim/dist/shop/replay.js'), ...words])
+      expect(replayed.split('\n').slice(-3)).toEqual([
+        `Sojourn: ${acknowledged} acknowledged, ${lost} lost, regions agree`,
+        `plain store: ${inBlob} acknowledged, ${lostInBlob} lost, regions agree`,
+        `seed 7, ${fingerprint}`,
+      ])
+      expect(acknowledged).toBeGreaterThan(50)
+    },
+  )
+
+  it('[DEMO-7] the demo reports an invalid seed in the URL, and runs with the default seed', async () => {
+    const page = await openPage(`${await servePages()}/demo/?seed=<b>tea</b>`)
+    expect(await page.getByRole('alert').textContent()).toMatch(/positive integer.*Using 4711/)
+    await page.getByText('#1').waitFor()
+  })
+})

@@ -1,0 +1,196 @@
+/** examples/oidc in Chromium: two workers, a second region, and oidc-provider with rotating refresh tokens. */
+import { spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { cp, rm, symlink, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { install } from '#support/adapters/project.js'
+import { freePort } from '#support/free-port.js'
+import { hasChromium, useChromium } from '#support/pages/chromium.js'
+import { emptyDirectory } from '#support/pages/snippets.js'
+import { outputOf, wholeLines } from '#support/processes/child-output.js'
+import { ROOT } from '#support/sources.js'
+import { until } from '#support/until.js'
+
+const installed = hasChromium && (await install('oidc', { 'oidc-provider': '9.16.1', 'openid-client': '6.9.1' }))
+
+const PARALLEL = 20
+
+/** Copies the example to a directory where it resolves the installed packages first, and then this repository's. */
+const copyOfExample = async (): Promise<string> => {
+  const outer = await emptyDirectory()
+  onTestFinished(() => rm(outer, { recursive: true }))
+  const directory = join(outer, 'oidc')
+  await cp(join(ROOT, 'examples/oidc'), directory, {
+    recursive: true,
+    filter: (path) => !/\/(data|node_modules)$/.test(path),
+  })
+  await symlink(join(installed as string, 'node_modules'), join(directory, 'node_modules'))
+  return directory
+}
+
+/** Starts a file of the example, and waits for the addresses that it prints. */
+const start = async (cwd: string, file: string, env: NodeJS.ProcessEnv, listeners = 1) => {
+  // The child gets its own process group, so that its workers can be killed with it.
+  const child = spawn(process.execPath, [file], { cwd, env, detached: true })
+  const printed = outputOf(child)
+  onTestFinished(async () => {
+    if (child.exitCode === null) process.kill(-child.pid!, 'SIGKILL')
+    await printed.ended
+  })
+  const lines = (pattern: RegExp) => wholeLines(printed.stdout).filter((line) => pattern.test(line))
+  const listening = (count: number) =>
+    until(async () => {
+      if (child.exitCode !== null) throw new Error(`${file} ended: ${(await printed.ended).stderr}`)
+      return lines(/ http:/).length === count
+    }, `${file} to listen`)
+  await listening(listeners)
+  const stop = () => {
+    child.kill('SIGTERM')
+    return printed.ended
+  }
+  return { lines, listening, stop }
+}
+
+const shows = (page: Page, status: string) => page.getByRole('status').getByText(status, { exact: true }).waitFor()
+
+/** Opens another WebSocket in the page. Returns a function that lists the received messages and the close code. */
+const openSocket = async (page: Page, url: string) => {
+  const seen = await page.evaluateHandle(`new Promise((resolve) => {
+    const [socket, seen] = [new WebSocket('${url}'), []]
+    socket.onmessage = socket.onclose = ({ data, code }) => resolve(seen.push(data ?? code) && seen)
+  })`)
+  return () => seen.jsonValue() as Promise<unknown[]>
+}
+
+describe.skipIf(!installed)('examples/oidc in a browser', () => {
+  const open = useChromium()
+
+  it("[EXAMPLE-1] [TURN-8] the OIDC example refreshes a token once for parallel requests, and a logout closes only that device's sockets", async () => {
+    const directory = await copyOfExample()
+    const ports = new Set<number>()
+    while (ports.size < 5) ports.add(await freePort())
+    const [providerPort, euPort, usPort, euLink, usLink] = [...ports].map(String)
+    const [ISSUER, APP_URL] = [`http://127.0.0.1:${providerPort}`, `http://localhost:${euPort}`]
+    const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of both regions in this test' }
+    const peer = (name: string, port?: string) => JSON.stringify({ [name]: `ws://127.0.0.1:${port}` })
+    const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/adapters/dying-worker.mjs')}`
+    const provider = await start(directory, 'provider.js', env)
+    const [eu, us] = await Promise.all([
+      start(
+        directory,
+        'workers.js',
+        { ...env, PORT: euPort, LINK_PORT: euLink, PEERS: peer('us', usLink), NODE_OPTIONS },
+        2,
+      ),
+      start(directory, 'app.js', { ...env, REGION: 'us', PORT: usPort, LINK_PORT: usLink, PEERS: peer('eu', euLink) }),
+    ])
+
+    const logIn = async () => {
+      const page = await open(APP_URL, { origins: [ISSUER], expectedErrors: /ERR_(CONNECTION|EMPTY)|WebSocket/ })
+      await shows(page, 'Logged out')
+      await page.getByRole('link', { name: 'Log in' }).click()
+      await page.getByLabel('Name').fill('ada')
+      await page.getByRole('button', { name: 'Log in' }).click()
+      await shows(page, 'Logged in as ada')
+      return page
+    }
+    const [phone, laptop] = [await logIn(), await logIn()]
+    const expectRefreshes = async (count: number) => {
+      await until(() => provider.lines(/refresh_token/).length >= count, 'the provider to report the refresh')
+      expect(provider.lines(/refresh_token|refused|failed/)).toEqual(Array(count).fill('granted refresh_token'))
+    }
+    const burstInPage = async (page: Page) => {
+      await page.getByRole('button', { name: 'Send twenty requests' }).click()
+      const answers = (await page.locator('pre:not(:empty)').innerText()).split('\n').map((line) => JSON.parse(line))
+      expect(answers).toMatchObject(Array(PARALLEL).fill({ user: 'ada' }))
+      return answers
+    }
+
+    expect(new Set((await burstInPage(phone)).map(({ worker }) => worker)).size).toBe(2)
+    await expectRefreshes(1)
+
+    // Chromium opens only six connections per host and retries failed requests, so these twenty bypass the page.
+    await writeFile(join(directory, 'doomed'), '')
+    const profile = async (page: Page, url = APP_URL) =>
+      (await page.request.get(`${url}/api/profile`, { timeout: 0 })).status()
+    const statuses: number[] = []
+    // Requests in the killed worker fail, and node:cluster may leave one hanging that it was handing to that worker.
+    await Promise.any(Array.from({ length: PARALLEL }, async () => statuses.push(await profile(laptop))))
+    expect(existsSync(join(directory, 'doomed'))).toBe(false)
+    await eu.listening(3)
+    await burstInPage(laptop)
+    await expectRefreshes(2)
+    expect(new Set(statuses)).toEqual(new Set([200]))
+
+    const inUs = await Promise.all(
+      [phone, laptop].map(async (page) => {
+        await shows(page, 'Logged in as ada')
+        return until(async () => {
+          const seen = await openSocket(page, `ws://localhost:${usPort}`)
+          return (await seen())[0] === 'Logged in as ada' && seen
+        }, 'the login in the second region')
+      }),
+    )
+    const [atProvider] = await Promise.all([
+      phone.context().waitForEvent('page'),
+      phone.getByRole('link', { name: 'Log out at the provider' }).click(),
+    ])
+    await atProvider.getByRole('button', { name: 'Log out' }).click()
+    await shows(phone, 'Logged out')
+    await until(async () => (await inUs[0]!()).includes(4401), 'the socket in the second region to close')
+    for (const url of [APP_URL, `http://localhost:${usPort}`])
+      expect([await profile(phone, url), await profile(laptop, url)]).toEqual([401, 200])
+    expect(await inUs[1]!()).toEqual(['Logged in as ada'])
+    await shows(laptop, 'Logged in as ada')
+    await expectRefreshes(2)
+
+    for (const page of [phone, laptop]) await page.context().close()
+    for (const app of [eu, us]) expect(await app.stop()).toMatchObject({ code: 0 })
+  })
+
+  it('[EXAMPLE-1] [LOGOUT-2] the OIDC example handles two tabs, a cancelled login, a step-up and a repeated logout', async () => {
+    const directory = await copyOfExample()
+    const ports = new Set<number>()
+    while (ports.size < 2) ports.add(await freePort())
+    const [providerPort, PORT] = [...ports].map(String)
+    const [ISSUER, APP_URL] = [`http://127.0.0.1:${providerPort}`, `http://localhost:${PORT}`]
+    const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of the region in this test' }
+    const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/adapters/failing-logout.mjs')}`
+    const provider = await start(directory, 'provider.js', env)
+    await start(directory, 'app.js', { ...env, PORT, NODE_OPTIONS })
+    const goToProvider = async (page: Page, link: string) => {
+      await page.getByRole('link', { name: link }).click()
+      await page.getByLabel('Name').fill('ada')
+    }
+    const answer = async (page: Page, button: string, status: string) => {
+      await page.getByRole('button', { name: button }).click()
+      await shows(page, status)
+    }
+
+    const page = await open(APP_URL, { origins: [ISSUER], expectedErrors: /WebSocket/ })
+    await goToProvider(page, 'Log in')
+    await answer(page, 'Cancel', 'Logged out')
+
+    const [secondTab] = await Promise.all([page.context().waitForEvent('page'), page.evaluate("void window.open('/')")])
+    for (const tab of [page, secondTab]) await goToProvider(tab, 'Log in')
+    for (const tab of [page, secondTab]) await answer(tab, 'Log in', 'Logged in as ada')
+    await secondTab.close()
+
+    const profile = () => page.request.get(`${APP_URL}/api/profile`)
+    await goToProvider(page, 'Add a second factor')
+    await answer(page, 'Log in', 'Logged in as ada')
+    expect(await (await profile()).json()).toMatchObject({ user: 'ada', acr: 'mfa' })
+
+    const [atProvider] = await Promise.all([
+      page.context().waitForEvent('page'),
+      page.getByRole('link', { name: 'Log out at the provider' }).click(),
+    ])
+    await atProvider.getByRole('button', { name: 'Log out' }).click()
+    await shows(page, 'Logged out')
+    expect((await profile()).status()).toBe(401)
+    await until(() => provider.lines(/repeating/).length > 0, 'the provider to report the repetition')
+    expect(provider.lines(/logout/)).toEqual(['repeating the logout after status 500'])
+  })
+})

@@ -1,0 +1,44 @@
+/** The engine contract suites, run against real Ignite nodes. */
+import { igniteEngine } from '@sojourn/engines/ignite'
+import type { RefusedLocation } from '@sojourn/store/contract'
+import { describe } from 'vitest'
+import {
+  behindProxy,
+  describeContracts,
+  forgetting,
+  hasSlowServer,
+  useServer,
+} from '#support/services/engine-contract.js'
+
+const refusedAt = (url: string): RefusedLocation[] =>
+  (
+    [
+      [url.replace(':ignite@', ':the-password@'), /name or password is incorrect/],
+      [`${url}/atomic`, /cache atomic needs atomicityMode TRANSACTIONAL/],
+      [`${url}/lagging`, /FULL_SYNC/],
+    ] as const
+  ).map(([location, says]) => ({ location, says, code: 'STORE_FAILED', hides: ['the-password'] }))
+
+describe.runIf(await hasSlowServer('ignite'))('[STORE-1] Ignite', () => {
+  describe('on one node, in an existing cache', () => {
+    const node = useServer('ignite', '1')
+    describeContracts(
+      igniteEngine,
+      () => `${node().url}/small`,
+      async (location) => ({
+        ...(await behindProxy(location)),
+        forget: forgetting(node()),
+        refused: refusedAt(node().url),
+      }),
+    )
+  })
+
+  describe('on two nodes', () => {
+    const nodes = useServer('ignite')
+    describeContracts(
+      igniteEngine,
+      () => nodes().url,
+      async () => ({ failOver: async () => void (await nodes().run('crash')) }),
+    )
+  })
+})

@@ -1,0 +1,80 @@
+/** The engine contract suites, run against MongoDB and two other servers that implement its protocol. */
+import { mongodbEngine } from '@sojourn/engines/mongodb'
+import type { RefusedLocation } from '@sojourn/store/contract'
+import { MongoClient } from 'mongodb'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { EVERYTHING } from '#support/runs.js'
+import {
+  behindProxy,
+  describeContracts,
+  forgetting,
+  freshIn,
+  hasSlowServer,
+  oneShardOf,
+  useServer,
+} from '#support/services/engine-contract.js'
+import { hasService } from '#support/services/services.js'
+
+const refusedAt = (url: string): RefusedLocation[] => {
+  const [location, hides] = [url.replace('//', '//app:the-password@'), ['the-password']]
+  return [
+    { location, hides, code: 'STORE_FAILED', says: /password is wrong.*authSource/ },
+    { location: `${location}?prefx=a`, hides, code: 'INVALID_OPTION', says: /prefx is not supported/ },
+  ]
+}
+
+describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
+  describe('as a single server', () => {
+    const server = useServer('mongod')
+    describeContracts(
+      mongodbEngine,
+      () => server().url,
+      async (location) => ({
+        ...(await behindProxy(location)),
+        forget: forgetting(server()),
+        refused: refusedAt(server().url),
+      }),
+    )
+
+    it('[STORE-23] the MongoDB engine retries a call that failed because the driver connected with the previous password', async () => {
+      const admin = new MongoClient(server().url)
+      onTestFinished(() => admin.close())
+      let password = 'first'
+      await admin.db().command({ createUser: 'rotated', pwd: password, roles: ['readWrite'] })
+      const engine = oneShardOf(mongodbEngine({ password: () => password }))
+      const storage = await engine.open(freshIn(server().url.replace('//', '//rotated@')))
+      onTestFinished(() => storage.close())
+      await storage.journal.append(0, Buffer.from('entry'))
+      password = 'second'
+      await admin.db().command({ updateUser: 'rotated', pwd: password })
+      // Concurrent calls make the driver open more connections.
+      const read = async () => {
+        for await (const entry of storage.journal.read(0)) return entry
+      }
+      expect(await Promise.all(Array.from({ length: 8 }, read))).not.toContain(undefined)
+    })
+  })
+
+  describe.runIf(EVERYTHING)('as a replica set', () => {
+    const set = useServer('mongod', '3')
+    describeContracts(
+      mongodbEngine,
+      () => set().url,
+      async () => ({ failOver: async () => void (await set().run('crash')) }),
+    )
+  })
+})
+
+describe.runIf(await hasSlowServer('mongodb'))('[STORE-1] mongo-java-server', () => {
+  const server = useServer('mongodb')
+  describeContracts(mongodbEngine, () => server().url, behindProxy)
+})
+
+describe.runIf(await hasSlowServer('ferretdb'))('[STORE-1] FerretDB', () => {
+  const server = useServer('ferretdb')
+  describeContracts(
+    mongodbEngine,
+    () => server().url,
+    async (location) => ({ ...(await behindProxy(location)), forget: forgetting(server()) }),
+  )
+})

@@ -1,0 +1,121 @@
+/** Regions on a PostgreSQL server that is away, or whose tables are not those that the region left. */
+import { systemClock, systemRandom } from '@sojourn/core/internal'
+import { engine } from '@sojourn/engines/postgres'
+import { hostRegion, type RegionHost } from '@sojourn/region'
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { SECRET } from '#support/regions/regions.js'
+import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
+import { until } from '#support/until.js'
+import { openProxy } from '../../nemesis/src/proxy.js'
+
+const TABLES = ['region', 'members', 'leases', 'heads', 'journal', 'rows', 'notes']
+
+describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
+  let server: PostgresServer
+  beforeAll(async () => {
+    server = await PostgresServer.start()
+  })
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  const at = (prefix: string, host = `127.0.0.1:${server.port}`) => server.at({ host, search: `?prefix=${prefix}_` })
+  const open = (location: string, host: RegionHost = { notice() {} }) =>
+    hostRegion({ region: 'eu', location, secret: SECRET, shards: 8, processes: { host: '127.0.0.1' } }, host)
+  const fill = async (prefix: string) => {
+    await using region = await open(at(prefix))
+    return (await region.create({})).id
+  }
+  const proxied = async (prefix: string) => {
+    const proxy = await openProxy({ host: '127.0.0.1', port: server.port })
+    onTestFinished(() => proxy.close())
+    return { proxy, location: at(prefix, new URL(proxy.url).host) }
+  }
+
+  it('[LIVE-3] starts although another connection holds a lock for longer than `lock_timeout`', async () => {
+    const id = await fill('locked')
+    const other = new pg.Client({ connectionString: server.url })
+    await other.connect()
+    onTestFinished(() => other.end())
+    await other.query('begin; lock table locked_region')
+    const opening = open(`${at('locked')}&options=${encodeURIComponent('-c lock_timeout=50')}`)
+    const waiters = new Set<number>()
+    const hasRetried = async () => {
+      for (const { pid } of (await other.query('select pid from pg_locks where not granted')).rows) waiters.add(pid)
+      return waiters.size > 1
+    }
+    await Promise.race([opening, until(hasRetried, 'a second attempt')])
+    await other.query('commit')
+    await using region = await opening
+    expect(await region.get(id)).toBeDefined()
+  })
+
+  it('[STORE-30] starts empty in tables without rows', async () => {
+    const id = await fill('bare')
+    await server.execute(...TABLES.map((table) => `truncate bare_${table}`))
+    await using region = await open(at('bare'))
+    expect(await region.get(id)).toBeUndefined()
+    expect(await region.get((await region.create({})).id)).toBeDefined()
+  })
+
+  it('[STORE-30] opens a whole copy of its tables, and tables from before they had an origin', async () => {
+    const id = await fill('whole')
+    await server.execute(
+      ...TABLES.map((table) => `create table copy_${table} (like whole_${table} including all)`),
+      ...TABLES.map((table) => `insert into copy_${table} table whole_${table}`),
+      "delete from whole_rows where shard < 0; delete from whole_notes where name = 'tables'",
+    )
+    for (const prefix of ['copy', 'whole']) {
+      await using region = await open(at(prefix))
+      expect(await region.get(id)).toBeDefined()
+    }
+  })
+
+  it.each([
+    ['the rows of another region', 'rows', 'insert into rows_rows table other_rows on conflict do nothing'],
+    ['a journal beyond its end', 'tail', "insert into tail_journal values (0, 99, '')"],
+    ['no description', 'nameless', 'truncate nameless_region'],
+    ['no ends of their logs', 'headless', 'truncate headless_heads'],
+  ])('[STORE-30] refuses tables with %s, and names the remedy', async (_, prefix, sql) => {
+    await Promise.all([fill('other'), fill(prefix)])
+    await server.execute(sql)
+    await expect(open(at(prefix))).rejects.toThrow(/^STORE_CORRUPT: .* do not belong together.* drop these tables/)
+  })
+
+  it('[LIVE-1] regains an expired lease, unless another process has opened the shard since', async () => {
+    const connect = async (id: string) => {
+      const options = { region: 'eu', member: { id, address: '' }, shards: 2, leaseMs: 1 }
+      const storage = await engine.connect(at('regain'), { ...options, clock: systemClock, random: systemRandom })
+      onTestFinished(() => storage.close())
+      return storage
+    }
+    const [owner, other] = [await connect('owner'), await connect('other')]
+    for (const shard of [0, 1]) await owner.open(shard)
+    await (await until(() => other.open(1), 'the expired lease')).close()
+    const { owners, leaseMs } = await owner.renew(600_000)
+    expect([owners.map((member) => member?.id), leaseMs]).toEqual([['owner', undefined], 600_000])
+    // A shorter renewal, which may be a delayed one, leaves the longer lease.
+    await owner.renew(1)
+    expect(await other.open(0)).toBeUndefined()
+  })
+
+  it('[LIVE-3] waits for a database that starts late, and says so', async () => {
+    const { proxy, location } = await proxied('late')
+    const notices: string[] = []
+    proxy.cut()
+    await using region = await open(location, { notice: (text) => notices.push(text) && proxy.heal() })
+    expect(notices[0]).toMatch(/waiting for the database.*PostgreSQL at/)
+    expect(region.health()).toEqual({ isHealthy: true })
+  })
+
+  it('[LIVE-3] closes within 20 seconds while the database is silent', async () => {
+    const { proxy, location } = await proxied('silent')
+    const region = await open(location)
+    await Promise.all(Array.from({ length: 32 }, () => region.create({})))
+    proxy.stall()
+    const from = systemClock.monotonic()
+    const write = expect(region.create({})).rejects.toMatchObject({ code: 'UNAVAILABLE', mayHaveApplied: true })
+    await region.close()
+    expect(systemClock.monotonic() - from).toBeLessThan(20_000)
+    await write
+  })
+})

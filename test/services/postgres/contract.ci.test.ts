@@ -1,0 +1,25 @@
+/** The contract of storage engines on a real PostgreSQL server. */
+import { postgresEngine } from '@sojourn/engines/postgres'
+import { describeEngine, type EnginePlace } from '@sojourn/store/contract'
+import { afterAll, beforeAll, describe, test } from 'vitest'
+import { oneShardOf } from '#support/services/engine-contract.js'
+import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
+
+const isInstalled = await hasPostgres()
+
+let server: PostgresServer
+beforeAll(async () => {
+  if (isInstalled) server = await PostgresServer.start()
+})
+afterAll(() => server?.[Symbol.asyncDispose]())
+
+let places = 0
+
+const place = async (): Promise<EnginePlace> => ({
+  engine: oneShardOf(postgresEngine()),
+  location: `${server.url}?prefix=place${++places}_`,
+})
+
+describe.runIf(isInstalled)('[STORE-1] the contract of storage engines', () => {
+  describeEngine('PostgreSQL', place, { describe, test })
+})

@@ -1,0 +1,108 @@
+/** The parts of `npm run test:all`. Together they run every test file. */
+
+export interface Part {
+  readonly about: string
+  /** Scripts of test/services that must be able to install their programs. */
+  readonly needs?: readonly string[]
+  /** A command that fails if the tests skip themselves on this machine. */
+  readonly runsIf?: string
+  /** True for a part in virtual time, which runs beside the others, on the processor time that they leave. */
+  readonly isBeside?: boolean
+  /** Lines for a shell at the top of the repository. `$SOJOURN_SEED` is the seed of the run. */
+  readonly commands: readonly string[]
+}
+
+const SIM = 'nice node packages/sim/dist/main.js --from $SOJOURN_SEED'
+const NEMESIS = 'node test/nemesis/dist'
+
+/** The number of new worlds, by the flag of their kind. */
+const WORLDS = {
+  '': 300,
+  ' --clients': 100,
+  ' --processes': 60,
+  ' --moves': 60,
+  ' --logins': 200,
+  ' --events': 60,
+  ' --links': 60,
+  ' --directories': 30,
+}
+
+export const PARTS: { readonly [name: string]: Part } = {
+  examples: {
+    about: 'lint, the rules of the repository, and the tests with fixed examples',
+    commands: ['biome check .', 'vitest run test/repository test/unit test/api test/integration'],
+  },
+  random: {
+    about: 'the random tests, fifteen times as long as in CI',
+    commands: ['SOJOURN_RUNS=3 vitest run test/property test/frameworks', 'vitest run test/simulation'],
+  },
+  worlds: {
+    about: 'new simulated worlds of each kind',
+    isBeside: true,
+    commands: Object.entries(WORLDS).map(([kind, seeds]) => `${SIM} --seeds ${seeds}${kind}`),
+  },
+  bugs: {
+    about: 'every seeded bug, and the worlds that found a real one',
+    commands: ['vitest run test/bugs'],
+  },
+  load: {
+    about: 'heavy load, memory and damaged files',
+    commands: ['vitest run test/load'],
+  },
+  processes: {
+    about: 'the command, servers, examples, pages and deployment files',
+    needs: ['redis', 'deploy-tools', 'porcupine'],
+    commands: ["vitest run test/processes test/deployment/files --exclude '**/processes/frameworks/**'"],
+  },
+  frameworks: {
+    about: 'frameworks in their oldest and newest versions, and their examples',
+    commands: ['vitest run test/processes/frameworks'],
+  },
+  packages: {
+    about: 'the packages as apps install them, also on other versions of Node.js',
+    commands: ['SOJOURN_PACKAGES=registry vitest run test/deployment/packages'],
+  },
+  platforms: {
+    about: "the session API and the README's app on Node.js 20, 22 and 24, and the app on Windows",
+    needs: ['windows'],
+    commands: [
+      ...[20, 22, 24].map(
+        (major) =>
+          `bin=$(test/services/node.sh path ${major}) && PATH=$bin:$PATH vitest run test/api test/processes/runtimes/platforms`,
+      ),
+      'vitest run test/deployment/platforms',
+    ],
+  },
+  engines: {
+    about: 'the storage contract on every database',
+    needs: ['postgres', 'pgbouncer', 'patroni', 'redis', 'valkey', 'mongod', 'mongodb', 'ferretdb', 'ignite'],
+    commands: ['vitest run test/services/postgres test/services/engines'],
+  },
+  services: {
+    about: 'brokers, other languages, other session stores and the browser',
+    needs: ['postgres', 'redis', 'mongod', 'memcached', 'languages', 'kafka', 'nats', 'rabbitmq', 'chromium'],
+    commands: ['vitest run test/services/sinks test/services/protocols test/services/stores test/services/browser'],
+  },
+  nemesis: {
+    about: 'real servers and processes under faults; Porcupine checks the histories of processes',
+    needs: ['faketime', 'postgres', 'porcupine'],
+    commands: [
+      `${NEMESIS}/main.js --seed $SOJOURN_SEED --minutes 2`,
+      `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --shards 4`,
+      `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --server postgres`,
+      `${NEMESIS}/moves/main.js --seed $SOJOURN_SEED --sessions 50000 --kills 20 --outages 8 --untimed`,
+      `${NEMESIS}/links/main.js --seed $SOJOURN_SEED --sessions 300 --seconds 4`,
+      `${NEMESIS}/links/main.js --seed $SOJOURN_SEED --sessions 300 --seconds 4 --server postgres --only restart,join`,
+    ],
+  },
+  kubernetes: {
+    about: 'the manifests on a real cluster; skipped unless KUBE_CONTEXT names one',
+    runsIf: 'test -n "$KUBE_CONTEXT"',
+    commands: ['vitest run test/deployment/kubernetes'],
+  },
+  containers: {
+    about: 'the images and compose files; skipped without a Docker engine',
+    runsIf: 'docker ps',
+    commands: ['SOJOURN_CLUSTER=1 vitest run test/deployment/containers'],
+  },
+}

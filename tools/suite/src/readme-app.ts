@@ -1,0 +1,144 @@
+/**
+ * Tries the README's app on the runtime and the system that run this script: two workers with a takeover, the
+ * commands, and a second region. With the address of a database, it also tries two workers there.
+ * @example node tools/suite/dist/readme-app.js ../shop [postgres://…]
+ */
+import { deepStrictEqual, match } from 'node:assert'
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { get, type IncomingMessage } from 'node:http'
+import { type AddressInfo, createServer } from 'node:net'
+import { join, resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { setTimeout as pause } from 'node:timers/promises'
+
+/** Ends a run that hangs. It is no measure of speed. */
+const DEADLINE_MS = 120_000
+const RUNTIME_FLAGS = process.versions.deno ? ['run', '--allow-all'] : []
+
+/** `project` is a folder in which sojourn and express are installed. */
+const [project = '.', database] = process.argv.slice(2)
+const cwd = mkdtempSync(join(resolve(project), 'trial-'))
+// Deno looks for node_modules only beside this file.
+writeFileSync(join(cwd, 'package.json'), '{}')
+const running = new Set<ChildProcess>()
+
+const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8').replaceAll('\r', '')
+const snippet = (name: string): string => readme.split(`<!-- run: ${name} -->\n\`\`\`js\n`)[1]!.split('```')[0]!
+
+const freePort = async (): Promise<string> => {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  await once(server.close(), 'close')
+  return String(port)
+}
+
+const until = async (what: string, isTrue: () => Promise<boolean>): Promise<void> => {
+  for (const end = Date.now() + DEADLINE_MS; !(await isTrue()); await pause(50))
+    if (Date.now() > end) throw new Error(`waited ${DEADLINE_MS} ms for ${what}`)
+}
+
+/** Not by `fetch`, which cannot connect under Wine. */
+const load = async (url: string, cookie = '') => {
+  const [response] = (await once(get(url, { agent: false, headers: { cookie } }), 'response')) as [IncomingMessage]
+  return { body: await text(response), cookie: response.headers['set-cookie']?.[0]?.split(';')[0] ?? cookie }
+}
+
+const kill = async (child: ChildProcess): Promise<void> => {
+  if (running.has(child)) await Promise.all([once(child, 'exit'), child.kill('SIGKILL')])
+}
+
+const start = async (code: string, env: NodeJS.ProcessEnv = {}) => {
+  const PORT = await freePort()
+  writeFileSync(join(cwd, 'app.mjs'), code)
+  const options = { cwd, env: { ...process.env, ...env, PORT } }
+  const child = spawn(process.execPath, [...RUNTIME_FLAGS, 'app.mjs'], { ...options, stdio: ['ignore', 1, 2] })
+  running.add(child.once('exit', () => running.delete(child)))
+  const url = `http://127.0.0.1:${PORT}`
+  await until('the app to listen', async () => {
+    if (!running.has(child)) throw new Error('the app has ended')
+    return load(`${url}/missing`).then(Boolean, () => false)
+  })
+  return { url, kill: () => kill(child) }
+}
+
+/** @returns a function that loads the page with the cookie of one visitor, and returns the count */
+const browser = () => {
+  let cookie = ''
+  return async ({ url }: { readonly url: string }): Promise<number> => {
+    const answer = await load(url, cookie)
+    cookie = answer.cookie
+    return JSON.parse(answer.body).views
+  }
+}
+
+const { bin } = JSON.parse(readFileSync(join(project, 'node_modules/sojourn/package.json'), 'utf8'))
+// Deno would take a linked package for a project of its own.
+writeFileSync(join(cwd, 'sojourn.mjs'), `import '../node_modules/sojourn/${bin.sojourn}'`)
+
+const command = (...args: string[]): string => {
+  const line = [...RUNTIME_FLAGS, 'sojourn.mjs', ...args, '--location', './data/eu']
+  return execFileSync(process.execPath, line, { cwd, encoding: 'utf8', stdio: 'pipe', timeout: DEADLINE_MS })
+}
+
+const app = snippet('app')
+const OPENING = /^const sessions = .*$/m
+
+const twoWorkers = async (code: string): Promise<void> => {
+  const [owner, other, view] = [await start(code), await start(code), browser()]
+  deepStrictEqual([await view(owner), await view(other), await view(owner)], [1, 2, 3])
+  await owner.kill()
+  deepStrictEqual(await view(other), 4)
+  await other.kill()
+  deepStrictEqual(await view(await start(code)), 5)
+}
+
+const STEPS: { readonly [name: string]: () => Promise<void> } = {
+  'two workers, a takeover and a restart': () => twoWorkers(app),
+  async 'the commands'() {
+    const [worker, view] = [await start(app), browser()]
+    deepStrictEqual([await view(worker), await view(worker)], [1, 2])
+    match(command('status'), /\beu\b/)
+    command('backup', 'eu.backup')
+    command('end', '--all')
+    deepStrictEqual(await view(worker), 1)
+    await worker.kill()
+    rmSync(join(cwd, 'data'), { recursive: true })
+    command('restore', 'eu.backup')
+    match(command('sessions', '--recent', '--json'), /"handle"/)
+  },
+  async 'a second region'() {
+    const [euPort, usPort] = [await freePort(), await freePort()]
+    const opening = snippet('second region of the app').replaceAll('7101', euPort).replaceAll('7102', usPort)
+    const code = `${app.replace(OPENING, opening)}\napp.get('/count', async (_, res) => res.json(await sessions.count()))`
+    const [eu, us, view] = [await start(code), await start(code, { REGION: 'us' }), browser()]
+    deepStrictEqual(await view(eu), 1)
+    await until('the session to reach us', async () => (await load(`${us.url}/count`)).body === '1')
+    await eu.kill()
+    deepStrictEqual(await view(us), 2)
+  },
+  ...(database && {
+    'two workers on a database': () => {
+      const options = { region: 'eu', location: database, secret: 'the secret of this trial', expectEmpty: true }
+      const processes = { host: '127.0.0.1', lease: '1s' }
+      return twoWorkers(
+        app.replace(OPENING, `const sessions = await openRegion(${JSON.stringify({ ...options, processes })})`),
+      )
+    },
+  }),
+}
+
+for (const [name, step] of Object.entries(STEPS)) {
+  try {
+    await step()
+    console.log(`passed: ${name}`)
+  } catch (error) {
+    console.error(`FAILED: ${name}`, error)
+    process.exitCode = 1
+  }
+  for (const child of running) await kill(child)
+  rmSync(join(cwd, 'data'), { recursive: true, force: true })
+}
+rmSync(cwd, { recursive: true })
