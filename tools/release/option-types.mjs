@@ -159,9 +159,9 @@ const PACKAGES = [
       "import type { AnyData, Clock, Duration, Random, SessionApi } from '@sojourn/core/internal'",
       "import type { DeviceTexts } from './devices/page.js'",
       "import type { SessionCookie, SessionCookieOptions } from '@sojourn/identity'",
-      "import type { FormerSessions, LegacyStore } from './adoption.js'",
-      "import type { SessionsOption } from './opening.js'",
-      "import type { AuthOf, SubjectOf } from './subject.js'",
+      "import type { FormerSessions, LegacyStore } from './adoption/adoption.js'",
+      "import type { SessionsOption } from './store/opening.js'",
+      "import type { AuthOf, SubjectOf } from './saving/subject.js'",
     ],
     tables: {
       UntypedMiddlewareOptions: MIDDLEWARE_OPTIONS,

@@ -3,38 +3,29 @@
  * adapters and `SojournStore` are built.
  */
 
-export { type Adopter, Adoption, type FormerSessions, type LegacyStore } from './adoption.js'
-export {
-  type AppSession,
-  answer,
-  BaseSession,
-  type Callback,
-  type SessionMethods,
-  type SessionOwner,
-  warnOfMaxAge,
-} from './app-session.js'
-export { isRenewal } from './browser-cookies.js'
+export { type Adopter, Adoption, type FormerSessions, type LegacyStore } from './adoption/adoption.js'
+export { formerSessionOf } from './adoption/former-entry.js'
+export { formerSessions } from './adoption/former-sessions.js'
+export { warnOfDefaultTimeout } from './adoption/shorter-timeout.js'
+export { isRenewal } from './cookies/browser-cookies.js'
+// Former names, for adapters outside this repository.
+export type { IncomingRequest, IncomingRequest as VisitedRequest } from './cookies/other-sites.js'
+export { makePrivate, shouldSkipCookies, warnCachedRoute } from './cookies/shared-caches.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
 export type { DeviceTexts } from './devices/page.js'
-export { signalOf, type Watchable } from './end-signal.js'
-export { withStatus } from './error-status.js'
-export { formerSessionOf } from './former-session.js'
-export { formerSessions } from './former-sessions.js'
-export { closeAtEvent, closeWithServer, drainWithServer, pendingSaves, watchRequests } from './framework-server.js'
-export { addCookies, answerFailure, hasSentHeaders, headersOf, holdResponse } from './held-response.js'
-export { KeyValues, warnOfUntimedValue } from './key-values.js'
-export { savingAtEnd, warnNoLateSave, warnNoSaveInAfter } from './late-saves.js'
-export { type Lockable, runLocked, sectionLockOf, sessionEnded, writesAllFields } from './lockable.js'
-export { isUpgrade, SessionMiddleware } from './middleware.js'
+export { signalOf, type Watchable } from './end-signals/end-signal.js'
 export {
-  isBuilding,
-  openOnce,
-  SESSIONS_RULE,
-  type SessionsAccess,
-  type SessionsOption,
-  SessionsSource,
-  type ShutdownHooks,
-} from './opening.js'
+  closeAtEvent,
+  closeWithServer,
+  drainWithServer,
+  pendingSaves,
+  watchRequests,
+} from './frameworks/framework-server.js'
+export { checkPeer } from './frameworks/framework-versions.js'
+export { KeyValues, warnOfUntimedValue } from './key-values/key-values.js'
+export { type Lockable, runLocked, sectionLockOf, sessionEnded, writesAllFields } from './locks/lockable.js'
+export { isAborted, RequestLock, RequestLock as Turn } from './locks/request-lock.js'
+export { isUpgrade, SessionMiddleware } from './middleware.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {
   DATA_OPTIONS,
@@ -46,27 +37,21 @@ export {
   MIDDLEWARE_OPTIONS,
   type MiddlewareOptions,
 } from './options.js'
-// Former names, for adapters outside this repository.
-export type { IncomingRequest, IncomingRequest as VisitedRequest } from './other-sites.js'
-export { checkPeer } from './peers.js'
-export { plainFields, toPlain } from './plain.js'
-export { isAborted, RequestLock, RequestLock as Turn } from './request-lock.js'
-export type { RequestSession, RequestSession as Visit } from './request-session.js'
-export { refusal, respond, withCookies } from './response.js'
-export type { ResilientSessions as Sessions } from './sessions.js'
-export { getPresentedSession, getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
-export { makePrivate, shouldSkipCookies, warnCachedRoute } from './shared-caches.js'
-export { warnOfDefaultTimeout } from './shorter-timeout.js'
 export {
-  NO_DATA,
-  overwritesAChange,
-  refreshFields,
-  refreshFields as refreshed,
-  type Snapshot,
-  Sources,
-  snapshotOf,
-} from './snapshot.js'
-export type { LoginOptions as Logins } from './subject.js'
+  type AppSession,
+  answer,
+  BaseSession,
+  type Callback,
+  type SessionMethods,
+  type SessionOwner,
+  warnOfMaxAge,
+} from './request/app-session.js'
+export type { RequestSession, RequestSession as Visit } from './request/request-session.js'
+export { withStatus } from './responses/error-status.js'
+export { refusal, respond, withCookies } from './responses/fetch-response.js'
+export { addCookies, answerFailure, hasSentHeaders, headersOf, holdResponse } from './responses/held-response.js'
+export { savingAtEnd, warnNoLateSave, warnNoSaveInAfter } from './responses/late-saves.js'
+export type { LoginOptions as Logins } from './saving/subject.js'
 export {
   type AuthOf,
   boundToUser,
@@ -78,7 +63,7 @@ export {
   loginIn,
   type SubjectOf,
   subjectIn,
-} from './subject.js'
+} from './saving/subject.js'
 export {
   changeTracked,
   createTracked,
@@ -91,4 +76,31 @@ export {
   successorOf,
   type Tracked,
   writeTracked,
-} from './tracking.js'
+} from './saving/tracking.js'
+export { plainFields, toPlain } from './snapshots/plain.js'
+export {
+  NO_DATA,
+  overwritesAChange,
+  refreshFields,
+  refreshFields as refreshed,
+  type Snapshot,
+  Sources,
+  snapshotOf,
+} from './snapshots/snapshot.js'
+export {
+  isBuilding,
+  openOnce,
+  SESSIONS_RULE,
+  type SessionsAccess,
+  type SessionsOption,
+  SessionsSource,
+  type ShutdownHooks,
+} from './store/opening.js'
+export type { ResilientSessions as Sessions } from './store/store-calls.js'
+export {
+  getPresentedSession,
+  getSession,
+  type ResilientSessions,
+  replaceSession,
+  touchSession,
+} from './store/store-calls.js'

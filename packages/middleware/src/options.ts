@@ -28,12 +28,12 @@ import {
   wholeNumberRule,
 } from '@sojourn/core/internal'
 import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
-import type { FormerSessions, LegacyStore } from './adoption.js'
+import type { FormerSessions, LegacyStore } from './adoption/adoption.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
-import { SESSIONS_RULE } from './opening.js'
 import type { UntypedMiddlewareOptions } from './options.generated.js'
-import { type AuthOf, checkLogins, type SubjectOf } from './subject.js'
-import type { DropReason } from './tracking.js'
+import { type AuthOf, checkLogins, type SubjectOf } from './saving/subject.js'
+import type { DropReason } from './saving/tracking.js'
+import { SESSIONS_RULE } from './store/opening.js'
 
 export type { KeyValueOptions } from './options.generated.js'
 

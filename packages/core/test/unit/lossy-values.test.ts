@@ -4,7 +4,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 const freshToPlain = async () => {
   // A process gives each warning once.
   vi.resetModules()
-  const { toPlain } = await import('../../../middleware/src/plain.js')
+  const { toPlain } = await import('../../../middleware/src/snapshots/plain.js')
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
   return { toPlain, messages: () => warn.mock.calls.map(([message]) => message) }

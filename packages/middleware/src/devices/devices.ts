@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto'
 import { headerOf, type SubjectSession, systemClock } from '@sojourn/core/internal'
+import { type IncomingRequest, rejectCrossSiteWrite } from '../cookies/other-sites.js'
 import type { DevicesOptions } from '../options.generated.js'
 import { readDevicesOptions } from '../options.js'
-import { type IncomingRequest, rejectCrossSiteWrite } from '../other-sites.js'
 import { renderDevicesPage, STYLE, TEXTS } from './page.js'
 
 export interface DevicesRequest extends IncomingRequest {

@@ -1,7 +1,7 @@
 /** Correcting a stored login beside processes of an earlier version. */
 import { type AnyData, type Session, SojournError } from '@sojourn/core/internal'
 import { expect, it, vi } from 'vitest'
-import { boundToUser } from '../../src/subject.js'
+import { boundToUser } from '../../src/saving/subject.js'
 
 it('[WEB-30] after an earlier version has refused to bind a `sid`, requests try again only after a minute', async () => {
   let now = 0

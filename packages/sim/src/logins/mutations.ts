@@ -84,7 +84,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
   logoutBug(
     'keep-the-stored-subject',
     'a session stays under the user that it was stored with, or under none',
-    'middleware/dist/subject.js',
+    'middleware/dist/saving/subject.js',
     'stored === undefined || options.subject === undefined',
     'true',
     60,
@@ -92,7 +92,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
   logoutBug(
     'step-up-without-the-sid',
     'a new session after a step-up lacks the `sid` of the previous one',
-    'middleware/dist/subject.js',
+    'middleware/dist/saving/subject.js',
     'earlier.sid ?? storedSidOf(previous)',
     'undefined',
     60,
@@ -100,7 +100,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
   logoutBug(
     'log-in-after-the-logout',
     'a login ignores the time of its ID token',
-    'middleware/dist/subject.js',
+    'middleware/dist/saving/subject.js',
     'acr, amr, time }',
     'acr, amr }',
     60,

@@ -12,7 +12,7 @@ import {
   sleep,
   warnOnce,
 } from '@sojourn/core/internal'
-import type { OpenSessions, ResilientSessions } from './sessions.js'
+import type { OpenSessions, ResilientSessions } from '../store/store-calls.js'
 
 /** A signal must abort within a second of its session's end. This leaves over half of that for replication. */
 const POLL_INTERVAL_MS = 400

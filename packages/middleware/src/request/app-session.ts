@@ -14,11 +14,11 @@ import {
   slotsOf,
   warnOnce,
 } from '@sojourn/core/internal'
-import { withOutageStatus } from './error-status.js'
+import type { Lockable } from '../locks/lockable.js'
+import type { MiddlewareSettings } from '../options.js'
+import { withOutageStatus } from '../responses/error-status.js'
+import { type Fields, ordinaryField, setOrigin, unreadField } from '../snapshots/unread-fields.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
-import type { Lockable } from './lockable.js'
-import type { MiddlewareSettings } from './options.js'
-import { type Fields, ordinaryField, setOrigin, unreadField } from './unread-fields.js'
 
 /** An error-first callback. Without one, a method returns a promise. */
 export type Callback = (error?: unknown) => void

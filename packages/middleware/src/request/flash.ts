@@ -4,7 +4,7 @@
  */
 import { format } from 'node:util'
 import { isPlainObject, type Random } from '@sojourn/core/internal'
-import { type Fields, ordinaryField } from './unread-fields.js'
+import { type Fields, ordinaryField } from '../snapshots/unread-fields.js'
 
 const FLASH_FIELD = '_flash'
 /** A message's key is its time in base 36 plus a random suffix, so keys sort by time. */

@@ -24,7 +24,7 @@ import {
   type TurnOptions,
   WorkCounter,
 } from '@sojourn/core/internal'
-import type { ResilientSessions } from './sessions.js'
+import type { ResilientSessions } from '../store/store-calls.js'
 import { type Waiter, WaitingLine } from './waiting-line.js'
 
 /** The interval between renewals, and the longest wait of one poll. It must be well below {@link LOCK_GRACE_MS}. */

@@ -4,8 +4,8 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { isSojournError, type MaybePromise, type SessionApi, SojournError, warnOnce } from '@sojourn/core/internal'
+import type { OpenSessions } from '../store/store-calls.js'
 import { lockTimeoutError, type RequestLock, type RequestLockSettings } from './request-lock.js'
-import type { OpenSessions } from './sessions.js'
 
 /** The operations that `withLock` needs on a request's session. The middleware and `SojournStore` each provide them. */
 export interface Lockable {

@@ -3,9 +3,9 @@
  * own keys, and may set a key again after deleting it, which a session id does not allow (see `value-sessions.ts`).
  */
 import { type Data, isPlainObject, SojournError, warnOnce } from '@sojourn/core/internal'
-import { SessionsSource } from './opening.js'
-import { type KeyValueOptions, readKeyValueOptions } from './options.js'
-import { ignoring } from './sessions.js'
+import { type KeyValueOptions, readKeyValueOptions } from '../options.js'
+import { SessionsSource } from '../store/opening.js'
+import { ignoring } from '../store/store-calls.js'
 import { currentTime, lifetimeFor, type ValueSession, type ValueSessionData, ValueSessions } from './value-sessions.js'
 
 const MAX_LISTED_KEYS = 10_000

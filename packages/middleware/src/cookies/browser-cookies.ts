@@ -8,10 +8,10 @@
  */
 import { type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
 import { type CookieValue, standInMark } from '@sojourn/identity'
-import type { MiddlewareSettings } from './options.js'
+import type { MiddlewareSettings } from '../options.js'
+import { reportDrop } from '../saving/tracking.js'
+import type { RequestSessionState } from '../saving/write-choice.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
-import type { RequestSessionState } from './request-session-state.js'
-import { reportDrop } from './tracking.js'
 
 /** Browsers cap the lifetime of a cookie at 400 days. */
 const MAX_COOKIE_MS = 34_560_000_000

@@ -14,10 +14,15 @@ import {
   type Session,
   withNewSecret,
 } from '@sojourn/core/internal'
-import type { MiddlewareSettings } from './options.js'
-import { chooseWrite, ENDED, type RequestSessionState } from './request-session-state.js'
-import { getSession, type OpenSessions, type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
-import { NO_DATA, type Snapshot } from './snapshot.js'
+import type { MiddlewareSettings } from '../options.js'
+import { NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
+import {
+  getSession,
+  type OpenSessions,
+  type ResilientSessions,
+  retryIfResponseLost,
+  touchSession,
+} from '../store/store-calls.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
 import {
   changeTracked,
@@ -29,6 +34,7 @@ import {
   type Tracked,
   writeTracked,
 } from './tracking.js'
+import { chooseWrite, ENDED, type RequestSessionState } from './write-choice.js'
 
 /** Data within this size and depth is assumed to fit the store's limits. Each field is charged `FIELD_BYTES` extra. */
 const SMALL_BYTES = 8_192

@@ -14,11 +14,11 @@ import {
   SojournError,
   warnOnce,
 } from '@sojourn/core/internal'
-import { type FormerSession, formerKeyOf, formerSessionOf } from './former-session.js'
-import { ignoring } from './sessions.js'
+import { type LoginOptions, loginIn } from '../saving/subject.js'
+import { endTracked } from '../saving/tracking.js'
+import { ignoring } from '../store/store-calls.js'
+import { type FormerSession, formerKeyOf, formerSessionOf } from './former-entry.js'
 import { warnOfDefaultTimeout } from './shorter-timeout.js'
-import { type LoginOptions, loginIn } from './subject.js'
-import { endTracked } from './tracking.js'
 
 /** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
 export interface LegacyStore {

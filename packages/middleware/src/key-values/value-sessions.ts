@@ -3,7 +3,7 @@
  * can be set again after it was deleted, while the id of an ended session cannot be reused.
  */
 import { type Data, type Session, systemClock, systemRandom, warnOnce } from '@sojourn/core/internal'
-import { ignoring, type ResilientSessions } from './sessions.js'
+import { ignoring, type ResilientSessions } from '../store/store-calls.js'
 
 const ID_BYTES = 16
 /** The most attempts at a read, which starts over if one of the key's sessions ends meanwhile. */

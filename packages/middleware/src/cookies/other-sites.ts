@@ -1,7 +1,7 @@
 /** Recognizes cross-site requests, to reject forged writes (CSRF) and to detect when `SameSite` withheld a cookie. */
 import { headerOf, isSojournError, messageOf, type RequestHeaders, SojournError } from '@sojourn/core/internal'
 import { checkOrigin } from '@sojourn/identity'
-import type { MiddlewareSettings } from './options.js'
+import type { MiddlewareSettings } from '../options.js'
 
 /** The parts that Node.js requests and Fetch requests have in common. */
 export interface IncomingRequest {

@@ -11,11 +11,11 @@ import {
   settingsReader,
 } from '@sojourn/core/internal'
 import { signedIdIn } from '@sojourn/identity'
+import type { FormerSessionsOptions } from '../options.generated.js'
+import { FORMER_OPTIONS } from '../options.js'
+import { getPresentedSession, ignoring } from '../store/store-calls.js'
 import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
-import { formerSessionOf } from './former-session.js'
-import type { FormerSessionsOptions } from './options.generated.js'
-import { FORMER_OPTIONS } from './options.js'
-import { getPresentedSession, ignoring } from './sessions.js'
+import { formerSessionOf } from './former-entry.js'
 import { warnOfDefaultTimeout } from './shorter-timeout.js'
 
 const readFormerOptions = settingsReader(FORMER_OPTIONS, 'formerSessions')

@@ -24,7 +24,7 @@ import {
   warnOnce,
   withTruncatedLabels,
 } from '@sojourn/core/internal'
-import { withStatus } from './error-status.js'
+import { withStatus } from '../responses/error-status.js'
 
 /** Returns the user's id, or undefined, null, false or '' if nobody is logged in. */
 export type SubjectOf = (session: AnyData) => string | number | false | null | undefined

@@ -18,10 +18,10 @@ import {
   typedOption,
   warnOnce,
 } from '@sojourn/core/internal'
-import { statusOf, withStatus } from './error-status.js'
-import { watchRequests } from './framework-server.js'
+import { watchRequests } from '../frameworks/framework-server.js'
+import { statusOf, withStatus } from '../responses/error-status.js'
 import { Holder, type StoppableStore } from './holders.js'
-import type { OpenSessions, ResilientSessions } from './sessions.js'
+import type { OpenSessions, ResilientSessions } from './store-calls.js'
 
 /** A region or a client, a promise of it, or a function that opens it. */
 export type SessionsOption = SessionApi | PromiseLike<SessionApi> | (() => MaybePromise<SessionApi>)

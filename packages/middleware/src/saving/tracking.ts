@@ -21,15 +21,15 @@ import {
   warnOnce,
   withFields,
 } from '@sojourn/core/internal'
-import { writesAllFields } from './lockable.js'
+import { writesAllFields } from '../locks/lockable.js'
+import { asStored, assignedBetween, fieldOf, type Snapshot, Sources } from '../snapshots/snapshot.js'
 import {
   getSession,
   type ResilientSessions,
   replaceSession,
   retryIfResponseLost,
   withAtomicArrays,
-} from './sessions.js'
-import { asStored, assignedBetween, fieldOf, type Snapshot, Sources } from './snapshot.js'
+} from '../store/store-calls.js'
 import { type SubjectOf, subjectIn } from './subject.js'
 
 /** The queue of one request's saves. */

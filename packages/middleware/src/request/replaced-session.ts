@@ -7,8 +7,8 @@
  */
 import { types } from 'node:util'
 import { type Data, mutableCopy, sameValue } from '@sojourn/core/internal'
-import { snapshotOf } from './snapshot.js'
-import { type Fields, ordinaryField } from './unread-fields.js'
+import { snapshotOf } from '../snapshots/snapshot.js'
+import { type Fields, ordinaryField } from '../snapshots/unread-fields.js'
 
 export interface NextSession {
   /** Returns the session that receives the writes. Undefined after a logout, which no write may undo. */

@@ -8,9 +8,9 @@
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { type MaybePromise, rejectOnThrow, systemClock } from '@sojourn/core/internal'
+import { makePrivate, type ResponseHeaders, shouldSkipCookies } from '../cookies/shared-caches.js'
 import { withStatus } from './error-status.js'
 import { abortResponse, saveAfterAbort } from './late-saves.js'
-import { makePrivate, type ResponseHeaders, shouldSkipCookies } from './shared-caches.js'
 
 /** The methods that send the headers, directly or implicitly. */
 const SENDING_METHODS = ['writeHead', 'flushHeaders', 'write', 'end'] as const

@@ -1,13 +1,13 @@
 /** Runs a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. */
 import type { ServerResponse } from 'node:http'
 import { isSojournError, type MaybePromise, warnOnce } from '@sojourn/core/internal'
-import { type AppSession, BaseSession } from './app-session.js'
+import { makePrivate, shouldSkipCookies } from '../cookies/shared-caches.js'
+import type { SessionMiddleware } from '../middleware.js'
+import type { MiddlewareSettings } from '../options.js'
+import { type AppSession, BaseSession } from '../request/app-session.js'
+import type { RequestSession } from '../request/request-session.js'
 import { statusOf } from './error-status.js'
 import { saveBeforeEnd, savingAtEnd } from './late-saves.js'
-import type { SessionMiddleware } from './middleware.js'
-import type { MiddlewareSettings } from './options.js'
-import type { RequestSession } from './request-session.js'
-import { makePrivate, shouldSkipCookies } from './shared-caches.js'
 
 /** Adds the cookies to a copy, because the app may return the same response object to all users. */
 export const withCookies = (response: Response, cookies: readonly string[]): Response => {
