@@ -1,4 +1,10 @@
-/** Makes several shards behave like one replica: it picks a call's shard, or asks all shards and merges the results. */
+/**
+ * Makes the shards of a region behave like one replica. A call about one session goes to the shard of its key. A call
+ * about many goes to every shard, and this file merges the results.
+ *
+ * The sessions of one *subject* (a user) are spread over all shards. So some calls that are one step in a replica take
+ * several steps here, and must keep later calls from getting in between (ADR 42).
+ */
 import {
   asUncertain,
   Call,
@@ -26,7 +32,10 @@ export class AllShards {
   readonly #refusingLimit: SubjectLimit | undefined
   readonly #router: Router
   readonly #shardNumbers: readonly number[]
-  /** For each subject (user): settles after the calls that its next login must wait for. Bounded by the open calls. */
+  /**
+   * For each subject, a promise that settles after the calls for which its next login must wait. An entry lasts only
+   * while such a call is open.
+   */
   readonly #loginQueues = new Map<string, Promise<unknown>>()
   /** Counts the sessions that this process has created, to spread them evenly. */
   #createdCount = 0
@@ -43,6 +52,7 @@ export class AllShards {
     return this.#loginQueues.size > 0
   }
 
+  /** Performs any call. Like `Router.perform`, it may return or throw synchronously. */
   perform(call: Call): unknown {
     if (call.declaration.about === 'one') return this.#performByKey(call)
     switch (call.name) {
@@ -56,6 +66,7 @@ export class AllShards {
         return this.#router.calls.track(this.#endSubject(call))
       case 'recentEnds':
         return this.#recentEnds(call)
+      // The other calls, such as `count` and `endAll`, return a number of sessions.
       default:
         return this.#askAll<number>(
           (shard) => this.#router.perform(shard, call),
@@ -64,6 +75,10 @@ export class AllShards {
     }
   }
 
+  /**
+   * Sends a call about one session to its shard. A login first waits for its subject's queue, and is checked against
+   * `session.maxPerSubject` if that limit refuses logins.
+   */
   #performByKey(call: Call): unknown {
     const { key, subject } = call
     const shard = key === undefined ? this.#shardForNew() : shardOf(key, this.#shardNumbers.length)
@@ -76,7 +91,7 @@ export class AllShards {
     return this.#delayLoginsUntil(subject, this.#router.calls.track(this.#router.performLater(shard, call, prepared)))
   }
 
-  /** Prefers the shards that this process runs, so that a new session needs no other process. */
+  /** Picks the shard for a new session. It takes this process's shards in turn, if it has any, to save a round trip. */
   #shardForNew(): number {
     const { all, count } = this.#shards
     this.#createdCount++
@@ -93,7 +108,8 @@ export class AllShards {
   }
 
   /**
-   * Asks all shards at once. If several fail, an error with `mayHaveApplied` is preferred.
+   * Asks all shards at once, and returns their results. If several fail, it throws an error with `mayHaveApplied` in
+   * preference, because the caller must not conclude that nothing has happened.
    * @param isPartial given the results of the other shards, says whether a failure leaves a write partly applied
    */
   async #askAll<T>(ask: (shard: number) => unknown, isPartial = (_results: readonly T[]) => false): Promise<T[]> {
@@ -105,6 +121,7 @@ export class AllShards {
     throw isSojournError(error) && isPartial(results) ? asUncertain(error) : error
   }
 
+  /** Asks each shard for its recent ends. The option `since` has one position for each shard. */
   async #recentEnds(call: Call): Promise<RecentEnds> {
     checkCall('recentEnds', call.options)
     const { since = [] } = (call.options ?? {}) as RecentEndsOptions
@@ -144,6 +161,10 @@ export class AllShards {
     )
   }
 
+  /**
+   * Ends a subject's sessions in every shard. Its later logins wait for the answer if the end has two steps, or if they
+   * must count its sessions.
+   */
   #endSubject(call: Call): Promise<EndReceipt> {
     const { subject, options } = call
     const hasProviderSid = subject !== undefined && Boolean(options?.sid)
@@ -155,9 +176,12 @@ export class AllShards {
   }
 
   /**
-   * Ends the sessions that belong to one session (`sid`) of an identity provider. A shard that does not know the `sid`
-   * would end the subject's sessions without one, which is right only if no shard knows it. So step 1 asks only for a
-   * known `sid`. Step 2 then ends that `sid` in all shards, and also those sessions if no shard knew it.
+   * Ends the sessions that belong to one session (`sid`) of an identity provider.
+   *
+   * A replica that does not know the `sid` falls back to ending those sessions of the subject that have no `sid`. A
+   * shard must not decide that alone, because another shard may know the `sid`. So there are two steps:
+   * 1. Each shard that knows the `sid` ends its sessions.
+   * 2. All shards end the `sid`. They apply the fallback only if no shard knew it in step 1.
    */
   async #endProviderSession(call: Call): Promise<EndReceipt> {
     const callIfKnown = call.with({ [IF_KNOWN]: true })
@@ -182,6 +206,7 @@ export class AllShards {
   }
 }
 
+/** Adds up the receipts of all shards. A region has stored the end (`held`) only if all its shards have. */
 const mergeReceipts = (receipts: readonly EndReceipt[]): EndReceipt => {
   const isStoredIn = (region: string) => receipts.every((receipt) => receipt.regions[region] === 'held')
   const regions = Object.keys(receipts[0]!.regions).map((region) => [region, isStoredIn(region) ? 'held' : 'pending'])

@@ -1,11 +1,16 @@
 /**
- * Tracks whether the processes of a region in a database can call each other, which the roster does not show (ADR 71).
- * Each process *greets* every other one, until that one is ready for shards, and again after a failed call. It
- * also repeats that once a lease period, which is how it learns that nobody can call it.
+ * Tracks whether the processes of a region in a database can call each other (ADR 71).
  *
- * - A process calls only those whose roster lists it. A copy of a database lists the processes of the original.
- * - A process without shards takes none while calls to or from an owner fail, and gets none until it has warmed up.
- * - If owners lose contact, the smaller side gives up its shards, and in a tie the one with the higher id.
+ * The *roster* (the database's list of processes and of the shards' owners) shows only that a process reaches the
+ * database. A process behind a firewall is listed like any other, and would take shards that nobody can call. So each
+ * process *greets* every other one: quickly until that one is ready for shards, and again after a failed call. After
+ * that, it greets once in each lease period, because only the answers can tell it that nobody can call it.
+ *
+ * The answers decide three things:
+ * - A process calls only those whose roster lists it. Otherwise, a process on a copy of the database would call the
+ *   processes of the original, which the copy still lists.
+ * - A process without shards takes none while calls to or from an owner fail. It is given none until it has warmed up.
+ * - If owners lose contact, the smaller side *yields*: it gives up its shards. In a tie, the higher id yields.
  */
 import {
   backoffMs,
@@ -19,36 +24,45 @@ import {
 import { MAX_LEASE_FACTOR } from '../shards/lease-length.js'
 import type { Roles } from '../shards/non-owners.js'
 
+/** A request that asks another process whether its roster lists the sender. */
 export interface Greeting {
   /** The id of the sender. */
   readonly lists: string
-  /** Earlier versions omit this, and answer only whether their roster lists the sender. */
+  /** Asks for a full {@link GreetingAnswer}. Earlier versions omit it, and answer only whether they list the sender. */
   readonly greets?: boolean
   /** True if the sender has begun to stop (`shards/drains.ts`). Earlier versions ignore it. */
   readonly isDraining?: boolean
 }
 
+/** The view that the answering process has of itself and of the sender. */
 interface GreetingAnswer {
   readonly id: string
+  /** True if its roster lists the sender. */
   readonly isListed: boolean
-  /** True if the answering process has reached the sender. */
+  /** True if it has reached the sender. */
   readonly reaches: boolean
+  /** True if it is ready to take shards. */
   readonly isReady: boolean
-  /** True if its calls to the sender have failed for long. */
+  /** True if its calls to the sender have failed for {@link CUT_OFF_LEASES}. */
   readonly isCutOff?: boolean
 }
 
+/** Our knowledge of one other process. All times are monotonic. */
 interface Contact {
   readonly member: Member
+  /** Plans the next greeting. */
   readonly task: Task
+  /** When the process appeared in our roster. */
   readonly listedAt: number
-  /** Set until the first greeting is answered, or has failed. */
-  greeted: Promise<void> | undefined
+  /** Our first greeting, until it is answered or has failed. */
+  firstGreeting: Promise<void> | undefined
+  /** Its latest answer. */
   answer: GreetingAnswer | undefined
-  /** Set from a failed call or greeting until the next answer. */
+  /** Since when our calls to it have failed. A new contact counts as failing until its first answer. */
   failedSince: number | undefined
-  /** The time since which its calls to this process have failed, once it has said so. */
+  /** Since when its calls to us have failed. Known only once it has said that it is cut off. */
   missesUsSince?: number | undefined
+  /** When a roster last showed it as the owner of a shard. */
   ownedAt: number
 }
 
@@ -57,24 +71,32 @@ export interface ContactsOptions {
   readonly leaseMs: number
   readonly clock: Clock
   readonly greet: (member: Member, greeting: Greeting, signal: AbortSignal) => Promise<unknown>
+  /** Called when an answer differs from the previous one, or greetings begin to fail. */
   readonly onChange: () => void
   readonly onError: (error: unknown) => void
 }
 
+/** The bounds of the backoff between greetings to a process that is not ready. */
 const MIN_PAUSE_MS = 10
 const MAX_PAUSE_MS = 500
 const MAX_FORMER_ANSWERS = 64
-/** Greetings in both directions usually take less than this. */
+/** How long a contact counts as new. Its greeting and ours usually succeed within this time. */
 const GREETING_MS = 1_000
-/** Owners give no shard to a process that is younger than this, or than {@link WARM_UP_LEASES} if that is less. */
+/** The longest warm-up, for regions with long leases. */
 const MAX_WARM_UP_MS = 6_000
-/** The following times are in periods of `processes.lease`. */
+
+// The following times are in periods of `processes.lease`.
+
+/** How long a new process is given no shard, so that a short script does not make shards move. */
 const WARM_UP_LEASES = 2
-/** A process counts as an owner for this long after its last shard, which it may be about to reopen. */
+/** How long a process counts as an owner after losing its last shard, which it may be about to reopen. */
 const OWNER_LEASES = 2
-/** A dead process has left the roster by then, so one that is still listed is alive and out of reach. */
+/** How long calls must fail before a process counts as cut off. A dead one would have left the roster by then. */
 const CUT_OFF_LEASES = MAX_LEASE_FACTOR + 1
-/** A smaller side has given its shards up by then. If both sides think that they are larger, the ids decide. */
+/**
+ * How long two owners must be apart before they count as deadlocked. The smaller side would have yielded by then, so
+ * each side must think that it is the larger one. The ids then decide.
+ */
 const DEADLOCK_LEASES = CUT_OFF_LEASES + 3
 
 export class Contacts {
@@ -85,9 +107,12 @@ export class Contacts {
   readonly #formerAnswers = new Map<string, GreetingAnswer | undefined>()
   /** The processes whose role lets them run shards. */
   #eligible: readonly Member[] = []
+  /** When the latest roster came. */
   #updatedAt = 0
   #hasShards = false
+  /** True if this process is ready to take shards. Our answers tell the others. */
   #isReady = false
+  /** True once a lasting separation has been reported, so that it is reported only once. */
   #isReported = false
   #isClosed = false
 
@@ -96,6 +121,7 @@ export class Contacts {
     this.#startedAt = options.clock.monotonic()
   }
 
+  /** Returns the lease periods that have passed since a monotonic time, and 0 for undefined. */
   #leasesSince(time = this.#options.clock.monotonic()): number {
     return (this.#options.clock.monotonic() - time) / this.#options.leaseMs
   }
@@ -109,7 +135,8 @@ export class Contacts {
     const mustYield = this.#mustYield
     const isWarm = this.#leasesSince(this.#startedAt) >= Math.min(WARM_UP_LEASES, MAX_WARM_UP_MS / leaseMs)
     this.#isReady = !mustYield && (this.#hasShards || isWarm)
-    // A process that has just died is out of reach, too, but then leaves the roster.
+    // Report only a separation that lasts. A process that has just died is out of reach, too, but soon leaves the
+    // roster.
     const lasting = this.#separatedOwners.find(({ listedAt }) => this.#leasesSince(listedAt) > OWNER_LEASES + 1)
     if (lasting && !this.#isReported) onError(new SojournError('UNAVAILABLE', this.#describe(lasting)))
     this.#isReported = lasting !== undefined
@@ -123,31 +150,45 @@ export class Contacts {
     }
   }
 
+  /** Brings the contacts in line with a new roster. */
   #update({ members, owners }: Roster): void {
     const { id, clock } = this.#options
     const now = clock.monotonic()
     this.#updatedAt = now
     const listed = new Map([...members, ...owners].flatMap((member) => (member ? [[member.id, member]] : [])))
-    for (const [otherId, { task, answer }] of this.#contacts) {
-      if (listed.has(otherId)) continue
-      task.close()
-      this.#contacts.delete(otherId)
-      if (this.#formerAnswers.set(otherId, answer).size > MAX_FORMER_ANSWERS)
-        this.#formerAnswers.delete(this.#formerAnswers.keys().next().value!)
-    }
-    for (const member of listed.values()) {
-      if (member.id === id || this.#contacts.has(member.id) || this.#isClosed) continue
-      const answer = this.#formerAnswers.get(member.id)
-      const times = { listedAt: now, failedSince: now, ownedAt: Number.NEGATIVE_INFINITY }
-      const contact: Contact = { member, task: new Task(clock), greeted: undefined, answer, ...times }
-      this.#contacts.set(member.id, contact)
-      contact.greeted = this.#greet(contact)
-    }
+    for (const contact of this.#contacts.values()) if (!listed.has(contact.member.id)) this.#remove(contact)
+    for (const member of listed.values())
+      if (member.id !== id && !this.#contacts.has(member.id) && !this.#isClosed) this.#add(member, now)
     for (const contact of this.#contacts.values()) {
       if (owners.some((owner) => owner?.id === contact.member.id)) contact.ownedAt = now
+      // An old answer no longer proves that the other process reaches us.
       if (contact.answer && this.#isCutOff(contact)) contact.answer = { ...contact.answer, reaches: false }
     }
     this.#hasShards = owners.some((owner) => owner?.id === id)
+  }
+
+  /** Begins to greet a process that has appeared in the roster. */
+  #add(member: Member, now: number): void {
+    const contact: Contact = {
+      member,
+      task: new Task(this.#options.clock),
+      listedAt: now,
+      firstGreeting: undefined,
+      answer: this.#formerAnswers.get(member.id),
+      failedSince: now,
+      ownedAt: Number.NEGATIVE_INFINITY,
+    }
+    this.#contacts.set(member.id, contact)
+    contact.firstGreeting = this.#greet(contact)
+  }
+
+  /** Stops greeting a process that has left the roster, and remembers its last answer. */
+  #remove({ member, task, answer }: Contact): void {
+    task.close()
+    this.#contacts.delete(member.id)
+    const former = this.#formerAnswers
+    former.set(member.id, answer)
+    if (former.size > MAX_FORMER_ANSWERS) former.delete(former.keys().next().value!)
   }
 
   #isCutOff({ failedSince }: Contact): boolean {
@@ -159,31 +200,42 @@ export class Contacts {
     return Math.max(this.#leasesSince(failedSince), this.#leasesSince(missesUsSince))
   }
 
+  /** The other processes that run shards, or did so a moment ago. */
   get #owners(): Contact[] {
     return [...this.#contacts.values()].filter(({ ownedAt }) => this.#leasesSince(ownedAt) < OWNER_LEASES)
   }
 
-  /** The processes that are ready for the free shards before this one, or whose first answer may say so. */
+  /**
+   * The processes that will take the free shards because they are ready and this one is not. A new contact counts, too,
+   * until its first answer says otherwise.
+   */
   get #successors(): Contact[] {
     if (this.#isReady) return []
     return this.#eligible.flatMap(({ id }) => {
       const contact = this.#contacts.get(id)
-      const isSuccessor = contact?.greeted ? this.#isNew(contact) : this.isReached(id) && contact!.answer?.isReady
+      const isSuccessor = contact?.firstGreeting ? this.#isNew(contact) : this.isReached(id) && contact!.answer?.isReady
       return isSuccessor ? contact! : []
     })
   }
 
-  /** The owners, or else successors, with which this process cannot work. With shards, only a long failure counts. */
+  /**
+   * The owners with which this process cannot work. If no shard has an owner, their successors stand in for them.
+   *
+   * For a process with shards, only a long failure counts, because yielding is expensive. A process without shards has
+   * nothing to lose, so it needs a good answer from every owner.
+   */
   get #separatedOwners(): Contact[] {
     const owners = this.#owners
     if (this.#hasShards) return owners.filter((contact) => this.#leasesApart(contact) >= CUT_OFF_LEASES)
     return (owners.length > 0 ? owners : this.#successors).filter(({ answer }) => !(answer?.isListed && answer.reaches))
   }
 
+  /** True if a process still runs shards although it has been apart from us for {@link DEADLOCK_LEASES}. */
   #isDeadlocked(contact: Contact): boolean {
     return contact.ownedAt === this.#updatedAt && this.#leasesApart(contact) > DEADLOCK_LEASES
   }
 
+  /** True if this process must run no shards, because it is on the losing side of a separation. */
   get #mustYield(): boolean {
     const separated = this.#separatedOwners
     if (separated.length === 0 || !this.#hasShards) return separated.length > 0
@@ -193,13 +245,17 @@ export class Contacts {
     return ownSide < separated.length || separated.some(outranks)
   }
 
-  /** Says why this process cannot serve all sessions, or run shards. Undefined if it can, or will in a moment. */
+  /**
+   * The reason why this process cannot serve all sessions or run shards, for its health check. Undefined if there is
+   * none, or if the first greetings may still remove it.
+   */
   get obstacle(): string | undefined {
     const mustYield = this.#mustYield
     const contact = this.#separatedOwners.find((other) => (mustYield ? !this.#isNew(other) : this.#isDeadlocked(other)))
     return contact && this.#describe(contact)
   }
 
+  /** Says in which direction calls fail, and what an operator can do. */
   #describe({ member, answer, failedSince }: Contact): string {
     const owner = `the process at ${member.address}, which runs shards`
     if (failedSince !== undefined)
@@ -212,13 +268,17 @@ export class Contacts {
     return this.#options.clock.monotonic() - listedAt < GREETING_MS
   }
 
-  /** True while an owner has not replied, uses another database, or may still call back. */
+  /**
+   * True while the start of this process should wait for an owner. That owner has not answered yet, does not list this
+   * process, or may still call back.
+   */
   get isGreeting(): boolean {
     return this.#separatedOwners.some(
-      (contact) => contact.greeted !== undefined || contact.answer?.isListed === false || this.#isNew(contact),
+      (contact) => contact.firstGreeting !== undefined || contact.answer?.isListed === false || this.#isNew(contact),
     )
   }
 
+  /** Greets a process, records its answer, and plans the next greeting. */
   async #greet(contact: Contact, attempt = 1): Promise<void> {
     const { id, leaseMs, clock, greet, onChange } = this.#options
     const { member, task } = contact
@@ -226,8 +286,8 @@ export class Contacts {
     const greeting = greet(member, { lists: id, greets: true }, task.signal)
     const answer = answerIn(member.id, await task.track(greeting).catch((error: unknown) => error))
     if (task.isClosed) return
-    contact.greeted = undefined
-    // Another process may listen at that address by now.
+    contact.firstGreeting = undefined
+    // Check the id, because another process may listen at that address by now.
     const isAnswered = answer?.id === member.id
     if (isAnswered) {
       contact.answer = answer
@@ -240,7 +300,10 @@ export class Contacts {
     if (before !== JSON.stringify([contact.answer, contact.failedSince])) onChange()
   }
 
-  /** @param isListed true if this process's roster lists the sender */
+  /**
+   * Answers the greeting of another process.
+   * @param isListed true if this process's roster lists the sender
+   */
   answer({ lists }: Greeting, isListed: boolean): GreetingAnswer {
     const contact = this.#contacts.get(lists)
     const isCutOff = contact !== undefined && this.#isCutOff(contact)
@@ -248,7 +311,7 @@ export class Contacts {
     return { id: this.#options.id, isListed, reaches, isReady: this.#isReady, isCutOff }
   }
 
-  /** Greets a process again after a failed call. */
+  /** Records that a call to a process has failed, and greets it again to find out if that lasts. */
   doubt(id: string): void {
     const contact = this.#contacts.get(id)
     if (contact === undefined || contact.failedSince !== undefined) return
@@ -262,6 +325,7 @@ export class Contacts {
     if (contact?.answer) contact.failedSince = undefined
   }
 
+  /** True if a process is listed, and nothing has failed since its last answer. */
   isReached(id: string): boolean {
     return this.#contacts.has(id) && this.#contacts.get(id)!.failedSince === undefined
   }
@@ -272,13 +336,14 @@ export class Contacts {
     return contact !== undefined && this.#isCutOff(contact)
   }
 
+  /** True if a process has answered that its roster lists this one, which proves that both use the same database. */
   mayCall(id: string): boolean {
     return this.#contacts.get(id)?.answer?.isListed === true
   }
 
   /** Waits for the first greeting. @throws CONNECTION_LOST unless this process may then call the other one */
   async checkCallable({ id, address }: Member): Promise<void> {
-    await this.#contacts.get(id)?.greeted
+    await this.#contacts.get(id)?.firstGreeting
     if (!this.mayCall(id))
       throw new SojournError('CONNECTION_LOST', `the process at ${address} does not answer as one of the region`)
   }
@@ -289,6 +354,7 @@ export class Contacts {
   }
 }
 
+/** True if a process may be given shards: calls work in both directions, and it says that it is ready. */
 const isReadyContact = (contact: Contact | undefined): boolean => {
   const { isListed, reaches, isReady } = contact?.answer ?? {}
   return contact?.failedSince === undefined && isListed === true && reaches === true && isReady === true
@@ -300,7 +366,7 @@ const answerIn = (id: string, reply: unknown): GreetingAnswer | undefined => {
   if (typeof reply === 'boolean') return ofEarlierVersion(reply)
   if (!(reply instanceof Error)) return reply as GreetingAnswer | undefined
   if (!isSojournError(reply) || /^(CONNECTION_LOST|LINK_)/.test(reply.code)) return undefined
-  // A process with another secret refuses calls by itself, with an error that names the cause.
+  // The process has another secret. Let our calls through: it refuses them with an error that names the cause.
   if (reply.code === 'TOKEN_REFUSED') return { id, isListed: true, reaches: false, isReady: false }
   // Versions without this request answer with an error.
   return ofEarlierVersion(true)

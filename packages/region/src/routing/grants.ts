@@ -1,6 +1,10 @@
 /**
- * Other processes of the region cache this process's sessions. This file invalidates each cached copy before any caller
- * sees a newer state (ADR 26). Every call on a local shard goes through {@link Grants.run}. There are two mechanisms:
+ * Keeps other processes from answering with an outdated copy of a session (ADR 26).
+ *
+ * The other processes of the region cache the sessions that this process runs. Merely telling them of a change would be
+ * too late: the user's next request can overtake the message, and a redirect after a login would show a visitor. So
+ * each copy is invalidated before any caller sees a newer state. Every call on a local shard goes through
+ * {@link Grants.run}, which has two ways to ensure that:
  *
  * - In a directory, the owner changes the session's *version stamp* in a file that readers check, so nobody waits.
  * - Otherwise each copy is a *grant*: the answer to a change waits until the caching process has dropped its copy.
@@ -19,13 +23,16 @@ export class Grants {
   readonly watches: Watches
   readonly versionStamps: VersionStamps
   readonly #clock: Clock
-  /** Each resolves when some untracked copies have expired: a previous owner's, or those of a failed stamp file. */
+  /**
+   * The waits for copies that we cannot invalidate: those from a previous owner, and those that relied on a failed
+   * stamp file. Each resolves when its copies have expired.
+   */
   readonly #untrackedExpiries = new Set<Promise<void>>()
   /** Set after the stamp file has failed, until the copies that relied on it have expired. All answers wait for it. */
   #stampFailure: Promise<void> | undefined
 
   /**
-   * @param maxGrants the number of sessions of which one process may hold granted copies
+   * @param maxGrants the number of sessions of which one process may have granted copies
    * @param runsSession true if this process runs the session's shard, and has caught up
    */
   constructor(memberId: string, clock: Clock, maxGrants: number, runsSession?: (key: SessionKey) => boolean) {
@@ -57,7 +64,10 @@ export class Grants {
       : this.#deliverResult(shard, call, result, undefined)
   }
 
-  /** Returns the session's state before a write, if the change will be pushed to other processes as a difference. */
+  /**
+   * Returns a session's state before a write, if another process follows that session. {@link #deliverResult} then
+   * pushes the difference to that process, which saves it a round trip at the user's next request.
+   */
   #stateIfSubscribed(shard: ShardReplica, call: Call): HeldState | undefined {
     const { changes, returns } = call.declaration
     const key =
@@ -67,6 +77,7 @@ export class Grants {
     return key !== undefined && this.versionStamps.isFollowed(key) ? shard.states.latest(key) : undefined
   }
 
+  /** Returns a call's result, or a promise of it if older copies are still in use. */
   #deliverResult(shard: ShardReplica, call: Call, value: unknown, before: HeldState | undefined): unknown {
     const consistent = this.#whenConsistent(shard, call, value)
     if (consistent) return consistent.then(() => value)
@@ -75,6 +86,7 @@ export class Grants {
     return value
   }
 
+  /** Throws a call's error once no older copy is in use. An error can reveal a change, too, such as a logout. */
   #deliverError(shard: ShardReplica, call: Call, error: unknown): Promise<never> {
     const consistent = this.#whenConsistent(shard, call, undefined)
     if (consistent === undefined) throw error
@@ -96,6 +108,7 @@ export class Grants {
     return journalWrite ? this.#whenWrittenAndRevoked(journalWrite, key) : this.#whenRevoked(key)
   }
 
+  /** A method of its own, so that only the calls that must wait pay for its closure. */
   #whenWrittenAndRevoked(journalWrite: Promise<void>, key: SessionKey): Promise<unknown> {
     const whenRevoked = () => this.#whenRevoked(key)
     return journalWrite.then(whenRevoked, whenRevoked)
@@ -107,6 +120,7 @@ export class Grants {
     return this.#stampFailure?.then(() => revoked) ?? revoked
   }
 
+  /** Yields each session of a list once no older copy of it is in use. */
   async *#deliverList(list: AsyncIterable<ListedSession>): AsyncIterable<ListedSession> {
     for await (const item of list) {
       await this.#whenRevoked('key' in item ? item.key : item.handle)
@@ -115,8 +129,9 @@ export class Grants {
   }
 
   /**
-   * Called when this process has opened a shard. Tells the stamp file once no copy from the previous owner is left.
-   * @param hasCopies true if such copies may be in use. They are untracked, so changes wait until all have expired
+   * Deals with the copies that a shard's previous owner gave out. We do not know who has them, so for `GRANT_MS` the
+   * answer to every change waits until they have expired. Then the stamp file records that none is left.
+   * @param hasCopies false if it is certain that no such copies exist
    */
   onShardOpened(shardNumber: number, shard: ShardReplica, hasCopies: boolean): void {
     if (!hasCopies) {
@@ -159,6 +174,7 @@ export class Grants {
     return this.#untrackedExpiries.size === 0 ? revoked : Promise.all([revoked, ...this.#untrackedExpiries])
   }
 
+  /** Begins to invalidate every copy. {@link allRevoked} says when that is complete. */
   invalidateAll(): void {
     this.versionStamps.changedAll()
     this.watches.changedAll()

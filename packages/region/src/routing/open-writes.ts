@@ -1,4 +1,10 @@
-/** Makes retries safe: each write sent to a shard's owner gets an id, by which the next owner recognizes a retry. */
+/**
+ * Makes it safe to repeat a write whose answer was lost (ADR 41).
+ *
+ * If a shard's owner dies, the caller cannot know whether its write was applied, and the data cannot tell: two
+ * increments look alike. So each write that is sent to another process gets a *write id*, which the owner stores with
+ * the commit. The next owner recognizes a retry by that id, and does not apply it again.
+ */
 import {
   type Call,
   newSessionId,
@@ -13,7 +19,10 @@ import {
 } from '@sojourn/core/internal'
 import { shardOf } from '@sojourn/wire'
 
-/** Draws random ids until one hashes to the given shard. @param otherId an id whose secret it gets */
+/**
+ * Returns a new session id that belongs to the given shard. It draws random ids until one hashes to that shard.
+ * @param otherId an id whose secret the new one takes over
+ */
 export const idOfShard = (shard: number, shardCount: number, random: Random, otherId?: string): string => {
   for (;;) {
     const id = newSessionId(random)
@@ -22,6 +31,7 @@ export const idOfShard = (shard: number, shardCount: number, random: Random, oth
   }
 }
 
+/** Numbers the writes that this process sends to one shard, and tracks which of them are unanswered. */
 export class OpenWrites {
   readonly #caller: string
   readonly #newId: (otherId?: string) => string
@@ -40,9 +50,9 @@ export class OpenWrites {
     const { name, declaration, options } = call
     if (declaration.repeat !== 'same server' || declaration.about === 'many' || writeIdOf(options)) return call
     const number = ++this.#lastNumber
-    // `settled` is the wire name for the lowest number that is still unanswered.
+    // The owner may forget all ids below our lowest unanswered number. `settled` is its name on the wire.
     const [settled = number] = this.#unanswered
-    // The caller chooses any new session id: if the answer is lost, no store could tell it, because none keeps ids.
+    // The caller chooses any new session id. No store keeps ids, so none could tell it after a lost answer.
     const changesId = name !== 'create' && declaration.returns === 'new session' && !options?.rebind
     const newId = changesId ? this.#newId(nextIdOf(options)) : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
@@ -52,9 +62,10 @@ export class OpenWrites {
     return tagged
   }
 
+  /** Records that a write will not be repeated, so that the owner may forget its id. */
   markAnswered(call: Call): void {
     const writeId = writeIdOf(call.options)
-    // A write that was forwarded after a move keeps the id from its previous membership.
+    // A write that was forwarded after a move has an id from the old location, whose number is not ours.
     if (writeId?.caller === this.#caller) this.#unanswered.delete(writeId.number)
   }
 }

@@ -37,6 +37,7 @@ export class Patience {
     return this.#expectsOwner(shard) ? this.maxMs : this.minMs
   }
 
+  /** True if there is a reason to expect an answer: the storage works, and the shard has an owner or can get one. */
   #expectsOwner(shard: number): boolean {
     const shards = this.#shards
     if (shards.hasExpiringLeases ? this.#isDatabaseSilent : shards.storageError) return false
@@ -46,13 +47,15 @@ export class Patience {
     return shards.hasCandidate && shards.lastingErrorOf(shard) === undefined
   }
 
+  /** True if the database has not answered for half of the time that every call may wait. */
   get #isDatabaseSilent(): boolean {
     return 2 * this.#shards.silentMs > this.minMs
   }
 
   /**
-   * True if a call's attempt may hang, because the database or the shard's owner does not answer.
-   * @param limitMs how long the owner of a directory may be silent. A call such as `endAll` may rightly take longer
+   * True if a call's attempt may hang, because the database or the shard's owner does not answer. It looks at
+   * their silence and not at the call's age, because a call such as `endAll` may rightly take long.
+   * @param limitMs how long an owner may be silent if the region is in a directory
    */
   isStuck(shard: number, limitMs: number): boolean {
     if (this.#isDatabaseSilent) return true
@@ -61,7 +64,7 @@ export class Patience {
     return owner !== undefined && (contacts ? !contacts.isReached(owner.id) : silences.isSilent(owner.id, limitMs))
   }
 
-  /** Returns the error for a call that has waited `ms` in vain. */
+  /** Returns the error for a call that has waited `ms` in vain. It names the likeliest cause, and the remedy. */
   errorFor(shard: number, ms: number): SojournError {
     const { storageError, hasExpiringLeases, hasCandidate } = this.#shards
     if (this.#isDatabaseSilent || (hasExpiringLeases && storageError)) {

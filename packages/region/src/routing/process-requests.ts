@@ -1,7 +1,10 @@
 /**
- * The protocol for requests between a region's processes that are not session calls, such as those of operators. Each
- * request opens its own connection to the port for session calls. Its first frame is JSON, which tells it from a
- * session client. The answer comes in parts, and the caller asks for each next part with an empty frame (backpressure).
+ * The protocol for requests between a region's processes that are not session calls: greetings, the steps of a move,
+ * and the questions of operators.
+ *
+ * Each request opens its own connection to the port for session calls. Its first frame is JSON, by which the port tells
+ * it from a session client. An answer can be large, such as a backup, so it comes in *parts*. The caller asks for each
+ * next part with an empty frame, so neither side buffers more than one.
  */
 import {
   type Clock,
@@ -17,8 +20,16 @@ import { type SocketConnection, type SocketHandler, tryParseJson } from '@sojour
 const OPENING_BRACE = 0x7b
 const EMPTY_FRAME = new Uint8Array()
 
-/** The first byte of each frame of an answer. A long part is sent as MORE frames and a final PART. */
-const [MORE, PART, FAILED, END] = [0, 1, 2, 3]
+// The first byte of each frame of an answer says what the frame is.
+
+/** A chunk of a long part. More chunks follow. */
+const MORE = 0
+/** The last or only chunk of a part. */
+const PART = 1
+/** The text of an error, which ends the answer. */
+const FAILED = 2
+/** The end of a complete answer. */
+const END = 3
 
 const MAX_CHUNK_BYTES = 512 * 1024
 /** A request fails if the other process is silent for this long. */
@@ -35,6 +46,7 @@ export const refuse = (connection: Connection, reason: string): ConnectionHandle
 /** Answers a request in parts. If it throws, the other process receives the error's code and message. */
 export type AnswerRequest = (request: unknown) => AsyncIterable<Uint8Array>
 
+/** The first frame of a connection. The token proves that the sender belongs to the region. */
 interface RequestFrame {
   readonly token: string
   readonly request: unknown
@@ -92,6 +104,7 @@ export const serveRequest = (
   const parts = answer(request)[Symbol.asyncIterator]()
   let isProducingPart = false
   const sendNext = async () => {
+    // A caller that asks again before it has its part breaks the protocol.
     if (isProducingPart) return socket.destroy()
     isProducingPart = true
     try {
@@ -122,7 +135,7 @@ export const askProcess = async function* (
   requestFrame: RequestFrame,
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  // Holds at most the frames of one part, followed by the reason why the connection has closed.
+  // The unread frames, which belong to one part at most. A string is the reason why the connection has closed.
   const inbox: (Uint8Array | string)[] = []
   let wake = () => {}
   const receive = (item: Uint8Array | string) => {

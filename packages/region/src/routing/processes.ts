@@ -1,4 +1,8 @@
-/** Connects a process with the others of its region: it serves its own shards, and keeps a client for each owner. */
+/**
+ * The connections between this process and the others of its region. It listens for their calls to its own shards, and
+ * keeps a client for each process that it calls. Both use the ordinary client protocol (ADR 25). `router.ts` decides
+ * which process gets a call.
+ */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
 import type { Connection, ConnectionHandler, Member } from '@sojourn/core/internal'
@@ -20,7 +24,10 @@ import { type AnswerRequest, askProcess, dispatchByFirstFrame, serveRequest } fr
 import type { ServedShards } from './served-shards.js'
 import { Silences } from './silences.js'
 
-/** The limits are high, because each `sessionsOf` counts as a scan, and every request of an app may make one. */
+/**
+ * The limits on concurrent lists of sessions. They are higher than a server's, because each `sessionsOf` counts as one,
+ * and every request of an app may make that call.
+ */
 const SCAN_LIMITS = { maxScans: 4_096, maxScansInAll: 32_768 }
 
 /** Matches a connection's token: the shared token of all processes, then optionally the shard that it is bound to. */
@@ -28,21 +35,21 @@ const TOKEN = /^([^ ]*)(?: (\d{1,3}))?$/
 
 /** How long a process that has left the roster may take to answer open calls. */
 const ANSWER_GRACE_MS = 500
-/** Pings per `GRANT_MS`, after which cached copies expire. There are several, so that one late ping does no harm. */
+/** How many pings are sent in `GRANT_MS`. Copies expire that long after a ping, so one late ping does no harm. */
 const PINGS_PER_GRANT = 4
 
 /** With a database: how long another process may be silent, or take to connect, in periods of `processes.lease`. */
 const SILENCE_LEASES = 3
 const MIN_SILENCE_MS = 3_000
 const MAX_SILENCE_MS = 9_000
-/** The longest pause between attempts to connect. Calls wait for them, even if their owner answers again. */
+/** The longest pause between attempts to connect. It is short, because calls wait for the next attempt. */
 const MAX_REDIAL_MS = 500
 
 /** The settings of a region, plus the sockets and the secret of one storage location. */
 export interface MemberSettings extends RegionSettings {
   /** Undefined for a region of one process. */
   readonly sockets: ProcessSockets | undefined
-  /** Empty if only the processes can reach the sockets. */
+  /** The secret from which the processes derive their tokens. Empty if nobody else can reach the sockets. */
   readonly secret: string
 }
 
@@ -66,6 +73,7 @@ export interface ProcessesOptions extends MemberSettings {
   readonly host: string
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest
+  /** Takes a connection if it carries a link from another region, which another process has passed on to us. */
   readonly acceptRelayed: (connection: Connection, firstFrame: Uint8Array) => ConnectionHandler | undefined
   /** Called when a connection to another process has opened or closed. */
   readonly changed: () => void
@@ -73,13 +81,14 @@ export interface ProcessesOptions extends MemberSettings {
 }
 
 export class Processes {
-  /** Undefined on a directory, whose processes always reach each other. */
+  /** Tracks which processes reach each other. Undefined in a directory, whose processes share a machine. */
   contacts: Contacts | undefined
   readonly silences: Silences
   readonly #options: ProcessesOptions
   readonly #token: ProcessToken
+  /** The clients by process id. A client that is bound to a shard has the key `ID SHARD`. */
   readonly #clients = new Map<string, Client>()
-  /** The limits of each client's near cache. */
+  /** Each client's share of the budget for copies. All clients read this one object, so a change applies at once. */
   readonly #cacheShare = { maxEntries: 0, maxBytes: 0 }
   #listener: ClientListener | undefined
   #versionStamps: VersionStamps | undefined
@@ -95,6 +104,7 @@ export class Processes {
     const { sockets, host, processes, limits, clock, random, answer, acceptRelayed, failed } = this.#options
     if (sockets === undefined) return ''
     this.#versionStamps = grants.versionStamps
+    // The name of a token is the shard to which its connection is bound, or empty.
     const tokens: TokenBook = {
       check: (presented) => {
         const [, token = '', shard = ''] = TOKEN.exec(presented) ?? []
@@ -132,7 +142,11 @@ export class Processes {
     return `ws://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`
   }
 
-  /** Call it for a region in a database. @param onChange called when more is known about another process */
+  /**
+   * Starts to check that this process and the others can reach each other. Only a region in a database needs that,
+   * because its processes can be on different machines.
+   * @param onChange called when more is known about another process
+   */
   useContacts(id: string, leaseMs: number, onChange: () => void): void {
     const { clock, sockets, failed: onError } = this.#options
     if (sockets === undefined) return
@@ -141,17 +155,23 @@ export class Processes {
     this.contacts = new Contacts({ id, leaseMs, clock, greet, onChange, onError })
   }
 
-  /** The roster drops a dead process by itself, so a connection can wait for one that is short of CPU. */
+  /**
+   * How long another process may be silent before we close our connection to it. This is generous, because that process
+   * may only be short of CPU. If it is dead, its lease ends, and the roster drops it.
+   */
   get #silenceMs(): number {
     return Math.min(MAX_SILENCE_MS, Math.max(MIN_SILENCE_MS, SILENCE_LEASES * this.#options.leaseMs))
   }
 
-  /** False until another process has confirmed that it shares this one's database. */
+  /** True if a process may be called. In a database, it must first confirm that it uses the same one as we do. */
   mayCall(id: string): boolean {
     return this.contacts?.mayCall(id) ?? true
   }
 
-  /** Returns the client for another process. @param shard binds the connection to a shard, for calls without a key */
+  /**
+   * Returns the client for another process, and opens it at its first use.
+   * @param shard binds the connection to one shard, for calls that have no key to name it
+   */
   clientFor({ id, address }: Member, shard?: number): Client {
     const clientKey = shard === undefined ? id : `${id} ${shard}`
     const existing = this.#clients.get(clientKey)
@@ -161,9 +181,9 @@ export class Processes {
     const options: ClientOptions = {
       url: address,
       token: shard === undefined ? this.#token.own : `${this.#token.own} ${shard}`,
-      // The longest patience of a call. The router ends the wait sooner if no answer is to be expected.
+      // The longest time that any call may wait. The router ends the wait sooner if it expects no answer.
       timeout: Math.max(maxWaitMs, timeoutMs + (this.contacts ? (MAX_LEASE_FACTOR - 1) * leaseMs : 0)),
-      // Another process may have taken the shard over, so the router decides where to wait.
+      // The client must not queue calls for a lost connection: another process may have taken the shard over.
       whenUnavailable: 'fail',
       nearCache: { maxStale: GRANT_MS },
       connection: {
@@ -185,7 +205,10 @@ export class Processes {
     return client
   }
 
-  /** A client that is bound to a shard caches nothing. */
+  /**
+   * Divides this process's budget for copies evenly between the other processes. Clients that are bound to a shard get
+   * no share, because they cache nothing.
+   */
   #divideCaches(): void {
     const { maxGrants, maxGrantBytes } = this.#options.processes
     const count = Math.max(1, [...this.#clients.keys()].filter((key) => !key.includes(' ')).length)
@@ -204,6 +227,9 @@ export class Processes {
     yield* this.#ask(process, request, signal)
   }
 
+  /**
+   * Sends a request without checking that the process may be called. Greetings need that, because they are the check.
+   */
   #ask({ address }: Member, request: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options
     const connectTimeoutMs = this.contacts ? this.#silenceMs : timeoutMs
@@ -217,7 +243,7 @@ export class Processes {
     return firstValue(this.ask(process, request, signal))
   }
 
-  /** Closes the clients of all other processes. Their open calls fail after a short delay. */
+  /** Closes the clients of the processes that are not in `ids`. Their open calls fail after a short delay. */
   retainClients(ids: readonly string[]): void {
     const { clock, failed } = this.#options
     const liveIds = new Set(ids)
@@ -233,7 +259,9 @@ export class Processes {
       }
   }
 
-  /** Lets the others disconnect first, so that none of them sends a call into a closed connection. */
+  /**
+   * Closes all connections. The others get time to disconnect first, so that none sends a call into a closed socket.
+   */
   async close(): Promise<void> {
     this.contacts?.close()
     this.silences.close()
@@ -243,6 +271,7 @@ export class Processes {
   }
 }
 
+/** Parses the first part of an answer as JSON. */
 const firstValue = async (parts: AsyncIterable<Uint8Array>): Promise<unknown> => {
   for await (const part of parts) return tryParseJson(Buffer.from(part).toString())
   return undefined

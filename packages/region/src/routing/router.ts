@@ -1,10 +1,15 @@
 /**
- * Sends each call to the *owner* of its shard: the process that runs it. A call to a local shard is performed at once,
- * and a read may be answered from the cache. Any other call goes through the loop in `#route`:
+ * Sends each call to the *owner* of its shard, which is the process that runs it (ADR 25).
+ *
+ * Most calls take a short cut in {@link Router.perform}. A call to a shard of this process is performed at once, and a
+ * read may be answered from this process's copy of the session.
+ *
+ * For all others, one request to the owner would not be enough: a shard changes its owner whenever a process starts,
+ * stops or crashes, and the app must not notice. So they go through the loop in `#retry`:
  *
  * 1. Wait for earlier calls about the same session (`shard-order.ts`), and send the call to the current owner.
- * 2. If that process is gone or has lost the shard, wait until the *roster* (the list of owners) changes, and retry.
- *    A write is retried under the same id (`open-writes.ts`), so it is applied only once.
+ * 2. If that process is gone or has lost the shard, wait until the *roster* (the list of owners) changes, and retry. A
+ *    write is retried under the same id (`open-writes.ts`), so it is applied only once.
  * 3. Give up when `patience.ts` says so.
  */
 import type { Client } from '@sojourn/client'
@@ -38,14 +43,19 @@ import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
  */
 export type AskOwner<T> = (owner: Member | undefined, shards: readonly number[]) => Promise<Record<number, T>>
 
-/** After the region has moved: performs a call in the new location. `shard` is the shard's number in the old one. */
+/** Performs a call in the region's new location, after a move. `shard` is the shard's number in the old location. */
 type Forwarder = (shard: number, call: Call) => unknown
 
-/** A shard in this process, the client of another process, or the region's new location. Undefined without an owner. */
+/**
+ * The place to which a call goes: a shard in this process, the client of another process, or the region's new location.
+ * Undefined while the shard has no owner.
+ */
 type CallTarget = OwnShard | Client | Forwarder | undefined
 
+/** A call that is in the loop of retries, from its start until its answer. */
 interface RoutedCall {
   readonly shard: number
+  /** Replaced by a copy when the call gets a write id, or is marked as a retry. */
   call: Call
   /** The call's position in the shard's order. Undefined if its order does not matter. */
   readonly position: CallPosition | undefined
@@ -57,7 +67,7 @@ interface RoutedCall {
   isAbandoned?: boolean
 }
 
-/** How often open calls are checked for an outage. */
+/** How often the watchdog looks for calls that hang on a silent database or owner. */
 const OUTAGE_POLL_MS = 100
 
 const OWNER_GONE_CODES: readonly ErrorCode[] = [
@@ -84,10 +94,14 @@ export class Router {
   readonly #writesByShard: readonly OpenWrites[]
   /** Set when the region has moved. All calls then go there, in their order. */
   #forwarder: Forwarder | undefined
-  /** The open calls, oldest first. */
+  /** The calls in the loop of retries, oldest first. The watchdog fails them through `reject`. */
   readonly #watched = new Map<RoutedCall, { readonly startedAt: number; readonly reject: (error: unknown) => void }>()
-  /** The open calls that have had to wait for an owner. Those that were sent at once count toward their client's limit. */
+  /**
+   * The calls that have had to wait for an owner, which `processes.maxWaiting` limits. A call that was sent at once is
+   * not among them, because its client has a limit for it.
+   */
   readonly #waiting = new Set<RoutedCall>()
+  /** One timer for all open calls. It runs only while there are some. */
   readonly #watchdog: Task
   #isClosed = false
 
@@ -107,10 +121,13 @@ export class Router {
     )
   }
 
-  /** Performs a call on one shard, after earlier calls about its sessions. May return or throw synchronously. */
+  /**
+   * Performs a call on one shard, after the earlier calls about its sessions. It may return or throw synchronously,
+   * which saves a promise when the shard runs in this process.
+   */
   perform(shard: number, call: Call): unknown {
     if (call.declaration.returns === 'list') return this.#list(shard, call)
-    // A call that waits for a session's lock (`turn`) must not delay the write of the lock's holder.
+    // `turn` waits for a session's lock. In the order, it would delay the write of the request that has the lock.
     if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
     const owner = this.#ownerOf(shard)
     if (owner === undefined || typeof owner === 'function' || !this.#orderByShard[shard]!.canSendNow(owner, call))
@@ -125,7 +142,12 @@ export class Router {
     return mayLoseLease ? this.#route(toOrderedCall(shard, call), result) : result
   }
 
-  /** Holds a call's place in the order while it is being prepared. @param prepared resolves to the call to perform */
+  /**
+   * Performs a call that needs a step of preparation, such as a lookup. The call takes its place in the order now, so
+   * that later calls cannot overtake it meanwhile.
+   * @param call the call as the app made it, which decides the place
+   * @param prepared resolves to the call to perform
+   */
   async performLater(shard: number, call: Call, prepared: Promise<Call>): Promise<unknown> {
     const routed = toOrderedCall(shard, call)
     const order = this.#orderByShard[shard]!
@@ -144,7 +166,7 @@ export class Router {
     return this.#route({ shard, call, position: undefined, mayHaveApplied: false })
   }
 
-  /** Sends all calls to the new location. Call `Shards.notify` afterwards, to wake the waiting calls. */
+  /** Sends all calls to the region's new location from now on. Call `Shards.notify` next, to wake the waiting calls. */
   forward(forwarder: Forwarder): void {
     this.#forwarder = forwarder
     for (const order of this.#orderByShard) order.confirm(forwarder)
@@ -159,6 +181,7 @@ export class Router {
     return this.#waiting.size
   }
 
+  /** True while any call is queued in the order of its shard. */
   get hasWaitingCalls(): boolean {
     return this.#orderByShard.some(({ hasWaiting }) => hasWaiting)
   }
@@ -200,12 +223,16 @@ export class Router {
     return [...groups.values()]
   }
 
-  /** Waits for the open calls, each of which has a timeout. */
+  /** Waits for the open calls, and then stops routing to other processes. Every call has a timeout, so this ends. */
   async close(): Promise<void> {
     await this.calls.idle()
     this.#isClosed = true
   }
 
+  /**
+   * Returns the target for a shard's calls as of now. A target in this process is also confirmed as the owner, because
+   * no answer is needed to know that it runs the shard.
+   */
   #ownerOf(shard: number): CallTarget {
     if (this.#forwarder) {
       this.#orderByShard[shard]!.confirm(this.#forwarder)
@@ -225,7 +252,10 @@ export class Router {
     yield* (await this.performUnordered(shard, call)) as AsyncIterable<unknown>
   }
 
-  /** Performs a call wherever its shard runs. @param firstAttempt the result of an attempt that has already begun */
+  /**
+   * Starts the loop of retries for a call, and puts the call under the watchdog.
+   * @param firstAttempt the result of an attempt that has already begun
+   */
   #route(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
     const startedAt = this.#settings.clock.monotonic()
     this.calls.enter()
@@ -236,22 +266,24 @@ export class Router {
     })
   }
 
+  /** Schedules the watchdog's next check. */
   #watch(): void {
     const { clock } = this.#settings
     const dueAt = clock.monotonic() + OUTAGE_POLL_MS
     this.#watchdog.after(OUTAGE_POLL_MS, () => {
-      // After a stall of this process, the answers may be waiting in its sockets.
+      // A late timer means that this process was blocked. Answers may lie unread in its sockets, so skip this check.
       if (clock.monotonic() - dueAt < OUTAGE_POLL_MS) this.#abandonStuckCalls()
       if (this.#watched.size > 0) this.#watch()
     })
   }
 
   /**
-   * Fails the late calls whose database or owner is silent, or whose request has gone. An attempt that is under way goes
-   * on, and keeps its place in the order.
+   * Fails the calls that are out of time and cannot expect an answer: their database or owner is silent, or their HTTP
+   * request was aborted. The loop of retries cannot do that itself, because it is waiting for the attempt. That attempt
+   * goes on, and keeps its place in the order.
    *
-   * The read of an aborted request gets the usual timeout first, because its handler may still have work to do: a browser
-   * does not wait for the answer to a logout.
+   * The read of an aborted request still gets the usual timeout, because its handler may have work to do. For example,
+   * a browser does not wait for the answer to a logout.
    */
   #abandonStuckCalls(): void {
     const { patience } = this
@@ -261,7 +293,9 @@ export class Router {
       if (this.#forwarder || now - startedAt < patience.minMs) break
       const isAborted = call.isAborted?.() === true
       const limitMs = isAborted ? patience.minMs : patience.msFor(shard)
-      if (now - startedAt < limitMs || !(patience.isStuck(shard, limitMs) || (isAborted && !routed.isSent))) continue
+      if (now - startedAt < limitMs) continue
+      const isHopeless = patience.isStuck(shard, limitMs) || (isAborted && !routed.isSent)
+      if (!isHopeless) continue
       const error = patience.errorFor(shard, limitMs)
       reject(routed.mayHaveApplied || (routed.isSent && call.declaration.changes) ? asUncertain(error) : error)
       routed.isAbandoned = true
@@ -271,21 +305,22 @@ export class Router {
     }
   }
 
-  /** Retries a call until an owner answers. */
+  /** Sends a call to its shard's owner, again and again, until one answers or the call's time is up. */
   async #retry(routed: RoutedCall, startedAt: number, firstAttempt?: Promise<unknown>): Promise<unknown> {
     const { shard, position } = routed
     const order = this.#orderByShard[shard]!
     try {
       for (let attempt = firstAttempt; !routed.isAbandoned; attempt = undefined) {
-        // Read before the attempt, so that no change is missed. Waiting in advance would cost every call a promise.
+        // Noted before the attempt, so that a change of the roster during the attempt ends the wait below at once.
+        // A promise of the next change would do the same, but every call would pay for it.
         const { changeCount } = this.#shards
         const owner = this.#ownerOf(shard)
         if (position && !order.admit(position, owner) && attempt === undefined) {
           await this.#waitForEarlierCalls(routed, position, startedAt)
           continue
         }
-        // A call that ends many sessions (a barrier) blocks all later calls until the owner is confirmed by an answer.
-        // Such a call is slow, so a cheap read goes first as a probe.
+        // A call that ends many sessions (a barrier) blocks all later calls until an answer confirms the owner. Its own
+        // answer can take long, so a cheap read goes first, as a probe.
         const isProbe = !attempt && position !== undefined && isBarrier(position.call) && !order.hasConfirmedOwner
         try {
           if (attempt || (owner && !isUnreachable(owner))) {
@@ -293,7 +328,8 @@ export class Router {
             const result = await (attempt ??
               (isProbe ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count)) : this.#send(routed, owner!)))
             this.#confirmOwner(routed, owner)
-            // A call without an effect is repeated if the owner took it after refusing an earlier write.
+            // The owner may have refused an earlier write and then taken this call. Unless this call has changed
+            // something, it is repeated after that write, so that its answer reflects the write.
             if (isProbe || (position && order.hasOvertaken(position) && !(position.call.declaration.changes && result)))
               continue
             return result
@@ -320,7 +356,11 @@ export class Router {
     }
   }
 
-  /** Fails when its time is up, unless only calls to a confirmed owner are ahead. Those have their own timeouts. */
+  /**
+   * Waits until the calls ahead in the order may have let this one through.
+   * @throws UNAVAILABLE when the call's time is up. It waits on if all calls ahead go to a confirmed owner and none is
+   *   a barrier, because those calls have their own timeouts
+   */
   async #waitForEarlierCalls(routed: RoutedCall, position: CallPosition, startedAt: number): Promise<void> {
     const { clock, timeoutMs } = this.#settings
     const order = this.#orderByShard[routed.shard]!
@@ -334,6 +374,7 @@ export class Router {
     await over
   }
 
+  /** Makes one attempt. A call to another process gets its write id and the name of its batch here. */
   #send(routed: RoutedCall, owner: NonNullable<CallTarget>): unknown {
     const { shard } = routed
     if (typeof owner === 'function') return prefetchIfList(routed.call, owner(shard, routed.call))
@@ -354,7 +395,10 @@ export class Router {
     if (position && owner === this.#ownerOf(shard)) this.#orderByShard[shard]!.confirm(owner)
   }
 
-  /** Prepares a retry after an error. @throws the error, unless the call had no effect or is safe to repeat */
+  /**
+   * Decides whether a failed attempt is repeated, and marks the call as a retry if the attempt may have been applied.
+   * @throws the error, unless a retry is both useful and safe
+   */
   #prepareRetry(routed: RoutedCall, owner: CallTarget, error: unknown): void {
     if (!isSojournError(error) || typeof owner === 'function') throw error
     if (error.code === 'UNAVAILABLE') this.#processes.contacts?.doubt(this.#shards.otherOwner(routed.shard)?.id ?? '')
@@ -365,7 +409,8 @@ export class Router {
     }
     const { declaration, options } = routed.call
     const isIdempotent = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
-    // An owner that stays may have applied later calls, so a write is retried only at the next. Most need a write id.
+    // A write is retried only at the next owner, because an owner that stays may have applied later calls since. Unless
+    // the write is idempotent, it also needs a write id, by which the next owner recognizes it.
     const mayRetry = isIdempotent
       ? isOwnerGone(error) || !declaration.changes || owner !== this.#ownerOf(routed.shard)
       : isOwnerGone(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)
@@ -374,7 +419,10 @@ export class Router {
     routed.call = markAsRetry(routed.call)
   }
 
-  /** Counts a call that has no owner to go to. @throws OVERLOADED, unless the call may have been applied already */
+  /**
+   * Counts a call toward `processes.maxWaiting`.
+   * @throws OVERLOADED at the limit. A call that may have been applied is let in, so that it can learn its outcome
+   */
   #enterWaiting(routed: RoutedCall): void {
     const limit = this.#settings.processes.maxWaiting
     if (this.#waiting.size >= limit && !this.#waiting.has(routed) && !routed.mayHaveApplied)
@@ -387,15 +435,17 @@ export class Router {
   }
 
   /**
-   * Waits for a change of the roster.
+   * Waits for a change of the roster, after which the shard may have a new owner.
    * @param changes `Shards.changeCount` before the failed attempt
    * @param limitMs how long the call may wait in all, from the monotonic time `startedAt`
+   * @throws UNAVAILABLE when that time is up; REPLICA_CLOSED
    */
   #waitForNextOwner(shard: number, changes: number, startedAt: number, limitMs: number): Promise<void> | undefined {
     if (this.#forwarder) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
     if (this.#settings.clock.monotonic() - startedAt >= limitMs) throw this.patience.errorFor(shard, limitMs)
-    // A blocked owner keeps its shards of a directory. Its connection tells when it answers again, or has died.
+    // Have the roster read again now. That is useless if the owner is blocked and the region is in a directory: it
+    // keeps its shards, and its connection tells us when it answers again or dies.
     if (this.#shards.hasExpiringLeases || !this.patience.isStuck(shard, 0)) this.#shards.requestStep()
     return this.#shards.nextChange(changes)
   }

@@ -1,4 +1,8 @@
-/** The session API that this process offers to the other processes of its region. It covers only its own shards. */
+/**
+ * The session API that this process offers to the other processes of its region. It covers only the shards that run
+ * here. A call for any other shard fails with SHARD_MOVED, and its caller looks for the new owner. Passing the call on
+ * instead could send it in circles, because two processes can disagree about the owner.
+ */
 import {
   batchOf,
   type Call,
@@ -15,12 +19,13 @@ import type { RegionSettings } from '../options.js'
 import { shardMovedError } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 
-/** More than can be under way: each other process has one current batch for a shard. */
+/**
+ * How many refused batches are remembered. Each other process has only one current batch for a shard, so this is ample.
+ */
 const MAX_REFUSED_BATCHES = 16_384
 
 type KeysListener = (keys: readonly SessionKey[]) => void
 
-/** A call for a shard that runs elsewhere fails with SHARD_MOVED, so that calls are never forwarded in circles. */
 export class ServedShards extends SessionCalls implements ServedSessions {
   readonly region: string
   readonly limits: RegionSettings['limits']
@@ -28,7 +33,10 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   readonly #settings: RegionSettings
   /** Returns undefined until the storage is connected. Other processes may call earlier. */
   readonly #shards: () => Shards | undefined
-  /** A shard can take calls again after a pause. The rest of these batches would then overtake the refused call. */
+  /**
+   * The batches (`shard-order.ts`) of which a call was refused, oldest first. Their other calls are refused, too. A
+   * shard can take calls again after a pause, and those would otherwise overtake the refused one.
+   */
   readonly #refusedBatches = new Set<string | undefined>()
   readonly #listeners = { committed: new Set<KeysListener>(), refused: new Set<KeysListener>() }
 
@@ -41,7 +49,11 @@ export class ServedShards extends SessionCalls implements ServedSessions {
     this.#shards = shards
   }
 
-  /** @param shard given if the connection is bound to a shard. Otherwise the call's options or its key decide */
+  /**
+   * Performs a call on a shard of this process.
+   * @param shard given if the connection is bound to a shard. Otherwise, the call or its key names the shard
+   * @throws SHARD_MOVED
+   */
   #perform(call: Call, shard = shardOptionOf(call.options) ?? this.#shardOf(call)): unknown {
     const ownShard = this.#shards()?.own(shard)
     const batch = batchOf(call.options)
@@ -84,6 +96,7 @@ export class ServedShards extends SessionCalls implements ServedSessions {
     return this.#shards()
   }
 
+  /** Ends the waits for other regions of a caller that has disconnected, in every shard. */
   abandon(caller: object): void {
     for (const { replica } of this.#shards()?.all ?? []) replica.abandon(caller)
   }

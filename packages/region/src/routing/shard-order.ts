@@ -1,15 +1,23 @@
 /**
- * Keeps a process's calls to one shard in order while the shard changes its owner, for `router.ts`.
+ * Keeps a process's calls to one shard in order while the shard changes its owner. `router.ts` asks it before each
+ * attempt.
  *
- * An owner is *confirmed* once it has answered. Calls to it are pipelined as one *batch*: it takes them in order, until
- * it refuses the rest. An unconfirmed owner may refuse one call and take the next, so it gets one call at a time for each
- * session. A call that ends many sessions is a *barrier*: it is ordered against the calls about every session.
+ * One connection keeps calls in order, but a retry does not: an owner may refuse one call and take the next, which then
+ * overtakes the first. Sending one call at a time would prevent that, but each call would wait for the quorum of the
+ * previous one. So there are two modes:
+ *
+ * - An owner is *confirmed* once it has answered. Calls to it are sent at once, as one *batch*. It takes them in order,
+ *   and after refusing one, it refuses the rest of the batch.
+ * - An unconfirmed owner gets one call at a time for each session. The others wait in queues here.
+ *
+ * A call that ends many sessions is a *barrier*: it keeps its order with the calls about every session (ADR 42).
  */
 import type { Call, SessionKey } from '@sojourn/core/internal'
 
 /** The shard in this process, or the client of another process. Undefined while the shard has no owner. */
 export type Owner = object | undefined
 
+/** A call's entry in the order, from its first attempt until its answer. */
 export interface CallPosition {
   readonly call: Call
   /** The call's place in line, set while it waits. Later calls have higher ranks. */
@@ -20,6 +28,7 @@ export interface CallPosition {
   wake?: () => void
 }
 
+/** True for a call that ends many sessions, such as `endSubject` or `endAll`. */
 export const isBarrier = ({ declaration }: Call): boolean => declaration.about === 'many' && declaration.changes
 
 export class ShardOrder {
@@ -31,20 +40,21 @@ export class ShardOrder {
   readonly #sentSubjectEnds = new Set<CallPosition>()
   /** All other unanswered calls, in order: those not sent yet, and those sent to an unconfirmed owner. */
   readonly #waiting = new Set<CallPosition>()
-  /** The waiting calls by session, and the barriers among them. Only the first of a queue may be sent. */
+  /** The waiting calls about each session, in order. Only the first of a queue may be sent. */
   readonly #queuesByKey = new Map<SessionKey, CallPosition[]>()
+  /** The waiting barriers, in order. */
   readonly #barriers: CallPosition[] = []
   #lastRank = 0
   #batch = ''
   #batchCount = 0
   readonly #name: string
 
-  /** @param name of the process and the shard, which makes the batches unique in the region */
+  /** @param name names the process and the shard, so that the names of batches are unique in the region */
   constructor(name: string) {
     this.#name = name
   }
 
-  /** Undefined while calls are not pipelined. */
+  /** The name of the current batch. Undefined while no owner is confirmed. */
   get batch(): string | undefined {
     return this.#confirmedOwner && this.#batch
   }
@@ -61,7 +71,7 @@ export class ShardOrder {
     return this.#barriers.length > 0
   }
 
-  /** Records that an owner runs the shard now. */
+  /** Records that an owner runs the shard now. A new owner begins a new batch. */
   confirm(owner: Owner): void {
     if (owner === this.#confirmedOwner) return
     this.expectRetries()
@@ -96,11 +106,14 @@ export class ShardOrder {
     else if (call.key !== undefined) this.#queuesByKey.set(call.key, [position])
   }
 
-  /** True if the call may be sent now. Otherwise, ask again after `wake`. Either way, call {@link leave} at the end. */
+  /**
+   * Returns true if the call may be sent now. Otherwise, the call is queued, and should ask again after its `wake`.
+   * Either way, call {@link leave} at the end.
+   */
   admit(position: CallPosition, owner: Owner): boolean {
     if (owner !== this.#confirmedOwner) this.expectRetries()
     const { hasConfirmedOwner } = this
-    // A new call skips the queues only if the owner is confirmed and no earlier call can hold it up.
+    // A new call skips the queues only if the owner is confirmed and no earlier call can delay it.
     if (
       position.rank === undefined &&
       !(hasConfirmedOwner && this.#waiting.size === 0 && !this.#waitsForSubjectEnd(position))
@@ -116,19 +129,23 @@ export class ShardOrder {
     return true
   }
 
-  /** True if an earlier write that this answered call had to follow must be retried. */
+  /** True if an answered call has overtaken an earlier write, which failed and still waits for its retry. */
   hasOvertaken(position: CallPosition): boolean {
     if (position.rank === undefined) return false
     const first = isBarrier(position.call) ? this.#firstWaiting : this.#queueOf(position)?.[0]
     return [first, this.#barriers[0]].some((earlier) => earlier?.mustRetry && earlier.rank! < position.rank!)
   }
 
+  /** Removes a call that was answered or has failed for good, and wakes the calls that waited for it. */
   leave(position: CallPosition): void {
     if (!this.#sent.delete(position)) this.#dequeue(position)
     if (this.#sentSubjectEnds.delete(position)) this.#wakeUnblocked()
   }
 
-  /** True for a login while an earlier logout of its subject is unanswered. If retried, that would undo the login. */
+  /**
+   * True for a login while an earlier end of its subject's sessions is unanswered. The login must wait, because a retry
+   * of that end would log the user out again.
+   */
   #waitsForSubjectEnd({ call }: CallPosition): boolean {
     if (this.#sentSubjectEnds.size === 0 || call.subject === undefined || isBarrier(call)) return false
     return [...this.#sentSubjectEnds].some((end) => (end.call.subject ?? call.subject) === call.subject)
@@ -138,6 +155,7 @@ export class ShardOrder {
     for (const next of this.#waiting) if (this.#isNextInLine(next)) next.wake?.()
   }
 
+  /** True if a waiting call has no earlier call ahead that it must follow. */
   #isNextInLine(position: CallPosition): boolean {
     if (isBarrier(position.call)) return position === this.#firstWaiting
     if (this.#waitsForSubjectEnd(position)) return false
@@ -152,11 +170,12 @@ export class ShardOrder {
     return this.#waiting.values().next().value
   }
 
-  /** Returns undefined for a call that creates a session. */
+  /** Returns the queue in which a call waits. A call that creates a session has none. */
   #queueOf({ call }: CallPosition): CallPosition[] | undefined {
     return isBarrier(call) ? this.#barriers : this.#queuesByKey.get(call.key!)
   }
 
+  /** Takes a call out of the queues, and wakes the calls that may be next. */
   #dequeue(position: CallPosition): void {
     if (!this.#waiting.delete(position)) return
     position.rank = undefined

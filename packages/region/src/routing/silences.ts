@@ -7,14 +7,19 @@
 import type { Client } from '@sojourn/client'
 import { type Clock, Task } from '@sojourn/core/internal'
 
-/** Longer than the pause between two pings, so that a process that works answers between any two ticks. */
+/**
+ * The interval of the timer. It exceeds the pause between pings, so a healthy process answers between any two ticks.
+ */
 const TICK_MS = 250
-/** A shorter silence may be a late ping, or a connection that is being opened. */
+/** The shortest silence that counts. A shorter one may be a late ping, or a connection that is being opened. */
 const MIN_SILENCE_MS = 1_000
 
+/** The current silence of one other process. */
 interface Silence {
   readonly client: Client
+  /** The client's value at the previous tick. If it is still the same, no ping was answered since. */
   lastAnsweredPingAt: number | undefined
+  /** The length of the silence, counted in ticks. */
   ms: number
   /** The length of this silence when the other process first sent a request of its own. */
   calledUsAtMs: number | undefined
@@ -47,12 +52,12 @@ export class Silences {
     }
   }
 
-  /** Returns 0 for a process that answers, or is not watched. */
+  /** Returns how long a process has been silent: 0 if it answers, or is not watched. */
   #msOf(id: string): number {
     return this.#byProcess.get(id)?.ms ?? 0
   }
 
-  /** @param forMs requires a silence of at least this length */
+  /** True if a process has been silent for `forMs`, and at least for {@link MIN_SILENCE_MS}. */
   isSilent(id: string, forMs = 0): boolean {
     return this.#msOf(id) >= Math.max(MIN_SILENCE_MS, forMs)
   }

@@ -1,4 +1,10 @@
-/** Enforces `session.maxPerSubject`, the number of sessions per user, across shards: a replica counts only its own. */
+/**
+ * Enforces `session.maxPerSubject`, the number of sessions per user, in a region with several shards. A replica cannot
+ * do that alone, because it counts only the sessions of its own shard.
+ *
+ * After each login in one of this process's shards, the user's sessions are listed in all shards, and the excess ones
+ * are ended. With `atLimit: 'refuse'`, {@link SubjectLimit.check} also counts them before the login.
+ */
 import { Call, isSojournError, messageOf, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
 import { ExcessSessions, type Replica, type SessionEvent } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
@@ -6,10 +12,12 @@ import { isOwnerGone } from './router.js'
 
 /** The pause after a failed check. */
 const RETRY_MS = 1_000
-/** Limited, because each check asks every shard. */
+/** How many subjects are checked at once. Each check asks every shard. */
 const MAX_CONCURRENT_CHECKS = 16
 
-/** The app has not made the call that failed, so the fault names the option. */
+/**
+ * Rewords the error of a check for the app's log. The app did not make the failed call, so the text names the option.
+ */
 const faultOf = (error: unknown): unknown =>
   isOwnerGone(error) || isSojournError(error, 'TIMEOUT')
     ? new SojournError('UNAVAILABLE', `session.maxPerSubject will be checked again: ${messageOf(error)}`, {
@@ -30,7 +38,8 @@ export class SubjectLimit {
   #runningChecks = 0
 
   constructor(settings: RegionSettings, perform: (call: Call) => unknown, onError: (error: unknown) => void) {
-    const [maxPerSubject, atLimit] = [settings.session.maxPerSubject!, settings.session.atLimit]
+    const maxPerSubject = settings.session.maxPerSubject!
+    const { atLimit } = settings.session
     this.isRefusing = atLimit === 'refuse'
     this.#maxSessions = maxPerSubject
     this.#perform = perform
@@ -50,7 +59,10 @@ export class SubjectLimit {
     }, this.#onError)
   }
 
-  /** @throws SUBJECT_LIMIT if the login would exceed the limit */
+  /**
+   * Counts a subject's sessions before a login.
+   * @throws SUBJECT_LIMIT if the login would exceed the limit
+   */
   async check({ subject, key }: Call): Promise<void> {
     const others = (await this.#sessionsOf(subject!)).filter(({ handle }) => handle !== key)
     if (others.length >= this.#maxSessions)
@@ -70,12 +82,14 @@ export class SubjectLimit {
     if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#reportError(faultOf(error))
   }
 
+  /** Plans a check of a subject. An anonymous session has none, and needs no check. */
   #enqueue(subject: string | undefined, isLocalLogin = false): void {
     if (subject !== undefined && isLocalLogin) this.#excess.onLocalLogin(subject)
     if (subject !== undefined) this.#subjectsToCheck.add(subject)
     this.#startChecks()
   }
 
+  /** Starts as many checks as the limit allows, except in the pause after a failure. */
   #startChecks(): void {
     for (const subject of this.#subjectsToCheck) {
       if (this.#runningChecks === MAX_CONCURRENT_CHECKS || this.#task.timer || this.#task.isClosed) return
@@ -84,6 +98,7 @@ export class SubjectLimit {
     }
   }
 
+  /** Checks one subject, and ends its sessions beyond the limit. A failed check is planned again. */
   async #endExcessSessions(subject: string): Promise<void> {
     this.#runningChecks++
     try {
