@@ -87,7 +87,8 @@ class RecentKeys {
     let hash = 0
     for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), HASH_FACTOR)
     const index = Math.floor(((hash >>> 0) / 2 ** 32) * 8 * this.#bits.length)
-    const [place, bit] = [index >> 3, 1 << (index & 7)]
+    const place = index >> 3
+    const bit = 1 << (index & 7)
     const wasNoted = (this.#bits[place]! & bit) !== 0
     this.#bits[place]! |= bit
     return wasNoted

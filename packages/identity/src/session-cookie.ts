@@ -184,7 +184,8 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
   const buildCookie = (session: CookieSession, overrides: SerializeOptions) => {
     checkOptions(overrides, SERIALIZE_TABLE, 'serialize')
     const { after, now = clock?.now() ?? storeTime(session), issuedAt = keys && now, spare } = overrides
-    const [named, livesForMs] = [spare ? name + SPARE_SUFFIX : name, session.expiresAt - now]
+    const named = spare ? name + SPARE_SUFFIX : name
+    const livesForMs = session.expiresAt - now
     const value = encodeCookieValue(named, { id: session.id, after, issuedAt }, keys)
     return livesForMs > 0 ? { named, value, livesForMs, now } : { named, value: '', livesForMs: 0, now }
   }

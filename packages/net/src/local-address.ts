@@ -34,7 +34,9 @@ const randomHex = (): string => Buffer.from(systemRandom.bytes(16)).toString('he
 /** Returns the address to listen on. On Windows, it writes the file. @throws the file's error, STORE_FAILED */
 export const addressToListen = (path: string): LocalAddress => {
   if (process.platform !== 'win32') return shortenPath(path)
-  const [name, own, other] = [randomHex(), randomHex(), randomHex()]
+  const name = randomHex()
+  const own = randomHex()
+  const other = randomHex()
   writeFileSync(path, `${name} ${own} ${other}`)
   return { path: pipePath(name), passwords: { own, other } }
 }

@@ -161,7 +161,9 @@ export class TlsFiles {
       const path = this.#settings[name]
       return path === undefined ? undefined : readText(path, `${option}.${name}`)
     }
-    const [cert, key, ca] = [readPem('certFile'), readPem('keyFile'), readPem('caFile')]
+    const cert = readPem('certFile')
+    const key = readPem('keyFile')
+    const ca = readPem('caFile')
     const credentials = {
       ...(cert !== undefined && { cert }),
       ...(key !== undefined && { key }),

@@ -2,7 +2,8 @@
 import { SojournError } from '@sojourn/core/internal'
 import type { ByteString } from './keyspace/values.js'
 
-const [CR, LF] = [13, 10]
+const CR = 13
+const LF = 10
 const EMPTY: Buffer = Buffer.alloc(0)
 
 export class Input {

@@ -95,7 +95,8 @@ export const fillRegion = async (
       const shardStorage = await storage.open(shard)
       return shardStorage ? around({ open: async () => shardStorage }) : refuseOption('location', `${name} is in use`)
     }
-    let [rowCount, filled] = [0, 0]
+    let rowCount = 0
+    let filled = 0
     if (newShards === shards) {
       for await (const copy of copiesIn(rows)) {
         if (filled++ === shards) break

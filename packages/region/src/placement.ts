@@ -213,7 +213,9 @@ export class Placement {
   }
 
   #switchTo(next: Membership | SojournError, reservedShards: ReservedShards, arrived: Departure): void {
-    const [previous, move, lastStatus] = [this.current, this.outgoingMove, this.move]
+    const previous = this.current
+    const move = this.outgoingMove
+    const lastStatus = this.move
     const { settings, host, onError } = this.#context
     previous.forwardTo(next)
     host.leaving?.()

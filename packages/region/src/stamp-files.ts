@@ -71,7 +71,8 @@ class OpenStampFile implements MarkFile {
   }
 
   write(stamps: Uint32Array, index: number, count: number, indexInFile = index): boolean {
-    const [offset, bytes] = [index * STAMP_BYTES, count * STAMP_BYTES]
+    const offset = index * STAMP_BYTES
+    const bytes = count * STAMP_BYTES
     return tryOrUndefined(() => writeSync(this.#fd, stamps, offset, bytes, indexInFile * STAMP_BYTES)) === bytes
   }
 

@@ -278,7 +278,8 @@ export class RecordStore {
       // Nothing changes, but the result may rest on a pending commit, so `done` waits for that.
       if (options.writeId) this.#parts.writer.addWriteId(options.writeId)
       const entry = reading.state === 'held' ? reading : undefined
-      const [sequence, bytes] = [entry?.sequence ?? 0, entry?.size ?? 0]
+      const sequence = entry?.sequence ?? 0
+      const bytes = entry?.size ?? 0
       return { key, decision, entry, sequence, bytes, done: this.whenJournaled(key) }
     }
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1, options.bytes)

@@ -66,7 +66,8 @@ const isPostQuantum = ({ key }: RecipientKey): boolean => /^age1(tag)?pq1/.test(
  * @throws INVALID_OPTION
  */
 const refuseMixedKeyTypes = (publicKeys: readonly RecipientKey[]): void => {
-  const [postQuantum, classic] = [publicKeys.find(isPostQuantum), publicKeys.find((key) => !isPostQuantum(key))]
+  const postQuantum = publicKeys.find(isPostQuantum)
+  const classic = publicKeys.find((key) => !isPostQuantum(key))
   if (postQuantum && classic)
     throw keyFlagError(
       classic.flag,

@@ -131,7 +131,8 @@ const PER_SESSION_ERRORS: readonly string[] = ['INVALID_DATA', 'SESSION_TOO_LARG
 const checkLifetime = async (sessions: SessionApi, id: string, lifetimeMs = 0): Promise<void> => {
   const { maxLifetimeMs } = sessions.lifetimes()
   if (lifetimeMs <= maxLifetimeMs || (await sessions.get(id))) return
-  const [days, limitDays] = [Math.ceil(lifetimeMs / DAY_MS), maxLifetimeMs / DAY_MS]
+  const days = Math.ceil(lifetimeMs / DAY_MS)
+  const limitDays = maxLifetimeMs / DAY_MS
   throw new SojournError(
     'INVALID_DATA',
     `it has ${days} days left, and the default lifetime is ${limitDays} days. Give the app's session.maxLifetime as --max-lifetime`,

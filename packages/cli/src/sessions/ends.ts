@@ -19,7 +19,8 @@ const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): stri
     .join(', ')
 
 const receiptText = (receipt: AdminReceipt, { paint }: Output): string => {
-  const [held, pending] = [regionsWith(receipt, 'held'), regionsWith(receipt, 'pending')]
+  const held = regionsWith(receipt, 'held')
+  const pending = regionsWith(receipt, 'pending')
   // The region that answers is pending only if it cannot find all sessions of a user.
   const advice =
     held === ''

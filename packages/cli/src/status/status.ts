@@ -252,13 +252,16 @@ const sumOfCalls = (status: AdminStatus, name: keyof AdminStatus['calls']): numb
 
 /** Computes rates per second from two consecutive reports. Undefined if one is missing, or after a restart. */
 const computeRates = (current: RegionReport, previous: RegionReport | undefined, seconds: number) => {
-  const [status, earlier] = [current.status, previous?.status]
+  const status = current.status
+  const earlier = previous?.status
   if (status === undefined || earlier === undefined || status.uptimeSeconds < earlier.uptimeSeconds) return undefined
   // A process takes its counters with it when it leaves.
-  const [ids, earlierIds] = [status, earlier].map(({ servers = [] }) => `${servers.map(({ id }) => id).sort()}`)
-  if (ids !== earlierIds) return undefined
+  const processIdsOf = ({ servers = [] }: typeof status) => `${servers.map(({ id }) => id).sort()}`
+  if (processIdsOf(status) !== processIdsOf(earlier)) return undefined
   const increaseOf = (name: keyof typeof status.calls) => sumOfCalls(status, name) - sumOfCalls(earlier, name)
-  const [requests, errors, busySeconds] = [increaseOf('requests'), increaseOf('errors'), increaseOf('seconds')]
+  const requests = increaseOf('requests')
+  const errors = increaseOf('errors')
+  const busySeconds = increaseOf('seconds')
   const links = Object.values(status.replica.links)
   const linkBytes = (regionStatus: typeof status, direction: 'sent' | 'received') =>
     Object.values(regionStatus.replica.links).reduce((total, { bytes }) => total + bytes[direction], 0)

@@ -56,7 +56,8 @@ export class ConflictSet {
   detectInCreations(edits: readonly Edit[], before: Registers, after: Registers): void {
     for (const edit of edits) {
       if (edit.kind !== 'set' || !edit.isNew || !isContentMap(edit.value)) continue
-      const [previous, merged] = [before, after].map((root) => fieldSlotOf(edit, readerOf(root), ROOT_SCOPE))
+      const previous = fieldSlotOf(edit, readerOf(before), ROOT_SCOPE)
+      const merged = fieldSlotOf(edit, readerOf(after), ROOT_SCOPE)
       if (!previous?.visible?.maps?.some((map) => !includesOp(merged?.visible?.maps, map))) continue
       const hidden = valueIn(previous.objects.map(readerOf(before)), previous.key)
       if (!sameValue(hidden, contentToValue(edit.value))) this.add(edit.path, 'overwritten')
@@ -106,7 +107,8 @@ export class ConflictSet {
     if (before.length === after.length && before.every((registers, at) => registers === after[at])) return
     for (const key of keysIn([...before, ...after])) {
       if (kind === 'element' && key === POSITION) continue
-      const [previous, merged] = [visibleAt(before, key), visibleAt(after, key)]
+      const previous = visibleAt(before, key)
+      const merged = visibleAt(after, key)
       const isWhole = previous?.live.some(({ value }) => isWholeData(value))
       const pointer = kind === 'element' || isWhole ? path : childOf(path, kind === 'list' ? '*' : key)
       // A deletion has lost against a concurrent value.

@@ -156,7 +156,8 @@ const refuse = (): never => {
  * @throws FRAME_INVALID
  */
 export const applyEdit = (base: object, edit: unknown): Lineage & { readonly next: PlainObject } => {
-  const [assigned, origins]: [Pointer[], Map<Pointer, number[]>] = [[], new Map()]
+  const assigned: Pointer[] = []
+  const origins = new Map<Pointer, number[]>()
   const apply = (was: unknown, child: unknown, path: Pointer): unknown => {
     if (!Array.isArray(child)) return refuse()
     if (child[0] === 'set' && child.length === 2) return child[1]
@@ -167,7 +168,8 @@ export const applyEdit = (base: object, edit: unknown): Lineage & { readonly nex
     if (pairs[1]) assigned.push(path)
     const changed = new Map<string, unknown>()
     for (let at = FIRST_PART; at < pairs.length; at += 2) {
-      const [key, child] = [pairs[at], pairs[at + 1] as DataEdit | null]
+      const key = pairs[at]
+      const child = pairs[at + 1] as DataEdit | null
       if (typeof key !== 'string' || segmentFault(key) || changed.has(key)) return refuse()
       const old = Object.hasOwn(was, key) ? was[key] : undefined
       changed.set(key, child?.[0] === 'delete' ? undefined : apply(old, child, childOf(path, key)))
@@ -176,10 +178,12 @@ export const applyEdit = (base: object, edit: unknown): Lineage & { readonly nex
     return withFields(namesAllKeys ? {} : was, changed)
   }
   const withItems = (was: readonly unknown[], triples: readonly unknown[], path: Pointer) => {
-    const [array, known]: [unknown[], number[]] = [[], []]
+    const array: unknown[] = []
+    const known: number[] = []
     const isUsed = new Uint8Array(was.length)
     for (let at = FIRST_PART; at < triples.length; at += 3) {
-      const [first, item] = [triples[at] as number, triples[at + 2]]
+      const first = triples[at] as number
+      const item = triples[at + 2]
       const isRun = typeof item === 'number'
       if (!Number.isInteger(first) || (isRun && first === NEW)) refuse()
       for (let from = first; from < first + (isRun ? item : 1); from++) {

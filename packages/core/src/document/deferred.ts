@@ -88,7 +88,8 @@ export const withFields = (data: object, changes: ReadonlyMap<string, unknown>):
 
 /** Returns two states of the data without the deferred fields that they share, for a comparison. */
 export const unsharedParts = <T extends object>(base: T, next: T): readonly [base: T, next: T] => {
-  const [old, current] = [slotsOf(base), slotsOf(next)]
+  const old = slotsOf(base)
+  const current = slotsOf(next)
   if (old === base || current === next) return [base, next]
   const partOf = (slots: Slots, others: Slots) => {
     const part: Slots = {}

@@ -33,7 +33,8 @@ export const copyIdentity = (object: object, source: object): void => {
 
 /** True if two objects that this process has read come from the same stored map, or if neither has an identity. */
 export const isSameObject = (first: object, second: object): boolean => {
-  const [a, b] = [sourceOpsByObject.get(first)?.[0], sourceOpsByObject.get(second)?.[0]]
+  const a = sourceOpsByObject.get(first)?.[0]
+  const b = sourceOpsByObject.get(second)?.[0]
   return a?.counter === b?.counter && a?.actor === b?.actor
 }
 
@@ -89,7 +90,8 @@ const objectsIn = (data: object, form: DataForm): object[] => {
 export const tokensIn = (data: object, parent: Pointer = ''): { readonly path: Pointer; readonly object: string }[] =>
   Object.entries(data).flatMap(([key, value]) => {
     if (!isPlainObject(value)) return []
-    const [path, object] = [childOf(parent, key), tokenFor(value)]
+    const path = childOf(parent, key)
+    const object = tokenFor(value)
     return [...(object === undefined ? [] : [{ path, object }]), ...tokensIn(value, path)]
   })
 

@@ -144,7 +144,8 @@ export const isCounter = (live: LiveOp): boolean => isInteger(live.value)
 
 /** The index of an operation in a sorted register, or -1. */
 export const indexIn = (register: Register, id: OpId): number => {
-  let [low, high] = [0, register.length - 1]
+  let low = 0
+  let high = register.length - 1
   while (low <= high) {
     const middle = (low + high) >>> 1
     const order = compareOpIds(register[middle]!, id)

@@ -380,7 +380,8 @@ export class ByteReader {
 
   /** Reads a length-prefixed part. For `read`, the input ends with the part, and must be read completely. */
   part<T>(read: (reader: ByteReader) => T): T {
-    const [size, end] = [this.uint(), this.#end]
+    const size = this.uint()
+    const end = this.#end
     if (size > this.left) this.skip(size)
     this.#end = this.#at + size
     const value = read(this)

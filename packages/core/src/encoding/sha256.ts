@@ -34,7 +34,8 @@ export const sha256 = (message: Uint8Array): string => {
   for (let start = 0; start < padded.byteLength; start += BLOCK_BYTES) {
     for (let at = 0; at < 16; at++) words[at] = padded.getInt32(start + 4 * at)
     for (let at = 16; at < 64; at++) {
-      const [w15, w2] = [words[at - 15]!, words[at - 2]!]
+      const w15 = words[at - 15]!
+      const w2 = words[at - 2]!
       const sigma0 = rotateRight(w15, 7) ^ rotateRight(w15, 18) ^ (w15 >>> 3)
       const sigma1 = rotateRight(w2, 17) ^ rotateRight(w2, 19) ^ (w2 >>> 10)
       words[at] = words[at - 16]! + sigma0 + words[at - 7]! + sigma1

@@ -263,8 +263,10 @@ const earlierExpiry = (a: number, b: number): number => (a === 0 ? b : b === 0 ?
 export const joinCredentials = (a: Credentials | undefined, b: Credentials | undefined): Credentials | undefined => {
   if (a === undefined || b === undefined) return a ?? b
   if (Buffer.compare(a, b) === 0) return a
-  const [ourEntries, theirEntries] = [decode(a), decode(b)]
-  const [ourFloor, theirFloor] = [floorOf(ourEntries), floorOf(theirEntries)]
+  const ourEntries = decode(a)
+  const theirEntries = decode(b)
+  const ourFloor = floorOf(ourEntries)
+  const theirFloor = floorOf(theirEntries)
   const theirSecrets = new Set(theirEntries.map(({ secret }) => secret))
   const joined = new Map<SecretHash, Credential>()
   // Keep a secret that only one side has, unless it is at or below the other side's floor: that side has dropped it.

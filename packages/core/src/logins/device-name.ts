@@ -28,6 +28,7 @@ const firstMatch = (text: string, names: typeof BROWSERS): string | undefined =>
  * @example deviceName('Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0') // 'Firefox on Linux'
  */
 export const deviceName = (label: string): string => {
-  const [browser, system] = [firstMatch(label, BROWSERS), firstMatch(label, SYSTEMS)]
+  const browser = firstMatch(label, BROWSERS)
+  const system = firstMatch(label, SYSTEMS)
   return browser && system && label.startsWith('Mozilla/') ? `${browser} on ${system}` : label
 }

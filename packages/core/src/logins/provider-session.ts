@@ -63,7 +63,8 @@ type LoginParts = Pick<LiveRecord, 'identity' | 'others'>
 
 /** Returns the value of a part, unless an earlier login has left it. */
 const valueOfLogin = ({ identity, others }: LoginParts, tag: number): Uint8Array | undefined => {
-  const [part, stamp] = [others?.get(tag), identity?.authentication?.stamp]
+  const part = others?.get(tag)
+  const stamp = identity?.authentication?.stamp
   if (part === undefined || stamp === undefined) return undefined
   const value = part.subarray(VALUE_AT)
   return Buffer.compare(loginPart(stamp, value), part) === 0 ? value : undefined

@@ -40,7 +40,8 @@ const MAX_CHARS = 100
 const parseDurationText = (text: string): number | undefined => {
   const trimmed = text.trim()
   if (trimmed.length > MAX_CHARS) return undefined
-  let [ms, parsedChars] = [0, 0]
+  let ms = 0
+  let parsedChars = 0
   for (const [part, count, unit] of trimmed.matchAll(PART_PATTERN)) {
     // In other notations, a capital M means a month.
     const name = unit === 'M' ? '' : unit!.toLowerCase()

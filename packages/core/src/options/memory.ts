@@ -46,7 +46,8 @@ export const cacheWeight = ({ entries, bytes }: { readonly entries: number; read
 
 /** Returns a warning if the process may not have enough memory for a budget and its garbage. */
 export const memoryShortage = (budget: number, available = availableMemory()): string | undefined => {
-  const [need, has] = [Math.ceil((PROCESS_BYTES + 2 * budget) / MB), Math.floor(available / MB)]
+  const need = Math.ceil((PROCESS_BYTES + 2 * budget) / MB)
+  const has = Math.floor(available / MB)
   if (need <= has) return undefined
   const remedy = PROCESS_BYTES + 2 * MIN_BUDGET > available ? '' : ', or lower `memory`'
   return `memory is ${Math.round(budget / MB)} MB, so this process can need ${need} MB under load, but it has ${has} MB and may be killed. Give its container more${remedy}`

@@ -117,7 +117,8 @@ const headWords = (record: LiveRecord): number[] => {
 
 /** Returns the heads (latest changes) that `after` has and `before` lacks, as the first 16 hex digits of each hash. */
 export const newHeads = (after: LiveRecord, before: LiveRecord): string[] => {
-  const [words, previousWords] = [headWords(after), headWords(before)]
+  const words = headWords(after)
+  const previousWords = headWords(before)
   const heads: string[] = []
   for (let at = 0; at < words.length; at += 2) {
     const found = previousWords.indexOf(words[at]!)

@@ -217,7 +217,8 @@ const editRecord = (
   edits: readonly Edit[],
   options: MutateOptions,
 ): EditedRecord | undefined => {
-  const [{ timeAfter }, [first]] = [options, edits]
+  const { timeAfter } = options
+  const [first] = edits
   const spliced =
     current instanceof CompactRecord &&
     (first?.kind === 'list' && edits.length === 1 && timeAfter

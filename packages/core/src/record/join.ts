@@ -39,7 +39,8 @@ export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord =
     others: joinOtherParts(a.others, b.others),
   }
   // If one document includes the other, it is kept as it is, without decoding or encoding it again.
-  const [ours, theirs] = [frontierOf(a), frontierOf(b)]
+  const ours = frontierOf(a)
+  const theirs = frontierOf(b)
   if (covers(theirs, ours)) return withPartsIfChanged(b, parts)
   if (covers(ours, theirs)) return withPartsIfChanged(a, parts)
   return liveRecord(joinFolds(a.document, b.document), parts)

@@ -99,7 +99,8 @@ const transitionBetween = (before: SessionRecord | undefined, after: SessionReco
       ? undefined
       : { name: 'ended', reason: after.end.reason }
   if (before?.kind !== 'live') return { name: 'created' }
-  const [identityBefore, identityAfter] = [before.identity, after.identity]
+  const identityBefore = before.identity
+  const identityAfter = after.identity
   if (compareAuthentications(identityBefore?.authentication, identityAfter?.authentication) !== 0)
     return { name: 'elevated' }
   if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return { name: 'updated' }
@@ -111,7 +112,8 @@ const transitionBetween = (before: SessionRecord | undefined, after: SessionReco
 
 const conflictsOfJoin = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecord): Decision['conflicts'] => {
   if (ours.kind === 'ended' || theirs.kind === 'ended' || joined.kind === 'ended') return undefined
-  const [a, b] = [frontierOf(ours), frontierOf(theirs)]
+  const a = frontierOf(ours)
+  const b = frontierOf(theirs)
   if (covers(a, b) || covers(b, a)) return undefined
   const conflictSet = new ConflictSet()
   conflictSet.detectInJoin(ours.document, theirs.document, joined.document)

@@ -110,7 +110,8 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
     wantedMs = this.#wantedMs,
   ): Promise<LeaseRenewal> {
     this.#wantedMs = wantedMs
-    const [term, leaseMs] = [this.#term, this.#leaseMs]
+    const term = this.#term
+    const leaseMs = this.#leaseMs
     const isRegaining = term !== this.#confirmedTerm
     const posting = this.#heartbeatBatcher.add(timeoutMs)
     const readEnds = () => (openShards.length > 0 ? this.#store.readLogEnds(openShards, timeoutMs) : [])

@@ -26,7 +26,8 @@ export const postgresStore = async (url: string, destination: Destination): Prom
   const { openPostgres } = await import('@sojourn/engines/postgres')
   const connection = destination.addResource(await openPostgres(url, destination.clock), (opened) => opened.close())
   const { prefix, query, execute } = connection
-  const [table, erasures] = [connection.table('archive'), connection.table('archive_erasures')]
+  const table = connection.table('archive')
+  const erasures = connection.table('archive_erasures')
   const deleteBatch = async (condition: string, value: unknown): Promise<number> => {
     const selectIds = `select id from ${table} where ${condition} order by time limit ${DELETE_BATCH_SIZE}`
     return (await query(`delete from ${table} where id = any(array(${selectIds})) returning 1`, [value])).length

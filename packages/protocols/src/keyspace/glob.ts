@@ -27,7 +27,10 @@ export const compileGlob = (pattern: ByteString): Matcher => {
   const steps = (pattern.match(TOKENS) ?? []).map(charMatcherOf)
   return (key) => {
     // On a mismatch, let the last `*` absorb one more character, and resume with the step after it.
-    let [step, index, afterStar, starEnd] = [0, 0, -1, 0]
+    let step = 0
+    let index = 0
+    let afterStar = -1
+    let starEnd = 0
     while (index < key.length) {
       if (step < steps.length && steps[step] === undefined) [afterStar, starEnd] = [++step, index]
       else if (steps[step]?.(key[index]!)) [step, index] = [step + 1, index + 1]

@@ -36,7 +36,8 @@ const parseSource = (json: string): SourceValue | undefined => {
     // Each round consumes "{" or ",", and then a name, ":" and a value. The loop ends by consuming "}".
     while (tokens[tokenIndex++]![0] !== '}') {
       if (tokens[tokenIndex]![0] === '}') continue
-      const [from, name] = [endOfLastToken(), JSON.parse(tokens[tokenIndex]![0])]
+      const from = endOfLastToken()
+      const name = JSON.parse(tokens[tokenIndex]![0])
       tokenIndex += 2
       members.set(escapeFieldName(name), parseValue(from, depth))
     }

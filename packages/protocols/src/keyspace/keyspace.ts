@@ -76,11 +76,9 @@ export class Keyspace {
       random: options.random ?? systemRandom,
     })
     this.isLock = matchAnyOf(settings.locks)
-    const [matchesMerge, matchesWhole, matchesUnpooled] = [
-      matchAnyOf(settings.merge),
-      matchAnyOf(settings.whole),
-      matchAnyOf(settings.unpooled),
-    ]
+    const matchesMerge = matchAnyOf(settings.merge)
+    const matchesWhole = matchAnyOf(settings.whole)
+    const matchesUnpooled = matchAnyOf(settings.unpooled)
     this.isMerged = (name) => matchesMerge(name) && !matchesWhole(name)
     this.isUnpooled = (name) => matchesUnpooled(name) || this.isMerged(name)
   }

@@ -31,7 +31,9 @@ interface BodyPrefix extends Pick<Packet, 'extras' | 'name'> {
 
 /** @throws FRAME_INVALID */
 const parseHeader = (bytes: Buffer): Header => {
-  const [keyBytes, extraBytes, bodyBytes] = [bytes.readUInt16BE(2), bytes[4]!, bytes.readUInt32BE(8)]
+  const keyBytes = bytes.readUInt16BE(2)
+  const extraBytes = bytes[4]!
+  const bodyBytes = bytes.readUInt32BE(8)
   if (bytes[0] !== REQUEST_MAGIC) throw new SojournError('FRAME_INVALID', 'a packet does not begin with 0x80')
   if (keyBytes + extraBytes > bodyBytes) throw new SojournError('FRAME_INVALID', 'a packet is shorter than its key')
   return {
@@ -133,7 +135,8 @@ export class BinaryDialogue implements Dialogue {
   /** Reads the key first, as a token in it raises the size limit. @throws TOKEN_REFUSED, FRAME_TOO_LARGE */
   #readBodyPrefix({ opcode, extraBytes, keyBytes, bodyBytes }: Header, input: Input): BodyPrefix | undefined {
     if (input.length < extraBytes + keyBytes) return undefined
-    const [extras, name] = [Buffer.from(input.readBytes(extraBytes)!, 'latin1'), input.readBytes(keyBytes)!]
+    const extras = Buffer.from(input.readBytes(extraBytes)!, 'latin1')
+    const name = input.readBytes(keyBytes)!
     const bareName = OPERATIONS.get(opcode)?.name === 'key' ? this.#stripToken(name) : undefined
     checkCommandSize(HEADER_BYTES + bodyBytes, this.#caller)
     return { extras, name, bareName }

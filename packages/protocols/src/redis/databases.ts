@@ -39,7 +39,8 @@ export const DATABASE_COMMANDS: RedisCommands = {
   }),
   scan: keylessCommand('admin', -2, scan),
   keys: keylessCommand('admin', 2, async ({ keys, settings, args, caller }) => {
-    const [matches, limitReply] = [parsePattern(args[0]!), createReplyLimiter(caller)]
+    const matches = parsePattern(args[0]!)
+    const limitReply = createReplyLimiter(caller)
     const names: ByteString[] = []
     for await (const page of keys.keyspace.listing.pages(settings.db))
       for (const { name } of page) if (matches(name)) names.push(limitReply(name))

@@ -71,7 +71,8 @@ export const HASH_COMMANDS: RedisCommands = {
     editHash(call, 'save', (hash) => call.args.slice(1).filter((field) => hash.delete(field)).length),
   ),
   hincrby: writeCommand(4, (call) => {
-    const [field, step] = [call.args[1]!, parseInteger(call.args[2]!)]
+    const field = call.args[1]!
+    const step = parseInteger(call.args[2]!)
     return editHash(call, 'swap', (hash) => {
       const sum = addInt64(parseInteger(hash.get(field) ?? '0', 'hash value is not an integer'), step)
       hash.set(field, String(sum))

@@ -99,7 +99,10 @@ export class RedisTransaction {
   }
 
   #exec({ name, keys, settings }: RedisCall): Request {
-    const [state, queue, watched, bytes] = [this.#state, this.#queue, this.#watched, this.#bytes]
+    const state = this.#state
+    const queue = this.#queue
+    const watched = this.#watched
+    const bytes = this.#bytes
     this.#reset()
     if (state === 'spoilt') refuse('Transaction discarded because of previous errors.', 'EXECABORT')
     const run = async (): Promise<ByteString> => {

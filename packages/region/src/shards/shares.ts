@@ -38,7 +38,8 @@ export const planHandovers = (
   { id, eligible, previousOwners, wants, now }: RegionView,
 ) => {
   const shardsIn = (...names: string[]) => states.flatMap(({ name }, shard) => (names.includes(name) ? shard : []))
-  const [freeShards, ownShards] = [shardsIn('free'), shardsIn('open', 'paused')]
+  const freeShards = shardsIn('free')
+  const ownShards = shardsIn('open', 'paused')
   const capacity = Math.max(0, MAX_CONCURRENT_HANDOVERS - shardsIn('opening', 'leaving').length)
   if (wants === 'none') return { take: [], give: ownShards.slice(0, capacity) }
   const freeState = (shard: number) => states[shard] as Extract<ShardState<unknown>, { name: 'free' }>

@@ -150,7 +150,8 @@ export class TrustedClock implements Clock {
 
   /** The current times of the peers whose clocks are too far ahead of ours for a link. */
   get timesAhead(): number[] {
-    const [now, monotonic] = [this.now(), this.monotonic()]
+    const now = this.now()
+    const monotonic = this.monotonic()
     const times = [...this.#peerClocks.values()].map(({ offset }) => Math.ceil(monotonic + offset))
     return times.filter((time) => time > now + this.#options.maxSkewMs)
   }

@@ -83,7 +83,8 @@ export class HeldState {
 
   /** Returns true if this state differs from `other` only in its data and deadlines. */
   continues(other: HeldState): boolean {
-    const [previous, current] = [other.#record, this.#record]
+    const previous = other.#record
+    const current = this.#record
     return previous.limit.createdAt === current.limit.createdAt && sameIdentity(previous.identity, current.identity)
   }
 }

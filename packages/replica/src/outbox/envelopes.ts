@@ -40,7 +40,8 @@ export class EnvelopeBuilder {
     if (time !== this.#lastFormattedTime.time) this.#lastFormattedTime = { time, text: formatTime(time) }
     const { region } = this.#context.settings
     const data = this.#eventData(fact, selection)
-    const [type, text] = [TYPES[kind], this.#lastFormattedTime.text]
+    const type = TYPES[kind]
+    const text = this.#lastFormattedTime.text
     return position === undefined
       ? { specversion: '1.0', id, source: SOURCE, type, subject, time: text, region, data }
       : { specversion: '1.0', id, source: SOURCE, type, subject, time: text, region, position, data }

@@ -37,7 +37,8 @@ export const serveConsole = async (
   // Load the pages before attaching, which may switch to a user who cannot read them.
   for (const page of ['/console/', '/demo/']) pageAnswer(page)
   const { region, handlers } = await attach()
-  const [code, token] = [newToken(), newToken()]
+  const code = newToken()
+  const token = newToken()
   const tokens = new Tokens(parseTokens(`operator:admin:${token}`))
   let unusedCode: Tokens | undefined = new Tokens(parseTokens(`link:admin:${code}`))
   // Exchanges the link's code for the admin token, once. `Tokens` compares the code in constant time.

@@ -20,7 +20,8 @@ export const currentPathOf = (path: string): string => {
 export const withCurrentNames = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
   const renamed = { ...env }
   for (const [path, currentPath] of RENAMED_PATHS) {
-    const [former, current] = [envNameOf(path), envNameOf(currentPath)]
+    const former = envNameOf(path)
+    const current = envNameOf(currentPath)
     if (!env[former]) continue
     if (env[current] && env[current] !== env[former]) throw duplicateSettingError(former, current)
     warnDeprecated(former, current)

@@ -113,7 +113,8 @@ const mergeAndValidate = (
 
 /** Earlier versions took a comment in an env file for a part of the region's name. Their directories keep that name. */
 const keepCommentedRegion = (values: Map<string, SourcedValue>, { SOJOURN_REGION = '' }: NodeJS.ProcessEnv): void => {
-  const [region, name] = [values.get('region'), unquote(SOJOURN_REGION)]
+  const region = values.get('region')
+  const name = unquote(SOJOURN_REGION)
   if (region?.from !== 'SOJOURN_REGION' || region.value === name) return
   const data = `${values.get('data')?.value ?? defaultsOf(SERVER_OPTIONS).data}`
   if (tryOrUndefined(() => regionIn(dataPathsIn(data).store)) === name) values.set('region', { ...region, value: name })
@@ -373,7 +374,8 @@ const portFaults = (listeners: {
 /** Reports settings that are given both directly and as a file. */
 const valueAndFileFaults = (values: SettingsSource, paths: readonly string[]): string[] =>
   paths.flatMap((path) => {
-    const [direct, file] = [values.get(path), values.get(`${path}File`)]
+    const direct = values.get(path)
+    const file = values.get(`${path}File`)
     return direct && file
       ? [`${path} (${direct.from}) and ${path}File (${file.from}) are both set; give one of them`]
       : []

@@ -57,13 +57,12 @@ const alwaysMerges = (history: History, session: TrackedSession): boolean => {
     wholeWrite.need === wholeWrite.members &&
     wholeWrite.returnedAt! + MAX_STALE_MS < (edit.array!.base ?? edit).invokedAt &&
     history.losses.length === 0
-  const [mergingEdits, wholeWrites] = [true, false].map((usesNewFormat) =>
-    edits.filter((op) => isInNewFormat(history, op) === usesNewFormat),
-  )
+  const mergingEdits = edits.filter((op) => isInNewFormat(history, op) === true)
+  const wholeWrites = edits.filter((op) => isInNewFormat(history, op) === false)
   return (
-    wholeWrites!.length === 0 ||
-    (mergingEdits!.length > 0 &&
-      wholeWrites!.every((wholeWrite) => mergingEdits!.every((op) => isReplicatedBefore(wholeWrite, op))))
+    wholeWrites.length === 0 ||
+    (mergingEdits.length > 0 &&
+      wholeWrites.every((wholeWrite) => mergingEdits.every((op) => isReplicatedBefore(wholeWrite, op))))
   )
 }
 

@@ -15,7 +15,8 @@ export const checkConvergence: Checker = function* ({ settledStates, disagreemen
   if (first === undefined) return
   for (const other of others) {
     for (const name of new Set([...first.sessions.keys(), ...other.sessions.keys()])) {
-      const [inFirst, inOther] = [first.sessions.get(name), other.sessions.get(name)]
+      const inFirst = first.sessions.get(name)
+      const inOther = other.sessions.get(name)
       if (isDeepStrictEqual(inFirst, inOther) && JSON.stringify(inFirst?.data) === JSON.stringify(inOther?.data))
         continue
       // Clocks differ a little, so a session at its deadline may be visible in one region only.

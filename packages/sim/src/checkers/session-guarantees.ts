@@ -34,7 +34,8 @@ const findNonMonotonicReads: Checker = function* (history) {
     if (!previous?.seen || previous.returnedAt! >= (op.asOf ?? op.invokedAt)) continue
     // A purge or a data loss explains older data. A database can lose writes while its processes keep running.
     if (mayBePurged(history, previous, op.wallHigh) || isLostBetween(history, previous, op)) continue
-    const [earlierCount, laterCount] = [previous.seen.data.n ?? 0, seen.data.n ?? 0]
+    const earlierCount = previous.seen.data.n ?? 0
+    const laterCount = seen.data.n ?? 0
     if (laterCount < earlierCount)
       yield violation(
         'GUAR-1',

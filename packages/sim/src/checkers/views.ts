@@ -28,7 +28,8 @@ export interface ObservedData {
 export const observedDataIn = function* (history: History): Iterable<ObservedData> {
   for (const { op, seen } of answersWithData(history)) {
     const { session } = op
-    const [log, observer] = [sessionLogOf(history, session), observerOf(op)]
+    const log = sessionLogOf(history, session)
+    const observer = observerOf(op)
     const mustBeVisible = (write: Operation) =>
       isSeenLocally(history, observer, write) || (op.kind === 'get' && isSeenByQuorum(history, observer, write))
     const requiredWrites = log.writes.filter(

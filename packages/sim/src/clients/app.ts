@@ -166,7 +166,8 @@ export class App {
 
   /** Returns the target for users' calls through this app; undefined while it has no client. */
   callTarget(members: number): CallTarget | undefined {
-    const [client, process] = [this.#client, this.#process]
+    const client = this.#client
+    const process = this.#process
     if (client === undefined || process === undefined) return undefined
     const { wallClocks } = this.#host
     return {
@@ -231,7 +232,8 @@ export class App {
 
   /** Closes the client, then ends the process. */
   close(): void {
-    const [client, process] = [this.#client, this.#process]
+    const client = this.#client
+    const process = this.#process
     if (client === undefined || process === undefined) {
       this.kill()
       return

@@ -157,7 +157,8 @@ class DirectoryWorld {
 
   /** Creates two sessions, sometimes takes a backup, and ends one of them. A restore would bring that one back. */
   async #writeAndMaybeBackUp(opened: Region | Replica): Promise<void> {
-    const [sessionToEnd, sessionToKeep] = [await opened.create({}), await opened.create({})]
+    const sessionToEnd = await opened.create({})
+    const sessionToKeep = await opened.create({})
     this.#isLiveById.set(sessionToEnd.id, false).set(sessionToKeep.id, true)
     if (this.#random.chance(0.5)) {
       const rows: (readonly Row[])[] = []

@@ -8,7 +8,8 @@ import type { RegionWorld } from '../regions/world.js'
 
 type Secrets = SimulatedRegion['secrets']
 
-const [OLD, NEW] = ['the first secret of this world', 'the second secret of this world']
+const OLD = 'the first secret of this world'
+const NEW = 'the second secret of this world'
 /** The secrets before a rotation, and after each of its steps. */
 const ROTATION: readonly Secrets[] = [
   { secret: OLD },

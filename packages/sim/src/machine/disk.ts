@@ -307,7 +307,8 @@ export class Disk {
 
   /** Saves a backup of this disk, or of another, for {@link restore}. */
   takeBackup(source: Disk = this): void {
-    const [rows, journal] = [new Map(source.#rows), source.#journal.map((entry) => ({ ...entry }))]
+    const rows = new Map(source.#rows)
+    const journal = source.#journal.map((entry) => ({ ...entry }))
     this.#backup = { rows, journal, dropped: source.#droppedEntryCount, at: this.#time.now }
   }
 

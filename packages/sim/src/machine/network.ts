@@ -303,8 +303,10 @@ export class Network {
   }
 
   #send(pair: SidePair, sideIndex: number, frame: Uint8Array): void {
-    const [local, remote] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
-    const [from, to] = [local.host.machine, remote.host.machine]
+    const local = pair.sides[sideIndex]!
+    const remote = pair.sides[1 - sideIndex]!
+    const from = local.host.machine
+    const to = remote.host.machine
     const { bytesPerMs, loss, duplication } = this.wire(from, to)
     const { now } = this.#time
     local.bufferedBytes += frame.length
@@ -331,7 +333,8 @@ export class Network {
   }
 
   #arrive(pair: SidePair, sideIndex: number, frame: Uint8Array): void {
-    const [local, remote] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
+    const local = pair.sides[sideIndex]!
+    const remote = pair.sides[1 - sideIndex]!
     // After a reset, each frame in transit is dropped with a probability of one half.
     if (pair.state === 'gone' && this.#random.chance(0.5)) {
       local.isCut = this.#isOrderly
@@ -350,8 +353,10 @@ export class Network {
 
   /** Closes one side, like a TCP FIN. The other side is notified after all earlier frames have arrived. */
   #sendFin(pair: SidePair, sideIndex: number, reason: string): void {
-    const [local, remote] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
-    const [from, to] = [local.host.machine, remote.host.machine]
+    const local = pair.sides[sideIndex]!
+    const remote = pair.sides[1 - sideIndex]!
+    const from = local.host.machine
+    const to = remote.host.machine
     const { now } = this.#time
     local.arrivesAt = Math.max(local.arrivesAt, local.departedAt, now) + 0.01
     this.#transmit(from, to, local.arrivesAt - now + this.wire(from, to).latencyMs, () => {

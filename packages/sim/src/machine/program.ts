@@ -170,7 +170,8 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
 
   /** Closes the program, as after SIGTERM, and ends its process. */
   stop(): void {
-    const [process, opened] = [this.#process, this.opened]
+    const process = this.#process
+    const opened = this.opened
     if (!process || !opened) {
       this.kill()
       return

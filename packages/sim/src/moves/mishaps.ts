@@ -85,7 +85,8 @@ export class Mishaps {
   async #startRival(rollout: Rollout): Promise<void> {
     const { time } = this.#world
     const { placement, mishap, processes } = rollout
-    const [firstProcess, target] = [this.#site.processes[processes[0]!]!, this.#site.locations[placement.location]!]
+    const firstProcess = this.#site.processes[processes[0]!]!
+    const target = this.#site.locations[placement.location]!
     await this.#restart(firstProcess, rollout)
     // The real region must have reserved the target, or the copy would be the first to request it.
     if (!target.notesIn(target.name)?.has('arrival')) return
@@ -129,7 +130,8 @@ export class Mishaps {
     const switchedAt = time.now
     await time.sleep(mishap!.afterMs)
     this.#report('the standby of the target takes over')
-    const [failedAt, lostFrom] = [time.now, database.failOver(FAILOVER_MS, mishap!.maxKept)]
+    const failedAt = time.now
+    const lostFrom = database.failOver(FAILOVER_MS, mishap!.maxKept)
     database.lagMs = 0
     this.#world.recordLoss(name, lostFrom && Math.max(lostFrom, switchedAt), 'failover')
     this.#world.faults.faultWindows.push({ region: name, ways: [], from: failedAt, until: failedAt + FAILOVER_MS })

@@ -70,7 +70,8 @@ export const drawRollouts = (random: Prng, placements: readonly LocationPlan[], 
     ...{ at, kind, placement, processes, pauseMs },
   })
   const rollouts = placements.slice(1).flatMap((next, stage) => {
-    const [previous, at] = [placements[stage]!, FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)]
+    const previous = placements[stage]!
+    const at = FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)
     if (random.chance(0.75)) return makeRollout(at, 'forward', next)
     const trialProcesses = random.shuffled(allProcesses).slice(0, random.int(1, processCount))
     // The trial may be a different split than the final one.
@@ -82,7 +83,8 @@ export const drawRollouts = (random: Prng, placements: readonly LocationPlan[], 
     ]
   })
   // At the end, one process tries options that are out of date, and then all restart with the final ones.
-  const [finalPlacement, staleProcesses] = [placements.at(-1)!, [random.pick(allProcesses)]]
+  const finalPlacement = placements.at(-1)!
+  const staleProcesses = [random.pick(allProcesses)]
   const stalePlacement = withoutMovedFrom(random.pick(placements.slice(0, -1)))
   const finalOptions = random.chance(0.7) ? withoutMovedFrom(finalPlacement) : finalPlacement
   return [

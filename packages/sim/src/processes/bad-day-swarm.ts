@@ -39,7 +39,8 @@ export const withBadDay = (plan: Plan): Plan => {
   const kinds = Object.keys(TOLERATED_LEASES) as (keyof typeof TOLERATED_LEASES)[]
   const fault = random.pick(kinds.filter((kind) => kind !== 'keys-hang' || options?.encryption))
   const toleratedMs = TOLERATED_LEASES[fault] * leaseMs
-  const [at, ms] = [plan.endsAt + CALM_MS, toleratedMs + SERVING_MS]
+  const at = plan.endsAt + CALM_MS
+  const ms = toleratedMs + SERVING_MS
   const drawProcess = () => random.int(0, processes.length - 1)
   const faultStep: ProcessFaultStep = {
     ...{ do: 'process-fault', at, fault, region, ms, toleratedMs },

@@ -45,7 +45,8 @@ export class ProcessFaults {
     if (!this.#apply(step, site, process)) return
     this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
     const isStop = ['process-kill', 'process-close', 'process-drain', 'region-kill'].includes(step.fault)
-    const [from, until] = [time.now, time.now + step.ms]
+    const from = time.now
+    const until = time.now + step.ms
     const mustServeFrom = step.toleratedMs === undefined ? undefined : from + step.toleratedMs
     this.faultWindows.push({ region: step.region, ways: [], from, until, isStop, mustServeFrom })
   }

@@ -47,7 +47,8 @@ export class Location {
     if (storage === 'directory') return
     const { plan, time, network } = world
     const { statementMs, lagMs } = plan.processes!.sites[region]!
-    const [clock, random] = [new MachineClock(time, 0), world.random.fork(`database ${name}`)]
+    const clock = new MachineClock(time, 0)
+    const random = world.random.fork(`database ${name}`)
     this.database = new SimulatedDatabase({ name: databaseOf(name), time, clock, network, random, statementMs, lagMs })
   }
 

@@ -72,7 +72,8 @@ const drawBatches = (
 /** Draws the calls of one batch. Its first call always creates a session. */
 const drawCalls = (random: Prng, maxLogins = Number.POSITIVE_INFINITY): BatchCall[] => {
   const calls: BatchCall[] = []
-  let [sessionCount, loginCount] = [0, 0]
+  let sessionCount = 0
+  let loginCount = 0
   for (let remaining = random.int(3, 12); remaining > 0; remaining--) {
     const drawnKind = random.weighted({
       create: 1,

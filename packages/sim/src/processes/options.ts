@@ -36,7 +36,8 @@ const VALUES_BY_PATH: { readonly [path: string]: readonly DrawnOptions[string][]
 /** Flattens an option table into dotted paths, each with the values that may be drawn. */
 const flattenOptions = (table: Options, prefix = ''): [path: string, values: readonly DrawnOptions[string][]][] =>
   Object.entries(table).flatMap(([name, option]) => {
-    const [path, nestedTable] = [`${prefix}${name}`, optionsOfGroup(option)]
+    const path = `${prefix}${name}`
+    const nestedTable = optionsOfGroup(option)
     if (path === 'archive' || path === 'tls') return []
     return nestedTable ? flattenOptions(nestedTable, `${path}.`) : [[path, VALUES_BY_PATH[path] ?? option.words ?? []]]
   })

@@ -70,7 +70,8 @@ const drawEpisodes = (
   episodeFaults: readonly OwnerFaults[],
 ): Step[] =>
   episodeFaults.flatMap((ownerFaults, index) => {
-    const [at, episode] = [start + index * EPISODE_MS, firstEpisode + index]
+    const at = start + index * EPISODE_MS
+    const episode = firstEpisode + index
     const allProcesses = site.processes.map((_, process) => process)
     const reader = random.pick(allProcesses)
     const writers = allProcesses.filter((process) => process !== reader)

@@ -66,7 +66,9 @@ export class ShopWorld {
   #checksum = 0
 
   private constructor(seed: number) {
-    const [time, random, cookies] = [this.#time, new Prng(`shop ${seed}`), new Cookies()]
+    const time = this.#time
+    const random = new Prng(`shop ${seed}`)
+    const cookies = new Cookies()
     const network = new Network(time, random.fork('network'), (from, to, frame) => this.#onFrame(from, to, frame), true)
     this.seed = seed
     this.#network = network

@@ -291,7 +291,8 @@ const findCounterMismatches = function* (
   const inheritedCount = log.session.base?.n ?? 0
   const sumIncrements = (writes: readonly Operation[]) =>
     writes.reduce((total, op) => total + (op.kind === 'increment' ? op.by! : 0), inheritedCount)
-  const [minCount, maxCount] = [sumIncrements(requiredWrites), sumIncrements(allowedWrites)]
+  const minCount = sumIncrements(requiredWrites)
+  const maxCount = sumIncrements(allowedWrites)
   const count = data.n ?? 0
   if (count < minCount)
     yield { kind: 'lost', what: `${description}: n is ${count}, acknowledged increments make it ${minCount}` }

@@ -36,11 +36,10 @@ export const FAULT_CASES: SharedCases = {
   },
 
   'a write whose answer was lost is not reported as refused if the next owner has it': async (harness) => {
-    const [network, direct] = [harness.requirePart('network'), harness.requirePart('direct')]
-    const [a, b] = [
-      await harness.startProcess({ leaseMs: 1, shards: 8 }),
-      await harness.startProcess({ location: direct }),
-    ]
+    const network = harness.requirePart('network')
+    const direct = harness.requirePart('direct')
+    const a = await harness.startProcess({ leaseMs: 1, shards: 8 })
+    const b = await harness.startProcess({ location: direct })
     for (let round = 0; round < 8; round++) {
       const previousOwner = await a.open(round)
       await append(previousOwner, 'one')
@@ -78,7 +77,8 @@ export const FAULT_CASES: SharedCases = {
   },
 
   'calls fail in time if the server hangs, and work when it is back': async (harness) => {
-    const [network, impatient] = [harness.requirePart('network'), harness.requirePart('impatient')]
+    const network = harness.requirePart('network')
+    const impatient = harness.requirePart('impatient')
     // Retry the setup, because on a busy machine a call with a short timeout can fail even without a fault.
     let shard = 0
     const openAndAppend = async () => {
@@ -142,7 +142,8 @@ export const FAULT_CASES: SharedCases = {
 
   'an owner cannot write if the database has lost its lease': async (harness) => {
     const forget = harness.requirePart('forget')
-    const [a, b] = [await harness.startProcess({ leaseMs: 1 }), await harness.startProcess({ leaseMs: 1 })]
+    const a = await harness.startProcess({ leaseMs: 1 })
+    const b = await harness.startProcess({ leaseMs: 1 })
     const previousOwner = await a.open()
     await append(previousOwner, 'one')
     let next: Storage | undefined

@@ -55,7 +55,8 @@ const OWNERSHIP_CASES: SharedCases = {
   },
 
   'a shard has one owner, and the next one continues where it ended': async (harness) => {
-    const [a, b] = [await harness.startProcess(), await harness.startProcess()]
+    const a = await harness.startProcess()
+    const b = await harness.startProcess()
     const first = await a.open()
     await append(first, 'one')
     await first.rows.write([put('key', 'value')], false)
@@ -90,7 +91,8 @@ const OWNERSHIP_CASES: SharedCases = {
   },
 
   'every process sees all members and owners': async (harness) => {
-    const [a, b] = [await harness.startProcess({ shards: 2 }), await harness.startProcess()]
+    const a = await harness.startProcess({ shards: 2 })
+    const b = await harness.startProcess()
     await a.open(0)
     await b.open(1)
     await a.storage.renew()
@@ -112,8 +114,10 @@ const OWNERSHIP_CASES: SharedCases = {
   },
 
   'a note is visible to every process until it is removed': async (harness) => {
-    const [a, b] = [await harness.startProcess(), await harness.startProcess()]
-    const [notesOfA, notesOfB] = [requireOrSkip(a.storage.notes, '`notes`'), b.storage.notes!]
+    const a = await harness.startProcess()
+    const b = await harness.startProcess()
+    const notesOfA = requireOrSkip(a.storage.notes, '`notes`')
+    const notesOfB = b.storage.notes!
     assert.equal(await notesOfB.read('restored'), undefined)
     for (const text of ['first', 'second', undefined]) {
       await notesOfA.write('restored', text)
@@ -125,7 +129,8 @@ const OWNERSHIP_CASES: SharedCases = {
 
 const LEASE_CASES: SharedCases = {
   'another process can take an expired lease, which fences the previous owner': async (harness) => {
-    const [a, b] = [await harness.startProcess({ leaseMs: 1 }), await harness.startProcess()]
+    const a = await harness.startProcess({ leaseMs: 1 })
+    const b = await harness.startProcess()
     const previousOwner = await a.open()
     await append(previousOwner, 'one')
     await previousOwner.rows.write([put('a', '1')], true)
@@ -160,7 +165,8 @@ const LEASE_CASES: SharedCases = {
 
   'a lease lasts as long as it is renewed': async (harness) => {
     const leaseMs = 1_000
-    const [a, b] = [await harness.startProcess({ leaseMs }), await harness.startProcess()]
+    const a = await harness.startProcess({ leaseMs })
+    const b = await harness.startProcess()
     let renewedAt = systemClock.monotonic()
     await a.open()
     const end = renewedAt + 3 * leaseMs

@@ -64,7 +64,8 @@ const unquotedName = (name: string): string =>
 
 const checkRegion = (directory: string, storedRegion: string | undefined, region: string): void => {
   if (storedRegion === undefined || unquotedName(storedRegion) === region) return
-  const [theirs, ours] = [storedRegion, region].map((name) => JSON.stringify(name))
+  const theirs = JSON.stringify(storedRegion)
+  const ours = JSON.stringify(region)
   throw new SojournError(
     'STORE_FOREIGN',
     `${directory} belongs to region ${theirs}, and cannot be opened as ${ours}. A new region needs no copy: give it an empty directory, ` +

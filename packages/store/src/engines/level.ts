@@ -63,7 +63,8 @@ const openDirectory = async (
  * @param hadStore true if the directory already contained a store
  */
 const openParts = async (lock: DirectoryLock, hadStore: boolean): Promise<CompleteStorage> => {
-  const [rowsPath, journalPath] = [join(lock.directory, 'rows'), join(lock.directory, 'journal')]
+  const rowsPath = join(lock.directory, 'rows')
+  const journalPath = join(lock.directory, 'journal')
   for (const part of [rowsPath, journalPath]) makePrivateDirectory(part)
   const isEmptied = hadStore && [rowsPath, journalPath].every((part) => readdirSync(part).length === 0)
   const rows = await LevelRows.open(rowsPath, () => lock.isTakenOver)

@@ -57,7 +57,8 @@ export class FeedOrder {
   }
 
   remove(slot: number): void {
-    const [previous, next] = [this.#previous[slot]!, this.#next[slot]!]
+    const previous = this.#previous[slot]!
+    const next = this.#next[slot]!
     // Cursors at the removed slot move to the previous one, so that they miss nothing.
     for (const cursor of this.#cursors) if (cursor.slot === slot) cursor.slot = previous
     if (previous === NONE) this.#first = next
@@ -85,7 +86,8 @@ export class FeedOrder {
 
 /** A radix sort by sequence, 16 bits at a time. It is ten times as fast as a comparison sort for a million slots. */
 export const sortedBySequence = (slots: Int32Array, sequences: Float64Array): Int32Array => {
-  let [source, target] = [slots, new Int32Array(slots.length)] as [Int32Array, Int32Array]
+  let source: Int32Array = slots
+  let target: Int32Array = new Int32Array(slots.length)
   const highest = sequences.reduce((a, b) => Math.max(a, b), 0)
   for (let scale = 1; scale <= highest; scale *= 2 ** 16) {
     const offsets = new Uint32Array(2 ** 16 + 1)

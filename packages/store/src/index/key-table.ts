@@ -102,7 +102,10 @@ export class KeyTable {
 
   /** Returns the bucket of the key in `#searchWords`, or the free bucket at which the search ends. */
   #probe(words: Uint32Array): number {
-    const [a, b, c, d] = [this.#searchWords[0]!, this.#searchWords[1]!, this.#searchWords[2]!, this.#searchWords[3]!]
+    const a = this.#searchWords[0]!
+    const b = this.#searchWords[1]!
+    const c = this.#searchWords[2]!
+    const d = this.#searchWords[3]!
     const size = this.#buckets.length
     let bucket = this.#bucketFor(a, b)
     for (;;) {

@@ -56,7 +56,9 @@ export class SavedIndex {
     const body = await this.#read(HEADER_KEY, HEADER_SEED)
     const header = body && new ByteReader(body, 'STORE_CORRUPT')
     if (header?.uint() !== checkpoint) return false
-    const [first, end, records] = [header.uint(), header.uint(), header.uint()]
+    const first = header.uint()
+    const end = header.uint()
+    const records = header.uint()
     this.#index.prepareLoad(records, header.raw(header.left))
     let entries = 0
     for (let next = first; next < end; next += PARTS_PER_READ) {

@@ -144,7 +144,8 @@ export const decodeEntry = (bytes: Uint8Array): EntryContent => {
     if (part === PART.incarnation) incarnation = readIncarnation(reader)
     else if (part === PART.progress) progress = readProgress(reader)
     else if (part === PART.purge) {
-      const [sequence, key] = [reader.uint(), reader.hex(KEY_BYTES)]
+      const sequence = reader.uint()
+      const key = reader.hex(KEY_BYTES)
       if (sequence > 0) commits.push({ sequence, key, base: 0, item: undefined, origin: undefined })
       else {
         writeIds ??= []

@@ -106,7 +106,8 @@ export class JournalReaders {
     const hasBookmarks = body?.[0] === WITH_BOOKMARKS
     if (hasBookmarks) input.skip(1)
     while (input.left > 0) {
-      const [name, through] = [input.text(MAX_NAME_BYTES), input.uint()]
+      const name = input.text(MAX_NAME_BYTES)
+      const through = input.uint()
       const bookmark = Array.from({ length: hasBookmarks ? input.uint(input.left) : 0 }, () => input.f64())
       this.#positions.set(name, { through, bookmark, isFollowed: false })
     }

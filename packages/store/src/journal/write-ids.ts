@@ -101,7 +101,8 @@ export class WriteIds {
       return
     }
     const reader = new ByteReader(body, 'STORE_CORRUPT')
-    const [savedCheckpoint, wasIncomplete] = [reader.uint(), reader.flag()]
+    const savedCheckpoint = reader.uint()
+    const wasIncomplete = reader.flag()
     if (wasIncomplete || savedCheckpoint !== checkpoint) this.markIncomplete()
     // Ignore ids from beyond the checkpoint: the journal has lost its tail, and may lack those writes too.
     while (reader.left > 0 && savedCheckpoint <= checkpoint) {

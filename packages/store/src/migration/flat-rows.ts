@@ -49,7 +49,8 @@ export const migrateRows = async function* (
   rows: AsyncIterable<readonly Row[]>,
   report: (progress: MigrationProgress) => void = () => {},
 ): AsyncGenerator<readonly Row[]> {
-  let [state, head]: [Uint8Array | undefined, number] = [undefined, 0]
+  let state: Uint8Array | undefined
+  let head = 0
   const progress = { records: 0, of: 0, corrupt: 0 }
   for await (const chunk of rows) {
     const migrated: Row[] = []
@@ -124,7 +125,8 @@ const readFlatState = (value: Uint8Array): StoreState | undefined => {
   if (format !== FLAT_FORMAT)
     reader.fail(`the rows of version 0.1.0 have format ${FLAT_FORMAT}, and these have format ${format}`)
   const header = { actor: reader.hex(16), head: reader.uint(), expiredThrough: reader.uint() }
-  const [lineage, vector] = [readFeedPositions(reader), readFeedPositions(reader)]
+  const lineage = readFeedPositions(reader)
+  const vector = readFeedPositions(reader)
   reader.end()
   return { ...header, lineage, vector, checkpoint: 0 }
 }

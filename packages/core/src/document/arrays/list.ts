@@ -111,7 +111,8 @@ export const contentOfElement = (value: unknown): Content => contentOf(value, ''
 
 /** Builds the change that converts an array to a list (conversion.ts). Every region builds the identical change. */
 export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, values: readonly unknown[]): Change => {
-  const [actor, startOp] = [conversionActorOf(array), array.counter + 1]
+  const actor = conversionActorOf(array)
+  const startOp = array.counter + 1
   const list = new Map<string, Content>([[TAG_KEY, listTag('')]])
   for (const [index, value] of values.entries())
     list.set(initialElementId(index), elementContent(initialPosition(index), contentOfElement(value)))

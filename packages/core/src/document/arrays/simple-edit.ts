@@ -30,7 +30,8 @@ export const isUnchanged = (was: unknown, current: unknown, path: Pointer, mergi
   if (Array.isArray(was) ? !Array.isArray(current) || was.length !== current.length : Array.isArray(current))
     return false
   return Object.keys({ ...was, ...current }).every((key) => {
-    const [old, value] = [was, current].map((side) => (Object.hasOwn(side, key) ? Reflect.get(side, key) : undefined))
+    const old = Object.hasOwn(was, key) ? Reflect.get(was, key) : undefined
+    const value = Object.hasOwn(current, key) ? Reflect.get(current, key) : undefined
     const childPath = childOf(path, key)
     const isCounter = isInteger(value) && (old === undefined || isInteger(old)) && counters?.has(childPath)
     return isCounter || merge?.has(childPath) || isUnchanged(old, value, childPath, merging)

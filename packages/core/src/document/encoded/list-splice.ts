@@ -73,7 +73,9 @@ class EncodedMap {
 
   /** Like {@link opOf}, for an operation that the change replaces or deletes. */
   opToOverwrite(key: string): EncodedOp & { readonly endAt: number } {
-    const [op, { actor, counter, end, at }, { cursor }] = [this.opOf(key), this.#map, this.#preamble]
+    const op = this.opOf(key)
+    const { actor, counter, end, at } = this.#map
+    const { cursor } = this.#preamble
     if (op.actor === actor && op.counter > counter && op.counter <= end && !isConversion(op)) {
       const node = this.#initial?.node ?? decodeMapAt(cursor.bytes, at)
       this.#initial ??= { node, overwritten: new Map(node.overwritten) }
@@ -95,7 +97,9 @@ class EncodedMap {
 /** Leaves the cursor at the operation's content. */
 const readOp = ({ cursor, actors }: Preamble): EncodedOp => {
   const { at } = cursor
-  const [actor, counter, type] = [actors[cursor.uint()]!.id, cursor.uint(), cursor.type()]
+  const actor = actors[cursor.uint()]!.id
+  const counter = cursor.uint()
+  const type = cursor.type()
   // A map begins with a flag and a number.
   const overwrittenAt = type === SCALAR.map ? afterUint(cursor.bytes, cursor.at + 1) : 0
   const end = type === SCALAR.map ? counter + cursor.enterMap() : counter
@@ -107,7 +111,8 @@ const findList = (preamble: Preamble, { within }: ListEdit, path: readonly strin
   const { cursor, actors } = preamble
   const target = targetOf('set', path.at(-1)!, (map) => isOnPath(cursor.bytes, map, path))
   orGiveUp(path.every(isAscii) && walkTargets(cursor, [target]))
-  const [{ count, opsAt }, { map }] = [orGiveUp(target.found), target.fields!]
+  const { count, opsAt } = orGiveUp(target.found)
+  const { map } = target.fields!
   orGiveUp(!map || (map.hasNoRivals && (within?.({ counter: map.counter, actor: actors[map.actor]!.id }) ?? true)))
   cursor.at = opsAt
   const first = readOp(preamble)
@@ -119,7 +124,8 @@ const findList = (preamble: Preamble, { within }: ListEdit, path: readonly strin
 
 /** The edit of each item, with the value that is added or that replaces it. Refuses moves, and edits inside items. */
 const itemsOf = ({ elements, path, isDeclared }: ListEdit, oldCount: number) => {
-  const [removed, written]: [number[], Map<number, Content>] = [[], new Map()]
+  const removed: number[] = []
+  const written = new Map<number, Content>()
   let next = 0
   for (let index = 0; index < elements.length; index++) {
     const element = elements[index]!
@@ -161,7 +167,8 @@ class ListChange {
 
   /** Adds the operations for a value, each map before its fields. */
   put(obj: OpId, key: string, content: Content, old?: OpId): LiveOp {
-    const [id, pred] = [this.nextId, old ? [{ counter: old.counter, actor: old.actor }] : []]
+    const id = this.nextId
+    const pred = old ? [{ counter: old.counter, actor: old.actor }] : []
     if (!isContentMap(content)) {
       this.ops.push({ action: 'set', obj, key, value: content, pred })
       return liveOp(id.counter, id.actor, content, undefined, this.time)

@@ -165,7 +165,8 @@ export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): Enc
 
 /** Returns the value of a counter after an increment, or undefined if an intermediate sum may be inexact. */
 export const countAfter = ({ value, increments }: EncodedCounter, by: number): number | undefined => {
-  let [count, magnitude] = [value + by, Math.abs(value) + Math.abs(by)]
+  let count = value + by
+  let magnitude = Math.abs(value) + Math.abs(by)
   for (const sum of increments.values()) {
     count += sum
     magnitude += Math.abs(sum)
