@@ -4,8 +4,8 @@
  * and the nemesis, which tests real processes, import these parts.
  */
 export { AIMED_BUGS, aimedAt } from './bugs/aims.js'
-export { ALL_MUTATIONS, tryMutation } from './bugs/mutants.js'
-export { type FoundWorld, MUTATIONS, type SourceEdit } from './bugs/mutations.js'
+export { describeDetection, isCaught, MUTATION_LOADER, tryMutation } from './bugs/mutants.js'
+export { ALL_MUTATIONS, type FoundWorld, SEEDED_BUGS, type SeededBug } from './bugs/mutations.js'
 export { CHECKERS } from './checkers/index.js'
 export { clientPlanOf } from './clients/swarm.js'
 export { runDirectories } from './directories/world.js'

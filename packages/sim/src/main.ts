@@ -8,7 +8,7 @@ import { availableParallelism } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { tryMutations } from './bugs/mutants.js'
+import { describeDetection, tryMutations } from './bugs/mutants.js'
 import type { FoundWorld } from './bugs/mutations.js'
 import { runPlan } from './run.js'
 import { shrink } from './shrink.js'
@@ -43,7 +43,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --keep-going   do not stop at the first failure
   --no-shrink    show a failure as it was found
   --table        print the totals as a Markdown table at the end
-  --mutations    break the product in every way of packages/sim/src/bugs/mutations.ts, and see who notices: a table
+  --mutations    try each seeded bug of packages/sim/bugs, and print a table of the rules that notice them
   --help         this
 
 Ends with 0 if no world broke a rule, with 1 if one did, with 2 if the arguments are wrong.
@@ -132,7 +132,7 @@ const main = async (): Promise<number> => {
   process.stdout.write(`seeds that broke a rule: ${failedSeeds.sort((a, b) => a - b).join(' ')}\n\n`)
   const shrunkenRun = await explainFailure(drawPlan(failedSeeds[0]!), values['no-shrink'] ?? false)
   if (values.save !== undefined) {
-    const foundWorld = { found: '', breaks: shrunkenRun.violations[0]!.rule, bug: [], plan: shrunkenRun.plan }
+    const foundWorld = { found: '', breaks: shrunkenRun.violations[0]!.rule, bug: '', plan: shrunkenRun.plan }
     writeFileSync(values.save, JSON.stringify(foundWorld satisfies FoundWorld))
   }
   return 1
@@ -185,10 +185,8 @@ const runOnWorkers = async (
 
 /** Tries every seeded bug (a deliberate edit of the product), and prints which rule detected it. */
 const runMutations = async (jobs: number): Promise<number> => {
-  const { table, allCaught } = await tryMutations(jobs, ({ name, within }, detection) =>
-    process.stderr.write(
-      `${name}: ${detection ? `${detection.rule} at seed ${detection.seed}: ${detection.what}` : `not noticed within ${within} seeds`}\n`,
-    ),
+  const { table, allCaught } = await tryMutations(jobs, (bug, detection) =>
+    process.stderr.write(`${describeDetection(bug, detection)}\n`),
   )
   process.stdout.write(`${table}\n`)
   return allCaught ? 0 : 1

@@ -42,7 +42,16 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 
 /** Packages that are not part of the product, with several entry points. */
 const TOOLS: Record<string, readonly string[]> = {
-  sim: ['index', 'main', 'bugs/mutant', 'bugs/mutation-loader', 'bugs/mutation-hooks', 'shop', 'shop/replay'],
+  sim: [
+    'index',
+    'main',
+    'bugs/main',
+    'bugs/mutant',
+    'bugs/mutation-loader',
+    'bugs/mutation-hooks',
+    'shop',
+    'shop/replay',
+  ],
 }
 
 /** Each entry point has a twin for CommonJS. */

@@ -1,7 +1,6 @@
 /**
  * Targeted plans for seeded bugs (deliberate edits of the product that the simulator must detect). Some bugs show in
- * only one random run among hundreds, so this file scripts the situation that they need, or remembers the seed that
- * last exposed them.
+ * only one random run among hundreds, so this file scripts the situation that they need.
  */
 
 import { waysBetween } from '../machine/network.js'
@@ -129,31 +128,3 @@ export const aimedAt = (bug: string, plan: Plan): Plan => {
     endsAt: 20_000,
   }
 }
-
-/** The seeds that last exposed the rare bugs, from `npm run sim -- --mutations`. An outdated seed only costs time. */
-const LAST_EXPOSING_SEED: { readonly [bug: string]: number } = {
-  'ack-before-commit': 48,
-  'change-the-object-in-place': 14,
-  'confirm-a-lost-tail': 702,
-  'do-a-write-again': 8,
-  'drop-a-refused-expiry': 177,
-  'edit-whatever-object-is-there': 14,
-  'everybody-emits': 8,
-  'forget-the-standby': 306,
-  'forget-what-was-lost': 42,
-  'keep-a-lost-shard': 15,
-  'keep-what-the-disk-refused': 10,
-  'leave-the-events-behind': 28,
-  'name-an-origin-of-a-merge': 114,
-  'purge-tombstones-early': 63,
-  'purge-without-grace': 94,
-  'remember-under-a-wrong-number': 8,
-  'replay-nothing': 12,
-  'retry-under-a-new-number': 8,
-}
-
-/** Returns the seeds from 1 to `maxSeed`, beginning with the one that last exposed the bug. */
-export const seedsFor = (bug: string, maxSeed: number): number[] =>
-  times(maxSeed, (at) => at + 1).sort(
-    (a, b) => Number(b === LAST_EXPOSING_SEED[bug]) - Number(a === LAST_EXPOSING_SEED[bug]),
-  )

@@ -5,51 +5,42 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { ARRAY_MUTATIONS } from '../arrays/mutations.js'
-import { CLIENT_MUTATIONS } from '../clients/mutations.js'
-import { EVENT_MUTATIONS } from '../events/mutations.js'
-import { LINK_MUTATIONS } from '../links/mutations.js'
-import { LOGIN_MUTATIONS } from '../logins/mutations.js'
-import { MOVE_MUTATIONS } from '../moves/mutations.js'
-import { PROCESS_MUTATIONS } from '../processes/mutations.js'
-import { MUTATIONS, type SeededBug } from './mutations.js'
+import { ALL_MUTATIONS, type SeededBug } from './mutations.js'
 
-/** The seeded bugs of all kinds of simulated runs. */
-export const ALL_MUTATIONS: readonly SeededBug[] = [
-  ...MUTATIONS,
-  ...ARRAY_MUTATIONS,
-  ...CLIENT_MUTATIONS,
-  ...LOGIN_MUTATIONS,
-  ...PROCESS_MUTATIONS,
-  ...MOVE_MUTATIONS,
-  ...EVENT_MUTATIONS,
-  ...LINK_MUTATIONS,
-]
-
-/** The first violation that a seeded bug caused, and the seed of that run. `what` is the violation's message. */
+/** A violation that a seeded bug caused, and the seed of that run. `what` is the violation's message. */
 export interface Detection {
   readonly seed: number
   readonly rule: string
   readonly what: string
 }
 
-/** Mutations edit compiled code, so the child process runs from `dist`, even if this file runs from source. */
+/** Bugs replace compiled files, so the child process runs from `dist`, even if this file runs from source. */
 const compiledUrlOf = (name: string) => new URL(`../../dist/bugs/${name}`, import.meta.url)
 
-/** Runs the product with one bug. Returns the first violation, or undefined if none occurs within the bug's seeds. */
-export const tryMutation = async ({ name, within, worlds = 'regions' }: SeededBug): Promise<Detection | undefined> => {
+/** The URL to preload with `--import`, for the bug that `SOJOURN_SIM_MUTATION` names. */
+export const MUTATION_LOADER = compiledUrlOf('mutation-loader.js').href
+
+/**
+ * Runs the product with one bug. Returns the first violation of the bug's rule, otherwise the first of another rule,
+ * and undefined if none occurs within the bug's seeds.
+ */
+export const tryMutation = async ({ name }: SeededBug): Promise<Detection | undefined> => {
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    [
-      '--import',
-      compiledUrlOf('mutation-loader.js').href,
-      fileURLToPath(compiledUrlOf('mutant.js')),
-      String(within),
-      worlds,
-    ],
+    ['--import', MUTATION_LOADER, fileURLToPath(compiledUrlOf('mutant.js'))],
     { env: { ...process.env, SOJOURN_SIM_MUTATION: name }, maxBuffer: 64 * 1024 * 1024 },
   )
   return (JSON.parse(stdout.trim().split('\n').at(-1)!) as Detection | null) ?? undefined
+}
+
+/** Only the bug's own rule counts: a patch that uses a variable which has been renamed fails, too, but with a crash. */
+export const isCaught = ({ breaks }: SeededBug, detection: Detection | undefined): boolean =>
+  detection !== undefined && (breaks === undefined || detection.rule === breaks)
+
+export const describeDetection = (bug: SeededBug, detection: Detection | undefined): string => {
+  if (detection === undefined) return `${bug.name}: not noticed within ${bug.within} seeds`
+  const mismatch = isCaught(bug, detection) ? '' : ` (its patch names ${bug.breaks})`
+  return `${bug.name}: ${detection.rule}${mismatch} at seed ${detection.seed}: ${detection.what}`
 }
 
 /** Tries all bugs, `jobs` at a time, and returns the results as a Markdown table. */
@@ -76,6 +67,6 @@ export const tryMutations = async (
     table: ['| bug | what it does | noticed by | at seed | must be within |', '|---|---|---|---:|---:|', ...rows].join(
       '\n',
     ),
-    allCaught: ![...detectionByBug.values()].includes(undefined),
+    allCaught: ALL_MUTATIONS.every((bug) => isCaught(bug, detectionByBug.get(bug.name))),
   }
 }

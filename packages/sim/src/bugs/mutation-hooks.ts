@@ -1,28 +1,16 @@
 /**
- * Node.js module hooks that apply a seeded (deliberate) bug to the product's compiled files as they are loaded.
- * mutation-loader.ts registers them.
+ * Node.js module hooks that replace compiled files of the product as they are loaded, so that the files on disk stay
+ * unchanged. mutation-loader.ts registers them, with the code of a seeded (deliberate) bug.
  */
 import type { InitializeHook, LoadHook } from 'node:module'
-import { ALL_MUTATIONS } from './mutants.js'
-import type { SourceEdit } from './mutations.js'
 
-let activeEdits: readonly SourceEdit[] = []
+let codeByUrl: ReadonlyMap<string, string>
 
-export const initialize: InitializeHook<{ name: string } | { edits: readonly SourceEdit[] }> = (data) => {
-  const edits = 'edits' in data ? data.edits : ALL_MUTATIONS.find(({ name }) => name === data.name)?.edits
-  if (edits === undefined) throw new Error(`no mutation is called ${'name' in data && data.name}`)
-  activeEdits = edits
+export const initialize: InitializeHook<typeof codeByUrl> = (data) => {
+  codeByUrl = data
 }
 
-/** Returns the edited source of a module. The file on disk stays unchanged. */
-export const load: LoadHook = async (url, context, next) => {
-  const loaded = await next(url, context)
-  const edits = activeEdits.filter(({ file }) => url.endsWith(`/packages/${file}`))
-  if (edits.length === 0) return loaded
-  let source = Buffer.from(loaded.source as Uint8Array).toString('utf8')
-  for (const { file, find, replace } of edits) {
-    if (!source.includes(find)) throw new Error(`a mutation no longer applies: ${file} has no ${JSON.stringify(find)}`)
-    source = source.replaceAll(find, replace)
-  }
-  return { ...loaded, source }
+export const load: LoadHook = (url, context, next) => {
+  const source = codeByUrl.get(url)
+  return source === undefined ? next(url, context) : { format: 'module', source, shortCircuit: true }
 }

@@ -1,9 +1,29 @@
 /**
- * Preloaded with `--import` into a process that is to run with a seeded (deliberate) bug. The environment gives either
- * the name of a bug in `ALL_MUTATIONS`, or edits of the compiled product as JSON.
+ * Preloaded with `--import` into a process that is to run with the seeded (deliberate) bug that `SOJOURN_SIM_MUTATION`
+ * names. It patches the bug's TypeScript files in memory, and lets mutation-hooks.ts load them in place of their
+ * compiled files. Types are stripped, not checked, so a bug may leave a variable unused.
  */
 import { register } from 'node:module'
+import { transformSync } from 'rolldown/utils'
+import { bugNamed, explainStaleBug, patchSources, REPOSITORY } from './mutations.js'
 
-const { SOJOURN_SIM_MUTATION: name, SOJOURN_SIM_EDITS: edits } = process.env
-if (name) register('./mutation-hooks.js', import.meta.url, { data: { name } })
-else if (edits) register('./mutation-hooks.js', import.meta.url, { data: { edits: JSON.parse(edits) } })
+/** The options of tsconfig.base.json that affect the JavaScript. */
+const COMPILER_OPTIONS = { target: 'es2023', typescript: { onlyRemoveTypeImports: true } }
+
+const compile = (path: string, source: string): string => {
+  const { code, errors } = transformSync(path, source, COMPILER_OPTIONS)
+  if (errors.length > 0) throw errors[0]
+  return code
+}
+
+const compiledUrlOf = (path: string): string =>
+  new URL(path.replace('/src/', '/dist/').replace(/\.ts$/, '.js'), REPOSITORY).href
+
+const name = process.env.SOJOURN_SIM_MUTATION
+if (name) {
+  const bug = bugNamed(name)
+  const { sources, problems } = patchSources(bug)
+  if (problems.length > 0) throw new Error(explainStaleBug(bug, problems))
+  const codeByUrl = new Map([...sources].map(([path, source]) => [compiledUrlOf(path), compile(path, source)]))
+  register('./mutation-hooks.js', import.meta.url, { data: codeByUrl })
+}

@@ -1,7 +1,6 @@
 /** Replays simulation plans that once found a bug. Each must pass, and must fail again if its fix is undone. */
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { ALL_MUTATIONS, type FoundWorld, runPlan } from '@sojourn/sim'
+import { type FoundWorld, MUTATION_LOADER, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { run } from '#support/processes/program.js'
 import { EVERYTHING } from '#support/runs.js'
@@ -24,10 +23,16 @@ describe.each(worlds)('the stored simulation plan %s', (path, { found, breaks, b
   )
 
   it.runIf(EVERYTHING)(`[SIM-4] the stored plan violates ${breaks} when the fix of its bug is removed`, async () => {
-    const edits = typeof bug === 'string' ? ALL_MUTATIONS.find(({ name }) => name === bug)!.edits : bug
-    const loader = pathToFileURL(join(SIM, 'bugs/mutation-loader.js')).href
-    const args = ['--import', loader, join(SIM, 'main.js'), '--plan', join(ROOT, path), '--seeds', `${SCHEDULES}`]
-    const { stdout, stderr } = await run(process.execPath, args, { env: { SOJOURN_SIM_EDITS: JSON.stringify(edits) } })
+    const args = [
+      '--import',
+      MUTATION_LOADER,
+      join(SIM, 'main.js'),
+      '--plan',
+      join(ROOT, path),
+      '--seeds',
+      `${SCHEDULES}`,
+    ]
+    const { stdout, stderr } = await run(process.execPath, args, { env: { SOJOURN_SIM_MUTATION: bug } })
     expect(stdout.slice(stdout.lastIndexOf('\ntrace ')), stderr).toContain(`[${breaks}]`)
   })
 })

@@ -1,5 +1,15 @@
 /** Checks that the simulator detects every seeded bug, so that a clean run means something. */
-import { AIMED_BUGS, ALL_MUTATIONS, aimedAt, BASIC_PLANS, runPlan, tryMutation, type WorldKind } from '@sojourn/sim'
+import {
+  AIMED_BUGS,
+  ALL_MUTATIONS,
+  aimedAt,
+  BASIC_PLANS,
+  describeDetection,
+  isCaught,
+  runPlan,
+  tryMutation,
+  type WorldKind,
+} from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { EVERYTHING } from '#support/runs.js'
 import { expectClean } from '#support/simulation/clean-world.js'
@@ -8,9 +18,9 @@ describe('the simulator', () => {
   it.runIf(EVERYTHING).each(AIMED_BUGS)(
     '[SIM-1] the simulator finds no violation in the plans that target the seeded bug %s while that bug is off',
     async (bug) => {
-      const { worlds = 'regions' } = ALL_MUTATIONS.find(({ name }) => name === bug)!
+      const { folder } = ALL_MUTATIONS.find(({ name }) => name === bug)!
       for (let seed = 1; seed <= 5; seed++)
-        expectClean(await runPlan(aimedAt(bug, BASIC_PLANS[worlds as WorldKind](seed))), bug)
+        expectClean(await runPlan(aimedAt(bug, BASIC_PLANS[folder as WorldKind](seed))), bug)
     },
   )
 
@@ -19,9 +29,8 @@ describe('the simulator', () => {
     '[SIM-4] the simulator detects the seeded bug %s',
     { timeout: 1_800_000 },
     async (_, mutation) => {
-      const caught = await tryMutation(mutation)
-      expect(caught, `${mutation.what}: no checker noticed within ${mutation.within} seeds`).toBeDefined()
-      expect(caught!.what).not.toContain('a mutation no longer applies')
+      const detection = await tryMutation(mutation)
+      expect(isCaught(mutation, detection), describeDetection(mutation, detection)).toBe(true)
     },
   )
 })
