@@ -1,5 +1,5 @@
 /** Handles, logins, id rotation and the sessions of a subject, through the session API. */
-import { NEXT_ID, systemClock } from '@sojourn/core/internal'
+import { systemClock, withContext } from '@sojourn/core/internal'
 import { type Replica, type SessionApi, type SubjectSession, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { isSharded } from '#support/regions/entry-point.js'
@@ -39,19 +39,15 @@ describe('handles and ids', () => {
     expect(chosen.handle).toBe(sessionKey('chosen by middleware'))
   })
 
-  // The JSON protocol has no internal options.
-  it.skipIf(process.env.SOJOURN_DOOR === 'fetch')(
-    '[WEB-3] a login gets the secret that middleware chose, if that is valid',
-    async () => {
-      const eu = await open({ subjectKey })
-      const { id } = await eu.create({})
-      const nextId = `${id.slice(0, 22)}.${'A'.repeat(22)}`
-      const chosen = { subject: 'ada', [NEXT_ID]: nextId }
-      expect((await eu.elevate(id, chosen)).id).toBe(nextId)
-      const invalid = { subject: 'ada', [NEXT_ID]: 'short' }
-      expect((await eu.elevate(nextId, invalid)).id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
-    },
-  )
+  it('[WEB-3] a login gets the secret that middleware chose, if that is valid', async () => {
+    const eu = await open({ subjectKey })
+    const { id } = await eu.create({})
+    const nextId = `${id.slice(0, 22)}.${'A'.repeat(22)}`
+    const chosen = withContext({ subject: 'ada' }, { nextId })
+    expect((await eu.elevate(id, chosen)).id).toBe(nextId)
+    const invalid = withContext({ subject: 'ada' }, { nextId: 'short' })
+    expect((await eu.elevate(nextId, invalid)).id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
+  })
 
   it('[API-1] an id with the right locator and a wrong secret does not open the session in any call', async () => {
     const eu = await open({ subjectKey })

@@ -1,6 +1,6 @@
 /** Generates interfaces with docstrings from the declared options of the compiled packages (ADR 17). */
 import { CLIENT_OPTIONS } from '../../packages/client/dist/options.js'
-import { CALL_OPTIONS } from '../../packages/core/dist/api/call-options.js'
+import { CALL_OPTIONS } from '../../packages/core/dist/api/calls.js'
 import { LIMITS } from '../../packages/core/dist/options/limits.js'
 import { optionsOfGroup } from '../../packages/core/dist/options/option-table.js'
 import { POSTGRES_OPTIONS } from '../../packages/engines/dist/postgres/options.js'

@@ -3,7 +3,7 @@
  * caller whether a retry is safe.
  */
 import { type ErrorDetails, quoted, SojournError } from '@sojourn/core/internal'
-import { type ClientRequest, callOf, dataBytes, type FailedAnswer, needsCapability, ROUTING } from '@sojourn/wire'
+import { type ClientRequest, callOf, dataBytes, type FailedAnswer, missingCapability, ROUTING } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import { SessionSnapshot } from './session-snapshot.js'
 import { tooLargeError, unansweredError } from './shared-errors.js'
@@ -26,18 +26,6 @@ export const uncertaintyOf = (call: FailedCall) => (isRead(call.request) ? {} : 
 export const connectionLostError = (call: FailedCall, reason: string): SojournError =>
   unansweredError(callNameOf(call.request), reason, uncertaintyOf(call))
 
-const REQUIRED_FEATURES = {
-  turn: { capability: 'turns', words: 'locks for the option `lock`' },
-  recentEnds: { capability: 'recentEnds', words: 'list of recent ends' },
-  other: { capability: 'identity', words: 'subjects, handles or graces' },
-} as const
-
-/** Returns the server capability that a request may depend on, and its description for the error message. */
-const featureOf = (request: ClientRequest) =>
-  request.type === 'elevate' && request.choices.rebind
-    ? ({ capability: 'storedLogins', words: 'corrections of logins' } as const)
-    : REQUIRED_FEATURES[request.type === 'turn' || request.type === 'recentEnds' ? request.type : 'other']
-
 /**
  * Returns the error for a call that must not be sent on this connection.
  * @param adapted the request as it would be sent
@@ -51,13 +39,12 @@ export const unsendableError = (
   const bytes = dataBytes(adapted)
   if (bytes > channel.maxDataBytes)
     return tooLargeError(`${callNameOf(request)}: the data`, bytes, channel.maxDataBytes)
-  const { capability, words } = featureOf(request)
-  // An older server would misinterpret the call.
-  if (!channel.can(capability) && needsCapability(request, capability)) {
+  const missing = missingCapability(adapted, channel.can)
+  if (missing) {
     const { region, version } = channel.welcome
     return new SojournError(
       'LINK_VERSION',
-      `${request.type}: the server in ${quoted(region)} speaks version ${version} of the client protocol, which has no ${words}. Upgrade the server to a version that has them`,
+      `${request.type}: the server in ${quoted(region)} speaks version ${version} of the client protocol, which has no ${missing.lacking}. Upgrade the server to a version that has them`,
       call.wasSentElsewhere ? uncertaintyOf(call) : {},
     )
   }

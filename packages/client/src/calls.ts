@@ -155,7 +155,7 @@ export class Calls {
   /** @param keepsNumber true for a retry at the server that may have received the request under this number */
   #send(call: PendingCall, channel: Channel, keepsNumber = false): void {
     if (!keepsNumber && call.number <= this.#highestSentNumber) this.#renumber(call)
-    const request = adaptToServer(call.request, channel.can) as ClientRequest
+    const request = adaptToServer(call.request, channel.can)
     const refusal = unsendableError(call, request, channel)
     if (refusal) {
       this.#fail(call, refusal)

@@ -6,7 +6,6 @@
 import { isSojournError } from '@sojourn/core'
 import {
   assignedFor,
-  batchOf,
   CALLS,
   checkCall,
   checkData,
@@ -16,6 +15,7 @@ import {
   checkOption,
   checkPointer,
   checkTopLevel,
+  contextOf,
   editBetween,
   isHandle,
   isPlainObject,
@@ -27,7 +27,7 @@ import {
   SUBJECT_RULE,
   sessionNotFound,
   subjectText,
-  writeIdOf,
+  withContext,
 } from '@sojourn/core/edge'
 import type {
   AnyData,
@@ -107,7 +107,9 @@ export class Client extends SessionCalls implements AsyncDisposable {
 
   /** Executes any call by its declaration. The methods below override this where the client does part of the work. */
   #execute({ declaration, args, options }: Call): Promise<unknown> {
-    const checkedArgs = declaration.parameters.map((name, i) => ARGUMENT_CHECKS[name](args[i] as never, options))
+    const checkedArgs: unknown[] = []
+    for (const parameter of declaration.parameters)
+      checkedArgs.push(ARGUMENT_CHECKS[parameter](args[checkedArgs.length] as never, options))
     checkCall(declaration.name, options)
     return this.#transport.sendCall(declaration, checkedArgs, options)
   }
@@ -157,13 +159,13 @@ export class Client extends SessionCalls implements AsyncDisposable {
     checkId(id)
     checkCall('update', options)
     const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
-    const writeId = writeIdOf(options)
+    const { writeId, batch } = contextOf(options)
     // The write id carries the function's last run from one attempt of the region's router to the next.
     const sharedDraft = (writeId?.draft ?? {}) as { run?: DraftRun }
     const send = ({ read: { data, written }, result }: DraftRun, step?: 'last'): Promise<Session<T>> => {
       // Only the processes of a region send write ids. Their connection may not have shown its capabilities yet.
       const isConditional = writeId !== undefined || this.#transport.hasCacheGrants
-      const writeOptions = isConditional ? Object.assign({}, options, { unlessAfter: written }) : options
+      const writeOptions = isConditional ? withContext(options, { unlessAfter: written }) : options
       return this.#replace<T>(id, data, result.next, result.isAssigned, writeOptions, { deadline, step })
     }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
@@ -177,7 +179,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     // again on its own change.
     let attempt: Promise<Session<T>> | Promise<Promise<Session<T>>> = sharedDraft.run
       ? send(sharedDraft.run)
-      : this.#transport.read(id, deadline, batchOf(options), (read) => write(read, 'last'))
+      : this.#transport.read(id, deadline, batch, (read) => write(read, 'last'))
     for (;;)
       try {
         return await attempt

@@ -7,6 +7,7 @@
 import type { CallDeclaration, Deferred, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
 import { cacheWeight, deferred, editsAnArray, includesWrite, SojournError } from '@sojourn/core/internal'
 import {
+  CHOICES,
   type ClientRequest,
   callOf,
   editsRequestOf,
@@ -16,7 +17,6 @@ import {
   UNNUMBERED,
   type WireReadOptions,
   wireOptionsIn,
-  wireOptionsOf,
 } from '@sojourn/wire'
 import { resultIn, snapshotIn, unexpectedAnswerError } from './answers.js'
 import { ALL_SESSIONS, sessionKeyOf } from './call-queues.js'
@@ -196,7 +196,8 @@ export class SocketTransport implements CallTransport {
     sendWithBase?: () => Promise<unknown>,
   ): Promise<unknown> {
     const deadline = timing.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
-    const [cache, channelAtStart] = [this.#cache, this.#route.current]
+    const cache = this.#cache
+    const channelAtStart = this.#route.current
     const key = cache?.keyOf(request.id) ?? ''
     cache?.invalidate(key)
     const changeCount = cache?.changeCountOf(key)
@@ -214,7 +215,7 @@ export class SocketTransport implements CallTransport {
   }
 
   #get(id: string, options: ReadOptions | undefined): Promise<Session<object> | undefined> {
-    const wireOptions = wireOptionsOf(options)
+    const wireOptions = CHOICES.get.encode(options)
     const deadline = this.deadline(wireOptions.timeoutMs)
     return this.#read(id, wireOptions, deadline, (snapshot) => snapshot?.toSession(id, this.now))
   }

@@ -73,7 +73,7 @@ export interface CallTransport {
   ): Promise<unknown>
   /** Sends a `replace` that has a base. */
   edit(id: string, change: DataChange, options: ReplaceOptions | undefined, timing?: CallTiming): Promise<unknown>
-  /** Reads a session for an update with this option `BATCH`. Calls `finish` before any later answer is handled. */
+  /** Reads a session for an update of this batch (see `CallContext`). Calls `finish` before any later answer is handled. */
   read<R>(id: string, deadline: number, batch: string | undefined, finish: (read?: ReadSession) => R): Promise<R>
   /** Returns a session from the near cache, if there is one. */
   getCached?(id: string, options: ReadOptions | undefined): Session<object> | undefined

@@ -6,6 +6,8 @@
 
 export * from './api/at-once.js'
 export * from './api/call.js'
+export * from './api/call-context.js'
+export * from './api/call-fields.js'
 export * from './api/call-options.js'
 export * from './api/calls.js'
 export * from './api/lazy-session.js'
@@ -43,7 +45,7 @@ export {
   tokensOf,
 } from './document/identity.js'
 export { incrementEdits } from './document/increment.js'
-export { assignedBy, type IsAssigned, matchElements, NEW } from './document/lineage.js'
+export { assignedBy, type IsAssigned, type Lineage, matchElements, NEW } from './document/lineage.js'
 export { isMap, type LiveOp, MapNode, type Register, type Registers } from './document/live.js'
 export { type ChangeDelta, mutate } from './document/mutate.js'
 export { type KeyOrder, sameKeys } from './document/order/key-order.js'

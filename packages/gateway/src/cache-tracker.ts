@@ -3,7 +3,7 @@
  * invalidated when its session changes (ADR 26). A client is a remote app, or another process of this region.
  */
 import type { Call, LazySession, Session, SessionApi, SessionKey } from '@sojourn/core/internal'
-import { BATCH, fieldsOf, resolveId, SojournError } from '@sojourn/core/internal'
+import { fieldsOf, resolveId, SojournError, withContext } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import {
   type Answer,
@@ -102,7 +102,7 @@ export class CacheTracker {
 
   /** Returns the session's data, if it is still the data that the client has edited. */
   async #dataAt({ id, at, choices }: EditsRequest): Promise<object | undefined> {
-    const options = choices.batch === undefined ? LOCAL_READ : { ...LOCAL_READ, [BATCH]: choices.batch }
+    const options = choices.batch === undefined ? LOCAL_READ : withContext(LOCAL_READ, { batch: choices.batch })
     const session = await this.#sessions.get(id, options)
     return at !== undefined && session?.written === at ? fieldsOf(session) : undefined
   }

@@ -5,7 +5,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import type { Call, SessionApi } from '@sojourn/core/internal'
-import { CALLER, SojournError } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 import {
   type CALLS_BODY,
   callFromJson,
@@ -72,14 +72,13 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
 
   /** Sends a first line that describes the server, and starts all calls. @param bytes the size of the body */
   serve(body: CallsBody, bytes: number): void {
-    const { serverId, region, now, limits } = this.#host
+    const { serverId, region, now, limits, version } = this.#host
     const { calls } = body
     this.#inFlight = calls.length
     this.#response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' })
     const maxBytes = limits.maxFrameBytes
-    this.#write(
-      toJsonLine({ server: serverId, region, now: now(), maxBytes, hasLists: true, ...this.#sessions.lifetimes() }),
-    )
+    const lifetimes = this.#sessions.lifetimes()
+    this.#write(toJsonLine({ server: serverId, region, now: now(), maxBytes, hasLists: true, version, ...lifetimes }))
     if (calls.length === 0) this.#response.end()
     for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, body, bytes / calls.length)
   }
@@ -134,7 +133,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     const { declaration, options = {} } = call
     const reservation = this.#quota.admit(this.#principal, declaration, options, bytes)
     try {
-      const result = call.with({ [CALLER]: caller }).on(this.#sessions)
+      const result = call.withContext({ caller }).on(this.#sessions)
       if (declaration.returns !== 'list') return resultToJson(declaration, await result)
       await this.#streamList(result as AsyncIterable<object>, callIndex)
       return null

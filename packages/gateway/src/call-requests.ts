@@ -24,6 +24,14 @@ const checkCallCount = (body: unknown, limit: number): void => {
   )
 }
 
+/** Rejects the whole body if a call needs a later version, so that the client can adapt it. @throws LINK_VERSION */
+const checkVersion = (body: unknown, limit: number): void => {
+  const { version } = (body ?? {}) as { readonly version?: unknown }
+  if (typeof version !== 'number' || version <= limit) return
+  const message = `the request needs version ${version} of the client protocol, and the server speaks ${limit}`
+  throw new SojournError('LINK_VERSION', message, { limit })
+}
+
 export const callRequests = (host: ConnectionHost): RequestHandler => ({
   maxConnections: host.limits.maxConnections,
   answer(request, response, onAuthenticated) {
@@ -60,6 +68,7 @@ const serve = async (
   totals.bytesIn += text.length
   const json = parseJson(text, 'the body')
   checkCallCount(json, limits.maxInFlight)
+  checkVersion(json, host.version)
   const body = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
   if (body.server === undefined || body.server === host.serverId) exchange.serve(body, text.length)
   else

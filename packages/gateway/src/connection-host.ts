@@ -118,6 +118,8 @@ export const createHost = (options: ListenForClientsOptions) => {
     latestStateOf: (key: SessionKey) => replica.states?.latest(key),
     /** A random id that is new for each listener, by which clients recognize the server. */
     serverId: Buffer.from(random.bytes(16)).toString('hex'),
+    /** The latest version of the client protocol that this server speaks. */
+    version: offer.max,
     /** Returns the protocol versions and capabilities that this server offers, given those of the client. */
     protocolOffer: ({ capabilities }: ProtocolOffer) =>
       grants

@@ -139,7 +139,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     return 2 * this.#runtime.settings.timeoutMs + this.#commits.catchUp.maxDelayMs
   }
 
-  /** @internal Completes the waiting calls of a client that has disconnected (see CALLER in core). */
+  /** @internal Completes the waiting calls of a client that has disconnected (see `CallContext.caller` in core). */
   abandon(caller: object): void {
     this.#runtime.writes.abandon(caller)
     this.#runtime.reads.abandon(caller)

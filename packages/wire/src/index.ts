@@ -15,9 +15,12 @@ export * from './admin/member-entry.js'
 export * from './admin/move-text.js'
 export * from './admin/status.js'
 export * from './client/calls.js'
+export { CHOICES, type WireOptions, type WireReadOptions } from './client/choices.js'
 export * from './client/data.js'
+export { MAX_ATOMIC, MAX_COUNTERS } from './client/field-forms.js'
 export * from './client/json-calls.js'
 export * from './client/json-requests.js'
+export { UNREPORTED_VERSION } from './client/json-versions.js'
 export type {
   /** @deprecated Use `CreatedAnswer`. */
   CreatedAnswer as MadeAnswer,

@@ -133,6 +133,7 @@ describe('[ARCH-5] option declarations', () => {
     const declaring = sources.filter(isDeclaration).map(({ path }) => path)
     expect(declaring).toEqual([
       'packages/core/src/api/call-options.ts',
+      'packages/core/src/api/calls.ts',
       'packages/core/src/options/limits.ts',
       'packages/core/src/options/sink-options.ts',
       'packages/engines/src/postgres/options.ts',

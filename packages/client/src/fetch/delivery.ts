@@ -8,22 +8,31 @@ import { isSojournError, SojournError } from '@sojourn/core'
 import { messageOf } from '@sojourn/core/edge'
 import type { CallDeclaration, Timer } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net/edge'
-import type { JsonAnswer } from '@sojourn/wire/edge'
+import { type JsonAnswer, jsonForVersion, jsonVersionOf, UNREPORTED_VERSION } from '@sojourn/wire/edge'
 import { unansweredError } from '../shared-errors.js'
 import { outageAfterMs, TIMEOUT_TEXT } from '../shared-options.js'
 import type { FetchSettings } from './options.js'
 import { errorOf } from './results.js'
-import type { ServerAddress } from './server-address.js'
+import type { OutgoingRequest, ServerAddress } from './server-address.js'
 
 /** A call that waits for its answer. */
 export interface PendingCall {
   readonly call: CallDeclaration
   readonly json: string
+  /** The version of the client protocol that `json` needs. */
+  readonly version: number
   readonly bytes: number
   /** On the monotonic clock. */
   readonly deadline: number
   readonly resolve: (result: unknown) => void
   readonly reject: (error: SojournError) => void
+}
+
+/** Returns a call without the later fields that a server of this version may be spared. */
+const adaptedTo = (serverVersion: number, pending: PendingCall): Pick<PendingCall, 'json' | 'version'> => {
+  if (pending.version <= serverVersion) return pending
+  const adapted = jsonForVersion(serverVersion, pending.call, JSON.parse(pending.json))
+  return { json: JSON.stringify(adapted), version: jsonVersionOf(pending.call, adapted) }
 }
 
 const REQUEST_NAME_BYTES = 16
@@ -135,7 +144,8 @@ export class BatchSender {
     const wasSentElsewhere = firstUncertain !== undefined && firstUncertain.address !== address
     const server = wasSentElsewhere ? undefined : (firstUncertain ?? address).server
     const ageMs = firstUncertain && Math.ceil(sentAt - firstUncertain.sentAt)
-    const request = { calls: this.#sent.map(({ json }) => json), name: this.#requestName, server, ageMs }
+    const { calls, version } = this.#callsFor(address)
+    const request = { calls, name: this.#requestName, server, ageMs, version }
     this.#isRequestInFlight = true
     try {
       for await (const answer of address.post(request, this.#aborter.signal))
@@ -146,6 +156,7 @@ export class BatchSender {
     } catch (error) {
       if (!isSojournError(error)) throw error
       if (error.mayHaveApplied) return this.#recordUncertain({ address, server, sentAt }, messageOf(error))
+      if (error.code === 'LINK_VERSION' && version !== undefined) return this.#adaptToOlderServer(address, error)
       // A different server answers at that address now.
       if (firstUncertain && error.code === 'CONNECTION_LOST')
         this.#firstUncertain = { ...firstUncertain, server: undefined }
@@ -153,6 +164,33 @@ export class BatchSender {
     } finally {
       this.#isRequestInFlight = false
     }
+  }
+
+  /** Returns the JSON of the calls for the server at an address, and the version that the request must name. */
+  #callsFor(address: ServerAddress): Pick<OutgoingRequest, 'calls' | 'version'> {
+    const calls: string[] = []
+    let version = UNREPORTED_VERSION
+    for (const pending of this.#sent) {
+      const adapted = adaptedTo(address.version, pending)
+      calls.push(adapted.json)
+      version = Math.max(version, adapted.version)
+    }
+    return { calls, version: version > UNREPORTED_VERSION ? version : undefined }
+  }
+
+  /**
+   * Runs after a server has refused the request for its version, and so has applied nothing. Fails the calls that cannot
+   * be adapted to it. Returns CONNECTION_LOST, so that the others are sent again at once.
+   */
+  #adaptToOlderServer(address: ServerAddress, refusal: SojournError): SojournError {
+    const tooNew = this.#sent.filter((pending) => adaptedTo(address.version, pending).version > address.version)
+    // A retry must contain the same calls as the attempt that may have been applied, so it needs another server.
+    if (this.#firstUncertain && tooNew.length > 0) return refusal
+    for (const pending of tooNew) {
+      const message = `${pending.call.name}: the server is too old for this call. Upgrade it`
+      this.#fail(pending, new SojournError('LINK_VERSION', message))
+    }
+    return new SojournError('CONNECTION_LOST', messageOf(refusal))
   }
 
   #recordUncertain(attempt: Attempt, why: string): SojournError {
@@ -196,7 +234,8 @@ export class BatchSender {
   }
 
   #failOverdueCall(pending: PendingCall): void {
-    const [{ name }, mayHaveApplied] = [pending.call, this.#mayHaveApplied(pending)]
+    const { name } = pending.call
+    const mayHaveApplied = this.#mayHaveApplied(pending)
     const details = mayHaveApplied ? { mayHaveApplied } : {}
     if (this.#isRequestInFlight && this.#roundErrors.length === 0)
       this.#fail(pending, new SojournError('TIMEOUT', `${name}: ${TIMEOUT_TEXT}`, details))

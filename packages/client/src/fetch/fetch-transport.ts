@@ -5,7 +5,7 @@
 
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
 import type { CallDeclaration, Lifetimes } from '@sojourn/core/internal'
-import { callToJson, type JsonServer, toTwoCopies } from '@sojourn/wire/edge'
+import { callToJson, type JsonServer, jsonVersionOf, toTwoCopies } from '@sojourn/wire/edge'
 import { clientClosedError, tooLargeError, tooManyCallsError } from '../shared-errors.js'
 import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession } from '../transport.js'
 import { BatchSender, type FetchContext, type PendingCall } from './delivery.js'
@@ -91,14 +91,16 @@ export class FetchTransport implements CallTransport {
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       this.#checkCanAccept()
-      const json = JSON.stringify(callToJson(call, args, options))
+      const jsonCall = callToJson(call, args, options)
+      const json = JSON.stringify(jsonCall)
+      const version = jsonVersionOf(call, jsonCall)
       const bytes = utf8Length(json)
       if (bytes > this.#maxBytes) throw tooLargeError(`${call.name}: the call`, bytes, this.#maxBytes)
       const { timeout } = (options ?? {}) as { readonly timeout?: unknown }
       const { deadline = this.deadline(optionalDuration(timeout, 'timeout')) } = timing
       if (this.#queued.length === 0) this.#settings.clock.endOfTurn(() => void this.#sendQueued())
       const resolveResult = (result: unknown) => resolve(resultOf(call, result, args[0], this.now))
-      this.#queued.push({ call, json, bytes, deadline, resolve: resolveResult, reject })
+      this.#queued.push({ call, json, version, bytes, deadline, resolve: resolveResult, reject })
     })
   }
 

@@ -4,7 +4,7 @@
  */
 import { isSojournError, SojournError } from '@sojourn/core'
 import { messageOf } from '@sojourn/core/edge'
-import { CALLS_PATH, type JsonAnswer, type JsonError, type JsonServer } from '@sojourn/wire/edge'
+import { CALLS_PATH, type JsonAnswer, type JsonError, type JsonServer, UNREPORTED_VERSION } from '@sojourn/wire/edge'
 import { jsonLines } from './answer-lines.js'
 import type { FetchSettings } from './options.js'
 import { errorOf } from './results.js'
@@ -16,6 +16,8 @@ export interface OutgoingRequest {
   readonly name?: string
   readonly server?: string | undefined
   readonly ageMs?: number | undefined
+  /** The version of the client protocol that the calls need, if not every server has it. */
+  readonly version?: number | undefined
 }
 
 /** If more server ids than this have answered, the address is a load balancer rather than a server that restarts. */
@@ -37,6 +39,8 @@ export class ServerAddress {
   readonly url: string
   /** The monotonic time since which every attempt has failed. */
   failingSince: number | undefined
+  /** The latest version of the client protocol that the last server here speaks. Infinity until one has answered. */
+  version = Number.POSITIVE_INFINITY
   readonly #settings: FetchSettings
   readonly #onServer: (server: JsonServer, sentAt: number) => void
   /** The servers that have answered here. */
@@ -86,6 +90,7 @@ export class ServerAddress {
       const { value: server } = (await lines.next()) as { value: JsonServer | undefined }
       if (server === undefined) return
       this.#recordServer(server)
+      this.version = Math.max(server.version ?? 0, UNREPORTED_VERSION)
       this.#onServer(server, sentAt)
       yield* lines as AsyncGenerator<JsonAnswer, undefined>
     } catch (cause) {
@@ -108,6 +113,11 @@ export class ServerAddress {
     }
     if (response.status === 200) return response
     const refusal = await refusalIn(response)
+    // A server that reports no version takes the field `version` for a fault of the request.
+    if (request.version !== undefined && (refusal.code === 'LINK_VERSION' || refusal.code === 'FRAME_INVALID')) {
+      this.version = Math.max(refusal.limit ?? 0, UNREPORTED_VERSION)
+      throw new SojournError('LINK_VERSION', messageOf(refusal))
+    }
     if (response.status !== MISDIRECTED) throw refusal
     this.#lastServer = undefined
     throw new SojournError('CONNECTION_LOST', messageOf(refusal))

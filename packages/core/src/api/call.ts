@@ -12,6 +12,7 @@ import type {
   ReplaceOptions,
 } from '../options/options.generated.js'
 import type { SyncSessionCalls } from './at-once.js'
+import { addContext, type CallContext, contextOf } from './call-context.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
@@ -54,6 +55,10 @@ export class Call {
     return this.args[this.declaration.parameters.length] as CallOptions | undefined
   }
 
+  get context(): CallContext {
+    return contextOf(this.options)
+  }
+
   /**
    * The key of the call's session, hashed on first access. Undefined for a new session without an id, for a call about
    * many sessions, and for an invalid argument, which the replica refuses.
@@ -75,15 +80,21 @@ export class Call {
     return returns === 'new session' ? this.options?.subject : undefined
   }
 
-  /** Returns a copy with more options. If the options are not an object, returns this call, for validation to fail. */
-  with(extraOptions: object): Call {
+  /** Returns a copy with more options or context. If the options are not an object, returns this call, which then fails. */
+  with(extraOptions: object | undefined, extraContext?: CallContext): Call {
     const { options, declaration } = this
     if (options !== undefined && (typeof options !== 'object' || options === null)) return this
     const args = [...this.args]
-    args[declaration.parameters.length] = Object.assign({}, options, extraOptions)
+    const newOptions = Object.assign({}, options, extraOptions)
+    args[declaration.parameters.length] = extraContext ? addContext(newOptions, extraContext) : newOptions
     const call = new Call(this.name, args, this.#isAssigned, this.isAborted)
     call.#key = this.#key
     return call
+  }
+
+  /** Returns a copy with more context. */
+  withContext(extraContext: CallContext): Call {
+    return this.with(undefined, extraContext)
   }
 
   /** Executes the call on `sessions`. */

@@ -1,26 +1,77 @@
 /**
- * The table of session calls. Clients, servers, budgets and metrics look up each call's parameters, required scope and
- * retry rule here, so a new call is declared in one place (ADR 24).
+ * The table of session calls. A call's row is its only declaration (ADR 24, ADR 91):
+ * - Clients, servers, budgets and metrics look up its parameters, required scope and retry rule.
+ * - The types, the validation and the manual's tables of its options follow from its fields (ADR 17).
+ * - So do the encoding of those options in both client protocols, and the versions that can receive them.
  */
 
 import { printShortWarning, shortTimeoutWarning } from '../options/duration.js'
-import type { Options } from '../options/option-table.js'
+import {
+  choiceRule,
+  DURATION_OR_ZERO_RULE,
+  DURATION_RULE,
+  FLAG_RULE,
+  LEVEL_RULE,
+  listRule,
+  pointersRule,
+  textRule,
+  typedOption,
+  wholeNumberRule,
+} from '../options/option-rules.js'
+import { type Options, option, optional, required } from '../options/option-table.js'
 import { checkOptions, type OptionTable, optionTable } from '../options/options.js'
-import { CALL_OPTIONS } from './call-options.js'
+import { contextOf } from './call-context.js'
+import {
+  type CallFields,
+  type Capability,
+  omittedBefore,
+  protocolField,
+  refusedBefore,
+  regionContext,
+  sent,
+  sentContext,
+} from './call-fields.js'
+import {
+  ATOMIC_OPTION,
+  BATCH_FIELD,
+  LOGIN_OPTIONS,
+  MAX_LIFETIME_OPTION,
+  MERGE_OPTION,
+  QUORUM_OPTIONS,
+  REASON_OPTION,
+  RENEWAL_OPTIONS,
+  SHARD_FIELD,
+  SID_RULE,
+  SINCE_IDENTITY,
+  SINCE_LISTS,
+  SINCE_OBJECTS,
+  SINCE_PROVIDER_SESSIONS,
+  SUBJECT_RULE,
+  TIME_RULE,
+  TIMEOUT_OPTION,
+  WITH_GRANTS,
+  WRITE_ID_FIELD,
+} from './call-options.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
-import type { LockCalls } from './session-lock.js'
+import { HANDLE_RULE, ID_RULE } from './session-id.js'
+import { LOCK_STEPS, type LockCalls, MAX_LOCK_POLL_MS } from './session-lock.js'
+import { WRITE_POSITION_RULE } from './write-position.js'
 
 export type CallName = Exclude<keyof (SessionApi & LockCalls & RecentEndsCall), 'answersWithinMs' | 'now' | 'lifetimes'>
 
 /** The parameters before the options. A `patch` is a merge patch; within one process it can be a function. */
 export type Parameter = 'id' | 'handle' | 'subject' | 'data' | 'patch' | 'next' | 'path' | 'by'
 
-interface CallTraits {
+interface CallRow {
   /** The parameters in order. The options follow them. */
   readonly parameters: readonly Parameter[]
-  /** The type of its options, if it has any. */
-  readonly options?: keyof typeof CALL_OPTIONS
+  /** The name of the type that is generated from its options, if it has any. */
+  readonly optionsType?: string
+  /** Its options, and the parts of its context that are sent, in the order of the binary protocol. */
+  readonly fields?: CallFields
+  /** The addition to the client protocol with which the call came. Default: the first version has it. */
+  readonly since?: Capability
   /** The kind of result. `session?` may be undefined, and a `new session` has a new id. */
   readonly returns: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'ends' | 'list'
   /** `one` if the call concerns one session, `many` if it concerns all sessions or all of one subject (user). */
@@ -43,9 +94,12 @@ interface CallTraits {
   readonly ignoresTimeout?: boolean
 }
 
-export interface CallDeclaration extends Omit<CallTraits, 'options'> {
+export interface CallDeclaration extends Omit<CallRow, 'optionsType' | 'since'> {
   readonly name: CallName
+  readonly fields: CallFields
+  /** The fields that an app may set. */
   readonly options: OptionTable
+  readonly since: Capability | undefined
 }
 
 const READ = {
@@ -62,52 +116,366 @@ const WRITE = { about: 'one', changes: true, scope: 'write', repeat: 'same serve
 const END = { ...WRITE, returns: 'receipt', repeat: 'anywhere', waits: 'any' } as const
 const LIST = { ...READ, returns: 'list', about: 'many', repeat: 'never' } as const
 
+const END_FIELDS = { ...QUORUM_OPTIONS, reason: REASON_OPTION, shard: SHARD_FIELD, batch: BATCH_FIELD }
+
+/** `increment` accepts `atomic` and `merge`, as every update does. An older server gives the same result without them. */
+const SINCE_INCREMENT_OPTIONS = omittedBefore(14, 'incrementOptions')
+
 /**
+ * The position of a field in its row is its position on the wire. So add a new field at the end of the row, with the
+ * next version of the protocol, and never remove one.
+ *
  * Listing or ending all sessions requires no id, so it needs the scope `admin`. The calls for one subject need only
  * `write`, because a caller with that scope could create a session of the subject and end the others anyway.
  */
-const TRAITS: { readonly [name in CallName]: CallTraits } = {
-  create: { ...WRITE, parameters: ['data'], options: 'CreateOptions', returns: 'new session' },
-  get: { ...READ, parameters: ['id'], options: 'ReadOptions', returns: 'session?', waits: 'read' },
-  update: { ...WRITE, parameters: ['id', 'patch'], options: 'UpdateOptions', returns: 'session' },
-  replace: { ...WRITE, parameters: ['id', 'next'], options: 'ReplaceOptions', returns: 'session' },
-  increment: { ...WRITE, parameters: ['id', 'path', 'by'], options: 'UpdateOptions', returns: 'session' },
-  touch: { ...WRITE, parameters: ['id'], options: 'TouchOptions', returns: 'session?', repeat: 'freely' },
-  end: { ...END, parameters: ['id'], options: 'EndOptions', returns: 'boolean' },
-  elevate: { ...WRITE, parameters: ['id'], options: 'ElevateOptions', returns: 'new session' },
-  rotate: { ...WRITE, parameters: ['id'], options: 'RotateOptions', returns: 'new session' },
-  sessionsOf: { ...LIST, parameters: ['subject'], scope: 'write' },
-  isLive: { ...READ, parameters: ['handle'] },
-  endHandle: { ...END, parameters: ['handle'], options: 'EndHandleOptions' },
-  endOthers: { ...END, parameters: ['id'], options: 'EndHandleOptions', about: 'many' },
-  endSubject: { ...END, parameters: ['subject'], options: 'EndSubjectOptions', about: 'many' },
+const ROWS = {
+  create: {
+    ...WRITE,
+    parameters: ['data'],
+    returns: 'new session',
+    optionsType: 'CreateOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      id: sent('id', optional(ID_RULE, 'An id that middleware chose', '256 random bits')),
+      idleTimeout: sent(
+        'duration',
+        optional(DURATION_RULE, 'The session expires when unused for this long', '`session.idleTimeout`'),
+      ),
+      maxLifetime: MAX_LIFETIME_OPTION,
+      atomic: ATOMIC_OPTION,
+      subject: sent(
+        'subject',
+        optional(SUBJECT_RULE, 'The id of the user whose session it is', 'nobody'),
+        SINCE_IDENTITY,
+      ),
+      ...LOGIN_OPTIONS,
+      loggedInAt: sent(
+        'number',
+        optional(
+          TIME_RULE,
+          'When the user logged in to another store; 0 if unknown. After a later `endSubject`, the call fails with `SESSION_EXISTS`',
+          'now',
+        ),
+        // An older server counts the login as new.
+        omittedBefore(5, 'formerLogins'),
+      ),
+      writeId: WRITE_ID_FIELD,
+      merge: MERGE_OPTION,
+      batch: BATCH_FIELD,
+    },
+  },
+
+  get: {
+    ...READ,
+    parameters: ['id'],
+    returns: 'session?',
+    waits: 'read',
+    optionsType: 'ReadOptions',
+    fields: {
+      read: sent('level', optional(LEVEL_RULE, 'How many regions are asked', '`consistency.read`')),
+      timeout: TIMEOUT_OPTION,
+      after: sent(
+        'position',
+        optional(WRITE_POSITION_RULE, 'Wait until the region has this write: the `written` of a session', 'none'),
+        SINCE_IDENTITY,
+      ),
+      batch: BATCH_FIELD,
+    },
+  },
+
+  /** With a draft function, a client sends a `replace`. So `replace` must have every option of `update`. */
+  update: {
+    ...WRITE,
+    parameters: ['id', 'patch'],
+    returns: 'session',
+    optionsType: 'UpdateOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      ...RENEWAL_OPTIONS,
+      atomic: ATOMIC_OPTION,
+      writeId: WRITE_ID_FIELD,
+      merge: MERGE_OPTION,
+      batch: BATCH_FIELD,
+    },
+  },
+
+  replace: {
+    ...WRITE,
+    parameters: ['id', 'next'],
+    returns: 'session',
+    optionsType: 'ReplaceOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      ...RENEWAL_OPTIONS,
+      atomic: ATOMIC_OPTION,
+      base: sent(
+        'own field',
+        optional(
+          typedOption<object>('object', {
+            allowed: 'the data that was read',
+            takes: (value) => typeof value === 'object' && value !== null,
+          }),
+          'The data that you read: only differences from it are written. Without it, writes since then are undone',
+          'the current data',
+        ),
+      ),
+      counters: sent(
+        'own field',
+        optional(pointersRule('/views'), 'JSON pointers of integers whose change is written as an increment', 'none'),
+      ),
+      assigned: sent(
+        'assigned',
+        optional(
+          pointersRule('/user'),
+          'JSON pointers of objects that were assigned, not changed in place. Concurrent edits of the old object are lost',
+          'none',
+        ),
+        SINCE_OBJECTS,
+      ),
+      within: protocolField('within', SINCE_OBJECTS),
+      unlessAfter: regionContext('position', WITH_GRANTS),
+      writeId: WRITE_ID_FIELD,
+      merge: MERGE_OPTION,
+      lists: protocolField('lists', SINCE_LISTS),
+      batch: BATCH_FIELD,
+    },
+  },
+
+  increment: {
+    ...WRITE,
+    parameters: ['id', 'path', 'by'],
+    returns: 'session',
+    optionsType: 'UpdateOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      ...RENEWAL_OPTIONS,
+      writeId: WRITE_ID_FIELD,
+      batch: BATCH_FIELD,
+      atomic: { ...ATOMIC_OPTION, since: SINCE_INCREMENT_OPTIONS },
+      merge: { ...MERGE_OPTION, since: SINCE_INCREMENT_OPTIONS },
+    },
+  },
+
+  touch: {
+    ...WRITE,
+    parameters: ['id'],
+    returns: 'session?',
+    repeat: 'freely',
+    optionsType: 'TouchOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      // No client sends this. It only holds the place that the option has in the other writes.
+      touch: protocolField('flag'),
+      idleTimeout: RENEWAL_OPTIONS.idleTimeout,
+      writeId: WRITE_ID_FIELD,
+      batch: BATCH_FIELD,
+    },
+  },
+
+  end: { ...END, parameters: ['id'], returns: 'boolean', optionsType: 'EndOptions', fields: END_FIELDS },
+
+  elevate: {
+    ...WRITE,
+    parameters: ['id'],
+    returns: 'new session',
+    since: SINCE_IDENTITY,
+    optionsType: 'ElevateOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      subject: sent('own field', required(SUBJECT_RULE, 'The id of the user who logged in')),
+      ...LOGIN_OPTIONS,
+      idleTimeout: sent('duration', optional(DURATION_RULE, 'A new idle timeout', 'unchanged')),
+      maxLifetime: MAX_LIFETIME_OPTION,
+      writeId: WRITE_ID_FIELD,
+      batch: BATCH_FIELD,
+      rebind: sent(
+        'flag',
+        option(FLAG_RULE, false, 'Only correct `subject` and `auth.sid`, and keep the id'),
+        refusedBefore(11, 'storedLogins', 'corrections of logins'),
+      ),
+      // An older server chooses the new id, which is then lost with its answer.
+      nextId: sentContext('id', ID_RULE, omittedBefore(13, 'nextIds')),
+    },
+  },
+
+  rotate: {
+    ...WRITE,
+    parameters: ['id'],
+    returns: 'new session',
+    optionsType: 'RotateOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      grace: sent(
+        'duration',
+        option(DURATION_OR_ZERO_RULE, 0, 'How long the old id keeps working. An id that middleware chose ends at once'),
+        SINCE_IDENTITY,
+      ),
+      writeId: WRITE_ID_FIELD,
+      batch: BATCH_FIELD,
+      nextId: sentContext('id', ID_RULE, omittedBefore(14, 'nextIdsOfRotations')),
+    },
+  },
+
+  sessionsOf: { ...LIST, parameters: ['subject'], scope: 'write', since: SINCE_IDENTITY },
+
+  isLive: { ...READ, parameters: ['handle'], since: SINCE_IDENTITY },
+
+  endHandle: {
+    ...END,
+    parameters: ['handle'],
+    since: SINCE_IDENTITY,
+    optionsType: 'EndHandleOptions',
+    fields: END_FIELDS,
+  },
+
+  /** A region makes an `endSubject` of it. So `endSubject` must have every option of `endOthers`. */
+  endOthers: {
+    ...END,
+    parameters: ['id'],
+    about: 'many',
+    since: SINCE_IDENTITY,
+    optionsType: 'EndHandleOptions',
+    fields: END_FIELDS,
+  },
+
+  endSubject: {
+    ...END,
+    parameters: ['subject'],
+    about: 'many',
+    since: SINCE_IDENTITY,
+    optionsType: 'EndSubjectOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      reason: REASON_OPTION,
+      except: sent(
+        'handles',
+        option(
+          listRule<string>(HANDLE_RULE, {
+            allowed: 'an array of handles of sessions that live on',
+            allowedText: 'handles of sessions that live on, separated by commas',
+          }),
+          [],
+          'Handles of sessions to keep, at most 256',
+        ),
+      ),
+      sid: sent(
+        'sidIfAny',
+        optional(
+          SID_RULE,
+          'End only sessions with this `auth.sid` or, if it is unknown, with none',
+          'all sessions of the subject',
+        ),
+        SINCE_PROVIDER_SESSIONS,
+      ),
+      ifKnown: regionContext('flag', WITH_GRANTS),
+      shard: SHARD_FIELD,
+      batch: BATCH_FIELD,
+    },
+  },
+
   sessions: { ...LIST, parameters: [], scope: 'admin' },
+
   count: { ...READ, parameters: [], returns: 'number', about: 'many' },
+
   endAll: {
     ...WRITE,
     parameters: [],
-    options: 'EndOptions',
     returns: 'number',
     about: 'many',
     scope: 'admin',
     ignoresTimeout: true,
+    optionsType: 'EndOptions',
+    fields: END_FIELDS,
   },
-  turn: { ...READ, parameters: ['handle'], options: 'TurnOptions', returns: 'number', scope: 'write' },
-  recentEnds: { ...READ, parameters: [], options: 'RecentEndsOptions', returns: 'ends', about: 'many' },
-}
 
-export const CALL_NAMES = Object.keys(TRAITS) as readonly CallName[]
+  turn: {
+    ...READ,
+    parameters: ['handle'],
+    returns: 'number',
+    scope: 'write',
+    since: refusedBefore(7, 'turns', 'locks for the option `lock`'),
+    optionsType: 'TurnOptions',
+    fields: {
+      step: sent('step', required(choiceRule(LOCK_STEPS), 'Asks for the lock, renews it, or gives it up')),
+      ticket: sent(
+        'hex',
+        required(
+          textRule('32 lower-case hex digits', (ticket) => /^[0-9a-f]{32}$/.test(ticket)),
+          'The random name of the request',
+        ),
+      ),
+      pollMs: sent(
+        'number',
+        optional(wholeNumberRule(0, MAX_LOCK_POLL_MS), 'Milliseconds that `take` may wait', 'none'),
+      ),
+      place: sent('number', optional(wholeNumberRule(1), 'The answer to the previous `take`', 'the end of the queue')),
+    },
+  },
 
-/** Lists the fields one by one, so that all declarations share one V8 hidden class. Every call reads one of them. */
+  recentEnds: {
+    ...READ,
+    parameters: [],
+    returns: 'ends',
+    about: 'many',
+    since: refusedBefore(9, 'recentEnds', 'list of recent ends'),
+    optionsType: 'RecentEndsOptions',
+    fields: {
+      since: sent(
+        'positions',
+        optional(
+          listRule(
+            textRule('a position', () => true),
+            { allowed: 'an array of positions' },
+          ),
+          'The `positions` of the previous answer',
+          'none',
+        ),
+      ),
+    },
+  },
+} as const satisfies { readonly [name in CallName]: CallRow }
+
+/** The exact types of the rows, from which `@sojourn/wire` derives the types of requests. */
+export type CallRows = typeof ROWS
+
+export const CALL_NAMES = Object.keys(ROWS) as readonly CallName[]
+
+const optionsAmong = (fields: CallFields): Options =>
+  Object.fromEntries(Object.entries(fields).filter(([, { role }]) => role === 'option')) as unknown as Options
+
+/** Lists the members one by one, so that all declarations share one V8 hidden class. Every call reads one of them. */
 const declarationOf = (name: CallName): CallDeclaration => {
-  const { parameters, options, returns, about, changes, scope, repeat, waits, ignoresTimeout = false } = TRAITS[name]
-  const table = optionTable<Options>(options === undefined ? {} : CALL_OPTIONS[options])
-  return { name, parameters, options: table, returns, about, changes, scope, repeat, waits, ignoresTimeout }
+  const row: CallRow = ROWS[name]
+  const { parameters, fields = {}, since, returns, about, changes, scope, repeat, waits, ignoresTimeout = false } = row
+  const options = optionTable(optionsAmong(fields))
+  return { name, parameters, fields, options, since, returns, about, changes, scope, repeat, waits, ignoresTimeout }
 }
 
 export const CALLS = Object.fromEntries(CALL_NAMES.map((name) => [name, declarationOf(name)])) as {
   readonly [name in CallName]: CallDeclaration
 }
+
+type RowWithOptions = Extract<CallRows[CallName], { readonly optionsType: string }>
+type OptionsByType = {
+  readonly [Row in RowWithOptions as Row['optionsType']]: {
+    readonly [name in keyof Row['fields'] as Row['fields'][name] extends { readonly role: 'option' }
+      ? name
+      : never]: Row['fields'][name]
+  }
+}
+
+const optionsByType = (): OptionsByType => {
+  const tables: { [type: string]: Options } = {}
+  for (const { optionsType, fields = {} } of Object.values<CallRow>(ROWS))
+    if (optionsType) tables[optionsType] ??= optionsAmong(fields)
+  return tables as unknown as OptionsByType
+}
+
+/** The option tables, by the name of the type that is generated from each. The first two belong to no single call. */
+export const CALL_OPTIONS = /* @__PURE__ */ Object.assign(
+  { WriteOptions: QUORUM_OPTIONS, DataOptions: { atomic: ATOMIC_OPTION, merge: MERGE_OPTION } },
+  /* @__PURE__ */ optionsByType(),
+)
 
 /** Checks the names and values of a call's options. @throws INVALID_OPTION */
 export const checkCall = (name: CallName, options: object | undefined): void => {
@@ -115,28 +483,6 @@ export const checkCall = (name: CallName, options: object | undefined): void => 
   if (options !== undefined) {
     checkOptions(options, table, name)
     // A remote client has already warned its caller.
-    if (callerOf(options) === undefined) printShortWarning(shortTimeoutWarning(options))
+    if (contextOf(options).caller === undefined) printShortWarning(shortTimeoutWarning(options))
   } else if (table.required.length > 0) checkOptions({}, table, name)
 }
-
-/** An internal option, in which a server notes the client that a call came from. Clients do not send it. */
-export const CALLER: unique symbol = Symbol('sojourn.caller')
-
-/** The caller may be any object, and is only compared by identity. */
-export const callerOf = (options: object | undefined): object | undefined =>
-  (options as { readonly [CALLER]?: object } | undefined)?.[CALLER]
-
-/** An internal option that limits a call about many sessions to one shard, when it is forwarded to another process. */
-export const SHARD: unique symbol = Symbol('sojourn.shard')
-
-export const shardOptionOf = (options: object | undefined): number | undefined =>
-  (options as { readonly [SHARD]?: number } | undefined)?.[SHARD]
-
-/**
- * An internal option, for calls that one process of a region sends to another without waiting for earlier answers. Once
- * the receiver has refused a call of a batch, it refuses the rest, so that none overtakes the retry.
- */
-export const BATCH: unique symbol = Symbol('sojourn.batch')
-
-export const batchOf = (options: object | undefined): string | undefined =>
-  (options as { readonly [BATCH]?: string } | undefined)?.[BATCH]

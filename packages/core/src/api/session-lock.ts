@@ -10,6 +10,8 @@
 import type { TurnOptions } from '../options/options.generated.js'
 import type { SessionKey } from './session-id.js'
 
+export const LOCK_STEPS = ['take', 'keep', 'leave'] as const
+
 /** The answer to `take` and `keep` if the ticket holds the lock, and the answer to `leave`. */
 export const GRANTED = 0
 
@@ -27,6 +29,9 @@ export const DESTROYED = 3
 
 /** A ticket that is silent for this long loses its position in the queue, or its lock if another ticket is waiting. */
 export const LOCK_TICKET_TTL_MS = 3_000
+
+/** The longest wait of one `take`. It is below {@link LOCK_TICKET_TTL_MS}, or a request would lose its place meanwhile. */
+export const MAX_LOCK_POLL_MS = 1_000
 
 /** The longest time for which a stuck handler can block its session, and for which a silent holder is remembered. */
 export const LOCK_MAX_MS = 60_000

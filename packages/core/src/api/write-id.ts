@@ -19,18 +19,3 @@ export interface WriteId {
 }
 
 export const CALLER_BYTES = 8
-
-/** The internal option that carries a {@link WriteId}. */
-export const WRITE_ID: unique symbol = Symbol('sojourn.write-id')
-
-/**
- * The internal option of `elevate` with an id whose secret the session gets. Its caller then knows the new id, even if
- * no answer arrives.
- */
-export const NEXT_ID: unique symbol = Symbol('sojourn.next-id')
-
-export const nextIdOf = (options: object | undefined): string | undefined =>
-  (options as { readonly [NEXT_ID]?: string } | undefined)?.[NEXT_ID]
-
-export const writeIdOf = (options: object | undefined): WriteId | undefined =>
-  (options as { readonly [WRITE_ID]?: WriteId } | undefined)?.[WRITE_ID]

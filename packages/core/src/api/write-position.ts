@@ -44,9 +44,3 @@ export const includesWrite = (written: string, after: string): boolean => {
   const [, wantedFeed, wantedDigits = ''] = TOKEN_PATTERN.exec(after) ?? []
   return feed !== undefined && feed === wantedFeed && Number.parseInt(digits, 36) >= Number.parseInt(wantedDigits, 36)
 }
-
-/** An internal option that makes a write conditional: the position at which the client read the session. */
-export const READ_AT: unique symbol = Symbol('sojourn.read-at')
-
-/** Returns the {@link READ_AT} position, if any. If the session has changed since, the write gets SESSION_CHANGED. */
-export const readAtOf = (options: object): string | undefined => (options as { readonly [READ_AT]?: string })[READ_AT]

@@ -3,6 +3,7 @@
  * edited object (`cart.tea = 1`) from an assigned one (`cart = { tea: 1 }`), and a moved element from a new one.
  * Matching is by reference where possible, and otherwise by value or by an id field.
  */
+import { addContext, contextOf } from '../api/call-context.js'
 import { isDate } from '../ports/platform.js'
 import type { Pointer } from './pointer.js'
 import { isPlainObject, sameValue } from './value.js'
@@ -56,12 +57,9 @@ const originsBy = (
 
 export const selfAsSource: SourceOf = (value) => (isContainer(value) ? value : undefined)
 
-/** An internal option with the origins that a client has found, because references do not survive the network. */
-const ORIGINS: unique symbol = Symbol('sojourn.origins')
-
 /** Builds the {@link IsAssigned} for `replace`, from its `assigned` option and the elements shared with the base. */
 export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | undefined } = {}): IsAssigned => {
-  const clientOrigins = (options as { readonly [ORIGINS]?: ReadonlyMap<Pointer, Origins> })[ORIGINS]
+  const clientOrigins = contextOf(options).origins
   return clientOrigins || options.assigned?.length
     ? assignedAt(new Set(options.assigned), clientOrigins)
     : NOTHING_ASSIGNED
@@ -87,8 +85,12 @@ export interface Lineage {
   readonly origins: ReadonlyMap<Pointer, Origins>
 }
 
-/** Returns the options from which {@link assignedFor} gives these results again. */
-export const lineageOptions = ({ assigned, origins }: Lineage) => ({ assigned, [ORIGINS]: origins })
+/** Adds these results to new options of `replace`, in place, so that {@link assignedFor} gives them again. */
+export const addLineage = <O extends object>(options: O, { assigned, origins }: Lineage): O => {
+  const lineageOptions: { assigned?: readonly Pointer[] } = options
+  lineageOptions.assigned = assigned
+  return addContext(options, { origins })
+}
 
 /**
  * Returns each element's index in `base`, or {@link NEW}. It matches by reference, then by equal value, and then, if

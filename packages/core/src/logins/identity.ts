@@ -48,7 +48,7 @@ const MAX_REGION_BYTES = 256
 const MAX_DETAILS_BYTES = 4_096
 
 /** Truncates a label, such as a User-Agent, to whole characters within the limit. Returns undefined if it is empty. */
-const truncateLabel = (text: string | null | undefined, maxBytes: number): string | undefined => {
+export const truncateLabel = (text: string | null | undefined, maxBytes: number): string | undefined => {
   // A UTF-16 code unit takes at least one byte, so no more than this can fit.
   const bytes = Buffer.from(text?.slice(0, maxBytes).toWellFormed() ?? '')
   let end = Math.min(bytes.length, maxBytes)

@@ -12,15 +12,6 @@ import { type EndedRecord, type LiveRecord, type SessionRecord, withPart } from 
 import type { Stamp } from '../record/stamp.js'
 import type { ProviderLink, SubjectHash } from './identity.js'
 
-/**
- * An option of `endSubject` with `sid`, used between the processes of a region. If no session has this `sid`, the call
- * fails with SESSION_NOT_FOUND instead of ending the subject's sessions that have none.
- */
-export const IF_KNOWN: unique symbol = Symbol('sojourn.if-known')
-
-export const requiresKnownSid = (options: object): boolean =>
-  (options as { readonly [IF_KNOWN]?: boolean })[IF_KNOWN] === true
-
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
 export type ProviderSession = SubjectHash
 

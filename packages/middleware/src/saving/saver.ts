@@ -8,10 +8,10 @@ import {
   isSojournError,
   LazySession,
   type MaybePromise,
-  NEXT_ID,
   newSessionId,
   resolveId,
   type Session,
+  withContext,
   withNewSecret,
 } from '@sojourn/core/internal'
 import type { MiddlewareSettings } from '../options.js'
@@ -251,7 +251,7 @@ export class Saver implements Tracked {
     const sessions = await this.#context.sessions()
     // An adopted id has no secret to replace, so the store moves its data to a new session.
     const nextId = resolveId(id).secret && withNewSecret(id, this.#context.settings.random, this.inDoubt?.nextId)
-    const options = { ...this.#loginOptionsFor(next)!, ...this.#idleTimeoutOption(sessions), [NEXT_ID]: nextId }
+    const options = withContext({ ...this.#loginOptionsFor(next)!, ...this.#idleTimeoutOption(sessions) }, { nextId })
     const elevated = await retryIfResponseLost(() => sessions.elevate<Data>(id, options)).catch(async (error) => {
       if (nextId && isSojournError(error) && error.mayHaveApplied) this.inDoubt = { id, nextId }
       // The old id is gone if an earlier attempt has applied.

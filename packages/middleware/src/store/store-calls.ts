@@ -4,6 +4,7 @@
  */
 import { types } from 'node:util'
 import {
+  addLineage,
   andThen,
   applyEdit,
   asUncertain,
@@ -17,7 +18,6 @@ import {
   isPlainObject,
   isSojournError,
   type LockCalls,
-  lineageOptions,
   type MaybePromise,
   pointerSet,
   type ReadOptions,
@@ -122,7 +122,7 @@ export const replaceSession = (
     if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
     // A remote store cannot compare object references, so tell it what was replaced, and where array items came from.
     const lineage = applyEdit(options.base, editBetween(options.base, next, isAssigned))
-    return sessions.replace(id, next, { ...options, ...lineageOptions(lineage) })
+    return sessions.replace(id, next, addLineage({ ...options }, lineage))
   }
   const result = replace(write)
   if (!types.isPromise(result)) return result

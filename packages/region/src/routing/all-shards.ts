@@ -10,14 +10,12 @@ import {
   Call,
   checkCall,
   type EndReceipt,
-  IF_KNOWN,
   isSojournError,
   joinRecentEnds,
   notFound,
   type RecentEnds,
   type RecentEndsOptions,
   refuseOption,
-  requiresKnownSid,
   type Session,
   type SubjectSession,
 } from '@sojourn/core/internal'
@@ -184,7 +182,7 @@ export class AllShards {
    * 2. All shards end the `sid`. They apply the fallback only if no shard knew it in step 1.
    */
   async #endProviderSession(call: Call): Promise<EndReceipt> {
-    const callIfKnown = call.with({ [IF_KNOWN]: true })
+    const callIfKnown = call.withContext({ ifKnown: true })
     const endIfKnown = async (shard: number) => {
       try {
         return [((await this.#router.perform(shard, callIfKnown)) as EndReceipt).ended]
@@ -194,7 +192,7 @@ export class AllShards {
       }
     }
     const endedCounts = (await this.#askAll<number[]>(endIfKnown, (results) => results.some(hasAny))).flat()
-    if (!hasAny(endedCounts) && requiresKnownSid(call.options!)) throw notFound().refusal
+    if (!hasAny(endedCounts) && call.context.ifKnown) throw notFound().refusal
     const remainingCall = hasAny(endedCounts) ? new Call('endSubject', [undefined, call.options]) : call
     // Step 2 needs no ordering: step 1 came after all earlier calls, and later logins wait for the whole call.
     const receipts = await this.#askAll<EndReceipt>(

@@ -8,14 +8,11 @@
 import {
   type Call,
   newSessionId,
-  nextIdOf,
   type Random,
   SojournError,
   sessionKey,
-  WRITE_ID,
   type WriteId,
   withNewSecret,
-  writeIdOf,
 } from '@sojourn/core/internal'
 import { shardOf } from '@sojourn/wire'
 
@@ -47,24 +44,24 @@ export class OpenWrites {
 
   /** Adds a write id to a call that must not be applied twice. Pass the result to {@link markAnswered} at the end. */
   assignWriteId(call: Call): Call {
-    const { name, declaration, options } = call
-    if (declaration.repeat !== 'same server' || declaration.about === 'many' || writeIdOf(options)) return call
+    const { name, declaration, options, context } = call
+    if (declaration.repeat !== 'same server' || declaration.about === 'many' || context.writeId) return call
     const number = ++this.#lastNumber
     // The owner may forget all ids below our lowest unanswered number. `settled` is its name on the wire.
     const [settled = number] = this.#unanswered
     // The caller chooses any new session id. No store keeps ids, so none could tell it after a lost answer.
     const changesId = name !== 'create' && declaration.returns === 'new session' && !options?.rebind
-    const newId = changesId ? this.#newId(nextIdOf(options)) : undefined
+    const newId = changesId ? this.#newId(context.nextId) : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
     const needsId = name === 'create' && options?.id === undefined
-    const tagged = call.with(needsId ? { [WRITE_ID]: writeId, id: this.#newId() } : { [WRITE_ID]: writeId })
+    const tagged = call.with(needsId ? { id: this.#newId() } : undefined, { writeId })
     if (tagged !== call) this.#unanswered.add(number)
     return tagged
   }
 
   /** Records that a write will not be repeated, so that the owner may forget its id. */
   markAnswered(call: Call): void {
-    const writeId = writeIdOf(call.options)
+    const { writeId } = call.context
     // A write that was forwarded after a move has an id from the old location, whose number is not ours.
     if (writeId?.caller === this.#caller) this.#unanswered.delete(writeId.number)
   }
@@ -72,8 +69,8 @@ export class OpenWrites {
 
 /** Marks a call as a retry of an attempt that may have been applied. */
 export const markAsRetry = (call: Call): Call => {
-  const writeId = writeIdOf(call.options)
-  return writeId ? call.with({ [WRITE_ID]: { ...writeId, isRepeated: true } }) : call
+  const { writeId } = call.context
+  return writeId ? call.withContext({ writeId: { ...writeId, isRepeated: true } }) : call
 }
 
 /**
@@ -81,11 +78,11 @@ export const markAsRetry = (call: Call): Call => {
  * @throws CONNECTION_LOST if the login may have been applied with an id that now belongs to another shard
  */
 export const adaptToSplit = (call: Call, shardCount: number, random: Random): Call => {
-  const writeId = writeIdOf(call.options)
+  const { writeId } = call.context
   if (writeId?.newId === undefined || call.key === undefined) return call
   const shard = shardOf(call.key, shardCount)
   if (shardOf(sessionKey(writeId.newId), shardCount) === shard) return call
   const newId = idOfShard(shard, shardCount, random, writeId.newId)
-  if (!writeId.isRepeated) return call.with({ [WRITE_ID]: { ...writeId, newId } })
+  if (!writeId.isRepeated) return call.withContext({ writeId: { ...writeId, newId } })
   throw new SojournError('CONNECTION_LOST', 'the answer was lost while the region was split', { mayHaveApplied: true })
 }

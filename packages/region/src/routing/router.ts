@@ -15,17 +15,14 @@
 import type { Client } from '@sojourn/client'
 import {
   asUncertain,
-  BATCH,
   type Call,
   type ErrorCode,
   isSojournError,
   type Member,
   pause,
-  SHARD,
   SojournError,
   Task,
   WorkCounter,
-  writeIdOf,
 } from '@sojourn/core/internal'
 import { firstKeyOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
@@ -382,11 +379,11 @@ export class Router {
     routed.call = this.#writesByShard[shard]!.assignWriteId(routed.call)
     const batch = routed.position && this.#orderByShard[shard]!.batch
     const call =
-      batch && routed.call.declaration.options.rules.size > 0 ? routed.call.with({ [BATCH]: batch }) : routed.call
+      batch && routed.call.declaration.options.rules.size > 0 ? routed.call.withContext({ batch }) : routed.call
     if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.atOnce(owner))
     // Calls on one connection take effect in order, so a barrier uses the owner's usual connection and names its shard.
     // Other calls about many sessions cannot name a shard, so they use a connection that is bound to it.
-    if (isBarrier(call) && owner.isRouting) return call.with({ [SHARD]: shard }).on(owner)
+    if (isBarrier(call) && owner.isRouting) return call.withContext({ shard }).on(owner)
     return prefetchIfList(call, call.on(this.#processes.clientFor(this.#shards.otherOwner(shard)!, shard)))
   }
 
@@ -407,13 +404,13 @@ export class Router {
       if (isOwnerGone(error)) return
       throw error
     }
-    const { declaration, options } = routed.call
+    const { declaration, context } = routed.call
     const isIdempotent = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
     // A write is retried only at the next owner, because an owner that stays may have applied later calls since. Unless
     // the write is idempotent, it also needs a write id, by which the next owner recognizes it.
     const mayRetry = isIdempotent
       ? isOwnerGone(error) || !declaration.changes || owner !== this.#ownerOf(routed.shard)
-      : isOwnerGone(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)
+      : isOwnerGone(error) && context.writeId !== undefined && (owner instanceof OwnShard || owner?.isRouting)
     if (!mayRetry) throw error
     routed.mayHaveApplied = true
     routed.call = markAsRetry(routed.call)

@@ -3,15 +3,7 @@
  * here. A call for any other shard fails with SHARD_MOVED, and its caller looks for the new owner. Passing the call on
  * instead could send it in circles, because two processes can disagree about the owner.
  */
-import {
-  batchOf,
-  type Call,
-  type Lifetimes,
-  type SessionApi,
-  SessionCalls,
-  type SessionKey,
-  shardOptionOf,
-} from '@sojourn/core/internal'
+import { type Call, type Lifetimes, type SessionApi, SessionCalls, type SessionKey } from '@sojourn/core/internal'
 import type { ServedSessions } from '@sojourn/gateway'
 import type { Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
@@ -54,9 +46,9 @@ export class ServedShards extends SessionCalls implements ServedSessions {
    * @param shard given if the connection is bound to a shard. Otherwise, the call or its key names the shard
    * @throws SHARD_MOVED
    */
-  #perform(call: Call, shard = shardOptionOf(call.options) ?? this.#shardOf(call)): unknown {
+  #perform(call: Call, shard = call.context.shard ?? this.#shardOf(call)): unknown {
     const ownShard = this.#shards()?.own(shard)
-    const batch = batchOf(call.options)
+    const { batch } = call.context
     const refused = this.#refusedBatches
     if (ownShard?.isOpen && !refused.has(batch)) return ownShard.perform(call)
     if (batch && refused.add(batch).size > MAX_REFUSED_BATCHES) refused.delete(refused.values().next().value)

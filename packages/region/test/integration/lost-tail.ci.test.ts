@@ -1,6 +1,6 @@
 /** A region whose database has failed over to a standby that lacked the last acknowledged writes. */
 import type { Limits } from '@sojourn/core'
-import { WRITE_ID } from '@sojourn/core/internal'
+import { withContext } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { codeOf } from '#support/refusal.js'
 import { openRegions } from '#support/regions/region.js'
@@ -57,7 +57,7 @@ it('[PROC-6] a repeated write is not applied again if a peer has brought it back
   const { id } = await regions.eu.create({ n: 0 })
   await regions.settled()
   const increment = (isRepeated: boolean) => {
-    const options: object = { [WRITE_ID]: { caller: '1'.repeat(16), number: 1, settled: 1, isRepeated } }
+    const options: object = withContext({}, { writeId: { caller: '1'.repeat(16), number: 1, settled: 1, isRepeated } })
     return regions.eu.increment(id, '/n', 1, options)
   }
   const before = storage.state

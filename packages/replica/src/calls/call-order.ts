@@ -3,18 +3,9 @@
  * example, `end(id)` must first read the record, but a `get(id)` right after it must not find the session.
  */
 
-import type { MaybePromise, SessionKey, SubjectHash } from '@sojourn/core/internal'
-import { deferred } from '@sojourn/core/internal'
-import type { CommitResult, RecordRead, RecordStore } from '@sojourn/store'
-
-/** The key under which a call's options carry its commit hook. */
-const COMMIT_HOOK: unique symbol = Symbol('sojourn.committed')
-
-type CommitHook = (committed: CommitResult) => void
-
-/** Returns the hook to call when a call has committed, or undefined if no later call waits for it. */
-export const commitHookOf = (options: object): CommitHook | undefined =>
-  (options as { readonly [COMMIT_HOOK]?: CommitHook })[COMMIT_HOOK]
+import type { CallContext, MaybePromise, SessionKey, SubjectHash } from '@sojourn/core/internal'
+import { deferred, withContext } from '@sojourn/core/internal'
+import type { RecordRead, RecordStore } from '@sojourn/store'
 
 const ignoreRejection = async (promise: Promise<unknown> | undefined): Promise<void> => {
   try {
@@ -89,7 +80,7 @@ export class CallOrder {
   }
 
   /**
-   * Runs a call that takes effect some time after it starts. Its options get a hook that reports the commit.
+   * Runs a call that takes effect some time after it starts. Its context gets a hook that reports the commit.
    * @param blockedKeys the keys whose later calls wait for this one
    * @param awaitedKeys the keys whose earlier calls come first
    */
@@ -103,10 +94,10 @@ export class CallOrder {
     earlierEffects.delete(undefined)
     const { promise: effect, resolve: release } = deferred()
     this.#appendEffect(blockedKeys, effect)
-    const hook: CommitHook = ({ done }) => void ignoreRejection(done).then(() => release())
+    const onCommitted: CallContext['onCommitted'] = ({ done }) => void ignoreRejection(done).then(() => release())
     try {
       if (earlierEffects.size > 0) await Promise.all(earlierEffects)
-      return await call({ ...options, [COMMIT_HOOK]: hook })
+      return await call(withContext(options, { onCommitted }))
     } finally {
       release()
     }

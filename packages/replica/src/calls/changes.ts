@@ -27,6 +27,7 @@ import {
   checkIncrement,
   checkPointer,
   checkTopLevel,
+  contextOf,
   diff,
   FORMATS,
   incrementEdits,
@@ -37,7 +38,6 @@ import {
   optionalDuration,
   orderAfterWrite,
   pointerSet,
-  readAtOf,
   runDraft,
   SojournError,
   touchSession,
@@ -108,7 +108,7 @@ export class Changes {
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const { maxKeyBytes, maxRecordBytes } = this.#runtime.settings.limits
-    const readAt = readAtOf(options)
+    const readAt = contextOf(options).unlessAfter
     const { format } = this
     const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.actorFor(key, seen) }
     let write: Write

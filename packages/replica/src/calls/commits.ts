@@ -21,7 +21,7 @@ import type {
 } from '@sojourn/core/internal'
 import {
   andThen,
-  callerOf,
+  contextOf,
   documentOf,
   documentWithOrder,
   endSession,
@@ -39,13 +39,12 @@ import {
   SojournError,
   UNCHANGED,
   type WriteId,
-  writeIdOf,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead, TransactOptions } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import { reportReuse } from '../subjects/automatic-ends.js'
-import { CallOrder, commitHookOf } from './call-order.js'
+import { CallOrder } from './call-order.js'
 import { CatchUp } from './catch-up.js'
 import { type HashedId, IdCache } from './id-cache.js'
 import { checkSize } from './size-limit.js'
@@ -94,7 +93,7 @@ export class Commits {
     onDenied?: () => DecisionOrRefusal,
   ): MaybePromise<T> {
     const { store, clock } = this.#runtime
-    const writeId = writeIdOf(options)
+    const { writeId } = contextOf(options)
     const commit = () => {
       const committed = store.transact(
         id.key,
@@ -117,7 +116,7 @@ export class Commits {
 
   /** Returns true if the call retries a write that was already applied. @throws CONNECTION_LOST if that is unknown */
   wasApplied(options: WriteOptions): boolean {
-    const writeId = writeIdOf(options)
+    const { writeId } = contextOf(options)
     return writeId !== undefined && this.#runtime.store.writeIds.has(writeId)
   }
 
@@ -180,11 +179,11 @@ export class Commits {
     toResult: (committed: CommitResult) => T,
   ): MaybePromise<T> {
     const { settings, writes } = this.#runtime
-    const hook = commitHookOf(options)
+    const hook = contextOf(options).onCommitted
     const hookedToResult = hook ? withHook(hook, toResult) : toResult
     const need = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
     const timeoutMs = callTimeoutMs(settings, options.timeout)
-    if (need > 1) return writes.run(commit, hookedToResult, need, timeoutMs, callerOf(options))
+    if (need > 1) return writes.run(commit, hookedToResult, need, timeoutMs, contextOf(options).caller)
     const committing = commit()
     return committing instanceof Promise
       ? committing.then((committed) => resultOnceJournaled(committed, hookedToResult))

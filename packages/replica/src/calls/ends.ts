@@ -10,7 +10,7 @@ import type {
   SessionKey,
   WriteOptions,
 } from '@sojourn/core/internal'
-import { addCutoff, andThen, callerOf, idEndKey, matchSecret, NO_SESSION, nextStamp } from '@sojourn/core/internal'
+import { addCutoff, andThen, contextOf, idEndKey, matchSecret, NO_SESSION, nextStamp } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
 import type { Runtime } from '../runtime.js'
@@ -41,7 +41,7 @@ export class Ends {
       let reading = await store.readCommitted(id.key)
       if (settings.peers.size > 0 && this.#lacksSecret(id, reading)) {
         // A login or rotation may not have arrived yet.
-        const { answered } = await reads.askRegions(id.key, 'linked', settings.timeoutMs, callerOf(options))
+        const { answered } = await reads.askRegions(id.key, 'linked', settings.timeoutMs, contextOf(options).caller)
         reading = await store.readCommitted(id.key)
         if (answered.length < settings.members && this.#lacksSecret(id, reading))
           return this.#storeIdEnd(id, reading.record, reason, orderedOptions)
@@ -95,7 +95,7 @@ export class Ends {
     let mayExistElsewhere = false
     if ((await store.read(key)).state !== 'held') {
       // The session may exist elsewhere. Skip the tombstone only if every region says that it has no such session.
-      const tally = await reads.askRegions(key, 'linked', settings.timeoutMs, callerOf(options))
+      const tally = await reads.askRegions(key, 'linked', settings.timeoutMs, contextOf(options).caller)
       mayExistElsewhere = tally.answered.length < settings.members
     }
     const decide = (reading: RecordRead): DecisionOrRefusal => {

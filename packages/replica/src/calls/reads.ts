@@ -4,7 +4,7 @@
  */
 import type { MaybePromise, QuorumTally, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
 import {
-  callerOf,
+  contextOf,
   parseWritePosition,
   quorumUnmet,
   regionsNeeded,
@@ -79,7 +79,7 @@ export class Reads {
     const deadline = clock.monotonic() + callTimeoutMs(settings, options?.timeout)
     let tally!: QuorumTally
     const isMet = await links.standings.askUntil(deadline, async () => {
-      tally = await reads.askRegions(key, need, Math.max(0, deadline - clock.monotonic()), callerOf(options))
+      tally = await reads.askRegions(key, need, Math.max(0, deadline - clock.monotonic()), contextOf(options).caller)
       return verdictOf(tally) === 'met'
     })
     if (!isMet) throw this.#runtime.fenced ?? quorumUnmet(tally, false)
@@ -105,7 +105,7 @@ export class Reads {
     let tally!: QuorumTally
     const isFetched = await links.standings.askUntil(startedAt + linkWaitMs, async () => {
       const timeoutMs = Math.min(allowedMs, Math.max(0, deadline - clock.monotonic()))
-      tally = await reads.askRegions(key, 'linked', timeoutMs, callerOf(options))
+      tally = await reads.askRegions(key, 'linked', timeoutMs, contextOf(options).caller)
       return (
         tally.answered.length === settings.members || tally.answered.includes(progress.regionOf(feed)!) || hasWrite()
       )

@@ -20,6 +20,7 @@ import type {
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
+  contextOf,
   createDocument,
   createSession,
   createSuccessorSession,
@@ -27,7 +28,6 @@ import {
   elevateSession,
   isFarAhead,
   isVisible,
-  nextIdOf,
   notFound,
   optionalDuration,
   orderOfValue,
@@ -38,7 +38,6 @@ import {
   SojournError,
   type WriteId,
   withNewSecret,
-  writeIdOf,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry } from '@sojourn/store'
 import type { Changes } from '../calls/changes.js'
@@ -58,6 +57,12 @@ const LOGGED_OUT_REFUSAL: Refusal = {
 type OnCreated = (key: SessionKey) => void
 
 type NewLogin = NonNullable<Parameters<typeof createSuccessorSession>[2]['login']>
+
+/** Returns the id whose secret the caller has chosen for the session, if any. */
+const chosenIdIn = (options: object): string | undefined => {
+  const { writeId, nextId } = contextOf(options)
+  return writeId?.newId ?? nextId
+}
 
 export class LoginCalls {
   readonly #runtime: Runtime
@@ -199,7 +204,7 @@ export class LoginCalls {
           prolongedMs: settings.maxLifetimeMs,
           idleTimeoutMs,
         }))
-      const newId = withNewSecret(id, random, writeIdOf(options)?.newId ?? nextIdOf(options))
+      const newId = withNewSecret(id, random, chosenIdIn(options))
       const identity = newIdentity(resolveId(newId).secret)
       const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), stamps: store.actor }
       return this.#commits.write(
@@ -224,7 +229,7 @@ export class LoginCalls {
         this.#moveToSuccessor<T>(id, orderedOptions, onCreated),
       )
     }
-    const newId = withNewSecret(id, this.#runtime.settings.ports.random, writeIdOf(options)?.newId)
+    const newId = withNewSecret(id, this.#runtime.settings.ports.random, chosenIdIn(options))
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
     const { store } = this.#runtime
     const renewal = this.#changes.renewal(undefined)
@@ -254,7 +259,7 @@ export class LoginCalls {
     const { settings, store, actors } = this.#runtime
     const resolved = resolveId(id)
     await this.#commits.readHealed(resolved.key)
-    const writeId = writeIdOf(options)
+    const { writeId } = contextOf(options)
     const newId = writeId?.newId ?? settings.newId()
     const successorId = resolveId(newId)
     const copyDocument = (entry: Entry) =>

@@ -22,6 +22,7 @@ import {
   andThen,
   checkHandle,
   compareStamps,
+  contextOf,
   cutoffKey,
   DEFAULT_END_REASON,
   EVERY_SID,
@@ -35,7 +36,6 @@ import {
   notFound,
   refuseOption,
   regionsNeeded,
-  requiresKnownSid,
   resolveId,
   SojournError,
   subjectText,
@@ -125,7 +125,7 @@ export class SubjectCalls {
       if (providerSession === undefined) return this.#writeCutoffs(orderedOptions, [hash!, except])
       if ((sid !== EVERY_SID && (await this.#isKnown(providerSession, hash))) || hash === undefined)
         return this.#writeCutoffs(orderedOptions, [providerSession, except])
-      if (requiresKnownSid(options)) throw notFound().refusal
+      if (contextOf(options).ifKnown) throw notFound().refusal
       if (sid === EVERY_SID)
         return this.#writeCutoffs(orderedOptions, [everyProviderSession(hash), except], [hash, except])
       // No login gave this `sid`. So it may belong to a login that is on its way, or to one that gave none.

@@ -1,12 +1,11 @@
 /**
  * Converts between calls of the session API and requests of the binary client protocol. Clients build requests, and
- * servers turn them back into calls. On the wire, a call's options are in the field `choices`.
+ * servers turn them back into calls. A call's options and context are in the request's field `choices` (choices.ts).
  */
 import {
+  addLineage,
   applyEdit,
-  BATCH,
   CALL_NAMES,
-  CALLER,
   CALLS,
   Call,
   type CallDeclaration,
@@ -14,27 +13,18 @@ import {
   type Data,
   type DataEdit,
   type ElevateOptions,
-  IF_KNOWN,
   identifyAll,
   isPlainObject,
-  lineageOptions,
-  MAX_AMR,
-  MAX_EXCEPT,
-  NEXT_ID,
-  parseDuration,
-  READ_AT,
   type ReplaceOptions,
-  refuseOption,
-  SHARD,
   tokensOf,
-  WRITE_ID,
-  withTruncatedLabels,
 } from '@sojourn/core/internal'
 import { NO_FIELDS, refuse } from '../shape.js'
+import { CHOICES, type WireOptions } from './choices.js'
 import { decodeData, decodeEdit, encodeData, encodeEdit } from './data.js'
+import { checkCount, MAX_COUNTERS } from './field-forms.js'
 import { holdsData } from './json-calls.js'
-import { type ClientRequest, type EditsRequest, MAX_ATOMIC, MAX_COUNTERS, type WireOptions } from './message.js'
-import { fromTwoCopies, MAX_ASSIGNED } from './two-copies.js'
+import type { ClientRequest, EditsRequest } from './message.js'
+import { fromTwoCopies } from './two-copies.js'
 
 type RequestType = ClientRequest['type']
 
@@ -62,79 +52,18 @@ export const UNNUMBERED = 0
 export const wireOptionsIn = (request: ClientRequest): WireOptions =>
   'choices' in request ? request.choices : NO_FIELDS
 
+const NO_POINTERS: readonly string[] = []
+
 /** @throws INVALID_OPTION */
-const checkCount = <T>(option: string, max: number, noun: string, items: readonly T[]): readonly T[] =>
-  items.length > max ? refuseOption(option, `has ${items.length} ${noun}. Give at most ${max}`) : items
-
-const checkPointerCount = (option: string, max: number, pointers: readonly string[]): readonly string[] =>
-  checkCount(option, max, 'pointers', pointers)
-
-/** Converts the options whose values differ on the wire. An option is omitted if its encoder returns undefined. */
-const ENCODERS: { readonly [option: string]: (value: never, option: string) => unknown } = {
-  timeout: parseDuration,
-  idleTimeout: parseDuration,
-  maxLifetime: parseDuration,
-  // A grace of zero is omitted, because zero is the default of servers of all versions.
-  grace: (grace: unknown) => (grace === 0 ? undefined : parseDuration(grace, 'grace')),
-  touch: (touch: boolean) => (touch ? undefined : false),
-  rebind: (rebind: boolean) => rebind || undefined,
-  sid: (sid: string) => sid || undefined,
-  except: (except: string[]) => checkCount('except', MAX_EXCEPT, 'handles', [...new Set(except)]),
-  atomic: (paths: string[]) => checkPointerCount('atomic', MAX_ATOMIC, paths),
-  merge: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('merge', MAX_ATOMIC, paths)),
-  assigned: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('assigned', MAX_ASSIGNED, paths)),
-  // These are sent as fields of the request itself.
-  base: () => undefined,
-  counters: () => undefined,
-  device: (device: string) => withTruncatedLabels({ device }).device,
-  auth: (auth: WireOptions['auth']) => {
-    checkCount('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
-    return withTruncatedLabels({ auth }).auth
-  },
-}
-
-/** The options whose names differ on the wire. */
-const WIRE_NAMES: { readonly [option: string]: string } = {
-  timeout: 'timeoutMs',
-  idleTimeout: 'idleTimeoutMs',
-  maxLifetime: 'maxLifetimeMs',
-  grace: 'graceMs',
-}
-
-/** The wire names of internal options, which apps cannot set. */
-const INTERNAL_OPTIONS: readonly (readonly [wireName: string, option: symbol])[] = [
-  ['ifKnown', IF_KNOWN],
-  ['unlessAfter', READ_AT],
-  ['writeId', WRITE_ID],
-  ['shard', SHARD],
-  ['batch', BATCH],
-  ['nextId', NEXT_ID],
-]
-
-/**
- * Encodes the options of a call.
- * @param options must have passed {@link checkCall}
- * @throws INVALID_OPTION for more than a request can hold
- */
-export const wireOptionsOf = (options: object | undefined): WireOptions => {
-  if (options === undefined) return NO_FIELDS
-  const choices: Fields = {}
-  for (const name in options) {
-    const value = (options as Fields)[name]
-    if (value === undefined) continue
-    const encode = ENCODERS[name]
-    choices[WIRE_NAMES[name] ?? name] = encode ? encode(value as never, name) : value
-  }
-  for (const [wireName, symbol] of INTERNAL_OPTIONS)
-    if (symbol in options) choices[wireName] = (options as Fields)[symbol]
-  return choices as WireOptions
-}
+const checkCounters = (counters = NO_POINTERS): readonly string[] =>
+  checkCount('counters', MAX_COUNTERS, 'pointers', counters)
 
 /** A request or a set of options, indexed by field name. */
-type Fields = { [field: string | symbol]: unknown }
+type Fields = { [field: string]: unknown }
 
 /**
- * Builds the request for a call. Its arguments, and a few options, become fields of the same names.
+ * Builds the request for a call. Its arguments become fields of the same names, as do the options whose
+ * form is `own field`.
  * @param args the validated arguments, without the options
  * @param callOptions the validated options
  * @throws INVALID_OPTION for more than a request can hold
@@ -148,13 +77,13 @@ export const requestOf = (
   for (let index = 0; index < parameters.length; index++)
     request[parameters[index]!] = holdsData(parameters[index]!) ? encodeData(args[index] as object) : args[index]
   if (options.rules.size === 0) return request as ClientRequest
-  const { subject, base, counters = [] } = (callOptions ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
+  const { subject, base, counters } = (callOptions ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
   if (name === 'elevate') request.subject = subject
   else if (name === 'replace') {
     request.base = base === undefined || base === null ? undefined : encodeData(base)
-    request.counters = checkPointerCount('counters', MAX_COUNTERS, counters)
+    request.counters = checkCounters(counters)
   }
-  request.choices = wireOptionsOf(callOptions)
+  request.choices = CHOICES[name].encode(callOptions)
   return request as ClientRequest
 }
 
@@ -174,9 +103,9 @@ export const editsRequestOf = (
   partRead: () => object,
   options: ReplaceOptions | undefined,
 ): PendingEdits => {
-  const counters = checkPointerCount('counters', MAX_COUNTERS, options?.counters ?? [])
+  const counters = checkCounters(options?.counters)
   // The edit says which objects were assigned.
-  const choices = wireOptionsOf(options?.assigned ? { ...options, assigned: undefined } : options)
+  const choices = CHOICES.replace.encode(options?.assigned ? { ...options, assigned: undefined } : options)
   const edit = encodeEdit(dataEdit)
   const requestWith = (base: Uint8Array | undefined, objects: readonly string[]): PendingEdits => ({
     type: 'edits',
@@ -224,21 +153,18 @@ const replacementIn = (request: ReplaceRequest, options: Fields, dataRead: objec
   if (request.type === 'edits') {
     const base = dataRead ?? baseIn(request)
     const applied = applyEdit(base, decodeEdit(request.edit))
-    Object.assign(options, { base }, lineageOptions(applied))
+    options.base = base
+    addLineage(options, applied)
     return applied.next
   }
   if (request.type === 'edit') options.base = editedScalars(request, 'was')
   else if (request.base !== undefined) options.base = decodeData(request.base)
-  Object.assign(options, fromTwoCopies(options.base, request.choices))
+  const lineage = fromTwoCopies(options.base, request.choices)
+  if (lineage) addLineage(options, lineage)
   return request.type === 'edit' ? editedScalars(request, 'is') : decodeData(request.next)
 }
 
 type ReplaceRequest = Extract<ClientRequest, { type: 'replace' | 'edit' | 'edits' }>
-
-const OPTION_BY_WIRE_NAME: { readonly [wireName: string]: string | symbol } = Object.fromEntries([
-  ...Object.entries(WIRE_NAMES).map(([option, wireName]) => [wireName, option]),
-  ...INTERNAL_OPTIONS,
-])
 
 /**
  * Builds the call that a request stands for.
@@ -248,17 +174,14 @@ const OPTION_BY_WIRE_NAME: { readonly [wireName: string]: string | symbol } = Ob
  */
 export const callFromRequest = (request: ClientRequest, caller: object | undefined, dataRead?: object): Call => {
   const { name, parameters } = callOf(request)
-  const [fields, choices] = [request as Fields, wireOptionsIn(request)]
-  const options: Fields = {}
-  for (const wireName in choices)
-    if (wireName !== 'within' && wireName !== 'lists')
-      options[OPTION_BY_WIRE_NAME[wireName] ?? wireName] = choices[wireName as keyof WireOptions]
-  if (caller !== undefined) options[CALLER] = caller
+  const fields = request as Fields
+  const choices = wireOptionsIn(request)
+  const options = CHOICES[name].decode(choices, caller)
   if (name === 'replace')
     return new Call(name, [fields.id, replacementIn(request as ReplaceRequest, options, dataRead), options])
-  const args = parameters.map((parameter) =>
-    holdsData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter],
-  )
+  const args: unknown[] = []
+  for (const parameter of parameters)
+    args.push(holdsData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter])
   if (request.type === 'elevate') options.subject = request.subject
   // An empty subject means that the `sid` alone selects the sessions.
   else if (request.type === 'endSubject' && request.subject === '' && choices.sid !== undefined) args[0] = undefined

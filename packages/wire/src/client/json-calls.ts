@@ -3,8 +3,8 @@
  * json-requests.ts has the server's. Edge functions bundle this file, so it must not need Node.js.
  */
 
-import { dataToJson } from '@sojourn/core/edge'
-import type { CallDeclaration, ErrorCode, Lifetimes, Parameter, Session } from '@sojourn/core/internal'
+import { contextOf, dataToJson } from '@sojourn/core/edge'
+import type { CallDeclaration, CallField, ErrorCode, Lifetimes, Parameter, Session } from '@sojourn/core/internal'
 
 /** The longest token of a client, in bytes of UTF-8. */
 export const MAX_TOKEN_BYTES = 1_024
@@ -23,6 +23,8 @@ export interface JsonServer extends Lifetimes {
   readonly maxBytes: number
   /** True if `replace` takes the option `lists`. */
   readonly hasLists?: boolean
+  /** The latest version of the client protocol that the server speaks. Older servers omit it: see json-versions.ts. */
+  readonly version?: number
 }
 
 /** Every further line of a response. `call` is the index of its call in the request. */
@@ -58,17 +60,34 @@ type Fields = { readonly [name: string]: unknown }
 export const holdsData = (parameter: Parameter): boolean =>
   parameter === 'data' || parameter === 'patch' || parameter === 'next'
 
+/** True for a part of a call's context that JSON carries. The processes of a region use only the binary protocol. */
+export const isJsonContext = (field: CallField | undefined): field is CallField =>
+  field?.role === 'context' && field.since?.version !== undefined
+
+const contextToJson = ({ fields }: CallDeclaration, options: object | undefined): Fields | undefined => {
+  const context = contextOf(options) as Fields
+  let json: Fields | undefined
+  for (const name in context)
+    if (isJsonContext(fields[name]) && context[name] !== undefined) json = { ...json, [name]: context[name] }
+  return json
+}
+
+/** A call in the JSON protocol. Its other members are the arguments, by the names of their parameters. */
+export interface JsonCall extends Fields {
+  readonly call: string
+  readonly options?: Fields | undefined
+  readonly context?: Fields | undefined
+}
+
 /**
- * Converts a call to JSON, with its parameters and options by name.
+ * Converts a call to JSON, with its parameters, options and context by name.
  * @example callToJson(CALLS.get, [id], { read: 'majority' }) // { call: 'get', id, options: { read: 'majority' } }
  * @param args the validated arguments, without the options
  * @throws INVALID_DATA
  */
-export const callToJson = (
-  { name, parameters }: CallDeclaration,
-  args: readonly unknown[],
-  options?: object,
-): Fields => {
+export const callToJson = (declaration: CallDeclaration, args: readonly unknown[], options?: object): JsonCall => {
+  const { name, parameters } = declaration
+  const context = contextToJson(declaration, options)
   const { base, ...otherOptions } = (options ?? {}) as Fields
   const namedArgs = parameters.map((parameter, index) => {
     // An empty subject stands for none.
@@ -79,5 +98,6 @@ export const callToJson = (
     call: name,
     ...Object.fromEntries(namedArgs),
     ...(options && { options: { ...otherOptions, ...(base ? { base: dataToJson(base) } : {}) } }),
+    ...(context && { context }),
   }
 }

@@ -3,8 +3,11 @@
  * results and errors to JSON.
  */
 import {
+  addContext,
+  addLineage,
   CALLS,
   Call,
+  type CallContext,
   type CallDeclaration,
   type CallName,
   dataFromJson,
@@ -18,7 +21,7 @@ import {
   tokensOf,
 } from '@sojourn/core/internal'
 import { anything, checkJson, isObject, list, maybe, strictStruct, struct, text, wholeNumber } from '../json.js'
-import { holdsData, type JsonError, type JsonSession } from './json-calls.js'
+import { holdsData, isJsonContext, type JsonError, type JsonSession } from './json-calls.js'
 import { fromTwoCopies } from './two-copies.js'
 
 /** The body of a request. Its calls are validated later, one by one. */
@@ -33,6 +36,8 @@ export const CALLS_BODY = strictStruct({
   server: maybe(text(1, 64)),
   /** Set for a retry: the milliseconds since the request was first sent. */
   ageMs: maybe(wholeNumber()),
+  /** The version of the client protocol that the calls need: see json-versions.ts. */
+  version: maybe(wholeNumber()),
 })
 
 type Fields = { readonly [name: string]: unknown }
@@ -49,7 +54,7 @@ const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text()
 export const callFromJson = (json: unknown): Call => {
   if (!isObject(json) || typeof json.call !== 'string')
     throw new SojournError('FRAME_INVALID', 'a call is an object with the field call')
-  const { call: name, options = {}, ...namedArgs } = json
+  const { call: name, options = {}, context, ...namedArgs } = json
   if (!Object.hasOwn(CALLS, name as string))
     throw new SojournError('LINK_VERSION', `the server has no call ${formatValue(name)}. Upgrade it`)
   const call = CALLS[name as CallName]
@@ -59,7 +64,17 @@ export const callFromJson = (json: unknown): Call => {
   const args = call.parameters.map((parameter) =>
     holdsData(parameter) ? dataFromJson(namedArgs[parameter]) : namedArgs[parameter],
   )
-  return new Call(call.name, [...args, optionsFromJson(options)])
+  const callOptions = optionsFromJson(options)
+  if (context !== undefined) addContext(callOptions, checkContext(call, context))
+  return new Call(call.name, [...args, callOptions])
+}
+
+/** The session API trusts the context of a call, so it is validated here. @throws FRAME_INVALID */
+const checkContext = ({ name: callName, fields }: CallDeclaration, context: unknown): CallContext => {
+  const isValid = ([name, value]: [string, unknown]) =>
+    Object.hasOwn(fields, name) && isJsonContext(fields[name]) && fields[name].takes!(value, name, callName)
+  if (isObject(context) && Object.entries(context).every(isValid)) return context
+  throw new SojournError('FRAME_INVALID', `${callName}: the context is not valid for this call`)
 }
 
 const optionsFromJson = ({ base: json, within, lists, ...otherOptions }: Fields): object => {
@@ -68,7 +83,8 @@ const optionsFromJson = ({ base: json, within, lists, ...otherOptions }: Fields)
     ...(within !== undefined && { within: checkJson(WITHIN, within, 'FRAME_INVALID', 'within') }),
     ...(lists !== undefined && { lists: checkJson(LISTS, lists, 'FRAME_INVALID', 'lists') }),
   }
-  return { ...fromTwoCopies(base, identities), ...otherOptions, ...(base && { base }) }
+  const lineage = fromTwoCopies(base, identities)
+  return { ...(lineage && addLineage({}, lineage)), ...otherOptions, ...(base && { base }) }
 }
 
 const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession => {

@@ -8,27 +8,7 @@
  * A frame contains one or more messages. Requests are numbered over the whole life of the client, across connections,
  * and each answer carries its request's number. So the server can tell a retried write from a new one: see `resumes`.
  */
-import {
-  type ByteWriter,
-  CALLER_BYTES,
-  END_REASONS,
-  ERROR_CODES,
-  type ErrorCode,
-  KEY_BYTES,
-  type Level,
-  LOCK_STEPS,
-  MAX_ACR_BYTES,
-  MAX_AMR,
-  MAX_AMR_BYTES,
-  MAX_DEVICE_BYTES,
-  MAX_EXCEPT,
-  MAX_ID_CHARS,
-  MAX_POINTER_BYTES,
-  MAX_RECENT_ENDS,
-  MAX_SID_CHARS,
-  MAX_SUBJECT_CHARS,
-  TOKEN_BYTES,
-} from '@sojourn/core/internal'
+import { type ByteWriter, ERROR_CODES, type ErrorCode, MAX_RECENT_ENDS } from '@sojourn/core/internal'
 import { MAX_URL_CHARS } from '../admin/member-entry.js'
 import { readMessages, writeMessage } from '../frame.js'
 import { agreement, type Dialect, type ProtocolOffer, protocolOffer } from '../negotiation.js'
@@ -40,7 +20,6 @@ import {
   int,
   list,
   type MessageOf,
-  numbered,
   optional,
   refuse,
   type Shape,
@@ -54,49 +33,41 @@ import {
   word,
 } from '../shape.js'
 import { MAX_SHARDS } from '../shard-of.js'
+import { CALL_CAPABILITIES, type CallCapabilityName } from './call-capabilities.js'
+import { choicesOf } from './choices.js'
+import { FORMS, MAX_COUNTERS, object, path } from './field-forms.js'
 import { MAX_TOKEN_BYTES } from './json-calls.js'
-import { MAX_ASSIGNED } from './two-copies.js'
+
+/** The capabilities that no row of a call declares, with the version that introduced each. */
+const MESSAGE_CAPABILITIES = {
+  /** Lists of a subject's sessions have the times of the logins (`loggedInAt`). */
+  loginTimes: 5,
+  /** Sessions show their idle timeout, so that a renewal that would write nothing needs no call. */
+  timeouts: 5,
+  /** The server announces which server runs each shard. */
+  shards: 6,
+  /** This is an extra connection to a shard's owner, whose address the client got from its main server. */
+  direct: 6,
+  /** A write of a few scalars can contain only those (`edit`). */
+  edits: 8,
+  /** A write and its answer contain only what has changed (`edits`, `revised`, `pushed`). */
+  dataEdits: 10,
+  /** The data in an answer may be the stored document, in format 1 or 2, so that the server need not decode it. */
+  documents: 12,
+}
+
+const capabilityVersions = [
+  ...Object.entries(MESSAGE_CAPABILITIES),
+  ...CALL_CAPABILITIES.flatMap(({ name, version }) => (version === undefined ? [] : [[name, version] as const])),
+].sort(([, version], [, otherVersion]) => version - otherVersion)
 
 /** The versions of the client protocol, and the version that introduced each capability. */
 export const CLIENT_DIALECT = {
   oldest: 1,
-  newest: 13,
+  newest: Math.max(...capabilityVersions.map(([, version]) => version)),
   lastNamed: 9,
-  capabilities: {
-    /** Writes can name objects that are stored as one value (`atomic`), or were replaced whole (`assigned`). */
-    objects: 2,
-    /** Logins, subjects (users), handles (public names of sessions), and rotated ids. */
-    identity: 3,
-    /** Logins and ends can name the session of an identity provider (`sid`). */
-    providerSessions: 4,
-    /** Lists of a subject's sessions have the times of the logins (`loggedInAt`). */
-    loginTimes: 5,
-    /** Sessions show their idle timeout, so that a renewal that would write nothing needs no call. */
-    timeouts: 5,
-    /** A new session can have an earlier login time (`loggedInAt`). */
-    formerLogins: 5,
-    /** The server announces which server runs each shard. */
-    shards: 6,
-    /** This is an extra connection to a shard's owner, whose address the client got from its main server. */
-    direct: 6,
-    /** Requests can take a session's lock. */
-    turns: 7,
-    /** Writes can change arrays by element (`lists`, `merge`). */
-    lists: 7,
-    /** A write of a few scalars can contain only those (`edit`). */
-    edits: 8,
-    /** The server lists the sessions that have ended since the client's last poll. */
-    recentEnds: 9,
-    /** A write and its answer contain only what has changed (`edits`, `revised`, `pushed`). */
-    dataEdits: 10,
-    /** Sessions show the `sid` of their login, and `elevate` can `rebind` it. */
-    storedLogins: 11,
-    /** The data in an answer may be the stored document, in format 1 or 2, so that the server need not decode it. */
-    documents: 12,
-    /** `elevate` can name the secret of the new id (`nextId`). */
-    nextIds: 13,
-  },
-} as const satisfies Dialect<string>
+  capabilities: Object.fromEntries(capabilityVersions),
+} satisfies Dialect<string>
 
 /**
  * A capability that only the processes of one region offer each other. A grant is a cached copy of a session that is
@@ -113,12 +84,7 @@ const BATCHES = 'batches'
  * cached copy against a counter in a file of the server. See stamp-layout.ts.
  */
 export const VERSION_STAMPS = 'marks'
-export type ClientCapability =
-  | keyof typeof CLIENT_DIALECT.capabilities
-  | typeof GRANTS
-  | typeof ROUTING
-  | typeof BATCHES
-  | typeof VERSION_STAMPS
+export type ClientCapability = keyof typeof MESSAGE_CAPABILITIES | CallCapabilityName | typeof VERSION_STAMPS
 
 /**
  * The lease of cached copies under {@link GRANTS}, in milliseconds. A client uses its copies for less than this after
@@ -147,27 +113,10 @@ export const CLIENT_MAGIC = 0x736f6a63
 /** The limit for frames of unauthenticated clients. */
 export const MAX_GREETING_BYTES = 2_048
 
-/** Ample, because one UTF-16 code unit takes at most 3 bytes of UTF-8. */
-const MAX_ID_BYTES = 4 * MAX_ID_CHARS
-const MAX_SUBJECT_BYTES = 4 * MAX_SUBJECT_CHARS
-/** A write position is the id of a store's commit log in hex, a dot, and the number of a commit. */
-const MAX_WRITTEN_BYTES = 64
 /** Senders truncate longer error messages. */
 export const MAX_MESSAGE_BYTES = 64 * 1_024
 /** The maximum number of regions in one answer. */
 const MAX_REGIONS = 1_024
-
-/** The maximum number of pointers in the options `counters`, and `atomic` or `merge`. */
-export const MAX_COUNTERS = 1_024
-export const MAX_ATOMIC = 64
-
-const LEVELS: readonly Level[] = ['local', 'majority', 'all']
-
-/** Named levels are 0 to 2, and a number of regions is sent plus 3. */
-const level = numbered<Level>(
-  (value) => (typeof value === 'number' ? value + LEVELS.length : LEVELS.indexOf(value)),
-  (number) => LEVELS[number] ?? number - LEVELS.length,
-)
 
 const shortText = text(64)
 const code: Shape<ErrorCode> = {
@@ -178,121 +127,24 @@ const code: Shape<ErrorCode> = {
   },
 }
 
-const id = text(MAX_ID_BYTES)
+const id = FORMS.id.shape
 /** Encoded by `encodeData`, or in an answer a document; limited by the frame. */
 const data = bytes
 const message = text(MAX_MESSAGE_BYTES)
-const path = text(MAX_POINTER_BYTES)
 /** The random id of a client or server. */
 const instance = hex(16)
-const key = hex(KEY_BYTES)
+const key = FORMS.hex.shape
 const number = uint
-
-const write = { write: level, timeoutMs: uint }
-const update = { ...write, touch: flag, idleTimeoutMs: uint }
-/** Objects and arrays that are stored as one value. */
-const atomic = list(path, MAX_ATOMIC)
-/** Subtrees in which everything merges. */
-const merge = list(path, MAX_ATOMIC)
+const atomic = FORMS.atomic.shape
 const counters = list(path, MAX_COUNTERS)
-const written = text(MAX_WRITTEN_BYTES)
-const subject = text(MAX_SUBJECT_BYTES)
-const device = text(MAX_DEVICE_BYTES)
-const acr = text(MAX_ACR_BYTES)
-const amr = list(text(MAX_AMR_BYTES), MAX_AMR)
-/** An identity provider's session id. */
-const sid = text(4 * MAX_SID_CHARS)
-const login = { device, auth: sparse({ time: uint, acr, amr, sid }) }
-
-/** Lets a new owner of the shard recognize a retried write. Within a region only: see `WriteId` of @sojourn/core. */
-const writeId = struct({
-  caller: hex(CALLER_BYTES),
-  number,
-  settled: uint,
-  isRepeated: optional(flag),
-  newId: optional(id),
-})
-
-/** Within a region only: see `BATCH` of @sojourn/core. */
-const batch = shortText
-
-const readOptions = sparse({ read: level, timeoutMs: uint, after: written, batch })
-const updateOptions = sparse({ ...update, writeId, batch })
-const patchOptions = sparse({ ...update, atomic, writeId, merge, batch })
-/** The identity of an object or array in the data: see `tokensOf` of @sojourn/core. */
-const object = hex(TOKEN_BYTES)
-/** `assigned`: objects that were replaced, not edited in place. `within`: the objects that the client has read. */
-const replaceOptions = sparse({
-  ...update,
-  atomic,
-  assigned: list(path, MAX_ASSIGNED),
-  within: list(struct({ path, object }), MAX_ASSIGNED),
-  /** The write position of the session as it was read. If it has changed, the write fails with SESSION_CHANGED. */
-  unlessAfter: written,
-  writeId,
-  merge,
-  /**
-   * `tokens`: the identities of the base's arrays. `origins`: for each array that was changed by element, each
-   * element's index in the base, counted from 1, or 0 if the client does not know it.
-   */
-  lists: struct({ tokens: list(object), origins: list(struct({ path, from: list(uint) })) }),
-  batch,
-})
-/** `shard`: between the processes of a region, the shard whose sessions `endAll` ends. */
-const endOptions = sparse({ ...write, reason: word(END_REASONS), shard: uint, batch })
-const createOptions = sparse({
-  ...write,
-  id,
-  idleTimeoutMs: uint,
-  maxLifetimeMs: uint,
-  atomic,
-  subject,
-  ...login,
-  loggedInAt: uint,
-  writeId,
-  merge,
-  batch,
-})
-const elevateOptions = sparse({
-  ...write,
-  ...login,
-  idleTimeoutMs: uint,
-  maxLifetimeMs: uint,
-  writeId,
-  batch,
-  rebind: flag,
-  nextId: id,
-})
-const rotateOptions = sparse({ ...write, graceMs: uint, writeId, batch })
-/**
- * `except`: the handles of sessions to keep. `sid`: ends only the sessions with this id of an identity provider.
- * `ifKnown`: fails if no session has that `sid`, instead of ending all sessions of the subject.
- */
-const endSubjectOptions = sparse({
-  ...write,
-  reason: word(END_REASONS),
-  except: list(key, MAX_EXCEPT),
-  sid,
-  ifKnown: flag,
-  shard: uint,
-  batch,
-})
-/** `ticket` identifies the requester, and `place` is its position in the lock's queue. */
-const lockOptions = sparse({ step: word(LOCK_STEPS), ticket: instance, pollMs: uint, place: uint })
-const positions = list(written, MAX_SHARDS)
+const written = FORMS.position.shape
+const positions = FORMS.positions.shape
+const subject = FORMS.subject.shape
+const device = FORMS.device.shape
+const acr = FORMS.acr.shape
+const amr = FORMS.amr.shape
+const sid = FORMS.sid.shape
 const endedHandles = list(key, MAX_RECENT_ENDS)
-const recentEndsOptions = sparse({ since: positions })
-
-export type WireReadOptions = ValueOf<typeof readOptions>
-/** The options of all request types. */
-export type WireOptions = WireReadOptions &
-  ValueOf<typeof createOptions> &
-  ValueOf<typeof elevateOptions> &
-  ValueOf<typeof replaceOptions> &
-  ValueOf<typeof rotateOptions> &
-  ValueOf<typeof endSubjectOptions> &
-  ValueOf<typeof lockOptions> &
-  ValueOf<typeof recentEndsOptions>
 
 const sessionFields = { createdAt: uint, expiresAt: uint, data }
 /** `objects`: the identities of the objects and arrays in the data: see `tokensOf` of @sojourn/core. */
@@ -401,12 +253,12 @@ const fromClient = union({
   settled: [3, { below: uint }],
 
   /** `watch`: the client caches the answer, and wants to be notified of changes. */
-  get: [4, { number, id, watch: flag, choices: readOptions }],
+  get: [4, { number, id, watch: flag, choices: choicesOf('get') }],
 
-  create: [5, { number, data, choices: createOptions }],
+  create: [5, { number, data, choices: choicesOf('create') }],
 
   /** A JSON merge patch (RFC 7396). */
-  patch: [6, { number, id, patch: data, choices: patchOptions }],
+  patch: [6, { number, id, patch: data, choices: choicesOf('update') }],
 
   replace: [
     7,
@@ -417,21 +269,21 @@ const fromClient = union({
       base: optional(data),
       next: data,
       counters,
-      choices: replaceOptions,
+      choices: choicesOf('replace'),
     },
   ],
 
-  increment: [8, { number, id, path, by: int, choices: updateOptions }],
+  increment: [8, { number, id, path, by: int, choices: choicesOf('increment') }],
 
-  touch: [9, { number, id, choices: updateOptions }],
+  touch: [9, { number, id, choices: choicesOf('touch') }],
 
-  end: [10, { number, id, choices: endOptions }],
+  end: [10, { number, id, choices: choicesOf('end') }],
 
-  rotate: [11, { number, id, choices: rotateOptions }],
+  rotate: [11, { number, id, choices: choicesOf('rotate') }],
 
   count: [12, { number }],
 
-  endAll: [13, { number, choices: endOptions }],
+  endAll: [13, { number, choices: choicesOf('endAll') }],
 
   /** Starts a scan of all sessions, and returns its first page. */
   scan: [14, { number }],
@@ -443,16 +295,16 @@ const fromClient = union({
   leave: [16, { scan: uint }],
 
   /** Logs a user in. */
-  elevate: [17, { number, id, subject, choices: elevateOptions }],
+  elevate: [17, { number, id, subject, choices: choicesOf('elevate') }],
 
   isLive: [18, { number, handle: key }],
 
-  endHandle: [19, { number, handle: key, choices: endOptions }],
+  endHandle: [19, { number, handle: key, choices: choicesOf('endHandle') }],
 
-  endOthers: [20, { number, id, choices: endOptions }],
+  endOthers: [20, { number, id, choices: choicesOf('endOthers') }],
 
   /** `subject` is empty if `sid` alone selects the sessions. */
-  endSubject: [21, { number, subject, choices: endSubjectOptions }],
+  endSubject: [21, { number, subject, choices: choicesOf('endSubject') }],
 
   /** Starts a scan of a subject's sessions, and returns its first page. */
   sessionsOf: [22, { number, subject }],
@@ -464,13 +316,13 @@ const fromClient = union({
   dropped: [24, { changes: uint }],
 
   /** Takes, renews or releases the lock of a session. See `LockCalls` of @sojourn/core. */
-  turn: [25, { number, handle: key, choices: lockOptions }],
+  turn: [25, { number, handle: key, choices: choicesOf('turn') }],
 
   /** From clients without `dataEdits`: a `replace` of a few scalars. */
-  edit: [26, { number, id, at: optional(written), edits: scalarEdits, counters, choices: replaceOptions }],
+  edit: [26, { number, id, at: optional(written), edits: scalarEdits, counters, choices: choicesOf('replace') }],
 
   /** Lists the sessions that have ended since the last poll. See `RecentEndsCall` of @sojourn/core. */
-  recentEnds: [27, { number, choices: recentEndsOptions }],
+  recentEnds: [27, { number, choices: choicesOf('recentEnds') }],
 
   /** A `replace`, as a `DataEdit` of @sojourn/core. */
   edits: [
@@ -485,7 +337,7 @@ const fromClient = union({
       base: optional(data),
       objects: list(object),
       counters,
-      choices: replaceOptions,
+      choices: choicesOf('replace'),
     },
   ],
 })

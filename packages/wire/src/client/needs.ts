@@ -2,77 +2,38 @@
  * Determines what a request needs from its server: which capabilities, and how many bytes. A client uses this to adapt
  * requests to an older server, or to refuse them before they are sent.
  */
-import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
+import { boundedId, type Capability, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
 import { NO_FIELDS } from '../shape.js'
-import { baseIn, type PendingEdits } from './calls.js'
+import { CALL_CAPABILITIES } from './call-capabilities.js'
+import { baseIn, callOf, type PendingEdits } from './calls.js'
+import { CHOICES, type WireOptions } from './choices.js'
 import { decodeEdit, encodeData } from './data.js'
-import type { ClientCapability, ClientRequest, FromClient, WireOptions } from './message.js'
+import type { ClientCapability, ClientRequest } from './message.js'
 import { toTwoCopies } from './two-copies.js'
 
-/** The capability that a server needs to understand each request. */
-const CAPABILITY_BY_REQUEST: { readonly [type in FromClient['type']]?: ClientCapability } = {
-  elevate: 'identity',
-  isLive: 'identity',
-  endHandle: 'identity',
-  endOthers: 'identity',
-  endSubject: 'identity',
-  sessionsOf: 'identity',
-  stepOf: 'identity',
-  turn: 'turns',
-  recentEnds: 'recentEnds',
+type HasCapability = (capability: ClientCapability) => boolean
+
+/** The capabilities of the requests that are later forms of `replace`. */
+const CAPABILITY_BY_REQUEST: { readonly [type in ClientRequest['type']]?: ClientCapability } = {
   edit: 'edits',
   edits: 'dataEdits',
 }
-const IDENTITY_REASONS: ReadonlySet<unknown> = new Set(['displaced', 'reused'])
 
-/** The capability that a server needs to understand each wire option. */
-const CAPABILITY_BY_OPTION: { readonly [option in keyof WireOptions]: ClientCapability } = {
-  atomic: 'objects',
-  assigned: 'objects',
-  within: 'objects',
-  merge: 'lists',
-  lists: 'lists',
-  subject: 'identity',
-  device: 'identity',
-  auth: 'identity',
-  after: 'identity',
-  graceMs: 'identity',
-  sid: 'providerSessions',
-  loggedInAt: 'formerLogins',
-  rebind: 'storedLogins',
-  nextId: 'nextIds',
-  unlessAfter: 'grants',
-  ifKnown: 'grants',
-  writeId: 'routing',
-  shard: 'routing',
-  batch: 'batches',
-}
-
-/** True if a server needs the capability for this message. */
-export const needsCapability = (message: FromClient, capability: ClientCapability): boolean => {
-  if (CAPABILITY_BY_REQUEST[message.type] === capability) return true
-  if (!('choices' in message) || message.choices === NO_FIELDS) return false
-  const choices: WireOptions = message.choices
-  if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true
-  if (capability === 'providerSessions' && choices.auth?.sid !== undefined) return true
-  let name: keyof WireOptions
-  for (name in choices) if (CAPABILITY_BY_OPTION[name] === capability && choices[name] !== undefined) return true
-  return false
+/** True if a server needs the capability for this request. */
+export const needsCapability = (request: ClientRequest, capability: ClientCapability): boolean => {
+  const { name, since } = callOf(request)
+  if (since?.name === capability || CAPABILITY_BY_REQUEST[request.type] === capability) return true
+  return 'choices' in request && request.choices !== NO_FIELDS && CHOICES[name].needs(request.choices, capability)
 }
 
 /** Removes the options that need a capability, for a server without it. */
-export const withoutCapability = (message: FromClient, capability: ClientCapability): FromClient => {
-  const { auth, ...otherChoices } = (message as { readonly choices: WireOptions }).choices
-  const choices = Object.entries(otherChoices).filter(
-    ([name]) => CAPABILITY_BY_OPTION[name as keyof WireOptions] !== capability,
-  )
-  const { sid, ...authWithoutSid } = auth ?? {}
-  const adaptedAuth = capability === 'providerSessions' ? authWithoutSid : { ...authWithoutSid, sid }
-  return { ...message, choices: { ...Object.fromEntries(choices), ...(auth && { auth: adaptedAuth }) } } as FromClient
-}
+export const withoutCapability = (request: ClientRequest, capability: ClientCapability): ClientRequest =>
+  'choices' in request
+    ? { ...request, choices: CHOICES[callOf(request).name].without(request.choices, capability) }
+    : request
 
 /** Rewrites `edits` as the equivalent `replace`, for a server without the capability `dataEdits`. */
-const asReplace = (request: PendingEdits): FromClient => {
+const asReplace = (request: PendingEdits): ClientRequest => {
   const complete = request.base ? request : request.withBase()
   const { number, id, edit, counters } = request
   const copies = toTwoCopies(baseIn(complete), decodeEdit(edit))
@@ -80,38 +41,30 @@ const asReplace = (request: PendingEdits): FromClient => {
   return { type: 'replace', number, id, base: complete.base, next: encodeData(copies.next), counters, choices }
 }
 
-/**
- * Capabilities whose options are dropped for a server that lacks them. Without:
- * - `objects`, the server decides itself which objects were replaced whole
- * - `lists`, it writes arrays whole
- * - `providerSessions`, all sessions of the user end
- * - `formerLogins`, the login counts as new
- * - `nextIds`, the new id of a login is lost with its answer
- * - `routing`, a write is not retried
- * - `batches`, a call can overtake one that a pausing shard has refused
- */
-const DROPPABLE: readonly ClientCapability[] = [
-  'objects',
-  'lists',
-  'providerSessions',
-  'formerLogins',
-  'nextIds',
-  'routing',
-  'batches',
-]
+/** The capabilities whose options are dropped for a server that lacks them. */
+const DROPPABLE = CALL_CAPABILITIES.filter(({ lacking }) => lacking === undefined).map(({ name }) => name)
 
-/** Adapts a message to the server, and shortens an overlong id, for which the server would refuse the whole frame. */
-export const adaptToServer = (
-  message: FromClient,
-  hasCapability: (capability: ClientCapability) => boolean,
-): FromClient => {
-  if (!('choices' in message)) return message
-  let adapted: FromClient =
-    message.type === 'edits' && !hasCapability('dataEdits') ? asReplace(message as PendingEdits) : message
+/** The capabilities without which a call is refused. The latest is first, because an error should name that one. */
+const REQUIRED = CALL_CAPABILITIES.filter(({ lacking }) => lacking !== undefined).sort(
+  (a, b) => (b.version ?? 0) - (a.version ?? 0),
+)
+
+/** Adapts a request to the server, and shortens an overlong id, for which the server would refuse the whole frame. */
+export const adaptToServer = (request: ClientRequest, hasCapability: HasCapability): ClientRequest => {
+  if (!('choices' in request)) return request
+  let adapted: ClientRequest =
+    request.type === 'edits' && !hasCapability('dataEdits') ? asReplace(request as PendingEdits) : request
   for (const capability of DROPPABLE)
     if (!hasCapability(capability) && needsCapability(adapted, capability))
       adapted = withoutCapability(adapted, capability)
   return 'id' in adapted && boundedId(adapted.id) !== adapted.id ? { ...adapted, id: boundedId(adapted.id) } : adapted
+}
+
+/** Returns a capability that the server lacks, and without which it would misunderstand the request. */
+export const missingCapability = (request: ClientRequest, hasCapability: HasCapability): Capability | undefined => {
+  for (const capability of REQUIRED)
+    if (!hasCapability(capability.name) && needsCapability(request, capability.name)) return capability
+  return undefined
 }
 
 /** Returns the size of a request's variable parts: data and pointers. */
@@ -133,7 +86,7 @@ export const dataBytes = (request: ClientRequest): number => {
     case 'edit':
       return Buffer.byteLength(JSON.stringify(request.edits)) + replaceOptionBytes(request)
     case 'increment':
-      return Buffer.byteLength(request.path)
+      return Buffer.byteLength(request.path) + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
     case 'endSubject':
       return Buffer.byteLength(request.subject) + KEY_BYTES * (request.choices.except?.length ?? 0)
     default:

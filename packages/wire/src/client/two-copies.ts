@@ -3,16 +3,8 @@
  * (`base`), the same part as it is now (`next`), and their identities and lineage as options. Edge functions bundle
  * this file, so it must not need Node.js.
  */
-import {
-  applyEdit,
-  arrayTokensOf,
-  identifyArrays,
-  identifyAt,
-  isPlainObject,
-  lineageOptions,
-  tokensIn,
-} from '@sojourn/core/edge'
-import type { DataEdit } from '@sojourn/core/internal'
+import { applyEdit, arrayTokensOf, identifyArrays, identifyAt, isPlainObject, tokensIn } from '@sojourn/core/edge'
+import type { DataEdit, Lineage } from '@sojourn/core/internal'
 
 /** The most pointers in `assigned` and `within`. Further objects count as edited in place, and have no identity. */
 export const MAX_ASSIGNED = 1_024
@@ -29,7 +21,8 @@ interface CopyOptions {
 /** Converts an edit to this form. @param base the result of `partRead` */
 export const toTwoCopies = (base: object, edit: DataEdit) => {
   const { next, assigned, origins } = applyEdit(base, edit)
-  const [within, tokens] = [tokensIn(base), arrayTokensOf(base)]
+  const within = tokensIn(base)
+  const tokens = arrayTokensOf(base)
   // Indexes are counted from 1 on the wire, where 0 is a new element.
   const indexes = [...origins].map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
   const choices = {
@@ -40,12 +33,15 @@ export const toTwoCopies = (base: object, edit: DataEdit) => {
   return { next, choices }
 }
 
-/** On the server: gives the objects and arrays of `base` their identities, and returns more options for the call. */
-export const fromTwoCopies = (base: unknown, { within = [], lists, assigned = [] }: CopyOptions): object => {
-  if (!isPlainObject(base)) return {}
+/** On the server: gives the objects and arrays of `base` their identities, and returns the lineage if it was sent. */
+export const fromTwoCopies = (
+  base: unknown,
+  { within = [], lists, assigned = [] }: CopyOptions,
+): Lineage | undefined => {
+  if (!isPlainObject(base)) return undefined
   for (const { path, object } of within) identifyAt(base, path, object)
-  if (lists === undefined) return {}
+  if (lists === undefined) return undefined
   identifyArrays(base, lists.tokens)
   const origins = new Map(lists.origins.map(({ path, from }) => [path, from.map((position) => position - 1)]))
-  return lineageOptions({ assigned, origins })
+  return { assigned, origins }
 }

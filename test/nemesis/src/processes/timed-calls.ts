@@ -1,5 +1,5 @@
 /** Makes the calls that Porcupine judges, and times them in the process that makes them. */
-import { Call, isSojournError, type Session, sessionKey, writeIdOf } from '@sojourn/core/internal'
+import { Call, isSojournError, type Session, sessionKey } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 
 /** A counter, and a value that every write sets to a new number. */
@@ -55,7 +55,7 @@ const unanswered = new Map<Notes, string>()
 const withOptions = Call.prototype.with
 Call.prototype.with = function (options) {
   const call = withOptions.call(this, options)
-  if (writeIdOf(call.options)?.isRepeated)
+  if (call.context.writeId?.isRepeated)
     for (const [notes, id] of unanswered) if (sessionKey(id) === call.key) notes.isRepeated = true
   return call
 }

@@ -1,0 +1,75 @@
+/**
+ * The context of a call: facts that one layer of Sojourn tells another, and that an app can neither see nor set.
+ *
+ * The context travels inside the call's options, because those are all that the methods of the session API pass on. Its
+ * key is a symbol, so the validation of options skips it, and JSON from a client cannot contain it. Copy options with
+ * a spread or `Object.assign`, which keep symbols.
+ */
+import type { WriteId } from './write-id.js'
+
+/** The parts of a context that cross the network. The row of each call that uses one declares it (calls.ts). */
+export interface SentContext {
+  /**
+   * For `elevate` and `rotate`: an id whose secret the session gets. The caller then knows the new id, even if no answer
+   * arrives.
+   */
+  readonly nextId?: string | undefined
+  /** Between the processes of a region: lets the next owner of a shard recognize a retried write. */
+  readonly writeId?: WriteId | undefined
+  /**
+   * Between the processes of a region: names calls that were sent without waiting for earlier answers. Once the receiver
+   * has refused a call of a batch, it refuses the rest, so that none overtakes the retry.
+   */
+  readonly batch?: string | undefined
+  /** Between the processes of a region: limits a call about many sessions to one shard. */
+  readonly shard?: number | undefined
+  /**
+   * Between the processes of a region, for `endSubject` with `sid`: if no session has this `sid`, the call fails with
+   * SESSION_NOT_FOUND instead of ending the subject's sessions that have none.
+   */
+  readonly ifKnown?: boolean | undefined
+  /**
+   * Between the processes of a region: the write position at which the caller read the session. If the session has
+   * changed since, the write fails with SESSION_CHANGED.
+   */
+  readonly unlessAfter?: string | undefined
+}
+
+/** The whole context. The parts that it adds to {@link SentContext} stay in their process. */
+export interface CallContext extends SentContext {
+  /** On a server: the client that the call came from. It may be any object, and is only compared by identity. */
+  readonly caller?: object | undefined
+  /**
+   * For `replace`: by the JSON pointer of each changed array, the index that each element had in the base. References
+   * would tell the same, but they do not survive the network.
+   */
+  readonly origins?: ReadonlyMap<string, readonly number[]> | undefined
+  /** In a replica: is called when the call has committed. `done` resolves once the journal has the commit. */
+  readonly onCommitted?: ((committed: { readonly done: Promise<unknown> | undefined }) => void) | undefined
+}
+
+/** The key of the context in a call's options. It is registered, because a bundle may contain two copies of this file. */
+const CONTEXT = Symbol.for('sojourn.context')
+
+type ContextHolder = { [CONTEXT]?: CallContext }
+
+const NO_CONTEXT: CallContext = Object.freeze({})
+
+/** Returns the context in a call's options, or an empty one. */
+export const contextOf = (options: object | undefined): CallContext =>
+  (options as ContextHolder | undefined)?.[CONTEXT] ?? NO_CONTEXT
+
+/** Adds to the context of options in place. Use it only on an object that you have just created. */
+export const addContext = <O extends object>(options: O, added: CallContext): O => {
+  const holder: ContextHolder = options
+  const earlier = holder[CONTEXT]
+  holder[CONTEXT] = earlier === undefined ? added : Object.assign({}, earlier, added)
+  return options
+}
+
+/**
+ * Returns a copy of a call's options with more context.
+ * @example sessions.elevate(id, withContext({ subject }, { nextId }))
+ */
+export const withContext = <O extends object>(options: O | undefined, added: CallContext): O =>
+  addContext(Object.assign({}, options) as O, added)

@@ -1,0 +1,127 @@
+/** Sends every field that the row of a call declares through both client protocols, and checks what the server gets. */
+import { connect as connectByFetch } from '@sojourn/client/edge'
+import {
+  CALL_NAMES,
+  CALLS,
+  Call,
+  type CallName,
+  type SessionApi,
+  SessionCalls,
+  SojournError,
+  withContext,
+} from '@sojourn/core/internal'
+import { afterAll, describe, expect, it } from 'vitest'
+import { EXAMPLE_CONTEXT, exampleArguments, exampleOptions, requiredOptions } from '#support/example-calls.js'
+import { codeOf } from '#support/refusal.js'
+import { Opened } from '#support/regions/serve.js'
+
+const opened = new Opened()
+afterAll(() => opened.close())
+
+const RECORDED = 'the call was only recorded'
+
+/** Starts a server that refuses every call after it has recorded it. */
+const serveRecorder = async (maxVersion?: number) => {
+  const received: Call[] = []
+  const recordAndRefuse = (call: Call) => {
+    received.push(call)
+    throw new SojournError('SESSION_NOT_FOUND', RECORDED)
+  }
+  const { listener } = await opened.serve({
+    ...(maxVersion && { maxVersion }),
+    around: (replica) => Object.assign(new SessionCalls(recordAndRefuse), { lifetimes: () => replica.lifetimes() }),
+  })
+  return { received, listener, address: `127.0.0.1:${listener.address.port}` }
+}
+
+const CONNECT = {
+  'a socket': (address: string) => opened.connect({ url: `ws://${address}`, timeout: '5m' }),
+  fetch: async (address: string) => opened.add(await connectByFetch({ url: `http://${address}`, timeout: '5m' })),
+}
+
+const makeCall = async (client: SessionApi, name: CallName, options: object): Promise<unknown> => {
+  const result = new Call(name, [...exampleArguments(name), { ...requiredOptions(name), ...options }]).on(client)
+  return CALLS[name].returns === 'list' ? (result as AsyncIterable<unknown>)[Symbol.asyncIterator]().next() : result
+}
+
+describe.each(['a socket', 'fetch'] as const)('a client that uses %s', (protocol) => {
+  /** Returns a function that makes a call, and returns it as the server's session API received it. */
+  const connectToRecorder = async (maxVersion?: number) => {
+    const { received, address } = await serveRecorder(maxVersion)
+    const client = await CONNECT[protocol](address)
+    return async (name: CallName, options: object): Promise<Call> => {
+      await expect(makeCall(client, name, options), name).rejects.toThrow(RECORDED)
+      expect(received.map((call) => call.name)).toEqual([name])
+      return received.pop()!
+    }
+  }
+
+  it('[WIRE-6] every call reaches the server with each of its options, alone and with all others', async () => {
+    const arrivalOf = await connectToRecorder()
+    for (const name of CALL_NAMES) {
+      const all = exampleOptions(name)
+      for (const options of [...Object.entries(all).map(([option, value]) => ({ [option]: value })), all])
+        expect((await arrivalOf(name, options)).options ?? {}, name).toMatchObject(options)
+    }
+  })
+
+  it('[WIRE-6] an update with a function reaches the server with each of its options', async () => {
+    const { replica, listener } = await opened.serve({
+      around: (replica) =>
+        Object.assign(new SessionCalls((call) => (call.name === 'get' ? call.on(replica) : record(call))), {
+          lifetimes: () => replica.lifetimes(),
+        }),
+    })
+    const record = (call: Call) => {
+      expect(call.options).toMatchObject(exampleOptions('update'))
+      throw new SojournError('SESSION_NOT_FOUND', RECORDED)
+    }
+    const client = await CONNECT[protocol](`127.0.0.1:${listener.address.port}`)
+    const { id } = await replica.create({ n: 1 })
+    await expect(client.update(id, () => ({ n: 2 }), exampleOptions('update'))).rejects.toThrow(RECORDED)
+  })
+
+  it('[WIRE-6] every part of a context that any client may send reaches the server', async () => {
+    const arrivalOf = await connectToRecorder()
+    const sent = CALL_NAMES.flatMap((name) =>
+      Object.entries(EXAMPLE_CONTEXT)
+        .filter(([part]) => CALLS[name].fields[part]?.since?.version !== undefined)
+        .map(([part, value]) => ({ name, context: { [part]: value } })),
+    )
+    expect(sent).toContainEqual({ name: 'rotate', context: { nextId: EXAMPLE_CONTEXT.nextId } })
+    for (const { name, context } of sent)
+      expect((await arrivalOf(name, withContext({}, context))).context, name).toMatchObject(context)
+  })
+
+  it('[WIRE-4] a server of version 13 gets a call without the later fields that may be omitted', async () => {
+    const arrivalOf = await connectToRecorder(13)
+    const rotation = await arrivalOf('rotate', withContext({ grace: 5 }, { nextId: EXAMPLE_CONTEXT.nextId }))
+    expect(rotation.options).toMatchObject({ grace: 5 })
+    expect(rotation.context.nextId).toBeUndefined()
+    const increment = await arrivalOf('increment', { atomic: ['/n'], touch: false })
+    expect(Object.keys(increment.options!)).toEqual(['touch'])
+  })
+})
+
+describe('the versions of the JSON protocol', () => {
+  const withNextId = withContext({}, { nextId: EXAMPLE_CONTEXT.nextId })
+
+  it('[WIRE-4] a fetch client keeps the order of a batch that an older server refuses, and is refused only once', async () => {
+    const { received, listener, address } = await serveRecorder(13)
+    const client = await CONNECT.fetch(address)
+    for (let round = 0; round < 2; round++)
+      await Promise.all([client.touch('a'), client.rotate('a', withNextId), client.get('a')].map(codeOf))
+    expect(received.map(({ name }) => name)).toEqual(['touch', 'rotate', 'get', 'touch', 'rotate', 'get'])
+    expect(listener.status().totals.refused).toEqual({ LINK_VERSION: 1 })
+  })
+
+  it('[EDGE-3] a server refuses a context that is invalid, or that only the processes of a region may send', async () => {
+    const { received, address } = await serveRecorder()
+    const contexts = [{ nextId: 5 }, { writeId: EXAMPLE_CONTEXT.writeId }, { caller: {} }, { grace: 5 }, 'text', null]
+    const calls = contexts.map((context) => ({ call: 'rotate', id: 'a', context }))
+    const response = await fetch(`http://${address}/calls`, { method: 'POST', body: JSON.stringify({ calls }) })
+    const [, ...answers] = (await response.text()).trim().split('\n')
+    expect(answers.map((line) => JSON.parse(line).error.code)).toEqual(contexts.map(() => 'FRAME_INVALID'))
+    expect(received).toEqual([])
+  })
+})

@@ -1,0 +1,179 @@
+/**
+ * Derives from the row of each call (`core/api/calls.ts`) how the binary protocol carries its options and its context.
+ * A request has them in its field `choices`, as a sparse list whose *slots* are the row's fields in their order.
+ */
+import {
+  addContext,
+  CALL_NAMES,
+  CALLS,
+  type CallContext,
+  type CallField,
+  type CallFields,
+  type CallName,
+  type CallRows,
+  contextOf,
+  type Option,
+} from '@sojourn/core/internal'
+import { NO_FIELDS, type Shape, sparse, type ValueOf } from '../shape.js'
+import { type FieldForm, FORMS } from './field-forms.js'
+
+type FormOf<Field> = Field extends { readonly form: infer Form } ? Form : never
+
+type WireNameOf<Name, Form> = Form extends 'own field' ? never : Form extends 'duration' ? `${Name & string}Ms` : Name
+
+type WireValueOf<Form> = Form extends keyof typeof FORMS ? ValueOf<(typeof FORMS)[Form]['shape']> : ChoicesOf<Form>
+
+type ChoicesOf<Fields> = {
+  readonly [name in keyof Fields as WireNameOf<name, FormOf<Fields[name]>>]?:
+    | WireValueOf<FormOf<Fields[name]>>
+    | undefined
+}
+
+/** The calls that have options. */
+type CallWithChoices = { [name in CallName]: CallRows[name] extends { fields: object } ? name : never }[CallName]
+
+/** The type of the `choices` of one call. */
+export type Choices<Name extends CallWithChoices> = ChoicesOf<CallRows[Name]['fields']>
+
+type IntersectionOf<Union> = (Union extends unknown ? (member: Union) => void : never) extends (all: infer All) => void
+  ? All
+  : never
+
+/** The choices of all calls. */
+export type WireOptions = IntersectionOf<{ [name in CallWithChoices]: Choices<name> }[CallWithChoices]>
+export type WireReadOptions = Choices<'get'>
+
+type Values = { [name: string]: unknown }
+
+interface Slot {
+  readonly name: string
+  readonly wireName: string
+  readonly role: CallField['role']
+  /** The name in error messages, such as `auth.amr`. */
+  readonly path: string
+  readonly shape: Shape<unknown>
+  readonly encode: FieldForm['encode']
+  /** The name of the capability that a server needs for any value. */
+  readonly capability: string | undefined
+  readonly laterValues: CallField['laterValues']
+  /** Set for a group of options. */
+  readonly members: ChoiceCodec | undefined
+}
+
+const encoderOf = (field: CallField, form: keyof typeof FORMS): FieldForm['encode'] => {
+  const { fallback } = field as Partial<Option>
+  if (form === 'flag' && fallback !== undefined) return (flag: boolean) => (flag === fallback ? undefined : flag)
+  return (FORMS[form] as FieldForm).encode
+}
+
+const slotOf = (name: string, field: CallField, path: string): Slot => {
+  const { role, form, since, laterValues } = field
+  const members = typeof form === 'object' ? new ChoiceCodec(form, `${path}.`) : undefined
+  const plainForm = form as keyof typeof FORMS
+  return {
+    name,
+    wireName: form === 'duration' ? `${name}Ms` : name,
+    role,
+    path,
+    shape: members ? members.shape : FORMS[plainForm].shape,
+    encode: members ? (group: object) => members.encode(group) : encoderOf(field, plainForm),
+    capability: since?.name,
+    laterValues,
+    members,
+  }
+}
+
+/** Converts between the options of one call and its `choices`, and knows which capabilities each choice needs. */
+class ChoiceCodec {
+  readonly shape: Shape<object>
+  readonly #slots: readonly Slot[]
+  readonly #optionSlots: ReadonlyMap<string, Slot>
+  readonly #contextSlots: ReadonlyMap<string, Slot>
+  readonly #slotsByWireName: ReadonlyMap<string, Slot>
+
+  /** @param pathPrefix for a group of options: its name and a dot */
+  constructor(fields: CallFields, pathPrefix = '') {
+    const slots = Object.entries(fields)
+      .filter(([, { form }]) => form !== 'own field')
+      .map(([name, field]) => slotOf(name, field, pathPrefix + name))
+    const byName = (role: Slot['role']) =>
+      new Map(slots.filter((slot) => slot.role === role).map((slot) => [slot.name, slot]))
+    this.shape = sparse(Object.fromEntries(slots.map(({ wireName, shape }) => [wireName, shape])))
+    this.#slots = slots
+    this.#optionSlots = byName('option')
+    this.#contextSlots = byName('context')
+    this.#slotsByWireName = new Map(slots.map((slot) => [slot.wireName, slot]))
+  }
+
+  /**
+   * Returns the choices for a call's options and the context in them.
+   * @param options must have passed `checkCall`
+   * @throws INVALID_OPTION for more than a request can hold
+   */
+  encode(options: object | undefined): WireOptions {
+    if (options === undefined) return NO_FIELDS
+    const choices: Values = {}
+    encodeInto(choices, options as Values, this.#optionSlots)
+    encodeInto(choices, contextOf(options) as Values, this.#contextSlots)
+    return choices
+  }
+
+  /**
+   * Returns new options with the context in them.
+   * @param caller becomes a part of the context
+   */
+  decode(choices: WireOptions, caller?: object): Values {
+    const options: Values = {}
+    let context: Values | undefined = caller && { caller }
+    for (const wireName in choices) {
+      const { name, role, members } = this.#slotsByWireName.get(wireName)!
+      const value = (choices as Values)[wireName]
+      if (role === 'option') options[name] = members ? members.decode(value as object) : value
+      else if (role === 'context') {
+        context ??= {}
+        context[name] = value
+      }
+    }
+    return context ? addContext(options, context as CallContext) : options
+  }
+
+  /** True if a server needs the capability to understand these choices. */
+  needs(choices: WireOptions, capability: string): boolean {
+    for (const wireName in choices) {
+      const slot = this.#slotsByWireName.get(wireName)
+      const value = (choices as Values)[wireName]
+      if (slot === undefined || value === undefined) continue
+      if (slot.capability === capability || slot.members?.needs(value as object, capability)) return true
+      if (slot.laterValues?.since.name === capability && slot.laterValues.values.includes(value)) return true
+    }
+    return false
+  }
+
+  /** Returns a copy without the choices that came with a capability. */
+  without(choices: WireOptions, capability: string): WireOptions {
+    const kept: Values = {}
+    for (const { wireName, members, capability: needed } of this.#slots) {
+      const value = (choices as Values)[wireName]
+      if (value === undefined || needed === capability) continue
+      kept[wireName] = members ? members.without(value as object, capability) : value
+    }
+    return kept
+  }
+}
+
+/** Encodes the values that have one of the slots. The others are fields of the request, or stay in this process. */
+const encodeInto = (choices: Values, values: Values, slots: ReadonlyMap<string, Slot>): void => {
+  for (const name in values) {
+    const slot = slots.get(name)
+    const value = values[name]
+    if (slot === undefined || value === undefined) continue
+    choices[slot.wireName] = slot.encode ? slot.encode(value as never, slot.path) : value
+  }
+}
+
+export const CHOICES = Object.fromEntries(CALL_NAMES.map((name) => [name, new ChoiceCodec(CALLS[name].fields)])) as {
+  readonly [name in CallName]: ChoiceCodec
+}
+
+/** Returns the shape of a call's `choices`, for the declaration of its request. */
+export const choicesOf = <Name extends CallWithChoices>(name: Name) => CHOICES[name].shape as Shape<Choices<Name>>

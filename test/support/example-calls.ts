@@ -1,0 +1,74 @@
+/**
+ * Builds valid arguments and options for every call from its declaration, so that tests cover a new option or call
+ * without being changed.
+ */
+import {
+  CALLS,
+  type CallName,
+  type Option,
+  type OptionTable,
+  type Parameter,
+  type SentContext,
+} from '@sojourn/core/internal'
+
+const HANDLE = 'ab'.repeat(16)
+
+const ARGUMENTS: { readonly [name in Parameter]: unknown } = {
+  id: 'an id',
+  handle: HANDLE,
+  subject: 'ada',
+  data: { n: 1 },
+  patch: { n: 2 },
+  next: { n: { size: 2 } },
+  path: '/n',
+  by: 1,
+}
+
+export const exampleArguments = (name: CallName): unknown[] =>
+  CALLS[name].parameters.map((parameter) => ARGUMENTS[parameter])
+
+/** An option gets the first of these that its rule accepts. Durations are numbers, which arrive as they were sent. */
+const VALUES: readonly unknown[] = [
+  ...[true, false, 600_000, 2, 'a text', HANDLE, `${HANDLE}.1z`],
+  ...[{ n: { size: 1 } }, ['/n'], [HANDLE]],
+]
+
+const accepts = (option: Option, value: unknown): boolean => {
+  try {
+    return option.takes(value, 'example', 'example')
+  } catch {
+    // The rule of a list throws for an invalid item.
+    return false
+  }
+}
+
+/** Returns a valid value that is not the default, because a default may be left out on the wire. */
+const exampleValue = (name: string, option: Option): unknown => {
+  if (option.inside) return exampleValues(option.inside)
+  const value = [...(option.words ?? []).toReversed(), ...VALUES].find(
+    (candidate) => candidate !== option.fallback && accepts(option, candidate),
+  )
+  if (value === undefined) throw new Error(`No example is valid for the option ${name}. Add one to VALUES`)
+  return value
+}
+
+const exampleValues = ({ rules }: OptionTable): { [option: string]: unknown } =>
+  Object.fromEntries([...rules].map(([name, rule]) => [name, exampleValue(name, rule as Option)]))
+
+/** Returns all options of a call. */
+export const exampleOptions = (name: CallName) => exampleValues(CALLS[name].options)
+
+/** A value for each part of the context that crosses the network. */
+export const EXAMPLE_CONTEXT: Required<SentContext> = {
+  nextId: `${'a'.repeat(22)}.${'b'.repeat(22)}`,
+  writeId: { caller: '1'.repeat(16), number: 2, settled: 1, isRepeated: true, newId: 'a new id' },
+  batch: 'a batch',
+  shard: 3,
+  ifKnown: true,
+  unlessAfter: `${HANDLE}.1z`,
+}
+
+export const requiredOptions = (name: CallName): object =>
+  Object.fromEntries(
+    Object.entries(exampleOptions(name)).filter(([option]) => CALLS[name].options.required.includes(option)),
+  )
