@@ -32,6 +32,12 @@ export class TransitionDelivery extends Delivery {
   readonly #standby: Standby
   /** Sessions with a fact that was taken over late. Their later facts are resent, so that the last one arrives last. */
   readonly #sessionsToResend = new Set<SessionKey>()
+  /**
+   * The journal's last entry when the shard was opened. The previous owner may have stopped in the middle of a takeover,
+   * after a late fact and before the end that had to follow it. Nothing records that, and the peer may have confirmed
+   * the fact since. So every end that we read through this entry is sent again, whichever region made it.
+   */
+  readonly #repeatEndsThrough: number
   /** Set if the sink missed facts after this position, and still needs the state of the sessions changed since. */
   #gap: JournalPosition | undefined
 
@@ -45,6 +51,7 @@ export class TransitionDelivery extends Delivery {
     this.#cursor = this.deliveredByAll = storedPosition(0)
     this.delivered = storedPosition(1)
     this.start = storedPosition(2)
+    this.#repeatEndsThrough = store.notes.head
     this.#standby = new Standby(courier.sink.name, reports)
     this.#savePosition()
   }
@@ -105,6 +112,7 @@ export class TransitionDelivery extends Delivery {
 
   /** Decides whether to send a fact. On a reread after a takeover, our own facts have already been sent. */
   #shouldSend(fact: Fact, before: JournalPosition, recordedAt: number): boolean {
+    if (fact.kind === 'ended' && before.entry < this.#repeatEndsThrough) return true
     const isReread = before.entry < this.delivered.entry
     if (isReread && (this.#sessionsToResend.has(fact.key) || this.#sessionsToResend.size >= MAX_RESENT_SESSIONS))
       return true

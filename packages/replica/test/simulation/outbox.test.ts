@@ -160,6 +160,38 @@ it('[EVENT-4] a region takes over delivery a minute after its peer dies, but not
   expect(status().takenOver).toBe(1)
 })
 
+it('[EVENT-3] a region that crashes during a takeover still repeats the end, although the peer has caught up meanwhile', async () => {
+  const [there, thereAgain, hereAgain] = [memorySink(), memorySink(), memorySink()]
+  const here = memorySink({
+    maxBatchEvents: 1,
+    send: async (events) => {
+      here.events.push(...events)
+      if (here.kinds().includes('created')) here.send = () => new Promise(() => {})
+    },
+  })
+  const { world, run, pass, restart, ...regions } = await open({
+    eu: { events: { sinks: [here], takeoverAfter: '10s' } },
+    us: { events: [there] },
+  })
+  const us = world.regions.get('us')!
+  there.state = 'down'
+  const { id } = await run(regions.us().create({}))
+  await pass(2_000)
+  await run(regions.eu().end(id))
+  await pass(2_000)
+  us.kill()
+  await pass(12_000)
+  expect(here.kinds()).toEqual(['ended', 'created'])
+
+  world.regions.get('eu')!.kill()
+  us.options = { events: [thereAgain] }
+  us.start()
+  await restart({ events: [hereAgain] }, 'kill')
+  await pass(30_000)
+  expect(thereAgain.kinds()).toContain('created')
+  expect(hereAgain.kinds()).toEqual(['ended'])
+})
+
 it('[EVENT-4] a region delivers an unconfirmed event of its peer before its journal drops the event', async () => {
   const [here, there] = [memorySink(), memorySink()]
   const { us, run, pass } = await open({ eu: { events: { sinks: [here], retainFor: '20s' } }, us: { events: [there] } })
