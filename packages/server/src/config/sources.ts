@@ -87,9 +87,20 @@ const mapFromText = (text: string): unknown => {
   return text === '' ? {} : entries.length === text.split(',').length ? Object.fromEntries(entries) : text
 }
 
+/**
+ * Kubernetes describes each Service to all pods of its namespace, in variables that begin with the Service's name. So
+ * one that is named `sojourn-clients` sets `SOJOURN_CLIENTS_PORT=tcp://10.0.0.1:7401`, which is no setting of ours.
+ */
+const isServiceVariable = (name: string, value = ''): boolean =>
+  (name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(value)) ||
+  /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP|SCTP)(_|$)/.test(name)
+
+const withoutServiceVariables = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv =>
+  Object.fromEntries(Object.entries(env).filter(([name, value]) => !isServiceVariable(name, value)))
+
 /** Reads settings from the environment. Empty variables are ignored, because container tools often set them. */
 export const fromEnvironment = (originalEnv: NodeJS.ProcessEnv): SettingsSource => {
-  const env = withCurrentNames(originalEnv)
+  const env = withCurrentNames(withoutServiceVariables(originalEnv))
   const source = new Map<string, SourcedValue>()
   for (const setting of SETTINGS) {
     const text = normalize(setting, withoutComment(setting, env[setting.env] ?? ''))
@@ -104,7 +115,7 @@ export const fromEnvironment = (originalEnv: NodeJS.ProcessEnv): SettingsSource 
  */
 export const unknownVariables = (env: NodeJS.ProcessEnv, otherKnownNames: readonly string[]): string[] => {
   const names = new Set([...SETTINGS.map((setting) => setting.env), ...FORMER_VARIABLES, ...otherKnownNames])
-  return Object.keys(env).filter((name) => name.startsWith('SOJOURN_') && !names.has(name))
+  return Object.keys(withoutServiceVariables(env)).filter((name) => name.startsWith('SOJOURN_') && !names.has(name))
 }
 
 /** Reads settings from flags. @param flags the text of each flag, by the path of its setting */

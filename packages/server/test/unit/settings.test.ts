@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { isSojournError } from '@sojourn/core/internal'
 import { loadConfig, parseTokens, settingsTable, Tokens } from '@sojourn/server'
-import { SETTINGS } from '@sojourn/server/parts'
+import { SETTINGS, unknownVariables } from '@sojourn/server/parts'
 import { afterAll, describe, expect, it } from 'vitest'
 import { ROOT } from '#support/sources.js'
 
@@ -54,6 +54,23 @@ describe('[CFG-1] sources of settings', () => {
       log: { level: 'warn' },
     })
     expect(secret).toBe(SECRET)
+  })
+
+  it('the variables that Kubernetes sets for a Service are neither settings nor unknown names', () => {
+    const service = {
+      SOJOURN_CLIENTS_PORT: 'tcp://10.0.0.1:7401',
+      SOJOURN_CLIENTS_PORT_7401_TCP: 'tcp://10.0.0.1:7401',
+      SOJOURN_CLIENTS_PORT_7401_TCP_ADDR: '10.0.0.1',
+      SOJOURN_CLIENTS_PORT_7401_TCP_PORT: '7401',
+      SOJOURN_CLIENTS_PORT_7401_TCP_PROTO: 'tcp',
+      SOJOURN_CLIENTS_SERVICE_HOST: '10.0.0.1',
+      SOJOURN_CLIENTS_SERVICE_PORT: '7401',
+      SOJOURN_CLIENTS_SERVICE_PORT_WEB: '7401',
+    }
+    const own = { SOJOURN_REGION: 'eu', SOJOURN_SECRET: SECRET }
+    expect(load({ env: { ...own, ...service } }).settings).toEqual(load({ env: own }).settings)
+    expect(unknownVariables({ ...service, SOJOURN_CLIENTS_PROT: '7401' }, [])).toEqual(['SOJOURN_CLIENTS_PROT'])
+    expect(faultOf({ env: { ...own, SOJOURN_CLIENTS_PORT: '10.0.0.1:7401' } })).toContain('SOJOURN_CLIENTS_PORT')
   })
 
   it('every type of setting can be given in the environment as well as in the config file', () => {
