@@ -95,7 +95,7 @@ export const SignInGate = ({
         {isByLink ? (
           <p class="notice">
             Open the link that <code>sojourn console</code> has printed. It signs in once, so start the command again
-            for another one. Safari keeps no sign-in without HTTPS.
+            for another one.
           </p>
         ) : isSecureContext ? (
           <SignInForm hasEnded={state === 'ended'} done={setState} />

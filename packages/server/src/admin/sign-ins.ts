@@ -17,26 +17,21 @@ interface SignIn {
   readonly expiresAt: number
 }
 
-/** Includes the port, because browsers share cookies between ports, and regions may be forwarded to localhost. */
-const cookieName = ({ host = '' }: IncomingHttpHeaders): string =>
-  `__Host-sojourn-console${/:\d{1,5}$/.exec(host)?.[0].replace(':', '-') ?? ''}`
-
-const formatSetCookie = (headers: IncomingHttpHeaders, id: string, lifetimeMs: number): string =>
-  `${cookieName(headers)}=${id}; Max-Age=${Math.ceil(lifetimeMs / 1_000)}; Path=/; Secure; HttpOnly; SameSite=Strict`
+type SignInSettings = ServerSettings['console'] & {
+  /** True if browsers reach the console only at http://127.0.0.1, where Safari refuses a `Secure` cookie. */
+  readonly isLocal?: boolean
+}
 
 /** Sign-ins are stored under a hash, so that the timing of a lookup reveals nothing about an id. */
 const hashId = (id: string): string => hash('sha256', id)
 
-const hashedIdOf = (headers: IncomingHttpHeaders): string =>
-  hashId(new RegExp(`(?:^|; ?)${cookieName(headers)}=([^;]*)`).exec(headers.cookie ?? '')?.[1] ?? '')
-
 export class SignIns {
-  readonly #settings: ServerSettings['console']
+  readonly #settings: SignInSettings
   readonly #clock: Clock
   /** In order of creation, which is also the order of expiry. */
   readonly #signIns = new Map<string, SignIn>()
 
-  constructor(settings: ServerSettings['console'], clock: Clock) {
+  constructor(settings: SignInSettings, clock: Clock) {
     this.#settings = settings
     this.#clock = clock
   }
@@ -49,13 +44,13 @@ export class SignIns {
     if (sameTokenSignIns.length >= maxSignInsPerToken) this.#signIns.delete(sameTokenSignIns[0]![0])
     const id = Buffer.from(systemRandom.bytes(ID_BYTES)).toString('base64url')
     this.#signIns.set(hashId(id), { token, name, expiresAt: this.#clock.monotonic() + signInLifetime })
-    return formatSetCookie(headers, id, signInLifetime)
+    return this.#formatSetCookie(headers, id, signInLifetime)
   }
 
   /** Signs a browser out. @returns the `Set-Cookie` header that removes the cookie */
   signOut(headers: IncomingHttpHeaders): string {
-    this.#signIns.delete(hashedIdOf(headers))
-    return formatSetCookie(headers, '', 0)
+    this.#signIns.delete(this.#hashedIdOf(headers))
+    return this.#formatSetCookie(headers, '', 0)
   }
 
   /** Returns the token with which a browser signed in, unless the sign-in has expired. */
@@ -64,6 +59,21 @@ export class SignIns {
       if (expiresAt > this.#clock.monotonic()) break
       this.#signIns.delete(key)
     }
-    return this.#signIns.get(hashedIdOf(headers))?.token
+    return this.#signIns.get(this.#hashedIdOf(headers))?.token
+  }
+
+  /** Includes the port, because browsers share cookies between ports, and regions may be forwarded to localhost. */
+  #cookieName({ host = '' }: IncomingHttpHeaders): string {
+    const prefix = this.#settings.isLocal ? '' : '__Host-'
+    return `${prefix}sojourn-console${/:\d{1,5}$/.exec(host)?.[0].replace(':', '-') ?? ''}`
+  }
+
+  #formatSetCookie(headers: IncomingHttpHeaders, id: string, lifetimeMs: number): string {
+    const attributes = `Path=/; ${this.#settings.isLocal ? '' : 'Secure; '}HttpOnly; SameSite=Strict`
+    return `${this.#cookieName(headers)}=${id}; Max-Age=${Math.ceil(lifetimeMs / 1_000)}; ${attributes}`
+  }
+
+  #hashedIdOf(headers: IncomingHttpHeaders): string {
+    return hashId(new RegExp(`(?:^|; ?)${this.#cookieName(headers)}=([^;]*)`).exec(headers.cookie ?? '')?.[1] ?? '')
   }
 }

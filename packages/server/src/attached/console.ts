@@ -51,7 +51,7 @@ export const serveConsole = async (
   const limits = defaultsOf(ADMIN_LIMITS)
   const onAudit = () => {}
   const createRoute = adminRouteCreator({ clock, maxStreams: limits.maxStreams, onAudit, onError })
-  const signIns = new SignIns({ ...defaultsOf(CONSOLE_OPTIONS), signInLifetime: SIGN_IN_MS }, clock)
+  const signIns = new SignIns({ ...defaultsOf(CONSOLE_OPTIONS), signInLifetime: SIGN_IN_MS, isLocal: true }, clock)
   const { address, close } = await listenForHttp({
     name: 'console',
     createServer: new TlsFiles('console', defaultsOf(TLS_OPTIONS)).createServer,
