@@ -13,8 +13,8 @@ import { copiesIn, type FillOptions, fillStore, levelEngine, reshard } from '@so
 import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
-import { useAndClose } from './moving/locate.js'
 import { MoveNotes } from './moving/move-notes.js'
+import { useAndClose } from './moving/storage-visits.js'
 import { forgetRestored, isRestored, noteRestored } from './restored-region.js'
 import { refuseMistypedAddress } from './storage-location.js'
 
@@ -51,7 +51,7 @@ const refuseUsedLocation = async (storage: SharedStorage): Promise<void> => {
   if (firstShard === undefined)
     return refuseOption('location', 'the region is running, or has crashed. Stop it, and give an empty location')
   const isUsed = await hasData(firstShard).finally(() => firstShard.close())
-  if ((await isRestored(storage)) || isUsed || (await new MoveNotes(storage).arrival()))
+  if ((await isRestored(storage)) || isUsed || (await new MoveNotes(storage).reservation()))
     refuseOption(
       'location',
       'the database contains a region already. Give an empty one, or add another ?prefix= to its address',

@@ -106,13 +106,13 @@ export class Membership {
    */
   async connect(connectStorage = (attempt: () => Promise<SharedStorage>) => attempt()): Promise<void> {
     const { served } = this
-    const { location, arrival, target } = this.located
+    const { location, reservation, target } = this.located
     const { settings, host, port, onOtherShardCount, onError: failed } = this.#context
     // The id is the host name of a local socket's URL, where digits alone would be parsed as an IP address.
     const id = randomId(settings.random).replace(/^\d(?=\d*$)/, 'a')
     // The old and the new location of a move may share a port, so the new one gets a URL path.
-    const path = (location.sockets?.hasPaths && arrival?.id) || ''
-    const memberSettings = { ...settings, ...location, sockets: location.sockets?.at(path), hasMoved: !!arrival }
+    const path = (location.sockets?.hasPaths && reservation?.id) || ''
+    const memberSettings = { ...settings, ...location, sockets: location.sockets?.at(path), hasMoved: !!reservation }
     const mayCall = (id: string) => this.processes.mayCall(id)
     this.links = new RegionLinks({ ...memberSettings, port, onOtherShardCount, mayCall }, () => this.shards)
     this.processes = new Processes({
@@ -234,7 +234,7 @@ export class Membership {
       throw movedAwayError(departure)
     }
     const otherShards = this.shards.all.filter(({ isOpen }) => isOpen)
-    const move = { moves: located.arrival?.moves ?? 0, index: reserved?.index, checkStayed, checkFilled }
+    const move = { moves: located.reservation?.moves ?? 0, index: reserved?.index, checkStayed, checkFilled }
     const isCutOff = otherShards.length > 0 && otherShards.every(({ replica }) => replica.states.catchUp.isCutOff)
     return openShard(
       {

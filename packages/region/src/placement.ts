@@ -105,13 +105,13 @@ export class Placement {
     const { settings, host } = this.#context
     const { shards: wantedShards, clock } = settings
     // The switch may have happened just before this start.
-    if (located.arrival) this.#switchedAt = clock.monotonic()
+    if (located.reservation) this.#switchedAt = clock.monotonic()
     const membership = await this.#connectMembership(located, (attempt) => this.#awaitDatabase(attempt))
     const { storage, count } = membership.shards
     this.current = membership
     this.#oldLocation = new OldLocation(this.#context, membership, located)
-    const [departure, arrival] = await Promise.all([membership.notes.departure(), membership.notes.arrival()])
-    if (departure || (arrival && !located.arrival)) return false
+    const [departure, reservation] = await Promise.all([membership.notes.departure(), membership.notes.reservation()])
+    if (departure || (reservation && !located.reservation)) return false
     await this.#readLacks(storage, located)
     if (wantedShards !== undefined && wantedShards < count && !host.isCommand)
       refuseOption(
@@ -212,7 +212,7 @@ export class Placement {
     this.#erasureTask.wake()
   }
 
-  #switchTo(next: Membership | SojournError, reservedShards: ReservedShards, arrived: Departure): void {
+  #switchTo(next: Membership | SojournError, reservedShards: ReservedShards, arrivedBy: Departure): void {
     const previous = this.current
     const move = this.outgoingMove
     const lastStatus = this.move
@@ -231,7 +231,7 @@ export class Placement {
     this.#previousMembership = previous
     this.current = next
     this.#switchedAt = settings.clock.monotonic()
-    this.#oldLocation = new OldLocation(this.#context, next, { arrived, mustErase: true }, lastStatus?.total)
+    this.#oldLocation = new OldLocation(this.#context, next, { arrivedBy, mustErase: true }, lastStatus?.total)
     next.shards.start(reservedShards)
     if (this.#erasureTask.isClosed) return
     this.outgoingMove = this.#createMove(next)

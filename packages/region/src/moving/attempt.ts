@@ -1,6 +1,13 @@
 /**
- * One process's attempt at the *switch*: the moment at which a moving region changes to its new location (ADR 52). The
- * process pauses its shards, copies their last changes, and freezes them. That is its vote in a two-phase commit.
+ * One process's part in an attempt at the *switch*: the moment at which a moving region changes to its new location
+ * (ADR 52).
+ *
+ * All shards must change at once, and no write may slip in after the last copy. So the switch is a two-phase commit.
+ * Each process pauses its shards, copies their last changes, and *freezes* them. That is its vote. A frozen shard
+ * serves again only after the process has learned that the attempt has failed.
+ *
+ * A plain two-phase commit would block all calls if the coordinator died. Here, the outcome is a note that can be
+ * written once, so a process that has waited too long writes "stayed" itself, and acts on whichever outcome came first.
  *
  *     freezing ──▶ frozen ──▶ over    the outcome is stored once, in the old location: see `decideOutcome`
  *     freezing ──▶ over               without this process's vote, the attempt cannot succeed
@@ -11,11 +18,14 @@ import type { Copies, Copy } from './copies.js'
 import type { Departure } from './move-notes.js'
 import { checkLeases } from './target.js'
 
-/** An attempt is abandoned after this time, before the waiting calls reach their default timeout. */
+/** How long an attempt may take. Calls wait meanwhile, so it is shorter than their default timeout. */
 export const ATTEMPT_MS = 3_000
-/** How long open calls may wait for other regions. */
+/** How long the freeze lets open calls wait for other regions. */
 const QUORUM_WAIT_MS = 1_000
-/** Linked regions split at about the same time. Their links stay open this long, for the quorums of the last calls. */
+/**
+ * How long links stay open before a split. Linked regions split at about the same time, and their last calls need our
+ * acknowledgements.
+ */
 const LINGER_MS = 200
 const STORAGE_RETRY_MS = 250
 
@@ -26,7 +36,7 @@ export class SwitchAttempt {
   readonly #copies: Copies
   readonly #onDeparture: (departure: Departure) => void
   readonly #timeout: Task
-  /** The attempt blocks the loop of `Copies` until this is resolved. */
+  /** Resolved when the attempt is over. Until then, the attempt blocks the loop of `Copies`. */
   readonly #copyLoopReleased = deferred()
   #state: 'freezing' | 'frozen' | 'over' = 'freezing'
   #pausedCopies: readonly Copy[] = []
@@ -61,10 +71,11 @@ export class SwitchAttempt {
     return this.#state === 'over'
   }
 
+  /** Brings the copies up to date, pauses the shards, copies the rest, and freezes them. Returns their numbers. */
   async #freeze(copies: readonly Copy[]): Promise<number[]> {
     const { target, context } = this.#copies
     const { settings, current, host } = context
-    // Waits for all steps even after a failure, so that none overlaps the next round of copying.
+    // Runs one step for all copies. It waits for all even after a failure, so that none overlaps the next round.
     const forEachCopy = async (step: (copy: Copy) => Promise<unknown>) => {
       if (this.isOver) throw ATTEMPT_OVER_ERROR
       const rejection = (await Promise.allSettled(copies.map(step))).find(({ status }) => status === 'rejected')
@@ -102,6 +113,10 @@ export class SwitchAttempt {
       await this.#resolveOutcome().catch(() => this.#timeout.sleep(STORAGE_RETRY_MS))
   }
 
+  /**
+   * Ends the attempt without the coordinator. A process that has voted proposes that the region stays, and follows the
+   * stored outcome. One that has not voted simply rolls back, because the attempt cannot succeed without it.
+   */
   async #resolveOutcome(): Promise<void> {
     const { notes } = this.#copies.context.current
     const departure = this.#state === 'frozen' ? await notes.decideOutcome(this.id) : undefined
@@ -137,7 +152,7 @@ export class SwitchAttempt {
     return reservedShards
   }
 
-  /** Returns true if the attempt was already over. */
+  /** Ends the attempt. Returns true if it was already over. */
   #markOver(): boolean {
     const wasOver = this.isOver
     this.#state = 'over'
@@ -145,7 +160,10 @@ export class SwitchAttempt {
     return wasOver
   }
 
-  /** If the outcome cannot be read now, the shards' next owners read it. */
+  /**
+   * Ends the attempt when the process stops. If the outcome cannot be read now, the shards stay frozen, and their next
+   * owners read it.
+   */
   async close(): Promise<void> {
     if (!this.isOver) await this.#resolveOutcome().catch(() => this.commit())
   }

@@ -1,6 +1,10 @@
 /**
- * Copies this process's shards to a move's new location while they serve. Each shard has one *successor* there, or
- * several after a split. One loop fills the successors round-robin, and keeps them current until the region switches.
+ * Copies this process's shards to a move's new location. Each shard has one *successor* there, or several after a
+ * split.
+ *
+ * Stopping a shard for its whole copy would make calls wait for minutes. So the shards keep serving, while one loop
+ * fills the successors in *rounds*, a step for each shard. It then keeps them current, and leaves only the last few
+ * changes to the switch (`attempt.ts`).
  */
 import { type OpenedStorage, type SharedStorage, SojournError, Task, yieldToLoop } from '@sojourn/core/internal'
 import { proveOwnership, ShardCopy } from '@sojourn/replica'
@@ -9,18 +13,18 @@ import { shardOf } from '@sojourn/wire'
 import type { OwnShard } from '../shards/own-shard.js'
 import type { ReservedShard } from '../shards/shard-state.js'
 import { successorsOf } from '../shards/shares.js'
-import { RetryState } from './failures.js'
-import { withStorage } from './locate.js'
 import { MoveNotes } from './move-notes.js'
+import { RetryState } from './retry-state.js'
+import { withStorage } from './storage-visits.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
 /** The pause between rounds once all copies have caught up. The switch must copy the changes of one such pause. */
 const CAUGHT_UP_PAUSE_MS = 100
 
 const MB = 1024 * 1024
-/** A copy leaves this much space free, because the region may run on the same disk. */
+/** The space that a copy leaves free, because the region may run on the same disk. */
 const SPARE_BYTES = 32 * MB
-/** Compactions need space, too. */
+/** The space that a copied byte needs, with room for compactions. */
 const SPACE_FACTOR = 1.5
 
 /** Returns a function that throws once the task or the shard closes. Long work calls it between its steps. */
@@ -28,11 +32,13 @@ const cancellationCheck = (task: Task, source: OwnShard) => (): void => {
   if (task.isClosed || source.isLeaving) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
 }
 
+/** The running copy of one shard. */
 export interface Copy {
   readonly source: OwnShard
   readonly copier: ShardCopy
   /** The storages of the shard's successors, by their shard numbers. */
   readonly successors: ReadonlyMap<number, OpenedStorage>
+  /** True if the last step left no record to copy. */
   hasCaughtUp: boolean
 }
 
@@ -45,7 +51,7 @@ export class Copies {
   readonly #task: Task
   /** Serializes the rounds of the loop, and the work passed to {@link betweenRounds}. */
   #queue: Promise<unknown> = Promise.resolve()
-  /** False while the processes disagree about the move. */
+  /** Whether new copies may start. `Move` keeps it false while the processes disagree about the move. */
   mayBegin = false
 
   /** @param onChange called when a copy has caught up or failed */
@@ -106,7 +112,7 @@ export class Copies {
     return pauseMs
   }
 
-  /** Returns false if more records are waiting to be copied. */
+  /** Takes one step of a shard's copy, and starts it if necessary. Returns false if more records are waiting. */
   async #advanceCopy(source: OwnShard): Promise<boolean> {
     const copy =
       this.#copies.get(source) ?? (this.mayBegin && source.isOpen ? await this.#startCopy(source) : undefined)
@@ -118,7 +124,10 @@ export class Copies {
     return copy.hasCaughtUp
   }
 
-  /** Returns undefined while the shard's previous owner still holds the lease of a successor. */
+  /**
+   * Takes the leases of a shard's successors, and begins to fill them. Returns undefined while the shard's previous
+   * owner still has one of those leases.
+   */
   async #startCopy(source: OwnShard): Promise<Copy | undefined> {
     const { current, replicaOptions } = this.context
     const { storage, destination } = this.target
@@ -127,7 +136,8 @@ export class Copies {
     const successors = await openAll(storage, numbers)
     if (successors === undefined) return undefined
     try {
-      // The successor's index. Cutoffs and providers' sessions are stored outside their hash range, hence the modulo.
+      // Returns the index of a key's successor. Cutoffs and providers' sessions are stored outside the range of their
+      // hash, so the modulo is needed to keep them among this shard's successors.
       const placeOf = (key: string) => shardOf(key, destination.shards) % numbers.length
       const check = cancellationCheck(this.#task, source)
       const options = { storages: [...successors.values()], placeOf, encryption: replicaOptions().encryption, check }
@@ -139,7 +149,10 @@ export class Copies {
     }
   }
 
-  /** @throws STORE_FAILED */
+  /**
+   * Stops the copy before it fills the new location's disk.
+   * @throws STORE_FAILED
+   */
   async #checkSpace(): Promise<void> {
     const { storage, destination } = this.target
     const freeBytes = await storage.freeBytes?.()
@@ -164,13 +177,16 @@ export class Copies {
     for (const copy of this.#copies.values()) await this.#drop(copy)
   }
 
-  /** Stops copying, and returns the successors with their leases and indexes. Call it inside {@link betweenRounds}. */
+  /**
+   * Stops copying, and returns the successors for this process to run. They keep their leases and their indexes, so
+   * they open without a scan. Call it inside {@link betweenRounds}.
+   */
   handOver(): Map<number, ReservedShard> {
     const reservedShards = new Map<number, ReservedShard>()
     for (const { source, copier, successors } of this.#copies.values())
       for (const [position, [number, shardStorage]] of [...successors].entries()) {
         const { index } = copier.successors[position]!
-        // `isEmptied` described the storage at its opening, and it is filled now.
+        // Leave `isEmptied` out. It described the storage at its opening, and the storage is filled now.
         const { journal, rows, place } = shardStorage
         const storage = { journal, rows, place, close: () => shardStorage.close() }
         reservedShards.set(number, { storage, index, isStarting: source.isStarting })
@@ -186,11 +202,11 @@ export class Copies {
   }
 }
 
-/** Ignores errors, because a lease that cannot be released expires. */
+/** Closes the storages of shards. It ignores errors, because a lease that cannot be released expires. */
 export const closeAll = (successors: Iterable<OpenedStorage>): Promise<unknown> =>
   Promise.allSettled([...successors].map((shardStorage) => shardStorage.close()))
 
-/** Takes the leases of all given shards. Returns undefined, and holds none, if another process has one. */
+/** Takes the leases of all given shards, or none: it returns undefined if another process has one of them. */
 const openAll = async (storage: SharedStorage, numbers: readonly number[]) => {
   const successors = new Map<number, OpenedStorage>()
   try {
@@ -214,8 +230,10 @@ export const eraseShard = async (storage: OpenedStorage, throwIfCancelled: () =>
 }
 
 /**
- * Erases the copy of a shard that a cancelled split has left. The note `copy-<shard>` has that split's shard count.
+ * Erases the copy of a shard that a cancelled split has left. Nothing else would, and it would keep sessions that have
+ * ended since. To find it, each split first records its number of shards in the note `copy-<shard>`.
  * @param newShardCount the number of shards of the split that begins now, if one does
+ * @throws STORE_LOCKED if another process still has that copy
  */
 export const eraseAbandonedSplit = async (
   context: MoveContext,
@@ -232,8 +250,9 @@ export const eraseAbandonedSplit = async (
     const successors = await openAll(storage, successorsOf(source.number, shards.count, recordedCount))
     if (successors === undefined) return false
     try {
+      // A process that wakes up late must not erase successors that are in use by now.
       await proveOwnership(source.replica.runtime)
-      if ((await new MoveNotes(storage).readAll()).arrived) return false
+      if ((await new MoveNotes(storage).readAll()).arrivedBy) return false
       for (const shardStorage of successors.values()) await eraseShard(shardStorage, cancellationCheck(task, source))
       return true
     } finally {

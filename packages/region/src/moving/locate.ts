@@ -1,39 +1,35 @@
 /**
- * Finds the location in which a region is stored now. Each move or split leaves *notes*, small records in the storage
- * (`move-notes.ts`): a *departure* in the old location, and an *arrival* in the new one. A starting process follows
- * them, and refuses a location that holds an outdated copy. The *origin* is the location that `movedFrom` names.
+ * Finds the location in which a starting process must join its region.
+ *
+ * The option `location` alone cannot be trusted. During a deployment, the region may not have moved yet, or may have
+ * been split since, and serving an outdated copy would revive sessions that were logged out. So each move or split
+ * leaves *notes* in the storage (`move-notes.ts`): a *departure* in the old location, and a *reservation* in the new
+ * one. This file follows them, and refuses a location that does not have the present sessions.
+ *
+ * The *origin* is the location that the option `movedFrom` names. With that option, `location` is the *target*.
  */
-import {
-  type Clock,
-  isSojournError,
-  pause,
-  refuseOption,
-  type SharedStorage,
-  SojournError,
-  Task,
-} from '@sojourn/core/internal'
+import { isSojournError, pause, refuseOption, SojournError } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'
-import { withFingerprints } from '../shards/fingerprints.js'
-import { RENEWALS_PER_LEASE } from '../shards/shards.js'
 import { rethrowForMovedFrom, type StorageLocation } from '../storage-location.js'
+import { chooseLocation, originStateOf, targetStateOf } from './location-choice.js'
 import {
-  type Arrival,
   type Departure,
-  MoveNotes,
   type MoveState,
   movedAwayError,
   NOTE,
+  type Reservation,
   randomId,
   UNDO_ADVICE,
 } from './move-notes.js'
+import { withNotes, withStorage } from './storage-visits.js'
 
 /** The location in which a process joins the region. */
 export interface FoundLocation {
   readonly location: StorageLocation
   /** The reservation of this location. Set if the region has moved here. */
-  readonly arrival?: Arrival | undefined
-  /** The stored decision to move here. Undefined once the old location is erased. */
-  readonly arrived?: Departure | undefined
+  readonly reservation?: Reservation | undefined
+  /** The departure from the previous location, by which the region came here. Undefined once that one is erased. */
+  readonly arrivedBy?: Departure | undefined
   /** The option `location`, while the region is still at `movedFrom`. */
   readonly target?: StorageLocation | undefined
   /** True if an earlier location may still have sessions. */
@@ -45,58 +41,19 @@ export interface UsedLocation extends MoveState {
   readonly location: StorageLocation
 }
 
-/** The address of a member that accepts no connections. */
-const NO_ADDRESS = 'ws://127.0.0.1:0'
+/** How long a start waits for an origin that the region has left, and which may be shut down. */
 const ORIGIN_TIMEOUT_MS = 5_000
 
-/** Renews a storage's leases until the returned task is closed. A lost lease makes the next write fail. */
-export const keepLeases = (storage: SharedStorage, clock: Clock): Task => {
-  const task = new Task(clock)
-  const renew = () => task.isBusy || void task.track(storage.renew().catch(() => {}))
-  if (storage.leaseMs !== undefined) task.every(storage.leaseMs / RENEWALS_PER_LEASE, renew)
-  return task
-}
-
-/** Keeps a storage's leases while `use` runs, and closes it afterwards. */
-export const useAndClose = async <T>(storage: SharedStorage, clock: Clock, use: () => Promise<T>) => {
-  const renewal = keepLeases(storage, clock)
-  try {
-    return await use()
-  } finally {
-    await renewal.close()
-    await storage.close()
-  }
-}
-
 /**
- * Connects to a location while `use` runs, without running its shards. Others see a command that wants to move.
- * @param shards the number of shards, if the location is created
+ * Returns the *history* of a location: its own notes, followed by those of each split inside it. The region is in the
+ * last entry, unless that has a departure.
+ * @throws STORE_CORRUPT if the location of a split is missing; STORE_FAILED
  */
-export const withStorage = async <T>(
-  settings: RegionSettings,
-  storageLocation: StorageLocation,
-  use: (storage: SharedStorage) => Promise<T>,
-  shards?: number,
-): Promise<T> => {
-  const { random, maxFormat } = settings
-  const temporaryMember = { id: randomId(random), address: NO_ADDRESS }
-  const member = withFingerprints(temporaryMember, { role: 'command' }, maxFormat, { shards: 0, isLeaving: true })
-  const { pathOrUrl, engine, currentLocation } = storageLocation
-  const storage = await engine.connect(String(pathOrUrl), { ...settings, member, shards, currentLocation })
-  return useAndClose(storage, settings.clock, () => use(storage))
-}
-
-/** Like {@link withStorage}, for work on the notes alone. */
-export const withNotes = <T>(
-  settings: RegionSettings,
-  location: StorageLocation,
-  use: (notes: MoveNotes) => Promise<T>,
-) => withStorage(settings, location, (storage) => use(new MoveNotes(storage)))
-
-/** Returns a location, followed by those of its splits. @throws STORE_CORRUPT if one is missing; STORE_FAILED */
 export const readHistory = async (settings: RegionSettings, root: StorageLocation): Promise<UsedLocation[]> => {
   const history: UsedLocation[] = [{ location: root, ...(await withNotes(settings, root, (notes) => notes.readAll())) }]
-  for (let { departure } = history[0]!; departure?.isSplit; { departure } = history.at(-1)!) {
+  for (;;) {
+    const { departure } = history.at(-1)!
+    if (!departure?.isSplit) return history
     const location = root.split?.(departure.shards)
     const notes =
       location && (await location.exists()) ? await completeArrival(settings, location, departure) : undefined
@@ -107,29 +64,36 @@ export const readHistory = async (settings: RegionSettings, root: StorageLocatio
       )
     history.push({ location: location!, ...notes })
   }
-  return history
 }
 
-/** Records a decided move in the new location, if a crash prevented that. Undefined if the move went elsewhere. */
+/**
+ * Returns the notes of the location to which a departure leads. It first records the switch there, in case a crash has
+ * prevented that. Returns undefined if the departure leads to another location than this one.
+ */
 const completeArrival = (settings: RegionSettings, location: StorageLocation, departure: Departure) =>
   withNotes(settings, location, async (notes): Promise<MoveState | undefined> => {
     const state = await notes.readAll()
-    const { arrived, arrival } = state
-    if (arrived ? arrived.attempt !== departure.attempt : arrival?.id !== departure.to) return undefined
-    if (arrived === undefined) await notes.put(NOTE.arrived, departure)
-    return { ...state, arrived: departure }
+    const { arrivedBy, reservation } = state
+    const leadsHere = arrivedBy ? arrivedBy.attempt === departure.attempt : reservation?.id === departure.to
+    if (!leadsHere) return undefined
+    if (arrivedBy === undefined) await notes.put(NOTE.arrivedBy, departure)
+    return { ...state, arrivedBy: departure }
   })
 
 /** True if the region has moved here from another location, which is neither erased nor released by an operator. */
 export const isOriginUnerased = (history: readonly UsedLocation[]): boolean =>
-  history[0]!.arrived !== undefined && !history[0]!.isCleared && !history.some(({ isReleased }) => isReleased)
+  history[0]!.arrivedBy !== undefined && !history[0]!.isCleared && !history.some(({ isReleased }) => isReleased)
 
-/** Returns the last location of a history. @throws STORE_MOVED if the region has left that one, too */
+/**
+ * Returns the last location of a history.
+ * @param mayEraseOrigin false if only the locations before splits are to be erased
+ * @throws STORE_MOVED if the region has left the last location, too
+ */
 const currentLocationIn = (history: readonly UsedLocation[], mayEraseOrigin: boolean): FoundLocation => {
-  const { location, arrival, arrived, isCleared, departure } = history.at(-1)!
+  const { location, reservation, arrivedBy, isCleared, departure } = history.at(-1)!
   if (departure) throw movedAwayError(departure)
-  const mustErase = history.some((entry, index) => entry.arrived && !entry.isCleared && (index > 0 || mayEraseOrigin))
-  return { location, arrival, arrived: isCleared ? undefined : arrived, mustErase }
+  const mustErase = history.some((entry, index) => entry.arrivedBy && !entry.isCleared && (index > 0 || mayEraseOrigin))
+  return { location, reservation, arrivedBy: isCleared ? undefined : arrivedBy, mustErase }
 }
 
 /** Returns the location to join. @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage */
@@ -137,7 +101,7 @@ export const locate = async (settings: RegionSettings): Promise<FoundLocation> =
   const { location, movedFrom } = settings
   if (movedFrom) return locateMoving(settings)
   const history = await readHistory(settings, location)
-  if (history[0]!.arrival && !history[0]!.arrived)
+  if (history[0]!.reservation && !history[0]!.arrivedBy)
     throw new SojournError(
       'STORE_MOVED',
       `a region is being moved to ${location.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, give that as location. If it had arrived, this location has lost the switch. ${UNDO_ADVICE}`,
@@ -145,43 +109,50 @@ export const locate = async (settings: RegionSettings): Promise<FoundLocation> =
   return currentLocationIn(history, isOriginUnerased(history))
 }
 
-/** Like `locate`, with `movedFrom`: returns the target if the region has arrived there, and otherwise the origin. */
+/** Like {@link locate}, for a process with `movedFrom`. `location-choice.ts` has the cases. */
 const locateMoving = async (settings: RegionSettings): Promise<FoundLocation> => {
-  const { location: target } = settings
-  let targetHistory: UsedLocation[] | undefined
-  let targetError: unknown
+  const { history: targetHistory, error: targetError } = await readTarget(settings)
+  const targetState = targetStateOf(targetHistory)
+  if (targetState === 'arrived') await checkOrigin(settings, targetHistory![0]!)
+  if (targetState === 'arrived' || targetState === 'departed') return currentLocationIn(targetHistory!, true)
+
+  const origin = await settings.movedFrom!()
+  const originHistory = (await origin.exists().catch(rethrowForMovedFrom)) ? await readHistory(settings, origin) : []
+  switch (chooseLocation(originStateOf(originHistory), targetState)) {
+    case 'join origin':
+      await checkDistinct(settings, originHistory[0]!, targetHistory?.[0])
+      return { ...currentLocationIn(originHistory, false), target: settings.location }
+    case 'complete switch':
+      return completeSwitch(settings, originHistory.at(-1)!.departure!)
+    case 'target unreachable':
+      throw targetError
+    case 'still moving':
+      throw new SojournError(
+        'STORE_MOVED',
+        `the region is still moving, and ${origin.placeName} is not its old place. Start processes on other machines when the move is done`,
+      )
+    case 'no region':
+      return refuseOption(
+        'movedFrom',
+        `there is no region in ${origin.placeName}. Give the former location, or remove the option to open location as it is`,
+      )
+  }
+}
+
+/** Returns the target's history, or the failure of its storage, which need not stop the start. */
+const readTarget = async (settings: RegionSettings): Promise<{ history?: UsedLocation[]; error?: unknown }> => {
+  const { location } = settings
   try {
-    if (await target.exists()) targetHistory = await readHistory(settings, target)
+    return { history: (await location.exists()) ? await readHistory(settings, location) : [] }
   } catch (error) {
     if (!isSojournError(error, 'STORE_FAILED')) throw error
-    targetError = error
+    return { error }
   }
-  if (targetHistory?.at(-1)?.departure) return currentLocationIn(targetHistory, true)
-  if (targetHistory?.[0]?.arrived) {
-    await checkOrigin(settings, targetHistory[0])
-    return currentLocationIn(targetHistory, true)
-  }
-  const origin = await settings.movedFrom!()
-  if (!(await origin.exists().catch(rethrowForMovedFrom))) {
-    if (targetError) throw targetError
-    const stillMoving = `the region is still moving, and ${origin.placeName} is not its old place. Start processes on other machines when the move is done`
-    if (targetHistory?.[0]?.arrival) throw new SojournError('STORE_MOVED', stillMoving)
-    const advice = 'Give the former location, or remove the option to open location as it is'
-    refuseOption('movedFrom', `there is no region in ${origin.placeName}. ${advice}`)
-  }
-  const history = await readHistory(settings, origin)
-  const { departure, isLeaving } = history.at(-1)!
-  // Once a move has begun, the region keeps serving in the old location while the new one is unreachable.
-  if (targetError && (departure || !isLeaving)) throw targetError
-  if (
-    departure === undefined &&
-    targetHistory &&
-    targetHistory[0]!.id === history[0]!.id &&
-    (await isSameLocation(settings, origin, target))
-  )
-    refuseOption('movedFrom', 'is the same place as location. Remove it')
-  if (departure === undefined) return { ...currentLocationIn(history, false), target }
-  // The origin has decided to move, but the target did not record that, as after a crash during the switch.
+}
+
+/** Records the origin's departure in the target, and returns the target. @throws INVALID_OPTION if it leads elsewhere */
+const completeSwitch = async (settings: RegionSettings, departure: Departure): Promise<FoundLocation> => {
+  const { location: target } = settings
   if (!(await target.exists()) || !(await completeArrival(settings, target, departure)))
     refuseOption(
       'movedFrom',
@@ -190,7 +161,16 @@ const locateMoving = async (settings: RegionSettings): Promise<FoundLocation> =>
   return currentLocationIn(await readHistory(settings, target), true)
 }
 
-/** True if two names lead to one location. A copy has the same notes, so this writes a new one and looks for it. */
+/** @throws INVALID_OPTION if `movedFrom` and `location` are two spellings of one location */
+const checkDistinct = async (settings: RegionSettings, origin: UsedLocation, target: UsedLocation | undefined) => {
+  if (target && target.id === origin.id && (await isSameLocation(settings, origin.location, target.location)))
+    refuseOption('movedFrom', 'is the same place as location. Remove it')
+}
+
+/**
+ * True if two addresses lead to one location. Comparing their notes would not tell, because a copy of a location has
+ * the same ones. So this writes a new note through one address, and looks for it through the other.
+ */
 const isSameLocation = (settings: RegionSettings, first: StorageLocation, second: StorageLocation): Promise<boolean> =>
   withStorage(settings, first, async ({ notes }) => {
     const name = `probe-${randomId(settings.random)}`
@@ -200,26 +180,30 @@ const isSameLocation = (settings: RegionSettings, first: StorageLocation, second
   })
 
 /**
- * Refuses the location if `movedFrom` holds a region that never moved to it, as after a rehearsal with a copy. The
- * origin may be shut down after a move, so it need not answer, provided that the location was filled from its address.
+ * Checks that the region in the target has really come from the origin. After a rehearsal of the move with a copy of
+ * the origin, the target has all the right notes, but the present sessions are still in the origin.
+ *
+ * The origin may be shut down after a move. So it need not answer, provided that the target was filled from its
+ * address.
  * @throws INVALID_OPTION, STORE_FAILED
  */
-const checkOrigin = async (settings: RegionSettings, { arrived, arrival }: UsedLocation): Promise<void> => {
+const checkOrigin = async (settings: RegionSettings, { arrivedBy, reservation }: UsedLocation): Promise<void> => {
   // The old location's driver may have been uninstalled.
   const origin = await settings.movedFrom!().catch(() => undefined)
   if (origin === undefined) return
   const originHasOtherCopy = async () => {
     if (!(await origin.exists())) return false
     const { location } = (await readHistory(settings, origin)).at(-1)!
-    const hasLeft = await withNotes(settings, location, (notes) => notes.hasDecided(arrived!))
+    const hasLeft = await withNotes(settings, location, (notes) => notes.hasDecided(arrivedBy!))
     return !hasLeft && !(await isSameLocation(settings, origin, settings.location))
   }
   const timeout = pause(settings.clock, ORIGIN_TIMEOUT_MS)
   const originAnswer = originHasOtherCopy().catch((error: unknown) =>
     isSojournError(error, 'STORE_FAILED') ? undefined : false,
   )
+  // Undefined if the origin does not answer.
   const hasOtherCopy = await Promise.race([originAnswer, timeout.over]).finally(timeout.end)
-  if (hasOtherCopy === undefined && arrival?.source !== undefined && arrival.source !== origin.identity())
+  if (hasOtherCopy === undefined && reservation?.source !== undefined && reservation.source !== origin.identity())
     throw new SojournError(
       'STORE_FAILED',
       `movedFrom: ${origin.placeName} does not answer, and location was filled from another address, as after a rehearsal. If location has the present sessions, remove movedFrom`,

@@ -1,25 +1,34 @@
 /**
- * The notes that record a region's move to another location (ADR 52). A *note* is a small named text in the storage,
- * written here with put-if-absent, so the first writer decides. The *switch* is the moment at which the move commits.
+ * The notes that record a region's move to another location (ADR 52). A *note* is a small named text in the storage.
+ *
+ * Processes can crash at any step of a move, and the others must still agree on where the region is. So the notes here
+ * are written with put-if-absent: the first writer decides, and everybody acts on the stored text. The *switch*, at
+ * which the region changes its location, is one such write ({@link MoveNotes.decideOutcome}).
  */
 import { type Random, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 
-/** The decision to move, which is stored in the old location. `attempt` is the id of the switch that succeeded. */
+/** The decision to move. It is stored in the old location, and then copied to the new one. */
 export interface Departure {
+  /** The id of the attempt at the switch that has succeeded. */
   readonly attempt: string
-  /** The id of the new location. `placeName`, a stored key, is its name for messages. */
+  /** The id of the new location. */
   readonly to: string
+  /** The name of the new location, for messages. */
   readonly placeName: string
   readonly shards: number
   /** True if the new shards are inside the same directory or database. */
   readonly isSplit: boolean
-  /** Set if the new location can lose writes in a failover: the old one is kept until then (ms since the epoch). */
+  /**
+   * The time until which the old location is kept, in ms since the epoch. Set only if the new location can lose writes
+   * in a failover.
+   */
   readonly keptUntil?: number | undefined
 }
 
-/** The reservation of the new location, which is stored there before anything is copied. */
-export interface Arrival {
+/** A move's claim to the new location, which is stored there before anything is copied. */
+export interface Reservation {
+  /** The id of the new location. */
   readonly id: string
   /** The id of the old location. */
   readonly from: string
@@ -29,17 +38,20 @@ export interface Arrival {
   readonly moves: number
 }
 
+/** The stored names of the notes. */
 export const NOTE = {
   /** A random id, which identifies a location however its address is spelled. */
   id: 'id',
   /** In the old location: the new one was reached once, so processes may now start while it is down. */
   leaving: 'leaving',
+  /** In the old location: the {@link Departure}. */
   departure: 'moved',
-  arrival: 'arrival',
+  /** In the new location: the {@link Reservation}. */
+  reservation: 'arrival',
   /** In the new location: every shard has a marker that keeps it from being opened before the switch. */
-  reserved: 'reserved',
+  shardsMarked: 'reserved',
   /** In the new location: a copy of the departure, written before the first call there. */
-  arrived: 'arrived',
+  arrivedBy: 'arrived',
   /** In the new location: an operator allows the old one to be erased early. */
   released: 'released',
   /** In the new location: the old one is erased. */
@@ -48,6 +60,7 @@ export const NOTE = {
   createdEmpty: 'new',
 } as const
 
+/** The outcome of an attempt that has failed. That of a successful one is its departure. */
 const STAYED = 'stayed'
 const outcomeNoteName = (attempt: string): string => `outcome-${attempt}`
 
@@ -63,7 +76,7 @@ const parseNote = <T>(text: string | undefined, field: keyof T): T | undefined =
 
 const parseOutcome = (text: string | undefined) => parseNote<Departure>(text === STAYED ? undefined : text, 'to')
 
-/** All that a location has noted about moves. See {@link NOTE} for the meanings. */
+/** All notes of a location about moves. {@link NOTE} has their meanings. */
 export type MoveState = Awaited<ReturnType<MoveNotes['readAll']>>
 
 /** The notes of one location. Every method may throw STORE_FAILED. */
@@ -75,7 +88,7 @@ export class MoveNotes {
   }
 
   /** Writes a note unless it exists, and returns its text. @throws INVALID_OPTION if the engine cannot do this */
-  async put(name: string, value: string | Departure | Arrival = ''): Promise<string> {
+  async put(name: string, value: string | Departure | Reservation = ''): Promise<string> {
     if (!this.#notes?.claim) return refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
     return this.#notes.claim(name, typeof value === 'string' ? value : JSON.stringify(value))
   }
@@ -84,29 +97,33 @@ export class MoveNotes {
     return (await this.#notes?.read(name)) !== undefined
   }
 
+  /** Reads the departure from this location or, with `NOTE.arrivedBy`, the one that has led here. */
   async departure(name: 'moved' | 'arrived' = NOTE.departure): Promise<Departure | undefined> {
     return parseNote<Departure>(await this.#notes?.read(name), 'to')
   }
 
-  /** @param proposal is stored first, unless the location is already reserved */
-  async arrival(proposal?: Arrival): Promise<Arrival | undefined> {
-    return parseNote<Arrival>(
-      await (proposal ? this.put(NOTE.arrival, proposal) : this.#notes?.read(NOTE.arrival)),
+  /**
+   * Reads this location's reservation.
+   * @param proposal is stored first, unless the location is already reserved
+   */
+  async reservation(proposal?: Reservation): Promise<Reservation | undefined> {
+    return parseNote<Reservation>(
+      await (proposal ? this.put(NOTE.reservation, proposal) : this.#notes?.read(NOTE.reservation)),
       'id',
     )
   }
 
   async readAll() {
-    const [id, isLeaving, departure, arrival, arrived, isReleased, isCleared] = await Promise.all([
+    const [id, isLeaving, departure, reservation, arrivedBy, isReleased, isCleared] = await Promise.all([
       this.#notes?.read(NOTE.id),
       this.has(NOTE.leaving),
       this.departure(),
-      this.arrival(),
-      this.departure(NOTE.arrived),
+      this.reservation(),
+      this.departure(NOTE.arrivedBy),
       this.has(NOTE.released),
       this.has(NOTE.cleared),
     ])
-    return { id, isLeaving, departure, arrival, arrived, isReleased, isCleared }
+    return { id, isLeaving, departure, reservation, arrivedBy, isReleased, isCleared }
   }
 
   /**
@@ -117,7 +134,7 @@ export class MoveNotes {
     return parseOutcome(await this.put(outcomeNoteName(attempt), proposal ?? STAYED))
   }
 
-  /** True if the departure was decided in this very storage, and not in a copy of it. */
+  /** True if a departure was decided in this very storage. One that was decided in a copy of it has no outcome here. */
   async hasDecided({ attempt }: Departure): Promise<boolean> {
     return parseOutcome(await this.#notes?.read(outcomeNoteName(attempt))) !== undefined
   }
@@ -127,7 +144,10 @@ export class MoveNotes {
     return (await this.put(`fate-${attempt}`, fate)) === fate
   }
 
-  /** Returns the region to this location, in the state of the switch. False if the location is not kept. */
+  /**
+   * Takes a departure back, so that the region is in this location again, with the sessions that it had at the switch.
+   * Returns false if the location is no longer kept.
+   */
   async undo(departure: Departure): Promise<boolean> {
     // Earlier versions erase without calling `decideFate`.
     if (departure.keptUntil === undefined || (await this.has('erased-0'))) return false

@@ -15,8 +15,8 @@ import { MOVE_STEP_MS } from '../shards/shards.js'
 import { SwitchAttempt } from './attempt.js'
 import { Coordinator, type MoveRequest, type MoveSummary, type ProgressReport, readMoveIntents } from './coordinator.js'
 import { Copies, closeAll, eraseAbandonedSplit } from './copies.js'
-import { RetryState } from './failures.js'
 import { type Departure, movedAwayError, NOTE } from './move-notes.js'
+import { RetryState } from './retry-state.js'
 import { isReserved, joinTarget, type MoveContext, type MoveDestination, type MoveTarget } from './target.js'
 
 /** The pause between attempts to reach the new location after the switch, while calls wait. */
@@ -28,7 +28,11 @@ const SWEEP_PAUSE_MS = 4_000
 
 export interface MoveOptions extends MoveContext {
   readonly onStatusChange: () => void
-  /** Called when the region has moved. @param next an error if this process cannot follow */
+  /**
+   * Called when the region has moved.
+   * @param next this process's membership in the new location, or an error if it cannot follow
+   * @param reserved the shards that it has filled there, and whose leases it has
+   */
   readonly onSwitched: (next: Membership | SojournError, reserved: ReservedShards, departure: Departure) => void
 }
 
@@ -47,22 +51,28 @@ const desiredDestinationOf = ({ settings, current, host }: MoveOptions): MoveDes
 
 export class Move {
   readonly #options: MoveOptions
+  /** Where this process wants the region to move. Undefined if it wants no move; it may still have to follow one. */
   readonly #destination: MoveDestination | undefined
   readonly #task: Task
   readonly #sweepTask: Task
+  /** The shards that {@link #sweepCopies} has checked. */
   readonly #sweptShards = new WeakSet<OwnShard>()
   readonly #coordinator: Coordinator
+  /** The new location, once this process has joined it. */
   #target: MoveTarget | undefined
   #copies: Copies | undefined
+  /** The latest attempt at the switch, which may be over. */
   #attempt: SwitchAttempt | undefined
   readonly #joinFailures: RetryState
   readonly #stepFailures: RetryState
   /** The region's progress, as the coordinator last reported it. */
   #summary: MoveSummary | undefined
+  /** Set from the departure on. Resolves when this process has followed the region, or has failed to. */
   #followingMove: Promise<void> | undefined
   #isStarted = false
-  /** On the monotonic clock. 0 if the next step is due at once. */
+  /** The monotonic time before which no step begins. 0 if the next step is due at once. */
   #nextStepAt = 0
+  /** True once a linked region is known to have the number of shards that this one is splitting into. */
   #hasSplitPeer = false
 
   /** @throws INVALID_OPTION */
@@ -82,7 +92,7 @@ export class Move {
     return this.#destination !== undefined && this.#destination.shards > this.#options.current.shards.count
   }
 
-  /** Undefined while no process wants to move. */
+  /** The status of the move, as this process sees it. Undefined while no process wants to move. */
   get status(): MoveStatus | undefined {
     const intents = readMoveIntents(this.#options.current)
     const shards = this.#destination?.shards ?? intents.shards
@@ -117,6 +127,7 @@ export class Move {
     this.#copies = new Copies(this.#options, this.#target, () => this.requestStep())
   }
 
+  /** Begins to take steps. Without a destination, it sweeps up after cancelled splits instead. */
   start(): void {
     const { current, host } = this.#options
     this.#isStarted = true
@@ -146,10 +157,12 @@ export class Move {
     this.requestStep()
   }
 
+  /** Takes one step, if one is due. A failure is recorded for the status, and the next step tries again. */
   async step(): Promise<void> {
     const now = this.#options.settings.clock.monotonic()
     if (!this.isActive || this.#task.isBusy || this.#task.isClosed || now < this.#nextStepAt) return
-    // The loop runs more often while calls wait, so steps are throttled: to half its period, as timers are not exact.
+    // The loop of `Shards` runs more often while calls wait, so steps are throttled. The pause is only half of the
+    // loop's period, because a timer that fires a little early would otherwise skip a step.
     this.#nextStepAt = now + MOVE_STEP_MS / 2
     try {
       await this.#task.track(this.#step())
@@ -161,6 +174,7 @@ export class Move {
     if (this.#nextStepAt === 0) this.requestStep()
   }
 
+  /** Follows a departure if there is one. Otherwise, it keeps the target joined, and coordinates if shard 0 is here. */
   async #step(): Promise<void> {
     const { current } = this.#options
     const departure = await current.notes.departure()
@@ -169,10 +183,11 @@ export class Move {
     const isEmptied = this.#target !== undefined && !(await isReserved(this.#target))
     if (this.#task.isClosed || this.#followingMove) return
     // Somebody has emptied the target. Unless a switch is under way, leave it, so that it is reserved again below.
-    if (isEmptied && this.#attempt?.isOver !== false) await this.#leaveTarget()
+    if (isEmptied && !this.#isAttempting) await this.#leaveTarget()
     if (this.#target === undefined && !this.#joinFailures.isBackingOff)
       await this.#joinTarget(this.#destination).catch((error: unknown) => this.#joinFailures.recordFailure(error))
     if (this.#target === undefined) return
+    // Copying begins only when all processes want the same move.
     const mayBegin = readMoveIntents(current).disagreements.length === 0
     if (mayBegin && !this.#copies!.mayBegin) this.#copies!.wake()
     this.#copies!.mayBegin = mayBegin
@@ -182,7 +197,12 @@ export class Move {
     this.#summary = this.#coordinator.summary
   }
 
-  /** Answers a request of the coordinator. */
+  /** True while an attempt at the switch is under way. */
+  get #isAttempting(): boolean {
+    return this.#attempt !== undefined && !this.#attempt.isOver
+  }
+
+  /** Answers a request of the coordinator: to freeze, to act on the outcome, or to report this process's progress. */
   async answer(request: MoveRequest): Promise<unknown> {
     if (request.move === 'seal') return this.#freeze(request.attempt)
     if (request.move === 'decided') {
@@ -197,13 +217,17 @@ export class Move {
     return { target: this.#target?.id, shards, failure, isBehind: this.#hasSplitPeer } satisfies ProgressReport
   }
 
-  /** A fresh copy of the region, as in a rehearsal, lists this process, and so tells it of a move of that copy. */
+  /**
+   * True if an announced departure is this region's. In a rehearsal, the roster of a fresh copy of the database still
+   * lists this process, so the copy's coordinator announces its move to us, too.
+   */
   async #isOwnDeparture(departure: Departure): Promise<boolean> {
     return departure.to === this.#target?.id || this.#options.current.notes.hasDecided(departure)
   }
 
+  /** Begins this process's part in an attempt at the switch. Resolves to the numbers of its frozen shards. */
   #freeze(id: string): Promise<number[]> {
-    const canFreeze = this.#attempt?.isOver !== false && !this.#task.isClosed && this.#followingMove === undefined
+    const canFreeze = !this.#isAttempting && !this.#task.isClosed && this.#followingMove === undefined
     if (!this.#target || !this.#copies || !canFreeze)
       throw new SojournError('UNAVAILABLE', 'a process is not ready for the switch')
     this.#attempt = new SwitchAttempt(id, this.#copies, (departure) => this.onDeparture(departure))
@@ -215,10 +239,15 @@ export class Move {
     if (this.#isStarted) this.#followingMove ??= this.#follow(departure, this.#attempt?.commit(departure) ?? new Map())
   }
 
+  /**
+   * Joins the new location, records the switch in both locations, and hands over to `onSwitched`. Calls wait meanwhile,
+   * so a failure of the storage is retried quickly.
+   */
   async #follow(departure: Departure, reservedShards: ReservedShards): Promise<void> {
     const { current, onSwitched } = this.#options
     const recordDeparture = () => current.notes.put(NOTE.departure, departure)
-    // The old location may be gone, so this write may fail. A split is found only by it, so it is awaited below.
+    // After a move, the old location may be gone, so this write may fail. After a split, the note is the only way to
+    // find the new shards, so it is awaited below.
     if (!departure.isSplit) recordDeparture().catch(() => {})
     // A running step may be joining the target.
     if (this.#target === undefined) await this.#task.idle()
@@ -226,7 +255,7 @@ export class Move {
       try {
         const target = await this.#joinDestination(departure)
         await Promise.all([
-          target.membership.notes.put(NOTE.arrived, departure),
+          target.membership.notes.put(NOTE.arrivedBy, departure),
           departure.isSplit && recordDeparture(),
         ])
         this.#target = undefined
@@ -271,6 +300,7 @@ export class Move {
     await copies?.betweenRounds(() => copies.dropAll())
   }
 
+  /** Erases the copies that a cancelled split has left of this process's shards. They would keep ended sessions. */
   async #sweepCopies(): Promise<void> {
     for (const ownShard of this.#options.current.shards.all) {
       if (this.#sweepTask.isClosed) return

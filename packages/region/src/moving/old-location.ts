@@ -10,16 +10,10 @@ import type { Membership, RegionContext } from '../membership.js'
 import type { RegionSettings } from '../options.js'
 import type { StorageLocation } from '../storage-location.js'
 import { eraseShard } from './copies.js'
-import { errorMessage } from './failures.js'
-import {
-  type FoundLocation,
-  isOriginUnerased,
-  readHistory,
-  type UsedLocation,
-  withNotes,
-  withStorage,
-} from './locate.js'
+import { type FoundLocation, isOriginUnerased, readHistory, type UsedLocation } from './locate.js'
 import { type Departure, MoveNotes, NOTE, UNDO_ADVICE } from './move-notes.js'
+import { errorMessage } from './retry-state.js'
+import { withNotes, withStorage } from './storage-visits.js'
 
 /** Names the note (a small record in the storage) which says that a shard in the new location has lost data. */
 const lossNoteName = ({ attempt }: Departure): string => `incomplete-${attempt}`
@@ -34,24 +28,24 @@ export class OldLocation {
   status: MoveStatus | undefined
   readonly #context: RegionContext
   readonly #membership: Membership
-  /** The decision of the move. Undefined once the old location is erased. */
+  /** The departure by which the region has left the old location. Undefined once that is erased. */
   #departure: Departure | undefined
   #stepCount = 0
-  /** On the monotonic clock. */
+  /** The monotonic time at which the next step is due. */
   #nextStepAt = 0
 
   /** @param total the number of records that were copied */
   constructor(
     context: RegionContext,
     membership: Membership,
-    { arrived, mustErase }: Partial<FoundLocation>,
+    { arrivedBy, mustErase }: Partial<FoundLocation>,
     total = 0,
   ) {
     const { located, shards } = membership
     const hasMovedIn = context.settings.movedFrom !== undefined && located.target === undefined
     this.#context = context
     this.#membership = membership
-    this.#departure = arrived
+    this.#departure = arrivedBy
     if (!mustErase && !hasMovedIn) return
     const to = hasMovedIn ? located.location.placeName : undefined
     const state = mustErase && !context.host.isCommand ? 'erasing' : 'done'
@@ -59,10 +53,12 @@ export class OldLocation {
     if (state === 'erasing' && this.#keptUntil) this.status = { ...this.status, keptUntil: this.#keptUntil }
   }
 
+  /** True until the old location is erased, and so also while it is kept. */
   get #isPending(): boolean {
     return this.status?.state === 'erasing'
   }
 
+  /** True if {@link step} should be called now. */
   get isDue(): boolean {
     return this.#isPending && this.#context.settings.clock.monotonic() >= this.#nextStepAt
   }
@@ -73,15 +69,21 @@ export class OldLocation {
     return this.#context.settings.clock.now() < keptUntil ? keptUntil : undefined
   }
 
-  /** Refuses to open a shard that this move did not complete, and prevents the erasure. @throws STORE_CORRUPT */
+  /**
+   * Checks that a shard which is about to open has everything that the switch gave it. A failover of the new database
+   * can lose that. The shard is then refused, and a note prevents the erasure, so that an operator can undo the move.
+   * @param marker the shard's move marker, which names the attempt that has filled it
+   * @throws STORE_CORRUPT
+   */
   async checkFilled(marker: MoveMarker | undefined): Promise<void> {
-    const arrived = this.#departure
+    const departure = this.#departure
     // Once the old location is gone, an emptied database is just an empty region, which its peers refill.
-    const mayBeEmpty = arrived?.keptUntil === undefined || (!this.#isPending && this.#keptUntil === undefined)
-    const isFromThisSwitch = !arrived || !marker?.filledFor || marker.filledFor === arrived.attempt
-    if (marker ? marker.stateRow && isFromThisSwitch : mayBeEmpty) return
+    const mayBeEmpty = departure?.keptUntil === undefined || (!this.#isPending && this.#keptUntil === undefined)
+    const isFromThisSwitch = !departure || !marker?.filledFor || marker.filledFor === departure.attempt
+    const isIntact = marker ? marker.stateRow && isFromThisSwitch : mayBeEmpty
+    if (isIntact) return
     if (this.status && this.#isPending) this.status = { ...this.status, keptUntil: undefined, reasons: [LOSS_MESSAGE] }
-    if (arrived) await this.#membership.notes.put(lossNoteName(arrived))
+    if (departure) await this.#membership.notes.put(lossNoteName(departure))
     throw new SojournError('STORE_CORRUPT', LOSS_MESSAGE)
   }
 
@@ -111,19 +113,22 @@ export class OldLocation {
     return this.#keptUntil && !(await notes.has(NOTE.released)) ? this.#keptUntil : undefined
   }
 
-  /** Returns false if the erasure must be retried. */
+  /** Erases all earlier locations. Returns false if that must be retried. */
   async #erase(signal: AbortSignal): Promise<boolean> {
     const { settings } = this.#context
     const { notes, located } = this.#membership
-    // A failover may have lost just this note.
-    if (this.#departure) await notes.put(NOTE.arrived, this.#departure)
+    // Write the note of the switch again, because a failover may have lost that note and nothing else.
+    if (this.#departure) await notes.put(NOTE.arrivedBy, this.#departure)
     // After a split inside `movedFrom`, the region is still there, so only that split is cleaned up.
     if (located.target) return eraseSources({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), signal)
     return eraseSources(settings, settings.location, signal)
   }
 }
 
-/** Returns false if another process holds a shard, because it is erasing it or has not closed it yet. */
+/**
+ * Erases the shards of one location, and notes each, so that no other process repeats it. Returns false if another
+ * process has one of them, because it is erasing that shard or has not closed it yet.
+ */
 const eraseShards = async (storage: SharedStorage, signal: AbortSignal): Promise<boolean> => {
   const notes = new MoveNotes(storage)
   let isDone = true
@@ -147,7 +152,11 @@ const sourcesOf = async (settings: RegionSettings, history: readonly UsedLocatio
   return origin && (await origin.exists()) ? readHistory(settings, origin) : []
 }
 
-/** Rules out an undo. @throws STORE_FOREIGN unless the region has left this very storage, and not a copy of it */
+/**
+ * Records in the old location that it will be erased, which rules out an undo.
+ * @throws STORE_FOREIGN if the move was undone, or if the region has left a copy of this storage and not the storage
+ *   itself
+ */
 const commitToErasure = async (notes: MoveNotes, departure: Departure): Promise<void> => {
   if (!(await notes.hasDecided(departure)) || !(await notes.decideFate(departure, 'erased')))
     throw new SojournError('STORE_FOREIGN', 'it holds a region that has not left by this move')
@@ -161,13 +170,15 @@ const commitToErasure = async (notes: MoveNotes, departure: Departure): Promise<
  */
 const eraseSources = async (settings: RegionSettings, root: StorageLocation, signal: AbortSignal) => {
   const history = await readHistory(settings, root)
+  // The reason why the origin could not be erased, if there is one. It continues a sentence about `movedFrom`.
   let problem = root === settings.location && !settings.movedFrom && 'was removed before the move was done'
-  for (const [index, { location, arrival, arrived, isCleared }] of history.entries()) {
-    const sources = arrived && !isCleared ? await sourcesOf(settings, history, index) : []
-    const isCopy = sources.length > 0 && !!arrival?.source && arrival.source !== sources.at(-1)!.location.identity()
+  for (const [index, { location, reservation, arrivedBy, isCleared }] of history.entries()) {
+    const sources = arrivedBy && !isCleared ? await sourcesOf(settings, history, index) : []
+    const isCopy =
+      sources.length > 0 && !!reservation?.source && reservation.source !== sources.at(-1)!.location.identity()
     if (isCopy) problem = 'is a copy of the old location, or has another address'
     if (sources.length === 0 || isCopy) continue
-    await withNotes(settings, sources.at(-1)!.location, (notes) => commitToErasure(notes, arrived!))
+    await withNotes(settings, sources.at(-1)!.location, (notes) => commitToErasure(notes, arrivedBy!))
     for (const source of sources)
       if (!(await withStorage(settings, source.location, (storage) => eraseShards(storage, signal)))) return false
     await withNotes(settings, location, (notes) => notes.put(NOTE.cleared))

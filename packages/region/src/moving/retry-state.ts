@@ -1,4 +1,7 @@
-/** Tracks the consecutive failures of a step that a move retries: its last error for the status, and its backoff. */
+/**
+ * Tracks the consecutive failures of a step that a move retries. A move never gives up, because the region serves on in
+ * its old location. So a failure shows in the move's status, is reported once, and delays the next attempt.
+ */
 import { backoffMs } from '@sojourn/core/internal'
 import type { MoveContext } from './target.js'
 
@@ -8,7 +11,7 @@ const MAX_RETRY_MS = 60_000
 export const errorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 export class RetryState {
-  /** The message of the last error. Undefined after a success. */
+  /** The message of the last error. The caller resets it to undefined after a success. */
   lastMessage: string | undefined
   /** The time to wait before the next attempt. */
   pauseMs = 0
@@ -24,7 +27,7 @@ export class RetryState {
     return this.lastMessage !== undefined && this.#context.settings.clock.monotonic() < this.#failedAt + this.pauseMs
   }
 
-  /** Reports the error as a fault, unless it repeats the previous one. */
+  /** Counts a failure, and lengthens the pause. The error is reported unless its message repeats the previous one. */
   recordFailure(error: unknown, message = errorMessage(error)): void {
     if (message !== this.lastMessage) this.#context.onError(error)
     this.#failureCount = this.lastMessage === undefined ? 1 : this.#failureCount + 1

@@ -1,13 +1,19 @@
-/** Implements `sojourn move release`, which erases a move's old location early, and `undo`, which returns to it. */
+/**
+ * Implements two commands for the time after a move, while the old location is still kept (`old-location.ts`). `sojourn
+ * move release` lets the processes erase it early. `sojourn move undo` returns the region to it.
+ *
+ * Both work on the notes in the storage alone, because the region may be unable to start.
+ */
 import { isSojournError, refuseOption } from '@sojourn/core/internal'
 import { regionAt } from '../attach.js'
 import type { RegionOptions } from '../options.generated.js'
 import { type RegionSettings, resolveRegion } from '../options.js'
 import type { StorageLocation } from '../storage-location.js'
-import { type UsedLocation, withNotes, withStorage } from './locate.js'
+import type { UsedLocation } from './locate.js'
 import { movedAwayError, NOTE, releaseOldLocation } from './move-notes.js'
+import { withNotes, withStorage } from './storage-visits.js'
 
-/** No process is contacted, so any secret will do. */
+/** Satisfies the check of the options. No process is contacted, so the secret is never used. */
 const PLACEHOLDER_SECRET = 'x'.repeat(32)
 
 type Location = RegionOptions['location']
@@ -44,29 +50,53 @@ export const settleMove = async (
   })
   const last = history.at(-1)
   if (last?.departure && !last.departure.isSplit) throw movedAwayError(last.departure)
-  if (choice === 'release') {
-    if (!last?.arrived || last.departure) return refuseOption('location', 'no move has arrived there yet')
-    return withStorage(settings, last.location, releaseOldLocation)
-  }
-  // Only the last step can be undone, and the operator must have named that one.
+  return choice === 'release' ? release(settings, last) : undo(settings, history)
+}
+
+/** Allows the erasure of the location from which the region came to `last`. */
+const release = async (settings: RegionSettings, last: UsedLocation | undefined): Promise<void> => {
+  if (!last?.arrivedBy || last.departure) return refuseOption('location', 'no move has arrived there yet')
+  await withStorage(settings, last.location, releaseOldLocation)
+}
+
+/** Returns the region to where it was before its last move or split. @param history that of the option `location` */
+const undo = async (settings: RegionSettings, history: readonly UsedLocation[]): Promise<void> => {
+  const { oldLocation, departure } = await findLastStep(settings, history)
+  await checkStopped(settings, history.at(-1))
+  if (!(await withNotes(settings, oldLocation, (notes) => notes.undo(departure))))
+    refuseOption('location', 'the place before the last move or split is released, and its sessions are erased')
+  const reservation = history[0]?.reservation
+  if (departure.isSplit || reservation?.id !== departure.to) return
+  // The abandoned location would miss later logouts, so it gets a departure, which keeps it from being served again.
+  const wayBack = { ...departure, to: reservation.from, placeName: oldLocation.placeName, keptUntil: undefined }
+  await withNotes(settings, settings.location, (notes) => notes.put(NOTE.departure, wayBack))
+}
+
+/**
+ * Returns the region's last move or split, which is the only one that can be undone. The operator must have meant that
+ * one: a move with `movedFrom`, and a split without.
+ * @throws INVALID_OPTION, STORE_MOVED
+ */
+const findLastStep = async (settings: RegionSettings, history: readonly UsedLocation[]) => {
   const split = history.findLast((entry) => entry.departure)
-  if (split && movedFrom) refuseOption('movedFrom', 'the region has been split since. To undo the split, leave it out')
+  if (split && settings.movedFrom)
+    refuseOption('movedFrom', 'the region has been split since. To undo the split, leave it out')
   const step = split ?? (await readReachableHistory(settings, await settings.movedFrom?.())).at(-1)
   if (!step) return refuseOption('movedFrom', 'no split is left to undo: give the location that the region has left')
   const { location: oldLocation, departure } = step
   if (!departure) return refuseOption('movedFrom', 'the region is there, so there is nothing to undo')
   if (!departure.isSplit && departure.placeName !== settings.location.placeName) throw movedAwayError(departure)
-  const roster = last && !last.departure && (await withStorage(settings, last.location, (storage) => storage.renew()))
+  return { oldLocation, departure }
+}
+
+/** @throws INVALID_OPTION if processes still run in the location that the region has moved to */
+const checkStopped = async (settings: RegionSettings, last: UsedLocation | undefined): Promise<void> => {
+  if (last === undefined || last.departure) return
+  const { members } = await withStorage(settings, last.location, (storage) => storage.renew())
   // This command is itself one of the members.
-  if (roster && roster.members.length > 1)
+  if (members.length > 1)
     refuseOption(
       'location',
       'the region is running. Stop its processes first. One that was killed counts for two leases',
     )
-  if (!(await withNotes(settings, oldLocation, (notes) => notes.undo(departure))))
-    refuseOption('location', 'the place before the last move or split is released, and its sessions are erased')
-  // The abandoned location would miss later logouts, so it must never be served again.
-  if (departure.isSplit || history[0]?.arrival?.id !== departure.to) return
-  const wayBack = { ...departure, to: history[0].arrival.from, placeName: oldLocation.placeName, keptUntil: undefined }
-  await withNotes(settings, settings.location, (notes) => notes.put(NOTE.departure, wayBack))
 }
