@@ -1,7 +1,10 @@
 /**
- * Encodes and decodes the document inside a record (the layout is in SPEC.md). An encoded document has a table of
- * actors, its heads, and the fields of its root map. Actors are the ids of writers, and heads are the latest changes.
- * Heads and operations refer to actors by their index in the table.
+ * Converts between the bytes of a document (layout.ts) and its structure in memory (live.ts). This is the general path,
+ * which handles every document.
+ *
+ * Bytes from a peer or a damaged disk must not become a state that no sequence of writes could reach, so reading
+ * validates everything. Bytes that have passed that once are *trusted*. They are read without the checks, and their
+ * nested maps stay encoded until they are used ({@link EncodedNode}).
  */
 
 import { afterUint, ByteReader, type ByteWriter, uintAt } from '../../encoding/bytes.js'
@@ -38,6 +41,7 @@ export const forEachHeadWord = (document: Uint8Array, visit: (word: number) => v
   }
 }
 
+/** Appends the bytes of a document to `out`. */
 export const writeDocument = (out: ByteWriter, fold: FoldedDocument): ByteWriter => {
   const actorIndexes = new Map<ActorId, number>()
   out.uint(fold.seen.size)
@@ -51,9 +55,14 @@ export const writeDocument = (out: ByteWriter, fold: FoldedDocument): ByteWriter
   return out
 }
 
+/**
+ * Writes the fields of a map.
+ * @param map the operation that created the map. Undefined for the root
+ */
 const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: ActorIndexes, map?: LiveMap): void => {
   out.uint(registers.size)
-  // Unchanged maps are copied as bytes. `runStart`..`runEnd` collects adjacent ones for a single copy.
+  // A map that is still encoded has not changed, so its bytes are copied. Neighbours are collected in the run from
+  // `runStart` to `runEnd`, and copied at once.
   let runStart: EncodedNode | undefined
   let runEnd: EncodedNode | undefined
   registers.forEach((register, key) => {
@@ -80,7 +89,10 @@ export const readDocument = (reader: ByteReader, maxKeyBytes: number, trusted?: 
   return { seen, heads, registers: readRegisters(reader, context, ROOT_MAP) }
 }
 
-/** Validates a document like {@link readDocument}, but copies none of its texts and bytes. Returns a view of it. */
+/**
+ * Validates a document like {@link readDocument}, but copies none of its texts and bytes. Returns the bytes from the
+ * document's start on, without copying them.
+ */
 export const checkDocument = (reader: ByteReader, maxKeyBytes: number): Uint8Array => {
   const bytes = reader.rest
   const { actors, seen } = readFrontier(reader)
@@ -95,14 +107,18 @@ export const checkDocument = (reader: ByteReader, maxKeyBytes: number): Uint8Arr
 class EncodedNode extends MapNode {
   readonly #context: DecodeContext
   readonly #enclosing: EnclosingMap
-  /** The offsets of its key, of its fields, and of their end. */
+  /** The offset of the key under which the map is stored. */
   readonly #keyAt: number
+  /** The offset of the number of its fields. */
   readonly #fieldsAt: number
+  /** The offset after its last field. */
   readonly #endAt: number
   readonly #latestTime: number
+  /** The position in its list, if the map is a list's element (arrays/list.ts). */
   readonly #position: string | undefined
   #registers: Registers | undefined
 
+  /** Skips the map's fields, and remembers where they are. @param reader stands at the number of the fields */
   constructor(
     reader: ByteReader,
     context: DecodeContext,
@@ -121,7 +137,7 @@ class EncodedNode extends MapNode {
     cursor.latestTime = 0
     let fields = cursor.uint()
     let position: string | undefined
-    // Every read of a list needs the position, so decode that if the element has the usual two fields. Skip the rest.
+    // Every read of a list sorts its elements, so the position is decoded now if this looks like an element.
     if (fields === 2 && cursor.isAtSingleOpField(POSITION) && cursor.skipToValue() === SCALAR.text) {
       reader.skip(cursor.at - reader.offset)
       position = reader.text(reader.left)
@@ -136,7 +152,8 @@ class EncodedNode extends MapNode {
     reader.skip(this.#endAt - reader.offset)
   }
 
-  // TypeScript does not let a getter override a field.
+  // `registers` decodes the fields at its first use. TypeScript does not let a getter override a field, so the getter
+  // is defined by hand.
   static {
     Object.defineProperty(EncodedNode.prototype, 'registers', {
       get(this: EncodedNode): Registers {
@@ -166,6 +183,7 @@ class EncodedNode extends MapNode {
     return this.#context.actors.every((actor, at) => actorIndexes.get(actor) === at)
   }
 
+  /** True if the bytes of `next` directly follow this node's in the same document. */
   precedes(next: EncodedNode): boolean {
     return this.#context === next.#context && this.#endAt === next.#keyAt
   }
@@ -189,13 +207,15 @@ export const decodeMapAt = (bytes: Uint8Array, at: number): MapNode => {
 /** Reads only the actors and heads, which say which changes a document includes. The bytes must be trusted. */
 export const decodeFrontier = (bytes: Uint8Array): Frontier => readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
 
+/** Reads and validates the table of actors and the heads. */
 const readFrontier = (reader: ByteReader): Frontier & { readonly actors: readonly ActorId[] } => {
   const actors: ActorId[] = []
   const seen = new Map<ActorId, ActorProgress>()
   for (let count = reader.uint(reader.left); count > 0; count--) {
     const actor = reader.hex(ACTOR_BYTES)
     actors.push(actor)
-    const { seq, maxOp } = { seq: reader.uint(MAX_COUNTER), maxOp: reader.uint(MAX_COUNTER) }
+    const seq = reader.uint(MAX_COUNTER)
+    const maxOp = reader.uint(MAX_COUNTER)
     if (seq === 0 || maxOp < seq) reader.fail('an actor has changes without operations')
     seen.set(actor, { seq, maxOp })
   }
@@ -205,13 +225,14 @@ const readFrontier = (reader: ByteReader): Frontier & { readonly actors: readonl
     const actor = actors[reader.uint()] ?? reader.fail('an unknown actor')
     const head: Head = { actor, seq: reader.uint(), hash: reader.hex(HASH_BYTES) }
     if (heads.length > 0 && heads[heads.length - 1]!.hash >= head.hash) reader.fail('the heads are not in order')
-    // No document could contain such a change.
+    // A head is a change that the document includes, so the table of actors must cover it.
     if (head.seq === 0 || head.seq > seen.get(actor)!.seq) reader.fail('a head is ahead of its actor')
     heads.push(head)
   }
   return { actors, seen, heads }
 }
 
+/** The state that all steps of reading one document share. */
 interface DecodeContext {
   readonly actors: readonly ActorId[]
   readonly seen: ReadonlyMap<ActorId, ActorProgress>
@@ -235,6 +256,7 @@ interface EnclosingMap {
 }
 const ROOT_MAP: EnclosingMap = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
 
+/** Reads the fields of a map, each with its operations in the order of their ids. */
 const readRegisters = (reader: ByteReader, context: DecodeContext, enclosing: EnclosingMap): Registers => {
   const registers = new Map<string, Register>()
   for (let count = reader.uint(reader.left); count > 0; count--) {
@@ -259,6 +281,10 @@ const readKey = (reader: ByteReader, { maxKeyBytes, trusted }: DecodeContext): s
   return trusted ? text : (internSegment(text) ?? reader.fail(segmentFault(text)!))
 }
 
+/**
+ * Writes an operation with its value.
+ * @param map the operation that created the enclosing map. Undefined in the root, or to write the time in any case
+ */
 export const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes, map: LiveMap | undefined): void => {
   out.uint(actorIndexes.get(op.actor)!).uint(op.counter)
   // The time is omitted if a reader can infer it: the map's time for an operation that came with the map, otherwise 0.
@@ -275,17 +301,23 @@ export const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes,
   for (const [actor, by] of op.increments ?? []) out.uint(actorIndexes.get(actor)!).int(by)
 }
 
-/** Writes all that precedes a map's fields. @param laterOps how many more operations the change has that created it */
+/**
+ * Writes the part of a map's value that precedes its fields.
+ * @param laterOps the number of operations that follow the map's own in the change that created it
+ */
 export const writeMapHeader = (out: ByteWriter, isFresh: boolean, laterOps: number, overwritten: SummaryMap): void =>
   writeInitialValues(out.u8(SCALAR.map).u8(Number(isFresh)).uint(laterOps), overwritten)
 
-/** @param keyAt the offset of the key, given if a map that is its only value may stay encoded */
+/**
+ * Reads an operation with its value.
+ * @param keyAt the offset of the field's key. It is given only if a map in this operation may stay encoded
+ */
 const readOp = (reader: ByteReader, context: DecodeContext, enclosing: EnclosingMap, keyAt?: number): LiveOp => {
   const { actors, seen } = context
   const actor = actors[reader.uint()] ?? reader.fail('an unknown actor')
   const { maxOp } = seen.get(actor)!
   const counter = reader.uint()
-  // This also applies in the root, because peers refuse a change that overwrites an operation with number 0.
+  // In the root, this refuses the number 0. Peers would refuse a change that overwrites such an operation.
   if (counter <= enclosing.counter) reader.fail('an operation is not later than the map that it is in')
   if (counter > maxOp) reader.fail('an operation is ahead of its actor')
   let type = reader.u8()
@@ -313,7 +345,10 @@ const readOp = (reader: ByteReader, context: DecodeContext, enclosing: Enclosing
   return liveOp(counter, actor, value, increments, time)
 }
 
-/** @param map on entry, its `end` is an upper bound, the last operation of its actor. It is set to the stored value */
+/**
+ * Reads the value of a map.
+ * @param map the map itself. On entry, its `end` is only an upper bound, and this function sets it to the stored value
+ */
 const readMap = (reader: ByteReader, context: DecodeContext, map: EnclosingMap, keyAt: number | undefined): MapNode => {
   if (map.depth > MAX_MAP_DEPTH) reader.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
   const isFresh = reader.flag()
@@ -360,6 +395,7 @@ export const writeScalar = (out: ByteWriter, value: Scalar): void => {
   else out.u8(SCALAR.float).f64(value)
 }
 
+/** Reads a value other than a map. Each value has one valid encoding, so that equal documents have equal bytes. */
 const readScalar = (reader: ByteReader, type: number, { trusted, isDiscarded }: DecodeContext): Scalar => {
   switch (type) {
     case SCALAR.null:

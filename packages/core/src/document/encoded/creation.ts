@@ -1,6 +1,9 @@
 /**
- * The fast path for new sessions: encodes a document (see codec.ts) directly from the caller's data, without computing
- * edits or building it in memory. The Automerge change that creates it is encoded only to get its hash.
+ * The fast path for new sessions: encodes a document (layout.ts) directly from the caller's data.
+ *
+ * The general path would compute edits against an empty document, apply them in memory, and encode the result. A new
+ * document needs none of that, because it has one actor, one change, and no concurrent values. That change is still
+ * encoded in Automerge's format, but only to get its hash.
  */
 
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
@@ -18,6 +21,7 @@ import { TIME_PREFIX } from './layout.js'
 
 export type CreationOptions = Pick<DiffOptions, 'maxDepth' | 'maxBytes' | 'maxKeyBytes' | 'atomic' | 'merge'>
 
+/** Shared by all calls, so that a creation allocates no buffer. */
 const writer = new ByteWriter(BLOCK_BYTES)
 
 /**
@@ -52,7 +56,10 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
 const withoutRoot = (atomic: PointerSet | undefined): PointerSet | undefined =>
   atomic?.has('') ? { has: (path) => path !== '' && atomic.has(path) } : atomic
 
-/** Takes the general path, which writes the arrays in `merge` as lists that merge with a concurrent creation's. */
+/**
+ * Creates a document by the general path. Only that writes the arrays in `merge` as lists, whose elements merge with
+ * those of a concurrent creation.
+ */
 const createWithLists = (data: unknown, actor: ActorId, options: CreationOptions, time: number): Uint8Array => {
   const mutateOptions = { timeAfter: () => time, maxKeyBytes: options.maxKeyBytes }
   const fold = mutate(EMPTY_FOLD, actor, editsFor(data, options), mutateOptions)?.fold ?? EMPTY_FOLD
@@ -62,7 +69,9 @@ const createWithLists = (data: unknown, actor: ActorId, options: CreationOptions
 
 /**
  * Writes the fields of a map, with their operations numbered as in {@link appendOps}. Returns the last number.
- * @param end the last operation of the whole change
+ * @param previousCounter the number of the operation before the first field's
+ * @param end the number of the last operation of the whole change
+ * @param time given only for the root, because the fields of a nested map inherit its time
  */
 const writeFields = (map: ContentMap, previousCounter: number, end: number, time?: number): number => {
   let counter = previousCounter
@@ -76,7 +85,7 @@ const writeFields = (map: ContentMap, previousCounter: number, end: number, time
       counter = writeFields(value, counter, end)
     } else {
       writeScalar(writer, value)
-      // The counter has no increments yet.
+      // The number of actors that have incremented the integer.
       if (isInteger(value)) writer.u8(0)
     }
   }

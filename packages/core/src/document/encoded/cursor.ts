@@ -1,14 +1,21 @@
 /**
- * Walks an encoded document to find actors, heads and fields without decoding it. The fast paths use
- * it to read and change a field in place. It validates only that each step ends within the bytes.
+ * Moves through an encoded document (layout.ts) without decoding it. The fast paths use it to find a field, and then
+ * read or change that field in place.
+ *
+ * Unlike the reader of `codec.ts`, it builds no values and does not validate the document. It checks only enough to
+ * make sure that every loop ends on malformed bytes.
  */
 
 import { hexAt } from '../../encoding/hex.js'
 import { SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
 
-/** Thrown and caught by a fast path, if the edit or the document needs the general one. */
+/**
+ * Thrown inside a fast path when it meets a case that it does not handle. The fast path's entry catches it, and the
+ * general path takes over. It is a symbol because an `Error` would capture a stack.
+ */
 export const NOT_IN_PLACE = Symbol('not in place')
 
+/** Returns a value, or throws {@link NOT_IN_PLACE} if it is undefined or false. Also used to assert a condition. */
 export const orGiveUp = <T>(value: T | undefined | false): T => {
   if (value === undefined || value === false) throw NOT_IN_PLACE
   return value
@@ -17,6 +24,7 @@ export const orGiveUp = <T>(value: T | undefined | false): T => {
 /** A read position in an encoded document. */
 export class DocumentCursor {
   readonly bytes: Uint8Array
+  /** The offset of the next byte. Callers may set it. */
   at = 0
   /** The latest time of the visited operations. */
   latestTime = 0
@@ -25,12 +33,13 @@ export class DocumentCursor {
     this.bytes = bytes
   }
 
+  /** Reads an unsigned integer in LEB128: seven bits a byte, the lowest first. */
   uint(): number {
     const byte = this.bytes[this.at++]!
     return byte < 0x80 ? byte : this.#longUint(byte)
   }
 
-  /** A separate method, so that V8 inlines {@link uint} into the loops that skip fields. */
+  /** Reads the rest of an integer of several bytes. It is separate so that V8 inlines {@link uint} into loops. */
   #longUint(firstByte: number): number {
     let value = firstByte & 0x7f
     for (let scale = 0x80; ; scale *= 0x80) {
@@ -47,6 +56,7 @@ export class DocumentCursor {
     throw NOT_IN_PLACE
   }
 
+  /** Reads a signed integer in LEB128. */
   int(): number {
     let value = 0
     for (let scale = 1; ; scale *= 0x80) {
@@ -76,7 +86,9 @@ export class DocumentCursor {
     return length
   }
 
-  /** Skips a value of bytes, and returns its tag. */
+  /**
+   * Skips a value of the type `bytes`, and returns its first byte: the *tag*, which says what it encodes (value.ts).
+   */
   skipTagged(): number | undefined {
     const length = this.skipBytes()
     return length > 0 ? this.bytes[this.at - length] : undefined
@@ -89,6 +101,7 @@ export class DocumentCursor {
     return this.type()
   }
 
+  /** Reads `count` bytes as hexadecimal text. */
   hex(count: number): string {
     this.at += count
     return hexAt(this.bytes, this.at - count, count)
@@ -127,7 +140,7 @@ export class DocumentCursor {
     this.skipContent(type)
   }
 
-  /** Moves from a map's type to its fields. Returns how many more operations the change has that created it. */
+  /** Moves from a map's type to its fields. Returns the number of later operations in the change that created it. */
   enterMap(): number {
     // The flag `isFresh`.
     this.at++

@@ -1,9 +1,27 @@
-/** The type codes and sizes of an encoded document (SPEC.md), which the codec and the in-place fast paths share. */
+/**
+ * The layout of an encoded document, which is how a record stores a session's data. SPEC.md defines it, and all files
+ * of this folder read or write it:
+ *
+ *     document   actors, heads, fields of the root map
+ *     actor      id, number of its last change (`seq`), number of its last operation (`maxOp`)
+ *     head       index of an actor, `seq`, hash
+ *     fields     count, and for each: key, count of operations, operations
+ *     operation  index of an actor, `counter`, optionally a time, type, value
+ *     map value  `isFresh`, length of its creation, overwritten initial values, fields
+ *
+ * An *actor* is a writer, and the *heads* are the latest changes. A field has several operations only after concurrent
+ * writes. An operation's id is its actor and its `counter`, which is its number and has nothing to do with increments.
+ *
+ * `codec.ts` converts between these bytes and a document in memory, which handles every case: the *general path*. The
+ * other files are *fast paths*, which work on the bytes directly and give the same results for the common cases.
+ */
 import { SCALAR_HASH_DIGITS } from '../live.js'
 
-/** The types of values. An integer is followed by each actor's sum of increments. */
+/** The type codes of values, including that of a map. An integer is followed by each actor's sum of increments. */
 export const SCALAR = { null: 0, false: 1, true: 2, text: 3, integer: 4, float: 5, date: 6, bytes: 7, map: 8 } as const
 /** Marks an operation's time, before its value. Operations that were created with their map inherit its time. */
 export const TIME_PREFIX = 9
+/** The size of a change's hash. */
 export const HASH_BYTES = 32
+/** The size of the hash that stands for an overwritten initial value (live.ts). */
 export const SCALAR_HASH_BYTES = SCALAR_HASH_DIGITS / 2

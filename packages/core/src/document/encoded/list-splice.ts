@@ -1,7 +1,12 @@
 /**
- * Adds, removes or replaces a few items of a list in an encoded document, and copies the rest. It applies if no other
- * write has changed the array since the caller read it, so that the view has its ids and their order. The result is that
- * of author.ts, byte for byte.
+ * The fast path for edits of an array, such as a `push` to a cart. It adds, removes or replaces a few elements of a
+ * list (arrays/list.ts) in an encoded document, and copies the rest.
+ *
+ * The general path (author.ts) decodes the list and sorts its elements to find out which one an index means. That is
+ * needless if no other write has changed the array since the caller read it: the cached view then has the ids of the
+ * elements, in their order. The result is the same, byte for byte.
+ *
+ * Any step may throw `NOT_IN_PLACE` (cursor.ts), after which {@link spliceList} leaves the edit to the general path.
  */
 import { afterUint, ByteReader } from '../../encoding/bytes.js'
 import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
@@ -18,26 +23,29 @@ import { valueIn } from '../view.js'
 import { decodeMapAt, writeInitialValues, writeOp } from './codec.js'
 import { NOT_IN_PLACE, orGiveUp } from './cursor.js'
 import { SCALAR } from './layout.js'
-import { maxOpOf, type Patch, type Preamble, patch, readPreamble, type SplicedEdits, spliceOps } from './splice.js'
+import { maxOpOf, type Patch, type Preamble, patchBytes, readPreamble, type SplicedEdits, spliceOps } from './splice.js'
 import { isAscii, isOnPath, keyEquals, targetOf, walkTargets } from './targets.js'
 
-/** Each of these items is found by a scan of the keys. */
+/** The most elements that an edit may add, remove or replace. Each costs a scan of the list's keys. */
 const MAX_CHANGED_ITEMS = 8
 
-/** An operation and its offsets. A scalar's content begins at `contentAt`, and so do the fields of a map. */
+/** An operation in the encoded document. */
 interface EncodedOp extends OpId {
+  /** The offset of the operation. */
   readonly at: number
   readonly type: number
+  /** The offset of a scalar's content, or of a map's fields. */
   readonly contentAt: number
-  /** For a map: the last operation of the change that created it, and the offset of its overwritten initial values. */
+  /** For a map: the number of the last operation of the change that created it. */
   readonly end: number
+  /** For a map: the offset of its overwritten initial values. */
   readonly overwrittenAt: number
 }
 
-/** The fields of an encoded map. */
+/** A list or one of its elements in the encoded document. Both are maps, whose fields this class finds by key. */
 class EncodedMap {
   readonly id: OpId
-  /** The offset of each field, and that of their end. */
+  /** The offset of each field, followed by the offset after the last one. */
   readonly offsets: number[] = []
   readonly #map: EncodedOp
   readonly #preamble: Preamble
@@ -51,7 +59,11 @@ class EncodedMap {
     this.#map = map
     this.#preamble = preamble
     cursor.at = map.contentAt
-    for (let count = cursor.uint(); this.offsets.push(cursor.at) <= count; ) cursor.skipFields(1)
+    for (let count = cursor.uint(); count > 0; count--) {
+      this.offsets.push(cursor.at)
+      cursor.skipFields(1)
+    }
+    this.offsets.push(cursor.at)
   }
 
   /** Returns the offset of a field, and leaves the cursor after its key. */
@@ -65,18 +77,22 @@ class EncodedMap {
     return undefined
   }
 
-  /** Returns the only operation of a field. */
+  /** Returns the operation of a field. Gives up if the field is missing, or has concurrent values. */
   opOf(key: string): EncodedOp {
     orGiveUp(orGiveUp(this.find(key)) && this.#preamble.cursor.uint() === 1)
     return readOp(this.#preamble)
   }
 
-  /** Like {@link opOf}, for an operation that the change replaces or deletes. */
+  /**
+   * Like {@link opOf}, for an operation that the change replaces or deletes. If the map was created with that value, a
+   * summary of it is kept, because merges compare initial values (live.ts).
+   */
   opToOverwrite(key: string): EncodedOp & { readonly endAt: number } {
     const op = this.opOf(key)
     const { actor, counter, end, at } = this.#map
     const { cursor } = this.#preamble
-    if (op.actor === actor && op.counter > counter && op.counter <= end && !isConversion(op)) {
+    const isInitialOp = op.actor === actor && op.counter > counter && op.counter <= end
+    if (isInitialOp && !isConversion(op)) {
       const node = this.#initial?.node ?? decodeMapAt(cursor.bytes, at)
       this.#initial ??= { node, overwritten: new Map(node.overwritten) }
       this.#initial.overwritten.set(key, summarize(node.registers.get(key)![0]!))
@@ -85,28 +101,31 @@ class EncodedMap {
     return Object.assign(op, { endAt: cursor.at })
   }
 
-  /** Writes the overwritten initial values, if there are new ones. */
+  /** Returns the patch that stores the map's overwritten initial values. Empty if the change has added none. */
   initialValuesPatch(): Patch[] {
     if (this.#initial === undefined) return []
-    const start = patch.length
-    writeInitialValues(patch, this.#initial.overwritten)
-    return [{ from: this.#map.overwrittenAt, to: this.#map.contentAt, start, end: patch.length }]
+    const start = patchBytes.length
+    writeInitialValues(patchBytes, this.#initial.overwritten)
+    return [{ from: this.#map.overwrittenAt, to: this.#map.contentAt, start, end: patchBytes.length }]
   }
 }
 
-/** Leaves the cursor at the operation's content. */
+/** Reads the operation at the cursor, and leaves the cursor at its content. */
 const readOp = ({ cursor, actors }: Preamble): EncodedOp => {
   const { at } = cursor
   const actor = actors[cursor.uint()]!.id
   const counter = cursor.uint()
   const type = cursor.type()
-  // A map begins with a flag and a number.
+  // In a map's value, the overwritten initial values follow the flag `isFresh` and one number.
   const overwrittenAt = type === SCALAR.map ? afterUint(cursor.bytes, cursor.at + 1) : 0
   const end = type === SCALAR.map ? counter + cursor.enterMap() : counter
   return { actor, counter, at, type, contentAt: cursor.at, end, overwrittenAt }
 }
 
-/** Returns the operation of the list that an edit names, if it has no concurrent values. */
+/**
+ * Returns the operation that created the list which an edit names. Gives up if the list or a map around it has a
+ * concurrent value, or if the enclosing map has been replaced since the caller read it.
+ */
 const findList = (preamble: Preamble, { within }: ListEdit, path: readonly string[]): EncodedOp => {
   const { cursor, actors } = preamble
   const target = targetOf('set', path.at(-1)!, (map) => isOnPath(cursor.bytes, map, path))
@@ -122,21 +141,28 @@ const findList = (preamble: Preamble, { within }: ListEdit, path: readonly strin
   return orGiveUp((count === 1 || (count === 2 && isConversion(list) && !isConversion(first))) && list)
 }
 
-/** The edit of each item, with the value that is added or that replaces it. Refuses moves, and edits inside items. */
+/**
+ * Reduces an edit to the old indexes of the removed elements, and the values of the added or replaced ones by their new
+ * indexes. Gives up if an element has moved, or was edited inside.
+ */
 const itemsOf = ({ elements, path, isDeclared }: ListEdit, oldCount: number) => {
   const removed: number[] = []
   const written = new Map<number, Content>()
+  // The first old index that is not accounted for yet. The edit has removed those that it skips.
   let next = 0
   for (let index = 0; index < elements.length; index++) {
     const element = elements[index]!
-    if (element.from === undefined) written.set(index, element.value)
-    else {
-      for (orGiveUp(element.from >= next); next++ < element.from; ) removed.push(next - 1)
-      const [edit, other] = element.edits
-      if (edit === undefined) continue
-      const isItem = edit.kind === 'set' && !edit.joins && !other && !isDeclared && edit.path === `${path}/${index}`
-      written.set(index, orGiveUp(isItem && edit).value)
+    if (element.from === undefined) {
+      written.set(index, element.value)
+      continue
     }
+    orGiveUp(element.from >= next)
+    while (next < element.from) removed.push(next++)
+    next++
+    const [edit, other] = element.edits
+    if (edit === undefined) continue
+    const isReplaced = edit.kind === 'set' && !edit.joins && !other && !isDeclared && edit.path === `${path}/${index}`
+    written.set(index, orGiveUp(isReplaced && edit).value)
   }
   while (next < oldCount) removed.push(next++)
   orGiveUp(removed.length + written.size <= MAX_CHANGED_ITEMS)
@@ -146,10 +172,14 @@ const itemsOf = ({ elements, path, isDeclared }: ListEdit, oldCount: number) => 
 /** Collects the operations of one change, and the bytes that they replace. */
 class ListChange {
   readonly ops: Op[] = []
-  /** Each range is replaced by a new field (with a `key`), a new operation, or nothing. */
+  /**
+   * The ranges of the old document that change. Each gives way to a new field (`key` and `live`), to a new operation
+   * (`live` alone), or to nothing.
+   */
   readonly replaced: { from: number; to: number; key?: string; live?: LiveOp }[] = []
+  /** The maps that the change creates. */
   readonly #nodes: MapNode[] = []
-  /** The maps with a replaced field. A removal replaces the tag of its list. */
+  /** The existing maps in which the change overwrites a field. */
   readonly #changedMaps: EncodedMap[] = []
   readonly actor: ActorId
   readonly startOp: number
@@ -165,7 +195,11 @@ class ListChange {
     return { counter: this.startOp + this.ops.length, actor: this.actor }
   }
 
-  /** Adds the operations for a value, each map before its fields. */
+  /**
+   * Adds the operations that write a value, each map before its fields. Returns the value's live operation.
+   * @param obj the map that gets the value
+   * @param old the operation that it overwrites, if any
+   */
   put(obj: OpId, key: string, content: Content, old?: OpId): LiveOp {
     const id = this.nextId
     const pred = old ? [{ counter: old.counter, actor: old.actor }] : []
@@ -180,6 +214,7 @@ class ListChange {
     return liveOp(id.counter, id.actor, this.#nodes.at(-1)!, undefined, this.time)
   }
 
+  /** Replaces the value of an existing field. */
   overwrite(map: EncodedMap, key: string, content: Content): LiveOp {
     const old = map.opToOverwrite(key)
     const live = this.put(map.id, key, content, old)
@@ -188,15 +223,16 @@ class ListChange {
     return live
   }
 
+  /** Encodes the new values, and returns the patches. Call it after the last operation has been added. */
   patches(actorIndex: number): Patch[] {
     // Each new map records the last operation of its change, which is known only now.
     for (const node of this.#nodes) Object.assign(node, { end: this.nextId.counter - 1 })
     const actorIndexes = new Map([[this.actor, actorIndex]])
     const fields = this.replaced.map(({ from, to, key, live }) => {
-      const start = patch.length
-      if (key !== undefined) patch.text(key).uint(1)
-      if (live) writeOp(patch, live, actorIndexes, undefined)
-      return { from, to, start, end: patch.length }
+      const start = patchBytes.length
+      if (key !== undefined) patchBytes.text(key).uint(1)
+      if (live) writeOp(patchBytes, live, actorIndexes, undefined)
+      return { from, to, start, end: patchBytes.length }
     })
     return fields.concat(...this.#changedMaps.map((map) => map.initialValuesPatch()))
   }
@@ -229,8 +265,9 @@ export const spliceList = (
     const array = editItems(preamble, list, change, edit, items)
     orGiveUp(change.ops.length > 0 && change.nextId.counter <= MAX_COUNTER)
     const patchesFor = (actorIndex: number) => {
-      patch.uint(list.offsets.length - 1 + array.length - was.length)
-      const count = { from: listOp.contentAt, to: list.offsets[0]!, start: 0, end: patch.length }
+      // The first patch is the list's new number of fields.
+      patchBytes.uint(list.offsets.length - 1 + array.length - was.length)
+      const count = { from: listOp.contentAt, to: list.offsets[0]!, start: 0, end: patchBytes.length }
       return [count, ...change.patches(actorIndex)].sort((a, b) => a.from - b.from)
     }
     return spliceOps(preamble, change, patchesFor, [{ path, array }])
@@ -240,7 +277,10 @@ export const spliceList = (
   }
 }
 
-/** Adds the operations in the order of author.ts, and returns the new array of the view. */
+/**
+ * Adds an edit's operations to `change`, and returns the new array for the view. They come in the order of author.ts:
+ * removals, replacements, the list's tag, and additions.
+ */
 const editItems = (
   preamble: Preamble,
   list: EncodedMap,
@@ -249,6 +289,7 @@ const editItems = (
   { removed, written }: ReturnType<typeof itemsOf>,
 ): readonly Value[] => {
   const oldIds = elementIdsOf(was as object)!
+  // The entries of new elements are undefined at first, and are filled in below.
   const ids = elements.map(({ from }) => oldIds[from!]!)
   const array = elements.map(({ from }) => (was as Value[])[from!]!)
   const show = (index: number, live: LiveOp) => {
@@ -265,19 +306,22 @@ const editItems = (
   const added = [...written.keys()].filter((index) => elements[index]!.from === undefined)
   for (const [index, value] of written)
     if (!added.includes(index)) show(index, change.overwrite(elementAt(index), VALUE, value))
+  // A removal leaves no live operation. Writing the list's tag again leaves one, so that a concurrent replacement of
+  // the list can report the edit as dropped.
   if (change.ops.length > 0) change.overwrite(list, TAG_KEY, contentOf(list.opOf(TAG_KEY)).bytes(MAX_COUNTER))
   if (added.length > 0) {
     const idFor = isDeclared ? undefined : idsByValue([{ has: (id) => list.find(id) !== undefined }])
     const newIds = idFor && added.map((index) => idFor(written.get(index)!))
-    // Only the neighbours of new items need their positions, and none of the others may get a new one.
+    // Only the neighbours of new elements need their positions decoded. The empty text stands in for the others.
     const old = elements.map(({ from }, index) => {
-      if (from === undefined || !(added.includes(index - 1) || added.includes(index + 1)))
-        return from === undefined ? undefined : ''
+      if (from === undefined) return undefined
+      if (!added.includes(index - 1) && !added.includes(index + 1)) return ''
       const position = elementAt(index).opOf(POSITION)
       return contentOf(orGiveUp(position.type === SCALAR.text && position)).text(MAX_COUNTER)
     })
     const seed = seedOf(newIds, () => tokenOf(change.nextId))
     const positions = fillPositions(old, seed)
+    // Give up if an existing element had to get a new position to make room.
     orGiveUp(old.every((position, index) => position === undefined || position === positions[index]))
     for (const [at, index] of added.entries()) {
       const key = newIds?.[at] ?? elementIdOf(tokenOf(change.nextId))

@@ -1,8 +1,15 @@
 /**
- * The fast path for common changes: sets a scalar or increments a counter directly in an encoded document, without
- * decoding it. `spliceEdits` handles local writes, and `spliceChange` those of peers. Both locate the fields
- * (targets.ts), write a new table of actors and a new head, and copy the old fields with the changed byte ranges
- * replaced. For any other change they return undefined, and the caller takes the general path (mutate.ts, fold.ts).
+ * The fast path for common changes: sets a scalar or increments a counter directly in an encoded document (layout.ts).
+ *
+ * Most writes change one or two small fields. The general path (mutate.ts, fold.ts) would decode the document, apply
+ * the change in memory, and encode it again. A *splice* does this instead:
+ *
+ * 1. Find the fields in the bytes (targets.ts).
+ * 2. Write a new table of actors and a new head.
+ * 3. Copy the old fields, with a *patch* in place of each changed range.
+ *
+ * `spliceEdits` handles local writes, and `spliceChange` those of peers. For a change that they cannot handle, both
+ * return undefined, and the caller takes the general path.
  */
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
 import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
@@ -32,7 +39,7 @@ import {
 } from './targets.js'
 
 /**
- * The document after a change, identical byte for byte to the result of mutate.ts and fold.ts. It is a view of a shared
+ * The document after a change, identical byte for byte to the result of mutate.ts and fold.ts. It lies in a shared
  * buffer, so copy it to keep it.
  */
 export interface SplicedDocument {
@@ -41,18 +48,22 @@ export interface SplicedDocument {
   readonly sets: readonly FieldAssignment[]
 }
 
+/** The result of a local write: the new document, and the change for the journal and the peers. */
 export interface SplicedEdits extends SplicedDocument {
   readonly change: ChangeDelta
 }
 
-/** Larger changes take the general path, because each field of the document is compared with each operation. */
+/** The most operations in a spliced change. The search compares each field of the document with each operation. */
 const MAX_IN_PLACE_OPS = 4
 
 /** An entry of the actor table. */
 interface ActorRow {
   readonly id: ActorId
+  /** The offset of the entry. */
   readonly at: number
+  /** The number of the actor's last change. */
   readonly seq: number
+  /** The number of the actor's last operation. */
   readonly maxOp: number
 }
 
@@ -63,9 +74,11 @@ export interface Preamble {
   /** The offset after the last actor. */
   readonly actorsEnd: number
   readonly heads: readonly Head[]
+  /** The offset of the root's fields. */
   readonly fieldsAt: number
 }
 
+/** Reads the actors and heads of a trusted document, and leaves the cursor at its fields. */
 export const readPreamble = (document: Uint8Array): Preamble => {
   const cursor = new DocumentCursor(document)
   // Allocated with its final length, because V8 reserves 17 slots for a growing array at the first push.
@@ -83,6 +96,7 @@ export const readPreamble = (document: Uint8Array): Preamble => {
 
 const seqOf = (actors: readonly ActorRow[], actor: ActorId): number => actors.find(({ id }) => id === actor)?.seq ?? 0
 
+/** Returns the highest number of any operation in the document. The next change begins after it. */
 export const maxOpOf = (actors: readonly ActorRow[]): number => {
   let maxOp = 0
   for (const actor of actors) maxOp = Math.max(maxOp, actor.maxOp)
@@ -107,7 +121,7 @@ const newFieldValues = (
   return sets
 }
 
-/** Adds the operation's id to each field that holds an array, because identity.ts identifies an array by that id. */
+/** Adds the operation's id to each assignment of an array, because identity.ts identifies an array by that id. */
 const withArrayIds = (sets: ScalarAssignment[], { actor, startOp }: Operations): ScalarAssignment[] => {
   for (let index = 0; index < sets.length; index++)
     if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
@@ -115,8 +129,9 @@ const withArrayIds = (sets: ScalarAssignment[], { actor, startOp }: Operations):
 }
 
 /**
- * Applies edits to an encoded document, and returns the change.
+ * Applies the edits of a local write to an encoded document, and returns the new document and the change.
  * @param actorFor returns the actor of the change, given those of the document
+ * @param timeAfter returns the time of the change, given the latest time in the document
  * @returns undefined if the edits or their fields need the general path, `mutate`
  */
 export const spliceEdits = (
@@ -154,9 +169,13 @@ export const spliceEdits = (
   return spliceOps(preamble, change, patchesFor, withArrayIds(sets, change))
 }
 
+/** A change before its place in the history (`seq` and `deps`) is known. */
 type Operations = Pick<Change, 'actor' | 'startOp' | 'time' | 'ops'>
 
-/** Writes the new bytes to `patch`, and returns the patches by offset. It gets the author's index among the actors. */
+/**
+ * Writes a change's new bytes to {@link patchBytes}, and returns its patches, sorted by offset. It is a callback
+ * because the bytes contain the author's index in the new table of actors.
+ */
 type PatchesFor = (actorIndex: number) => readonly Patch[]
 
 /** Encodes operations as the change that follows all heads, and builds the document after it. */
@@ -208,7 +227,8 @@ export const spliceChange = (
     targets.push(targetOf(action, key, (map) => map?.counter === obj?.counter && map?.actor === actor))
   }
   if (!findTargets(cursor, targets)) return undefined
-  // Each operation must name exactly the field's current value. Otherwise, concurrent values would have to be kept.
+  // Each operation must overwrite exactly the field's current value. Otherwise, concurrent values would have to be
+  // kept.
   for (const [index, { found }] of targets.entries()) {
     const { pred } = ops[index]!
     if (pred.length !== (found ? 1 : 0)) return undefined
@@ -227,11 +247,14 @@ const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: C
   change.deps.every((dep, index) => dep === heads[index]!.hash) &&
   context.every((dep) => seqOf(actors, dep.actor) >= dep.seq)
 
-/** Its blocks are large, so that a session with tokens needs no memory of its own. */
+/**
+ * Receives the new documents. Its blocks are large, so that even a session with tokens needs no allocation of its own.
+ */
 const documentWriter = new ByteWriter(8 * BLOCK_BYTES)
-export const patch = new ByteWriter(256)
+/** Collects the new bytes of the current splice. Splices are synchronous, so all can share it. */
+export const patchBytes = new ByteWriter(256)
 
-/** Replaces the document's bytes `from`..`to` with the bytes `start`..`end` of `patch`. */
+/** Replaces the document's bytes `from`..`to` with the bytes `start`..`end` of `patchBytes`. */
 export interface Patch {
   readonly from: number
   readonly to: number
@@ -243,7 +266,7 @@ export interface Patch {
 const splice = (preamble: Preamble, patchesFor: PatchesFor, change: Change, hash: ChangeHash): Uint8Array => {
   // A failed call may have left partial output.
   documentWriter.clear()
-  patch.clear()
+  patchBytes.clear()
   const { cursor, actors, actorsEnd } = preamble
   const { bytes } = cursor
   const maxOp = change.startOp + change.ops.length - 1
@@ -258,13 +281,16 @@ const splice = (preamble: Preamble, patchesFor: PatchesFor, change: Change, hash
   const patches = patchesFor(actorIndex)
   let from = preamble.fieldsAt
   for (const { from: until, to, start, end } of patches) {
-    documentWriter.copy(bytes, from, until).part(patch, start, end)
+    documentWriter.copy(bytes, from, until).part(patchBytes, start, end)
     from = to
   }
   return documentWriter.copy(bytes, from, bytes.length).take()
 }
 
-/** Returns the patches, sorted by offset. @param actorIndex the author's index in the table of actors */
+/**
+ * Returns the patches for operations that set or increment fields, sorted by offset.
+ * @param actorIndex the author's index in the table of actors
+ */
 const patchesOf = (
   cursor: DocumentCursor,
   targets: readonly FieldTarget[],
@@ -276,31 +302,32 @@ const patchesOf = (
     const { key, found, fields } = targets[index]!
     const { action, value } = ops[index] as InPlaceOp
     const { countAt, firstAt, count, endAt } = fields!
-    let start = patch.length
+    let start = patchBytes.length
     let from = found?.opsAt ?? endAt
     if (action === 'inc') from = patchIncrements(counterAt(cursor, found!), actorIndex, value)
     else {
       if (!found) {
         // A new field: raise the map's field count, and append the key with one operation at the end of the map.
-        patch.uint(count + 1)
-        patches.push({ from: countAt, to: firstAt, start, end: patch.length })
-        start = patch.length
-        patch.text(key).uint(1)
+        patchBytes.uint(count + 1)
+        patches.push({ from: countAt, to: firstAt, start, end: patchBytes.length })
+        start = patchBytes.length
+        patchBytes.text(key).uint(1)
       }
-      patch.uint(actorIndex).uint(startOp + index)
-      if (time) patch.u8(TIME_PREFIX).uint(time)
-      writeScalar(patch, value)
-      if (isInteger(value)) patch.uint(0)
+      patchBytes.uint(actorIndex).uint(startOp + index)
+      if (time) patchBytes.u8(TIME_PREFIX).uint(time)
+      writeScalar(patchBytes, value)
+      // The number of actors that have incremented the integer.
+      if (isInteger(value)) patchBytes.uint(0)
     }
-    patches.push({ from, to: found?.endAt ?? endAt, start, end: patch.length })
+    patches.push({ from, to: found?.endAt ?? endAt, start, end: patchBytes.length })
   }
   return patches.length < 2 ? patches : patches.sort((a, b) => a.from - b.from)
 }
 
-/** Writes a counter's increments, with a new one, to `patch`. Returns the offset of the old ones in the document. */
+/** Writes a counter's increments, with a new one, to `patchBytes`. Returns the offset of the old ones in the document. */
 const patchIncrements = ({ increments, incrementsAt }: EncodedCounter, actorIndex: number, by: number): number => {
   increments.set(actorIndex, (increments.get(actorIndex) ?? 0) + by)
-  patch.uint(increments.size)
-  for (const [actor, sum] of increments) patch.uint(actor).int(sum)
+  patchBytes.uint(increments.size)
+  for (const [actor, sum] of increments) patchBytes.uint(actor).int(sum)
   return incrementsAt
 }

@@ -1,6 +1,9 @@
 /**
- * Locates the fields that a change sets or increments in an encoded document, and decides whether they can be changed
- * in place. It serves splice.ts and list-splice.ts.
+ * Finds the *targets* of a change, the fields that it sets or increments, in an encoded document (layout.ts). It also
+ * decides whether they can be changed in place. `splice.ts` and `list-splice.ts` then build the new bytes.
+ *
+ * A document has no index, so the search is one pass over its bytes for all targets together. It compares keys as bytes
+ * and decodes none, which is why the fast paths take only keys in ASCII.
  */
 import type { Op } from '../automerge/op.js'
 import { TAG_LIST, TAG_WHOLE } from '../value.js'
@@ -15,18 +18,20 @@ interface MapPosition {
   /** The last operation of the change that created it. */
   readonly end: number
   readonly parent: MapPosition | undefined
-  /** The offset and length of the key that holds it. */
+  /** The offset of the key under which it is stored. */
   readonly keyAt: number
   readonly keyLength: number
   /** True if this map and all enclosing maps are the only values under their keys. */
   readonly hasNoRivals: boolean
+  /** 1 for a map in the root. */
   readonly depth: number
   /** True if the map is a list. This is known only once its fields have been visited. */
   isList: boolean
 }
 
-/** The offsets of a map's fields. */
+/** Where the fields of a map are. A splice needs that to add a field. */
 interface FieldsPosition {
+  /** Undefined for the root. */
   readonly map: MapPosition | undefined
   /** The offset of the number of fields. */
   readonly countAt: number
@@ -35,7 +40,7 @@ interface FieldsPosition {
   readonly endAt: number
 }
 
-/** The offsets of a field's operations, with the actor, counter and type of the last one. */
+/** Where the operations of one field are. `actor`, `counter` and `type` describe the last of them. */
 interface FieldPosition {
   readonly count: number
   readonly opsAt: number
@@ -58,6 +63,7 @@ export interface FieldTarget {
   fields: FieldsPosition | undefined
 }
 
+/** Returns a target that has not been searched for yet. */
 export const targetOf = (action: FieldTarget['action'], key: string, isIn: FieldTarget['isIn']): FieldTarget => ({
   action,
   key,
@@ -79,6 +85,9 @@ export const walkTargets = (cursor: DocumentCursor, targets: readonly FieldTarge
   return true
 }
 
+/**
+ * Visits one field and the maps in it, and records it in the targets that name it. Returns like {@link walkTargets}.
+ */
 const walkField = (cursor: DocumentCursor, targets: readonly FieldTarget[], map: MapPosition | undefined): boolean => {
   const keyLength = cursor.skipBytes()
   const keyAt = cursor.at - keyLength
@@ -109,6 +118,7 @@ const walkField = (cursor: DocumentCursor, targets: readonly FieldTarget[], map:
   return true
 }
 
+/** Compares an encoded key with a text in ASCII, without decoding it. */
 export const keyEquals = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
   if (keyLength !== key.length) return false
   for (let index = 0; index < keyLength; index++) if (bytes[keyAt + index] !== key.charCodeAt(index)) return false
@@ -121,9 +131,11 @@ export const isAscii = (text: string): boolean => {
 }
 
 /**
- * True if the field can be changed in place. Its map must be outside any list and have no concurrent sibling. The field
- * must have at most one value, which is not a map. An increment needs an integer. A set must not overwrite a value that
- * the map was created with, because the general path has to remember such values (live.ts).
+ * True if a target can be changed in place. That needs all of the following:
+ * - Its map is outside any list, and neither it nor a map around it has a concurrent value.
+ * - The field has at most one value, which is not a map.
+ * - An increment finds an integer.
+ * - A set overwrites no value that the map was created with. Only the general path records such values (live.ts).
  */
 const canChangeInPlace = ({ action, found, fields }: FieldTarget): boolean => {
   if (fields === undefined) return false
@@ -137,7 +149,8 @@ const canChangeInPlace = ({ action, found, fields }: FieldTarget): boolean => {
   return !isInitialOp
 }
 
-/** True if all targets are different fields, as in every valid change. */
+/** True if all targets are different fields. That is so in every valid change, but a peer's is not checked yet. */
+/** True if all targets are different fields. Two patches of one field would overlap. */
 const areDistinct = (targets: readonly FieldTarget[]): boolean =>
   targets.every(({ key, fields }, index) =>
     targets.every((other, at) => at >= index || other.key !== key || other.fields !== fields),
@@ -153,6 +166,7 @@ export interface EncodedCounter {
   readonly increments: Map<number, number>
 }
 
+/** Reads the integer in a field, with its increments. */
 export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): EncodedCounter => {
   cursor.at = opsAt
   cursor.enterOp()
@@ -174,7 +188,7 @@ export const countAfter = ({ value, increments }: EncodedCounter, by: number): n
   return magnitude <= Number.MAX_SAFE_INTEGER ? count : undefined
 }
 
-/** True if the map contains the field with this path. */
+/** True if `map` is the one that directly contains the field with this path. Undefined stands for the root. */
 export const isOnPath = (bytes: Uint8Array, map: MapPosition | undefined, path: readonly string[]): boolean => {
   if ((map?.depth ?? 0) !== path.length - 1) return false
   for (let ancestor = map; ancestor; ancestor = ancestor.parent)
@@ -182,6 +196,7 @@ export const isOnPath = (bytes: Uint8Array, map: MapPosition | undefined, path: 
   return true
 }
 
+/** Returns the keys that lead from the root to a map. */
 export const pathOf = (bytes: Uint8Array, map: MapPosition | undefined): string[] => {
   const path: string[] = []
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)

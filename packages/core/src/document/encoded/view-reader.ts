@@ -1,7 +1,13 @@
 /**
- * Reads a document's view directly from its bytes, and each top-level object or array only at its first use. A field with
- * concurrent values takes the general path (view.ts), which gives the same result. A client gets the bytes from a socket,
- * so malformed ones must fail quickly.
+ * The fast path for reads: builds a session's *view*, the frozen data that callers see, directly from the bytes of its
+ * document (layout.ts).
+ *
+ * The general path (codec.ts, view.ts) builds every operation in memory, and then the view from those. But most
+ * requests use only one or two fields. So top-level scalars are read at once, and each top-level object or array only
+ * at its first use (ADR 79). A field with concurrent values takes the general path, which gives the same result.
+ *
+ * A client gets the bytes from a socket, so malformed ones must fail quickly. Any failure here leads to the general
+ * path, which validates the bytes and names the fault.
  */
 import { ByteReader, textAt, textOfBytes } from '../../encoding/bytes.js'
 import type { ErrorCode } from '../../errors/errors.js'
@@ -22,23 +28,30 @@ import { DocumentCursor, NOT_IN_PLACE, orGiveUp } from './cursor.js'
 import { HASH_BYTES, SCALAR } from './layout.js'
 import { keyEquals } from './targets.js'
 
-/** Recent keys, by a hash of their bytes. Most sessions have the same ones, and V8 looks a new string up at each use. */
+/**
+ * A cache of recent keys, by a hash of their bytes. Most sessions have the same keys. Reusing the string saves decoding
+ * it, and saves V8 from looking a new string up when it is used as a property's name.
+ */
 const recentKeys = new Array<string>(1_024).fill('')
 const MAX_RECENT_KEY_BYTES = 32
 
 /**
- * Returns the view of an encoded document, whose bytes it keeps.
- * @param order the order of its keys. By default, that follows the document, as in an answer to a client
+ * Returns the view of an encoded document. The view keeps a reference to the bytes.
+ * @param code the code of the error for malformed bytes
+ * @param order the order of its keys. By default, it is read from the bytes after the document, as in an answer to a
+ *   client
  * @throws `code`, also at the first use of a field
  */
 export const readView = (bytes: Uint8Array, code: ErrorCode, order?: KeyOrder): View =>
   new ViewReader(bytes, code).view(order)
 
-/** Each method reads one part of the layout (SPEC.md), and throws if that needs the general path. */
+/** Each private method reads one part of the layout at the cursor, and throws if that part needs the general path. */
 class ViewReader extends DocumentCursor {
   readonly #buffer: Buffer
   readonly #code: ErrorCode
+  /** The ids of the actors, read at the first use of an object or array. */
   #actors: ActorId[] | undefined
+  /** The document as the general path has decoded it, once that was needed. */
   #document: FoldedDocument | undefined
   /** The offset after the document, once the general path has read it. */
   #documentEnd = 0
@@ -51,7 +64,8 @@ class ViewReader extends DocumentCursor {
 
   view(order: KeyOrder | undefined): View {
     try {
-      this.#actorTable(undefined)
+      this.#readActors(undefined)
+      // Skip the heads.
       for (let heads = this.count(); heads > 0; heads--) {
         this.uint()
         this.uint()
@@ -67,7 +81,7 @@ class ViewReader extends DocumentCursor {
     return keyOrderOf(textOfBytes(this.bytes, at))
   }
 
-  /** The general path, which also names the fault of malformed bytes. */
+  /** Decodes and validates the whole document by the general path, once. */
   #decoded(): FoldedDocument {
     if (this.#document) return this.#document
     const reader = new ByteReader(this.bytes, this.#code)
@@ -76,7 +90,8 @@ class ViewReader extends DocumentCursor {
     return this.#document
   }
 
-  #actorTable(ids: ActorId[] | undefined): ActorId[] | undefined {
+  /** Moves past the table of actors. @param ids receives the actors' ids, if given */
+  #readActors(ids: ActorId[] | undefined): ActorId[] | undefined {
     this.at = 0
     for (let count = this.count(); count > 0; count--) {
       if (ids) ids.push(this.hex(ACTOR_BYTES))
@@ -87,6 +102,7 @@ class ViewReader extends DocumentCursor {
     return ids
   }
 
+  /** Reads the top-level fields: the value of each scalar, and a deferred value for everything else. */
   #root(givenOrder: KeyOrder | undefined): View {
     const count = this.count()
     const keys = new Array<string>(count)
@@ -108,7 +124,11 @@ class ViewReader extends DocumentCursor {
     return new View(Object.freeze(dataOfSlots(slots)), order)
   }
 
-  /** @param inner the order inside all values */
+  /**
+   * Reads the fields of a nested object.
+   * @param order the order of its own keys
+   * @param inner the order of the keys inside its values
+   */
   #fields(count: number, order: KeyOrder, inner: KeyOrder): Record<string, unknown> {
     const keys = new Array<string>(count)
     const values = new Array<unknown>(count)
@@ -121,6 +141,7 @@ class ViewReader extends DocumentCursor {
     return fields
   }
 
+  /** Reads a key, from {@link recentKeys} if possible. Gives up on the empty key, which marks a list. */
   #key(): string {
     const { bytes } = this
     const length = this.skipBytes()
@@ -132,7 +153,7 @@ class ViewReader extends DocumentCursor {
     if (keyEquals(bytes, at, length, recentKeys[hash]!)) return recentKeys[hash]!
     const key = textAt(this.#buffer, at, length)
     orGiveUp(segmentFault(key) === undefined)
-    // Only ASCII has as many characters as bytes.
+    // Cache only ASCII, which `keyEquals` needs. It has as many characters as bytes, but so has invalid UTF-8.
     if (key.length === length && length <= MAX_RECENT_KEY_BYTES && !key.includes('\ufffd')) recentKeys[hash] = key
     return key
   }
@@ -149,10 +170,11 @@ class ViewReader extends DocumentCursor {
     return undefined
   }
 
+  /** Returns a value that reads the field at offset `at` when it is first used. */
   #deferred(key: string, at: number, order: KeyOrder): DeferredValue {
     return new DeferredValue(() => {
       try {
-        this.#actors ??= this.#actorTable([])
+        this.#actors ??= this.#readActors([])
         this.at = at
         return this.#register(order)
       } catch {
@@ -161,7 +183,10 @@ class ViewReader extends DocumentCursor {
     })
   }
 
-  /** Reads a field with one operation, or a converted array, which keeps its operation before that of its list. */
+  /**
+   * Reads the value of a field that has one operation. It also reads an array that was converted to a list (ADR 46),
+   * which has two: the array's own, and then the list's.
+   */
   #register(order: KeyOrder): Value {
     const count = this.uint()
     const id = this.#opId()
@@ -180,11 +205,13 @@ class ViewReader extends DocumentCursor {
     return { counter: this.uint(), actor }
   }
 
+  /** Reads a map: as an array if its first key is the tag of a list, and otherwise as an object. */
   #map(id: OpId, order: KeyOrder): Value {
     this.enterMap()
     const count = this.count()
     const isList = count > 0 && this.bytes[this.at] === TAG_KEY.length
-    // A value's place is known only after all keys or positions. If its order depends on that, it is applied afterwards.
+    // `common` is the order of keys that all values of this map share. Without one, a value's order depends on its
+    // place in the map, which is known only after all keys or positions are read. The order is then applied afterwards.
     const { common } = order
     const inner = common ?? SORTED
     const value = Object.freeze(isList ? this.#list(count - 1, inner) : this.#fields(count, order, inner)) as Data
@@ -192,6 +219,7 @@ class ViewReader extends DocumentCursor {
     return common ? value : inOrder(value, order)
   }
 
+  /** Reads the tag and the `count` elements of a list (arrays/list.ts), and sorts them by their positions. */
   #list(count: number, inner: KeyOrder): Value[] {
     orGiveUp(this.bytes[this.at + 1] === 1 && this.skipToValue() === SCALAR.bytes && this.skipTagged() === TAG_LIST)
     const elements = new Array<{ id: string; position: string; value: Value }>(count)
@@ -213,6 +241,7 @@ class ViewReader extends DocumentCursor {
     return array
   }
 
+  /** Reads a value of the type `bytes`. By its tag, it is binary data, or an array or object that is stored whole. */
   #tagged(id: OpId, order: KeyOrder): Value {
     const length = this.skipBytes()
     const value = fromScalar(new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at - length, length), order)
@@ -246,6 +275,7 @@ class ViewReader extends DocumentCursor {
     }
   }
 
+  /** Reads an integer, and adds all actors' increments to it. */
   #counter(): number {
     let sum = this.int()
     for (let increments = this.count(); increments > 0; increments--) {
