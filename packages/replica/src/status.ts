@@ -94,12 +94,12 @@ const unackedBy = ({ store, writes, backlogs }: Runtime, region: string) => {
   const backlog = backlogs.of(region)
   const acked = Math.min(store.committed, writes.ackedBy(region))
   // A peer that has not linked since the start had at least the commits that the journal did not keep for it.
-  const held = backlog.feed === undefined ? store.feedLog.start : acked
+  const peerHasThrough = backlog.feed === undefined ? store.feedLog.start : acked
   const endsHeld = Math.max(acked, backlog.endsStoredThrough)
   return {
     unacked: store.committed - acked,
-    unackedBytes: backlog.bytesAfter(held),
-    lag: backlog.lagAfter(held),
+    unackedBytes: backlog.bytesAfter(peerHasThrough),
+    lag: backlog.lagAfter(peerHasThrough),
     endsHeld,
   }
 }

@@ -65,8 +65,8 @@ export const orderPartAfter = (previous: Uint8Array | undefined, { text }: KeyOr
 
 /** Merges an order into a record's parts. Returns the same parts if theirs is the later one. */
 export const joinOrderPart = (others: UnknownParts | undefined, part: Uint8Array): UnknownParts => {
-  const held = others?.get(ORDER_TAG)
-  return held && Buffer.compare(held, part) >= 0 ? others! : withPart(others, ORDER_TAG, part)
+  const existing = others?.get(ORDER_TAG)
+  return existing && Buffer.compare(existing, part) >= 0 ? others! : withPart(others, ORDER_TAG, part)
 }
 
 /** Returns the bytes from which a client reads a session's data: the document, and then its order, without the time. */

@@ -196,18 +196,18 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     })
     for (let attempt = 1; ; attempt++) {
       const copy = (await this.#askOwners([shard], shardCount, startCopy)).get(shard)!
-      let heldBackRows: readonly Row[] = []
+      let delayedRows: readonly Row[] = []
       try {
         for await (const rows of copy) {
-          yield heldBackRows
-          heldBackRows = rows
+          yield delayedRows
+          delayedRows = rows
         }
       } catch (error) {
         if (attempt < MAX_COPY_ATTEMPTS && (isOwnerGone(error) || isSojournError(error, 'STORE_FAILED'))) continue
-        if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsCopy(heldBackRows))) throw error
+        if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsCopy(delayedRows))) throw error
       }
-      // The last batch has the state row, which marks a copy as complete. So it is held back until that is certain.
-      return yield heldBackRows
+      // The last batch has the state row, which marks a copy as complete. So it is delayed until that is certain.
+      return yield delayedRows
     }
   }
 

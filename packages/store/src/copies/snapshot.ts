@@ -125,14 +125,14 @@ export const fillStore = async (
 /** Writes rows durably, and returns their number. */
 export const writeAllRows = async (target: Storage['rows'], chunks: AsyncIterable<readonly Row[]>): Promise<number> => {
   let count = 0
-  // One chunk is held back, so that the last write can be synced, which includes all earlier ones.
-  let heldBackWrites: RowWrite[] = []
+  // Each chunk is written one step late, so that the last write can be synced, which includes all earlier ones.
+  let delayedWrites: RowWrite[] = []
   for await (const chunk of chunks) {
-    if (heldBackWrites.length > 0) await target.write(heldBackWrites, false)
-    heldBackWrites = chunk.map(putOf)
+    if (delayedWrites.length > 0) await target.write(delayedWrites, false)
+    delayedWrites = chunk.map(putOf)
     count += chunk.length
   }
-  await target.write(heldBackWrites, true)
+  await target.write(delayedWrites, true)
   return count
 }
 

@@ -63,22 +63,22 @@ const fits = (value: unknown, order: KeyOrder, shown = NO_ITEMS): boolean => {
  * @param base may be only the part of the data that the write changes, with the same part as `next`
  */
 export const orderAfterWrite = (order: KeyOrder, current: object, base: object, next: object): KeyOrder => {
-  const held = slotsOf(current)
+  const stored = slotsOf(current)
   const read = slotsOf(base)
   const written = slotsOf(next)
-  const heldKeys = Object.keys(held)
-  const keys = keysAfterWrite(heldKeys, held, read, written)
+  const storedKeys = Object.keys(stored)
+  const keys = keysAfterWrite(storedKeys, stored, read, written)
   // Fast path: most writes assign strings or numbers to existing keys.
-  if (keys === heldKeys && !changesAnObject(read, written)) return order
+  if (keys === storedKeys && !changesAnObject(read, written)) return order
   const arrangement = order.arrange(keys)
-  const heldInner = keys === heldKeys ? undefined : innerByKey(order, heldKeys)
-  let isKept = keys === heldKeys || arrangement.isAsGiven
+  const storedInner = keys === storedKeys ? undefined : innerByKey(order, storedKeys)
+  let isKept = keys === storedKeys || arrangement.isAsGiven
   const inner = keys.map((key, at): InnerOrder => {
     const kept = arrangement.inner[at] ?? SORTED
-    const before = heldInner?.get(key) ?? kept
+    const before = storedInner?.get(key) ?? kept
     const slot = fieldIn(written, key)
     const isUntouched = slot === undefined || slot === fieldIn(read, key)
-    if (typeof (isUntouched ? fieldIn(held, key) : slot) !== 'object') return undefined
+    if (typeof (isUntouched ? fieldIn(stored, key) : slot) !== 'object') return undefined
     const after = isUntouched
       ? before
       : innerAfterWrite(before, fieldIn(current, key), fieldIn(base, key), fieldIn(next, key))
@@ -111,17 +111,17 @@ const innerAfterWrite = (order: KeyOrder, current: unknown, base: unknown, next:
   return isKept ? order : orderOfValue(next)
 }
 
-/** Returns the keys of an object after a write: `heldKeys` itself, unless the write adds, deletes or moves one. */
-const keysAfterWrite = (heldKeys: string[], held: Fields, read: Fields, written: Fields): string[] => {
-  const readKeys = read === held ? heldKeys : Object.keys(read)
+/** Returns the keys of an object after a write: `storedKeys` itself, unless the write adds, deletes or moves one. */
+const keysAfterWrite = (storedKeys: string[], stored: Fields, read: Fields, written: Fields): string[] => {
+  const readKeys = read === stored ? storedKeys : Object.keys(read)
   const writtenKeys = Object.keys(written)
-  const isHeld = (key: string) => Object.hasOwn(held, key)
-  if (sameKeys(readKeys, writtenKeys) && (read === held || writtenKeys.every(isHeld))) return heldKeys
+  const isStored = (key: string) => Object.hasOwn(stored, key)
+  if (sameKeys(readKeys, writtenKeys) && (read === stored || writtenKeys.every(isStored))) return storedKeys
   const unmovedCount = countUnmoved(readKeys, writtenKeys)
   // A key that is new only to this write keeps its place, as in any assignment to an existing key.
   const last = new Set(
-    writtenKeys.filter((key, at) => !isHeld(key) || (at >= unmovedCount && Object.hasOwn(read, key))),
+    writtenKeys.filter((key, at) => !isStored(key) || (at >= unmovedCount && Object.hasOwn(read, key))),
   )
   const isDeleted = (key: string) => Object.hasOwn(read, key) && !Object.hasOwn(written, key)
-  return [...heldKeys.filter((key) => !last.has(key) && !isDeleted(key)), ...last]
+  return [...storedKeys.filter((key) => !last.has(key) && !isDeleted(key)), ...last]
 }
