@@ -32,11 +32,12 @@ export class OwnerHealth {
     this.#onError = onError
   }
 
+  /** The reasons for the health check. Empty if all owners can be called. */
   get reasons(): string[] {
     const { processes, nonOwners, shards } = this.#membership
     if (nonOwners.noCandidateMs >= this.#timeoutMs) return [NO_CANDIDATE_TEXT]
     if (shards.hasExpiringLeases) return [processes.contacts?.obstacle ?? []].flat()
-    // A client pings its process. Without one, a process that has made no call yet would know nothing of the owners.
+    // Open a client for each owner, because only the pings of a client can show that its process is blocked.
     for (const owner of this.#otherOwners) processes.clientFor(owner)
     return this.#blockedOwners.map((owner) => this.#describe(owner))
   }

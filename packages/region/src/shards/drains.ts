@@ -32,6 +32,7 @@ export class Drains implements DrainingProcesses {
   readonly #options: DrainsOptions
   /** The other processes that drain. */
   readonly #drainingIds = new Set<string>()
+  /** The processes that this one tells that it drains, by id. */
   readonly #recipients = new Map<string, Recipient>()
   #isClosed = false
 
@@ -43,6 +44,7 @@ export class Drains implements DrainingProcesses {
     return this.#options.isDraining()
   }
 
+  /** True if a process drains, which may be this one. */
   has(id: string): boolean {
     return id === this.#options.id ? this.isDraining : this.#drainingIds.has(id)
   }
@@ -72,6 +74,7 @@ export class Drains implements DrainingProcesses {
     }
   }
 
+  /** Tells a process that this one drains, records whether it has answered, and plans to tell it again. */
   async #tell(member: Member, recipient: Recipient): Promise<void> {
     const { id, greet, onChange } = this.#options
     const { task, hasAnswered } = recipient
@@ -82,7 +85,7 @@ export class Drains implements DrainingProcesses {
     if (recipient.hasAnswered !== hasAnswered) onChange()
   }
 
-  /** True if this process drains, and one of the processes that are ready for shards stays and answers. */
+  /** True if this process drains and can give its shards away: an eligible process has answered, and does not drain. */
   hasSuccessorIn(eligible: readonly Member[]): boolean {
     return eligible.some(({ id }) => this.#recipients.get(id)?.hasAnswered && !this.has(id))
   }

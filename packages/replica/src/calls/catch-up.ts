@@ -18,8 +18,11 @@ const RECORDS_PER_LOOKUP = 3
 const LOOKUP_REUSE_MS = 500
 /** How often a call on many sessions checks whether the replica has caught up. */
 const POLL_MS = 20
-/** Other processes hold calls back until a new owner has answered one. This is their time to send them. */
-const HELD_CALLS_MS = 250
+/**
+ * How long after a lookup further calls are expected. Other processes send a new owner one call for each session, and
+ * the rest only after its answer.
+ */
+const FOLLOWING_CALLS_MS = 250
 
 interface Lookup {
   readonly startedAt: number
@@ -63,7 +66,8 @@ export class CatchUp {
 
   /** True in the first seconds, while calls may be waiting for other regions, or behind a call that did. */
   get isStarting(): boolean {
-    const hasWaitingCalls = this.#lookupCount > 0 || this.#clock.monotonic() < this.#lastLookupEndedAt + HELD_CALLS_MS
+    const hasWaitingCalls =
+      this.#lookupCount > 0 || this.#clock.monotonic() < this.#lastLookupEndedAt + FOLLOWING_CALLS_MS
     return (!this.isComplete || hasWaitingCalls) && this.#standings.ageMs < LINK_WAIT_MS + MAX_ASK_MS
   }
 
@@ -76,12 +80,13 @@ export class CatchUp {
     return Math.min(MAX_ASK_MS, this.#runtime.settings.timeoutMs)
   }
 
+  /** False for a link that is closed, or has missed a question and has not answered a heartbeat since. */
   readonly isResponsive = (link: Link): boolean => {
     const since = this.#unresponsiveSince.get(link)
     return !link.isClosed && (since === undefined || link.heartbeat.answeredSince(since))
   }
 
-  /** @throws UNAVAILABLE if the replica must not serve */
+  /** True if a call must ask a peer first. @throws UNAVAILABLE if the replica must not serve */
   get #needsLookup(): boolean {
     if (this.isComplete) return false
     this.#standings.checkMayServe()
@@ -103,6 +108,7 @@ export class CatchUp {
     return Promise.race([pending, callDeadline.over]).finally(callDeadline.end)
   }
 
+  /** Returns the lookups that later calls may reuse. A new link voids all, because its peer was not asked. */
   #recentLookups(): Map<SessionKey, Lookup> {
     const { linksOpened } = this.#standings
     if (this.#recent.linksOpened !== linksOpened) this.#recent = { lookups: new Map(), linksOpened }
@@ -114,6 +120,7 @@ export class CatchUp {
     return lookups
   }
 
+  /** Starts or queues a lookup. Returns undefined if too many are open. */
   #startLookup(key: SessionKey): Lookup | undefined {
     const { settings, store } = this.#runtime
     const limit = settings.limits.maxPendingQuorums
@@ -141,6 +148,7 @@ export class CatchUp {
     return lookup
   }
 
+  /** Fetches one record from every peer that this replica is behind, after waiting for a first link. */
   async #fetch(key: SessionKey): Promise<void> {
     const asked = new Set<Link>()
     // Loop, because a first link may be replaced at once when both sides dial.

@@ -1,8 +1,10 @@
 /**
- * Asks the peers about an id that a browser has presented, but that opens nothing here. Only a region can have issued
- * it, so its session or login may still be on the way (ADR 83).
+ * Asks the peers about an id that a browser has presented, but that opens nothing here (ADR 83).
  *
- * Visitors decide how many such ids arrive. So an id that no peer knows is not asked about again for a while, and such
+ * A browser can be faster than a link. If an unknown id counted as invalid, a user who reaches this region just after a
+ * login elsewhere would be treated as a visitor, and would lose the cookie. So the peers are asked first.
+ *
+ * Anybody can send made-up ids, though. So an id that no peer knows is not asked about again for a while, and such
  * questions are limited per second.
  */
 import type { ResolvedId } from '@sojourn/core/internal'
@@ -20,8 +22,12 @@ export class UnknownIds {
   readonly #runtime: Runtime
   readonly #catchUp: CatchUp
   readonly #perSecond: number
-  /** The latest questions by id, oldest first. Only those that all linked peers denied stay. The rate bounds them. */
+  /**
+   * The recent questions by id, oldest first. After its answer, a question stays only if no linked peer knew the id.
+   * The limit per second and {@link UNKNOWN_FOR_MS} bound their number.
+   */
   readonly #questions = new Map<string, { readonly askedAt: number; readonly isFound: Promise<boolean> }>()
+  /** `Standings.linksOpened` when the questions were last looked at. */
   #linksOpened = 0
   #reportedAt = Number.NEGATIVE_INFINITY
   /** The questions that may be asked now (a token bucket), and when that was computed. */
@@ -33,7 +39,7 @@ export class UnknownIds {
     this.#perSecond = runtime.settings.limits.maxUnknownIdsPerSecond ?? DEFAULT_LIMITS.maxUnknownIdsPerSecond
   }
 
-  /** Returns true if the id opens its session, perhaps only after a peer has supplied it. It never fails for a peer. */
+  /** Returns true if the id opens its session, which a peer may have to supply first. A silent peer causes no error. */
   async opensAfterAsking(id: ResolvedId): Promise<boolean> {
     const state = await this.#stateOf(id)
     if (state !== 'unknown' || this.#runtime.links.standings.isAlone) return state === 'open'
@@ -46,11 +52,15 @@ export class UnknownIds {
     this.#questions.set(name, { askedAt: now, isFound: asking.then((outcome) => outcome === 'open') })
     const outcome = await asking
     if (outcome !== 'unknown') this.#questions.delete(name)
+    // A question that has found its session does not count toward the limit.
     if (outcome === 'open') this.#allowance.questions++
     return outcome === 'open'
   }
 
-  /** A session that has expired here may have been renewed elsewhere. A superseded secret never opens again. */
+  /**
+   * Says what the local store knows of an id. An expired session is `unknown`, because another region may have renewed
+   * it. A superseded secret is `ended`, because it never opens again.
+   */
   async #stateOf({ key, secret }: ResolvedId): Promise<'open' | 'ended' | 'unknown'> {
     const { store, subjects, clock } = this.#runtime
     const reading = await store.read(key)
@@ -62,6 +72,7 @@ export class UnknownIds {
     return match === 'open' && isVisible(record, clock.now()) ? 'open' : 'unknown'
   }
 
+  /** Returns the questions whose answers still hold. A new link voids all, because its peer was not asked. */
   #recentQuestions(now: number) {
     const { linksOpened } = this.#runtime.links.standings
     if (this.#linksOpened !== linksOpened) this.#questions.clear()
@@ -73,6 +84,7 @@ export class UnknownIds {
     return this.#questions
   }
 
+  /** Counts a question toward the limit. Returns false at the limit, and reports that now and then. */
   #takeAllowance(now: number): boolean {
     const { questions, at } = this.#allowance
     const allowed = Math.min(this.#perSecond, questions + ((now - at) / 1_000) * this.#perSecond)
@@ -84,7 +96,10 @@ export class UnknownIds {
     return allowed >= 1
   }
 
-  /** Ends at the first peer that knows the id. A link that has just been lost gets as long as an answer to return. */
+  /**
+   * Asks all linked peers, and stops at the first that knows the id. It also waits for a link that has just been lost,
+   * for as long as it would wait for an answer.
+   */
   async #ask(id: ResolvedId, now: number): Promise<'open' | 'ended' | 'unknown' | 'unanswered'> {
     const { links, settings } = this.#runtime
     const answered = new Set<string>()

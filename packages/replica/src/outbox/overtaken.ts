@@ -13,9 +13,9 @@ const OVERHEAD_BYTES = 256
 
 export interface OvertakenSession {
   readonly tombstone: EndedRecord
-  /** The feed that has sent it ahead, and a sequence that includes it. */
+  /** The origin of the end: the feed that has sent it ahead, and a sequence in that feed which includes it. */
   readonly end: Origin
-  /** Undefined if the session has not arrived yet. */
+  /** The session's last live state. Undefined if the session has not arrived yet. */
   readonly entry: Entry | undefined
 }
 
@@ -27,7 +27,10 @@ export class OvertakenSessions {
   readonly #sessions = new Map<SessionKey, OvertakenSession>()
   #bytes = 0
 
-  /** @param maxBytes beyond it, the oldest sessions are forgotten. Their own region still delivers their events */
+  /**
+   * @param maxBytes the memory beyond which the oldest sessions are forgotten. Their own region still delivers their
+   *   events
+   */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes
   }

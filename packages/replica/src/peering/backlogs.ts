@@ -1,15 +1,21 @@
 /**
- * What each peer lacks of this replica's *feed* (its numbered writes). This outlives single links: the journal keeps
- * commits for a peer that is cut off, the status shows its backlog, and a new link continues the work of the last one.
+ * Tracks each peer's *backlog*: the part of this replica's *feed* (its numbered writes) that the peer lacks.
+ *
+ * A link could keep that itself, but it would forget it just when it matters, in a cut. So the backlog outlives single
+ * links. The journal keeps the commits for a peer that is cut off, the status shows how much it lacks, and a new link
+ * continues the work of the last one.
  */
 import type { FeedId, VectorEntry } from '@sojourn/core/internal'
 import type { FeedSnapshot } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import type { ReplicationProgress } from './replication-progress.js'
 
-/** A copy of whole records, for a peer whose commits the journal does not have. Its end is fixed when it begins. */
+/**
+ * A copy of whole records, for a peer that lacks commits which the journal no longer has. Its end is fixed when it
+ * begins, or it would never reach the end of a busy feed (ADR 81).
+ */
 export interface Scan {
-  /** It has the records that were last committed after `from`, and up to `end`. */
+  /** The scan has the records whose last commit is after `from`, and not after `end`. */
   readonly from: number
   readonly end: number
   readonly records: FeedSnapshot
@@ -23,21 +29,22 @@ interface BacklogContext extends Pick<ReplicaContext, 'settings' | 'store' | 'cl
   readonly progress: ReplicationProgress
 }
 
-/** The part of the feed that one run of one peer lacks. */
+/** The part of our feed that one peer lacks. A restart of the peer begins a new backlog. */
 export class Backlog {
   readonly #context: BacklogContext
-  /** The feed of that run. Undefined until the peer has linked. */
+  /** The peer's own feed, which identifies its current run. Undefined until the peer has linked. */
   readonly feed: FeedId | undefined
+  /** The sequence at which the latest link began. */
   #resumedAt = 0
   #scan: Scan | undefined
   /**
-   * Set while the peer copies the past from another region, which will bring it to a position that we do not know yet.
-   * The journal then keeps all that it had when the wait began.
+   * The sequence at which the journal began when the peer paused our feed. The peer then copies the past from another
+   * region, which brings it to a position that we do not know yet. So the journal must keep all that it had.
    */
   #keptAfter: number | undefined
   /** The peer has stored all ends up to this sequence, which may be far beyond its acknowledgement. */
   endsStoredThrough = 0
-  /** When the oldest commit that the peer lacks was made, as far as it is known (monotonic). */
+  /** The monotonic time of the oldest commit that the peer lacks, as far as it is known. */
   #oldestAt: number
 
   constructor(context: BacklogContext, feed: FeedId | undefined) {
@@ -52,7 +59,10 @@ export class Backlog {
     return this.feed === undefined ? 0 : Math.max(this.#resumedAt, progress.ackedBy(this.feed, store.actor))
   }
 
-  /** Notes the position in a hello. After our restart, that follows from an earlier feed, and is in no vector yet. */
+  /**
+   * Records the sequence at which a new link begins. After our restart, the peer's acknowledgements do not show it yet,
+   * because they are about our previous feed.
+   */
   resumeAt(sequence: number): void {
     this.#resumedAt = sequence
   }
@@ -74,7 +84,7 @@ export class Backlog {
     return this.#scan
   }
 
-  /** Notes whether the peer has paused our feed. It then needs no scan of ours. */
+  /** Records whether the peer has paused our feed (`sources.ts`). A paused peer needs no scan of ours. */
   pause(isPaused: boolean): void {
     this.#keptAfter = isPaused ? (this.#keptAfter ?? this.#context.store.feedLog.start) : undefined
     if (isPaused) this.#scan = undefined
@@ -96,7 +106,10 @@ export class Backlog {
     return bytesOf(recordsLeft) + (feedLog.sizeAfter(scan.end)?.bytes ?? 0)
   }
 
-  /** Returns the age of the first commit after a sequence. If the journal lacks it, the last known age grows on. */
+  /**
+   * Returns the age of the first commit after a sequence. If the journal lacks that commit, it counts from the last
+   * time that was known.
+   */
   lagAfter(after: number): number {
     const { store, clock } = this.#context
     const now = clock.monotonic()
@@ -109,6 +122,7 @@ export class Backlog {
   }
 }
 
+/** The backlogs of all peers. */
 export class Backlogs {
   readonly #context: BacklogContext
   readonly #byRegion = new Map<string, Backlog>()
@@ -127,7 +141,7 @@ export class Backlogs {
     return backlog
   }
 
-  /** For the store, which keeps the journal for the slowest peer. */
+  /** Each peer's {@link Backlog.journalPosition}. The store keeps the journal for the slowest peer. */
   get journalPositions(): (number | undefined)[] {
     return [...this.#context.settings.peers.keys()].map((region) => this.of(region).journalPosition)
   }

@@ -23,14 +23,18 @@ export class LinkHeartbeat {
   /** The send time of our latest heartbeat that the peer has echoed. */
   #echoedAt = Number.NEGATIVE_INFINITY
   #rttMs: number | undefined
-  /** The skew, and the age of the reading that it came from, which is twice its largest error. */
+  /**
+   * The best estimate of the skew, and the age of the clock reading behind it. Its error is at most half of that age.
+   */
   #skew = { ms: 0, ageMs: Number.POSITIVE_INFINITY }
 
   /** @param helloAgeMs the maximum age of the peer's first message, which a pause of this process may have delayed */
   constructor(context: ReplicaContext, region: string, helloAgeMs: number) {
     this.#context = context
     this.#region = region
-    this.#openedAt = this.#lastFrameAt = this.#lastCheckAt = context.clock.monotonic()
+    this.#openedAt = context.clock.monotonic()
+    this.#lastFrameAt = this.#openedAt
+    this.#lastCheckAt = this.#openedAt
     this.#helloSentAt = this.#openedAt - helloAgeMs
   }
 
@@ -44,6 +48,7 @@ export class LinkHeartbeat {
     return this.#skew.ms
   }
 
+  /** The time since the link opened. */
   get ageMs(): number {
     return this.#context.clock.monotonic() - this.#openedAt
   }

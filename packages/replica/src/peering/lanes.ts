@@ -1,18 +1,23 @@
 /**
- * The way from a link to its socket, for all messages that can be large or many. Each *lane* (ends, awaited writes,
- * answers, bulk data) has its own queue, and the `SendWindow` decides when the next frame of a lane may go. Small
- * messages, such as questions, acknowledgements and heartbeats, use no lane, and so pass them all.
+ * The queues between a link and its socket, for all messages that can be large or many (ADR 82).
  *
- * Paced data is followed by a `mark`, which the peer answers on arrival. A frame that would fill the window by itself
- * travels in parts, so that other lanes can pass it, and so that the peer sees a slow link alive.
+ * Written straight to the socket, a backlog would delay every logout behind it. So each kind of data has its own queue,
+ * a *lane*: ends, awaited writes, answers, and bulk data. The `SendWindow` decides which lane may send its next frame,
+ * and when. Small messages, such as questions, acknowledgements and heartbeats, use no lane, and so pass them all.
+ *
+ * To learn what is still in the network, the sender follows its data with a numbered *mark*, which the peer answers on
+ * arrival. The bytes between two marks are a *flight*.
+ *
+ * A frame that would fill the window by itself travels in *parts*. Other lanes can then pass it, and the peer does not
+ * take a slow link for a silent one.
  */
 import type { Connection, Limits } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { encodeMessage, type FramePart, LANES, type Lane } from '@sojourn/wire'
 import type { SendWindow, WindowUser } from './send-window.js'
-import { type FlyingBatch, MIN_WINDOW_BYTES } from './window-size.js'
+import { MIN_WINDOW_BYTES, type WindowFlight } from './window-size.js'
 
-/** On a free link, frames get a mark only after this many bytes, because a mark for each would double the frames. */
+/** The bytes that a link with room may send without a mark. A mark after each small frame would double the frames. */
 const UNMARKED_BYTES = 2 * 1024
 
 export interface LanesOptions {
@@ -34,8 +39,8 @@ export class Lanes implements WindowUser {
   readonly #options: LanesOptions
   readonly #queues = new Map<Lane, WaitingFrame[]>(LANES.map((lane) => [lane, []]))
   #waitingBytes = 0
-  /** One for each unanswered mark, oldest first. */
-  readonly #flights: FlyingBatch[] = []
+  /** The flights whose marks are unanswered, oldest first. */
+  readonly #flights: WindowFlight[] = []
   #lastMark = 0
   #unmarkedBytes = 0
   #isClosed = false
@@ -63,13 +68,13 @@ export class Lanes implements WindowUser {
     return this.#options.connection.bufferedBytes > this.#options.limits.maxBufferedBytes
   }
 
-  /** True while this link must wait, even if the window has room. */
+  /** True while this link must wait even if the window has room: its socket is full, or its oldest flight is stuck. */
   get #isBlocked(): boolean {
     const [oldest] = this.#flights
     return this.#isSocketFull || (oldest !== undefined && this.#options.window!.isStuck(oldest))
   }
 
-  /** Sends a frame after the earlier ones of its lane. */
+  /** Sends a frame after the earlier ones of its lane. If nothing waits and the window has room, it goes at once. */
   send(lane: Lane, frame: Uint8Array): void {
     const { connection, window } = this.#options
     if (this.#isClosed) return
@@ -89,11 +94,12 @@ export class Lanes implements WindowUser {
     return frame.length > MIN_WINDOW_BYTES + 2 * this.frameBytes
   }
 
+  /** Called by the window at a lane's turn. Sends the lane's next frame or part, and returns its bytes. */
   sendNext(lane: Lane): number {
     const { connection, window, onIdle } = this.#options
     const queue = this.#queues.get(lane)!
     const [next] = queue
-    // `resume` asks for another turn.
+    // A blocked link gives up its turn. `resume` asks for another.
     if (next === undefined || this.#isBlocked) return 0
     const { frame, sentBytes: offset } = next
     const isWhole = offset === 0 && !this.#needsParts(frame)
@@ -109,6 +115,7 @@ export class Lanes implements WindowUser {
     return bytes.length
   }
 
+  /** Sends a mark, which makes the bytes since the previous one a flight. */
   #mark(): void {
     this.#flights.push(this.#options.window!.depart(this.#unmarkedBytes))
     this.#unmarkedBytes = 0

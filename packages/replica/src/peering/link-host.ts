@@ -15,6 +15,7 @@ import type { Intake } from './intake.js'
 import type { ReplicationProgress } from './replication-progress.js'
 import type { FrameCache } from './segments.js'
 
+/** The parts of a replica that its links use. */
 export interface LinkContext extends ReplicaContext {
   readonly progress: ReplicationProgress
   readonly backlogs: Backlogs

@@ -1,20 +1,21 @@
 /**
- * An established link to one peer. Each side sends its *feed* (its writes, numbered by sequence) through `Outbound`,
- * and receives the peer's through `Inbound`. `Overtaking` sends what must not wait behind a backlog, and `Lanes` paces
- * them. This file connects these parts, sends heartbeats, and dispatches all other messages.
+ * An established link to one peer. Its job is to keep two *feeds* flowing: ours to the peer, and the peer's to us. A
+ * feed is the writes of one replica, numbered by sequence. Its *head* is its last sequence, and a *vector* says how far
+ * a region has each feed.
  *
- * The *head* of a feed is its last sequence, and a *vector* says how far a region has each feed.
+ * This file connects the parts that do the work, passes each message to its part, and sends the heartbeats:
+ *
+ *     Outbound      our feed, in order            ─┐
+ *     Overtaking    ends and awaited writes        ├─▶ Lanes ─▶ the peer
+ *     RecordSupply  whole records, on request     ─┘
+ *
+ *     the peer ─┬─▶ Inbound        its feed, and our acknowledgements of it
+ *               └─▶ SideMessages   questions, repairs and notices
+ *
+ * `LinkLag` judges whether the link keeps up.
  */
-import type { Connection, FeedId, Timer } from '@sojourn/core/internal'
-import {
-  andThen,
-  heldThrough,
-  isSojournError,
-  quoted,
-  resumeFrom,
-  SojournError,
-  type VectorEntry,
-} from '@sojourn/core/internal'
+import type { Connection, FeedId, Timer, VectorEntry } from '@sojourn/core/internal'
+import { heldThrough, isSojournError, resumeFrom, SojournError } from '@sojourn/core/internal'
 import {
   type Acks,
   type Agreement,
@@ -26,35 +27,33 @@ import {
   type LinkCapability,
   type Message,
   NEEDED_CAPABILITIES,
-  type Records,
-  type VersionQuery,
-  type Versions,
 } from '@sojourn/wire'
-import { answerQuestion } from '../agreement/record-repair.js'
 import type { Backlog } from './backlogs.js'
 import type { AuthenticatedPeer } from './handshake.js'
 import { LinkHeartbeat } from './heartbeat.js'
 import { Inbound } from './inbound.js'
 import { Lanes, PartJoiner } from './lanes.js'
 import type { LinkContext, LinkHost } from './link-host.js'
+import { LinkLag } from './link-lag.js'
 import { Outbound } from './outbound.js'
 import { Overtaking, storeAhead } from './overtaking.js'
 import type { Peer } from './peer.js'
 import { PeerHead } from './peer-head.js'
-import { KEY_WIRE_BYTES, RecordSupply } from './record-supply.js'
+import { RecordSupply } from './record-supply.js'
 import { AckReporter } from './replication-progress.js'
-import { differingOptions, type OptionHashes } from './shared-options.js'
+import { SideMessages } from './side-messages.js'
 
 /** The reason for closing the links of a replica that may have lost its shard. */
 export const LEASE_LAPSED = 'the process cannot renew its lease in the database'
-
-/** An acknowledgement is late if it takes this much longer than a round trip. */
-const LATE_ACK_MS = 200
 
 export class Link {
   readonly peer: Peer
   /** True if this side opened the connection. */
   readonly dialed: boolean
+  readonly inbound: Inbound
+  readonly peerHead: PeerHead
+  readonly heartbeat: LinkHeartbeat
+  /** The versions and capabilities that the handshake has settled. */
   readonly #agreement: Agreement
   readonly #context: LinkContext
   readonly #host: LinkHost<Link>
@@ -66,22 +65,15 @@ export class Link {
   /** Undefined for a peer of an earlier version. */
   readonly #overtaking: Overtaking | undefined
   readonly #supply: RecordSupply
-  readonly inbound: Inbound
-  readonly peerHead: PeerHead
+  readonly #acks: AckReporter
+  readonly #sideMessages: SideMessages
+  readonly #lag: LinkLag
   /** The sequence through which the peer had our feed, according to its hello. */
   readonly #peerResumeSequence: number
-  readonly #acks: AckReporter
   #heartbeatTimer: Timer | undefined
-  readonly heartbeat: LinkHeartbeat
-  /** The `ahead` messages of the peer that are not stored yet. */
+  /** The number of the peer's `ahead` messages that are not stored yet. */
   #storingAhead = 0
-  /** The state that the host was last told. */
-  #reportedState: 'live' | 'lagging' | undefined
-  /** True if the peer's last `backlog` message from us said that it lacks nothing. */
-  #hasReportedLevel = false
   #isPumping = false
-  /** The shared options that differ at the peer. Undefined until it has sent its hashes. */
-  #differingOptions: readonly string[] | undefined
   #isClosed = false
   #closeError: SojournError | undefined
 
@@ -94,7 +86,9 @@ export class Link {
     helloAgeMs: number,
   ) {
     const { hello } = peer
-    const { store, progress, settings, backlogs } = context
+    const { store, settings, backlogs } = context
+    const onProgress = () => this.pump()
+    const onError = (error: unknown) => this.#fail(error)
     this.#context = context
     this.#host = host
     this.#connection = connection
@@ -103,48 +97,77 @@ export class Link {
     this.peer = { region: peer.region, feed: hello.feed, directFeeds: new Set([hello.feed, ...hello.linked]) }
     this.heartbeat = new LinkHeartbeat(context, peer.region, helloAgeMs)
     this.heartbeat.checkSkew(hello, helloAgeMs)
-    progress.recordHello(peer.region, hello.feed, hello.vector)
-    // If the peer has restarted, its new feed continues its earlier ones (`lineage`), so our progress carries over.
-    const from = resumeFrom(progress.vector, hello.feed, hello.lineage)
-    progress.advance(hello.feed, from)
-    progress.retireFeeds(peer.region, hello.feed, hello.lineage)
+
+    // The receiving side.
+    const from = this.#recordHello(peer)
+    const onAcknowledged = (isUrgent: boolean, coversWholeFeed: boolean) => {
+      this.#acks.scheduleReport(isUrgent)
+      if (coversWholeFeed) host.onFullyReceived(this)
+    }
     this.#acks = new AckReporter(context, this, () => host.directFeeds)
     this.peerHead = new PeerHead(context, hello.feed)
-    const window = this.can('lanes') ? settings.windows.to(peer.region) : undefined
-    const lanes = new Lanes({ connection, window, limits: settings.limits, onIdle: () => this.pump() })
-    const listener = { onProgress: () => this.pump(), onError: (error: unknown) => this.#fail(error) }
-    this.#lanes = lanes
     this.#parts = new PartJoiner(settings.limits.maxFrameBytes)
-    this.#supply = new RecordSupply(context, lanes, listener)
-    this.inbound = new Inbound(context, {
-      link: this,
-      host,
-      from,
-      onAcknowledged: (isUrgent, coversWholeFeed) => {
-        this.#acks.scheduleReport(isUrgent)
-        if (coversWholeFeed) host.onFullyReceived(this)
-      },
-      onError: listener.onError,
-    })
+    this.inbound = new Inbound(context, { link: this, host, from, onAcknowledged, onError })
+
+    // The sending side.
+    const window = this.can('lanes') ? settings.windows.to(peer.region) : undefined
+    const lanes = new Lanes({ connection, window, limits: settings.limits, onIdle: onProgress })
+    this.#lanes = lanes
+    this.#supply = new RecordSupply(context, lanes, { onProgress, onError })
     this.#peerResumeSequence = this.#compareWithOwnFeed(hello.vector)
     this.#backlog = backlogs.of(peer.region, hello.feed)
     this.#backlog.resumeAt(this.#peerResumeSequence)
-    const scanned = hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0
-    const sending = { lanes, peer: this.peer, backlog: this.#backlog }
-    this.#outbound = new Outbound(context, {
-      ...sending,
-      frameCache: host.frameCache,
+    this.#outbound = this.#createOutbound(hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0)
+    this.#overtaking = window && this.#createOvertaking()
+
+    this.#sideMessages = new SideMessages(context, { link: this, host, lanes, supply: this.#supply, onError })
+    this.#lag = new LinkLag(context, {
+      link: this,
+      outbound: this.#outbound,
+      peerHead: this.peerHead,
+      heartbeat: this.heartbeat,
+      onStateChange: (state) => host.onStateChange(this, state),
+    })
+  }
+
+  /** Records how far the peer has each feed. Returns the sequence through which we have its own. */
+  #recordHello({ region, hello }: AuthenticatedPeer): number {
+    const { progress } = this.#context
+    progress.recordHello(region, hello.feed, hello.vector)
+    // If the peer has restarted, its new feed continues its earlier ones (`lineage`), so our progress carries over.
+    const from = resumeFrom(progress.vector, hello.feed, hello.lineage)
+    progress.advance(hello.feed, from)
+    progress.retireFeeds(region, hello.feed, hello.lineage)
+    return from
+  }
+
+  /** @param scanned the sequence that an interrupted scan of our feed has reached at the peer */
+  #createOutbound(scanned: number): Outbound {
+    return new Outbound(this.#context, {
+      lanes: this.#lanes,
+      peer: this.peer,
+      backlog: this.#backlog,
+      frameCache: this.#host.frameCache,
       start: { from: this.#peerResumeSequence, scanned, isPaused: false },
       mustYield: () => this.#supply.isBusy || this.#overtaking?.hasEarlierEnds === true,
-      onStateChange: () => this.#onOutboundChange(),
+      onStateChange: () => {
+        this.#lag.reportBacklog()
+        this.#lag.reportState()
+      },
     })
-    const overtakingOptions = {
-      ...sending,
+  }
+
+  #createOvertaking(): Overtaking {
+    const options = {
+      lanes: this.#lanes,
+      peer: this.peer,
+      backlog: this.#backlog,
       isDelayed: () => this.#outbound.isDelayed,
-      isLate: () => this.#areAcksLate,
-      ...listener,
+      isLate: () => this.#lag.areAcksLate,
+      onProgress: () => this.pump(),
+      onError: (error: unknown) => this.#fail(error),
     }
-    this.#overtaking = window && new Overtaking(context, overtakingOptions, this.#peerResumeSequence)
+    return new Overtaking(this.#context, options, this.#peerResumeSequence)
   }
 
   /** Returns the sequence through which the peer has this store's feed, and notices commits that the store has lost. */
@@ -158,7 +181,7 @@ export class Link {
 
   get status() {
     return {
-      state: this.#state,
+      state: this.#lag.state,
       unacked: this.#outbound.unacked,
       unackedBytes: this.#outbound.unackedBytes,
       lag: this.#outbound.lagMs,
@@ -167,32 +190,14 @@ export class Link {
       skew: this.heartbeat.skewMs,
       bufferedBytes: this.#connection.bufferedBytes,
       ...this.peerHead.status,
-      differingOptions: this.#differingOptions,
+      differingOptions: this.#sideMessages.differingOptions,
       ...this.#agreement,
     }
   }
 
-  /** `lagging` while either side reads its feed from the storage, or is more than `links.timeout` behind. */
-  get #state(): 'live' | 'lagging' {
-    const { report, waitedMs } = this.peerHead
-    const isReceiverLagging = report?.isLagging ?? waitedMs > this.#context.settings.linkTimeoutMs
-    return this.#isSenderLagging || isReceiverLagging ? 'lagging' : 'live'
-  }
-
-  get #isSenderLagging(): boolean {
-    const { heartbeatMs, linkTimeoutMs } = this.#context.settings
-    // The commits of a cut are old when a link opens, however few they are.
-    return !this.#outbound.isLive || (this.heartbeat.ageMs >= heartbeatMs && this.#outbound.lagMs > linkTimeoutMs)
-  }
-
-  /** True if the peer is not acknowledging our commits as they are made. */
-  get #areAcksLate(): boolean {
-    return !this.#outbound.isLive || this.#outbound.lagMs > (this.heartbeat.rttMs ?? 0) + LATE_ACK_MS
-  }
-
   /** True if each side has what the other has, except for the commits of the last moment. */
   get isLevel(): boolean {
-    return !this.#areAcksLate && this.peerHead.waitedMs <= this.#context.settings.heartbeatMs + LATE_ACK_MS
+    return this.#lag.isLevel
   }
 
   /** True if a write that waits for this peer needs about a round trip, and not the time of a catch-up. */
@@ -232,9 +237,7 @@ export class Link {
     })
     // Pass on the peer's progress on other feeds, which the constructor recorded.
     this.#host.onPeerProgress(this)
-    if (this.can('options')) this.send({ type: 'options', hashes: this.#context.settings.sharedOptions })
-    this.#context.outbox.greet(this)
-    this.#host.split.sendState(this)
+    this.#sideMessages.greet()
     this.pump()
     this.#heartbeatTick()
   }
@@ -254,8 +257,8 @@ export class Link {
   }
 
   /**
-   * Sends a response or notification. A peer that requests more than it reads is disconnected.
-   * @param lane for a message that can be large. Without one, it passes all that wait
+   * Sends a response or a notification. A peer that requests more than it reads is disconnected.
+   * @param lane the queue for a message that can be large. Without one, the message passes all that are queued
    */
   send(message: Message, lane?: Lane): void {
     if (this.#isClosed) return
@@ -282,7 +285,7 @@ export class Link {
     const needed = NEEDED_CAPABILITIES[message.type]
     if (needed && !this.can(needed))
       throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame without an agreed capability ${needed}`)
-    if (!this.#dispatchFeedMessage(message) && !this.#dispatchOtherMessage(message))
+    if (!this.#dispatchFeedMessage(message) && !this.#sideMessages.handle(message))
       throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame on an established link`)
   }
 
@@ -326,7 +329,7 @@ export class Link {
         break
       case 'backlog':
         this.peerHead.report = message
-        this.#reportState()
+        this.#lag.reportState()
         break
       default:
         return false
@@ -334,60 +337,14 @@ export class Link {
     return true
   }
 
-  /** Handles the messages of questions, repairs and the other parts of a replica. Returns false for any other. */
-  #dispatchOtherMessage(message: Message): boolean {
-    const { reads, digests, outbox } = this.#context
-    switch (message.type) {
-      case 'ask':
-        this.#closeOnFailure(this.#answer(message))
-        break
-      case 'search':
-        this.#closeOnFailure(reads.fetchFor(this.peer, message.key).then(() => this.#answer(message)))
-        break
-      case 'tell':
-        this.#closeOnFailure(
-          reads.handleResponse(this.peer, message).then((repair) => this.#sendIfAny(repair, 'answers')),
-        )
-        break
-      case 'want':
-        this.#supply.add(message.keys, true)
-        break
-      case 'records':
-        this.#handleRecords(message)
-        break
-      case 'digest':
-        // Do not respond to a peer that is behind, or has not read our earlier messages. It will compare again.
-        if (this.isLevel && this.#lanes.isIdle('bulk'))
-          this.#sendIfAny(digests.compareDigest(this.peer, message), 'bulk')
-        break
-      case 'versions':
-        this.#closeOnFailure(this.#repairDifferences(message))
-        break
-      case 'options':
-        this.#compareOptions(message.hashes)
-        break
-      case 'format':
-        this.#host.format.received(this, message)
-        break
-      case 'split':
-        this.#host.split.received(this, message)
-        break
-      case 'delivered':
-        outbox.received(this, message)
-        break
-      default:
-        return false
-    }
-    return true
-  }
-
+  /** Handles a frame that has come in parts. @param frame undefined while parts are missing */
   #handleJoined(frame: Uint8Array | undefined): void {
     const message = frame && decodeMessage(frame, frame.length)
     if (message?.type === 'part') throw new SojournError('FRAME_UNEXPECTED', 'a part within a part')
     if (message) this.#dispatch(message)
   }
 
-  /** @throws LINK_OVERLOADED */
+  /** Stores commits that the peer has sent ahead of its backlog, and confirms them. @throws LINK_OVERLOADED */
   #handleAhead(message: AheadItems): void {
     const limit = this.#context.settings.limits.maxPendingFrames
     if (++this.#storingAhead > limit)
@@ -398,61 +355,16 @@ export class Link {
       this.#storingAhead--
       this.send(reply)
     })
-    this.#closeOnFailure(confirming)
+    confirming.catch((error: unknown) => this.#fail(error))
   }
 
-  /** Answers a question with our copy of a record. */
-  async #answer(question: Omit<VersionQuery, 'type'>): Promise<void> {
-    const reply = await answerQuestion(this.#context, question)
-    // If we may have lost the shard, we stay silent, and the peer asks again when the next owner has linked.
-    if (!this.#context.settings.isOwner()) return
-    // Behind so many others, the answer would come too late. The peer goes on without it.
-    const isTooLate = reply.record && this.#lanes.waitingBytes > this.#context.settings.limits.maxBufferedBytes / 2
-    if (!isTooLate) this.send(reply, reply.record && 'answers')
-  }
-
+  /** Records how far the peer, and the regions for which it relays, have each feed. That may make room to send more. */
   #handleAcks(holdings: Acks['holdings']): void {
     const { progress } = this.#context
     const advanced = holdings.filter((report) => progress.recordProgress(report))
     if (advanced.length > 0) this.#host.onPeerProgress(this)
     this.#outbound.handleAck(this.#backlog.acked)
     this.pump()
-  }
-
-  /** Exchanges the records that differ from the peer's list. */
-  async #repairDifferences(message: Versions): Promise<void> {
-    const { digests, totals, settings } = this.#context
-    const keys = (await digests.compareVersions(this.peer, message)) ?? []
-    const keysPerFrame = Math.max(1, Math.floor(settings.limits.targetFrameBytes / KEY_WIRE_BYTES))
-    totals.repaired.digest += keys.length
-    for (let start = 0; start < keys.length; start += keysPerFrame)
-      this.send({ type: 'want', keys: keys.slice(start, start + keysPerFrame) }, 'bulk')
-    this.#supply.add(keys, false)
-  }
-
-  #handleRecords(message: Records): void {
-    const keys = new Set([...message.records.map(({ key }) => key), ...message.absent])
-    const merging = this.#context.intake.mergeRecords(message.records, this.peer.region)
-    this.#closeOnFailure(
-      merging.then(() => andThen(this.#context.settings.copiesEnded?.(), () => this.inbound.onRecordsSupplied(keys))),
-    )
-  }
-
-  #compareOptions(peerHashes: OptionHashes): void {
-    const differing = differingOptions(this.#context.settings.sharedOptions, peerHashes)
-    this.#differingOptions = differing
-    if (differing.length === 0) return
-    const text = `${quoted(this.peer.region)} has other values for ${differing.join(', ')}. Set the same in all regions`
-    this.#context.reportFault(new SojournError('OPTIONS_DIFFER', text))
-  }
-
-  #sendIfAny(message: Message | undefined, lane: Lane): void {
-    if (message) this.send(message, lane)
-  }
-
-  /** Closes the link if the work that a frame started fails. */
-  #closeOnFailure(work: Promise<void>): void {
-    work.catch((error: unknown) => this.#fail(error))
   }
 
   /** Called when this replica has more of a feed, which the peer may need to know. */
@@ -483,6 +395,7 @@ export class Link {
     this.peer.directFeeds = new Set([this.peer.feed, ...linkedFeeds])
   }
 
+  /** Runs once in each heartbeat interval. It closes a link that is silent or no longer ours, and otherwise reports. */
   #heartbeatTick(): void {
     const { heartbeatMs, linkTimeoutMs, isOwner } = this.#context.settings
     if (this.#isClosed) return
@@ -492,7 +405,7 @@ export class Link {
     else {
       this.#lanes.tick()
       this.sendHeartbeat()
-      this.#reportState()
+      this.#lag.reportState()
       this.#heartbeatTimer = this.#context.clock.after(heartbeatMs, () => this.#heartbeatTick())
     }
   }
@@ -511,35 +424,7 @@ export class Link {
       vector: progress.vectorEntries(),
       linked: this.#host.directFeeds,
     })
-    this.#reportBacklog()
-  }
-
-  /** Tells the peer how much it lacks, which only we know. A level link says so once. */
-  #reportBacklog(): void {
-    if (!this.can('lanes') || this.#isStarting) return
-    const isLagging = this.#isSenderLagging
-    const isLevel = !isLagging && !this.#areAcksLate
-    if (isLevel && this.#hasReportedLevel) return
-    const { unackedBytes: bytes, lagMs } = isLevel ? { unackedBytes: 0, lagMs: 0 } : this.#outbound
-    this.#hasReportedLevel = isLevel
-    this.send({ type: 'backlog', bytes, lagMs: Math.round(lagMs), isLagging })
-  }
-
-  /** True while a new link sends a few commits from memory, which is not worth a report that it lags. */
-  get #isStarting(): boolean {
-    return !this.#outbound.hasStarted && this.heartbeat.ageMs < this.#context.settings.heartbeatMs
-  }
-
-  #onOutboundChange(): void {
-    this.#reportBacklog()
-    this.#reportState()
-  }
-
-  #reportState(): void {
-    const state = this.#state
-    if (state === this.#reportedState || this.#isStarting) return
-    this.#reportedState = state
-    this.#host.onStateChange(this, state)
+    this.#lag.reportBacklog()
   }
 
   /** True if the peer has none of our feed yet. */
@@ -556,10 +441,10 @@ export class Link {
     this.peerHead.announce(message.head)
     this.inbound.receivedHead(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.onFullyReceived(this)
-    if (this.isLevel && this.can('digest'))
-      this.#sendIfAny(this.#context.digests.receivedSum(this.peer, message.sum), 'bulk')
+    this.#sideMessages.compareSum(message)
   }
 
+  /** Reports an error in the work that a frame has started, and closes the link. */
   #fail(error: unknown): void {
     const closeError = isSojournError(error)
       ? error
@@ -568,11 +453,13 @@ export class Link {
     this.close(closeError)
   }
 
+  /** Called when the socket's buffer has emptied. */
   drained(): void {
     this.#lanes.resume()
     this.pump()
   }
 
+  /** Closes the link from this side, and tells the peer why. */
   close(error: SojournError): void {
     if (this.#isClosed) return
     this.#closeError = error
@@ -585,7 +472,7 @@ export class Link {
     return this.#closeError
   }
 
-  /** Called when the connection is closed or about to be. */
+  /** Stops all parts of the link. Called when the connection is closed, or is about to be. */
   stop(): void {
     this.#isClosed = true
     this.#outbound.close()

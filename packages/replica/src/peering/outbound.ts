@@ -85,8 +85,8 @@ export class Outbound {
   /** The end of the last segment. */
   #sentThrough = 0
   /**
-   * True if an unfinished scan has brought us to the position, so that only a scan may continue. The peer still lacks
-   * the earlier commits of the records that come later in it.
+   * True while the position lies inside an unfinished scan. Only a scan can continue from there, and deltas cannot: the
+   * peer still lacks earlier commits of the records that the scan has not reached.
    */
   #isInScan = false
   /** The items and needs of the next segment. */
@@ -97,12 +97,16 @@ export class Outbound {
   #epoch = 0
   /** Unacknowledged segments, oldest first. They bound the memory that the peer needs. */
   #unackedSegments: { readonly through: number; readonly bytes: number }[] = []
+  /** The memory that the peer needs for those segments. */
   #bytesAtPeer = 0
-  /** The peer has everything through this sequence that we had to send, though it may not have said so for the rest. */
+  /**
+   * The last known {@link #peerHasThrough}, saved before a segment is built. Without it, commits that were left out
+   * long ago would count as lag again as soon as a new segment is unacknowledged.
+   */
   #settledThrough = 0
   /** True if the peer has yet to learn, through `holds`, of our progress on the feeds to which it has no link. */
   #mustReportHolds = true
-  /** Undefined until the first segment or the end of the feed has shown it. */
+  /** Whether commits go out as they are made. Undefined until the first attempt to send has shown it. */
   #isLive: boolean | undefined
   /** The monotonic time when deltas were last sent. */
   #lastSentAt = Number.NEGATIVE_INFINITY
@@ -124,15 +128,16 @@ export class Outbound {
 
   /** The approximate bytes of those commits. */
   get unackedBytes(): number {
-    return this.#options.backlog.bytesAfter(this.#lastHeld)
+    return this.#options.backlog.bytesAfter(this.#peerHasThrough)
   }
 
   /** The age of the oldest of those commits. */
   get lagMs(): number {
-    return this.#options.backlog.lagAfter(this.#lastHeld)
+    return this.#options.backlog.lagAfter(this.#peerHasThrough)
   }
 
-  get #lastHeld(): number {
+  /** The sequence after which the peer lacks commits that it must get from us. */
+  get #peerHasThrough(): number {
     return Math.max(this.#context.store.committed - this.unacked, this.#settledThrough)
   }
 
@@ -159,6 +164,7 @@ export class Outbound {
     if (request.isPaused) this.#setLive(false)
   }
 
+  /** Continues at another position, and forgets the segments that were sent before. */
   #moveTo({ from, scanned, isPaused }: FeedRequest): void {
     const { store } = this.#context
     const { backlog } = this.#options
@@ -173,6 +179,7 @@ export class Outbound {
     this.#enter({ name: isPaused ? 'paused' : 'behind' })
   }
 
+  /** Makes the next segment begin after a sequence, without the items collected so far. */
   #rewindTo(sequence: number): void {
     this.#position = sequence
     this.#sentThrough = sequence
@@ -248,6 +255,7 @@ export class Outbound {
     }
   }
 
+  /** Called when the position has reached the head of the feed. */
   #onAllSent(): void {
     if (this.#state.name === 'behind') this.#enter({ name: 'live' })
     this.#setLive(true)
@@ -276,11 +284,12 @@ export class Outbound {
     return true
   }
 
+  /** Sends one segment of deltas from the journal's tail in memory. */
   #sendFromTail(): void {
     const { store, writes, clock } = this.#context
     const { frameBytes } = this.#options.lanes
     this.#lastSentAt = clock.monotonic()
-    this.#settledThrough = this.#lastHeld
+    this.#settledThrough = this.#peerHasThrough
     for (const commit of store.tail.after(this.#position)) {
       this.#addCommit(commit)
       if (this.#itemBytes >= frameBytes) break

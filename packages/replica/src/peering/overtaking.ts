@@ -1,7 +1,9 @@
 /**
- * Sends ends and awaited writes *ahead* of a link's backlog, so that a logout or a write at `majority` takes a round
- * trip, however far the peer is behind (ADR 82). Records merge in any order and any number of times, so this needs no
- * rule of its own. The commits still follow in their segments, and only those are acknowledged in the vector.
+ * Sends ends and awaited writes *ahead* of a link's backlog (ADR 82).
+ *
+ * The feed travels in order, so on a link that is a minute behind, a logout or a write at `majority` would take a
+ * minute. Sent ahead, it takes a round trip. That needs no new rule, because records merge in any order and any number
+ * of times. The commits still follow in their segments, and only those are acknowledged in the vector.
  *
  * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting.
  */
@@ -33,7 +35,7 @@ export interface OvertakingOptions {
   readonly isDelayed: () => boolean
   /** Returns true if the peer's acknowledgements are late, or cannot be expected soon. */
   readonly isLate: () => boolean
-  /** Called when a frame was built, which may have ended the wait of the backlog. */
+  /** Called after each frame. It must call {@link Overtaking.pump}, and also lets a backlog go on that has waited. */
   readonly onProgress: () => void
   readonly onError: (error: unknown) => void
 }
@@ -41,6 +43,7 @@ export interface OvertakingOptions {
 /** An `ahead` message that the peer has not confirmed. */
 interface Unconfirmed {
   readonly lane: Lane
+  /** The head of our feed when it was sent. An acknowledgement of that sequence also confirms the message. */
   readonly through: number
   /** The memory that the peer needs for it. */
   readonly bytes: number
@@ -48,14 +51,19 @@ interface Unconfirmed {
   readonly onStored: (differing: ReadonlySet<SessionKey>) => void
 }
 
-/** The ends in a range of the feed, and how far they were sent and stored. */
+/**
+ * The ends in one range of the feed. Each is first *listed* from the index, then *sent*, and then *stored* by the peer.
+ */
 class EndRange {
-  /** The records that are still to be sent, if any. */
+  /**
+   * The listed ends that are still to be sent, from the index `next` on. The list reaches to the sequence `through`.
+   */
   waiting: { readonly ends: FeedSnapshot; next: number; readonly through: number } | undefined
   /** All ends through this sequence were sent, or are in `waiting`. */
   listedThrough: number
-  /** For each unconfirmed message, the sequence through which the earlier ones reach. */
+  /** The unconfirmed messages, oldest first. Each has the ends that follow the sequence `after`. */
   readonly unconfirmed = new Set<{ readonly after: number }>()
+  /** All ends through this sequence were sent. */
   sentThrough: number
 
   constructor(after: number) {
@@ -86,9 +94,14 @@ export class Overtaking {
   readonly #earlierEnds: EndRange
   /** The ends since then. They have their own lane, so that a fresh logout also passes a million old ones. */
   readonly #freshEnds: EndRange
+  /** The sequence that divides the earlier ends from the fresh ones. */
   readonly #headAtOpening: number
-  /** How each waiting write was sent. It goes as a delta first, and whole if the peer lacks what that builds on. */
+  /**
+   * The form in which each awaited write was sent. It first goes as a `delta`. If the peer lacks the state that the
+   * delta builds on, the write `needsRecords`, and then goes again as whole `records`.
+   */
   readonly #sentWrites = new WeakMap<AwaitedWrite, 'delta' | 'needsRecords' | 'records'>()
+  /** The unconfirmed messages by their numbers, oldest first. */
   readonly #unconfirmed = new Map<number, Unconfirmed>()
   readonly #unconfirmedBytes = new Map<Lane, number>()
   /** The lanes whose next frame is being read from the store. */
@@ -123,7 +136,7 @@ export class Overtaking {
     return earlier < this.#headAtOpening ? earlier : Math.max(earlier, this.#freshEnds.storedThrough)
   }
 
-  /** Sends whatever must not wait. Call it after `Outbound.pump`. */
+  /** Sends the ends and writes that would otherwise be delayed. Call it after `Outbound.pump`. */
   pump(): void {
     const { store, writes } = this.#context
     const { backlog, isDelayed, isLate } = this.#options
@@ -136,11 +149,15 @@ export class Overtaking {
     if (this.#freshEnds.waiting) this.#fillLane('ends', () => this.#sendEnds('ends', this.#freshEnds))
     if (this.#earlierEnds.waiting) this.#fillLane('bulk', () => this.#sendEnds('bulk', this.#earlierEnds))
     if (writes.pending === 0) return
+    // A write goes ahead only once its acknowledgement is late. No event says so, so a timer checks again.
     if (hasLateAcks && this.#nextWrite) this.#fillLane('writes', () => this.#sendWrites())
     else if (!hasLateAcks && !this.#task.timer) this.#task.after(CHECK_MS, () => this.pump())
   }
 
-  /** Builds the next frame of a lane if that has room. */
+  /**
+   * Starts to build a lane's next frame, unless one is being built, the lane is busy, or the peer has too much to
+   * store.
+   */
   #fillLane(lane: Lane, sendFrame: () => Promise<void>): void {
     const { lanes, onProgress, onError } = this.#options
     const isPeerBusy = (this.#unconfirmedBytes.get(lane) ?? 0) >= this.#maxUnconfirmedBytes
@@ -162,6 +179,7 @@ export class Overtaking {
     )
   }
 
+  /** Sends one frame of a range's waiting ends. It leaves out those that the peer is known to have. */
   async #sendEnds(lane: Lane, range: EndRange): Promise<void> {
     const { store, progress } = this.#context
     const { peer, lanes } = this.#options
@@ -207,6 +225,10 @@ export class Overtaking {
     return this.#unsentWrites().next().value
   }
 
+  /**
+   * Sends one frame of awaited writes. Each delta comes with the version that its record has here. The peer names the
+   * records that end up with another version, and their writes are sent again.
+   */
   async #sendWrites(): Promise<void> {
     const { store, writes } = this.#context
     const { peer, lanes } = this.#options
@@ -237,7 +259,10 @@ export class Overtaking {
     })
   }
 
-  /** Returns the item of a commit if it is in the tail, and belongs to this record, which must still be live. */
+  /**
+   * Returns a commit as a delta. Undefined unless the journal's tail has it, it changes this record, and the record is
+   * still live.
+   */
   #deltaOf(key: SessionKey, sequence: number): Uint8Array | undefined {
     const { tail, index } = this.#context.store
     const [commit] = tail.after(sequence - 1)
@@ -246,6 +271,7 @@ export class Overtaking {
       : undefined
   }
 
+  /** Sends an `ahead` message. @param onStored called when the peer has confirmed it */
   #send(lane: Lane, items: Uint8Array[], versions: AheadItems['versions'], onStored: Unconfirmed['onStored']): void {
     const number = ++this.#lastNumber
     const through = this.#context.store.committed
@@ -263,7 +289,7 @@ export class Overtaking {
     this.#confirm(number, new Set(differing))
   }
 
-  /** An acknowledgement also confirms the messages that it includes, even if a transport has lost them. */
+  /** Confirms the messages that an acknowledgement covers. Their own confirmations may have been lost. */
   #confirmThrough(acked: number): void {
     for (const [number, { through }] of this.#unconfirmed) {
       if (through > acked) return
@@ -279,6 +305,7 @@ export class Overtaking {
     message.onStored(differing)
   }
 
+  /** Stops, and leaves the progress in the backlog, so that the next link does not send the same ends again. */
   close(): void {
     if (this.#task.isClosed) return
     void this.#task.close()
@@ -286,7 +313,10 @@ export class Overtaking {
   }
 }
 
-/** Commits the items that a peer has sent ahead, and returns the confirmation once they count as stored in this region. */
+/**
+ * The receiving side: commits the items that a peer has sent ahead. Returns the confirmation once they count as stored
+ * in this region, with the keys of the records whose version differs from the sender's.
+ */
 export const storeAhead = async (
   { intake, store, settings }: LinkContext,
   { region, feed }: Peer,

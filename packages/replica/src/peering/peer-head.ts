@@ -15,13 +15,17 @@ interface Announcement {
 export class PeerHead {
   readonly #context: Pick<LinkContext, 'progress' | 'clock'>
   readonly #feed: FeedId
-  /** The head in the first heartbeat. The latest head would never be reached while the peer keeps writing. */
+  /**
+   * The head that we must reach to have caught up: the one in the link's first heartbeat. The latest head would not do,
+   * because it is never reached while the peer keeps writing.
+   */
   target: number | undefined
   #latest: Announcement | undefined
-  /** An earlier announcement that we have not reached yet. */
+  /** The announcement that we are waiting to reach. Those between it and the latest one are not kept. */
   #awaited: Announcement | undefined
+  /** The arrival time of the last announcement that we have reached. */
   #completeAt = Number.NEGATIVE_INFINITY
-  /** The peer's latest estimate of what we lack. It alone knows the size, and how old the commits were at first. */
+  /** The peer's latest report of our backlog. Only the peer knows the size and the age of the commits that we lack. */
   report: BacklogReport | undefined
 
   constructor(context: Pick<LinkContext, 'progress' | 'clock'>, feed: FeedId) {
@@ -29,10 +33,12 @@ export class PeerHead {
     this.#feed = feed
   }
 
-  get #held(): number {
+  /** The sequence through which we have the peer's feed. */
+  get #receivedThrough(): number {
     return this.#context.progress.through(this.#feed)
   }
 
+  /** Records the head in a heartbeat that has just arrived. */
   announce(head: number): void {
     this.target = Math.min(this.target ?? head, head)
     this.#advance()
@@ -40,8 +46,9 @@ export class PeerHead {
     this.#awaited ??= this.#latest
   }
 
+  /** Moves past the announcements that we have reached by now. */
   #advance(): void {
-    while (this.#awaited && this.#held >= this.#awaited.head) {
+    while (this.#awaited && this.#receivedThrough >= this.#awaited.head) {
       this.#completeAt = this.#awaited.at
       this.#awaited = this.#awaited === this.#latest ? undefined : this.#latest
     }
@@ -49,7 +56,7 @@ export class PeerHead {
 
   /** True if this replica has everything that the peer had when the link opened. */
   get hasCaughtUp(): boolean {
-    return this.target !== undefined && this.#held >= this.target
+    return this.target !== undefined && this.#receivedThrough >= this.target
   }
 
   /** True if this replica has everything that the peer had sent or committed before a time (monotonic). */
@@ -66,10 +73,10 @@ export class PeerHead {
 
   /** The receiving side's part of a link's status. */
   get status() {
-    const held = this.#held
+    const held = this.#receivedThrough
     const head = this.#latest?.head
     const isBehind = head !== undefined && held < head
-    // A scan counts only when it is complete, so its last commit remains to be received.
+    // An unfinished scan counts as progress, but never as the last commit, so that `toReceive` stays above 0.
     const copied = isBehind ? Math.min(this.#context.progress.scannedThrough(this.#feed), head - 1) - held : 0
     return {
       held,

@@ -1,4 +1,7 @@
-/** A linked region, as the parts of a replica see it that send messages to it. */
+/**
+ * Describes a linked region to the parts of a replica that send it messages. They cannot import `Link`, which imports
+ * them.
+ */
 import type { FeedId } from '@sojourn/core/internal'
 import type { LinkCapability, Message } from '@sojourn/wire'
 
@@ -11,12 +14,14 @@ export interface Peer {
   directFeeds: ReadonlySet<FeedId>
 }
 
-/** The sending side of a `Link`, for the parts on which the link itself depends. */
+/** The small part of a `Link` that is needed to send a message on it. */
 export interface PeerLink {
   readonly peer: Peer
+  /** True if the socket's buffer has room. */
   readonly hasCapacity: boolean
   /** How far this replica has the peer's feed. */
   readonly peerHead: { isCompleteAt(time: number): boolean }
+  /** True if both sides have a capability. */
   can(capability: LinkCapability): boolean
   send(message: Message): void
 }

@@ -1,6 +1,8 @@
 /**
- * Sends the whole records that a peer has requested or that a repair has found, one frame at a time. They are bulk data:
- * each is read only when the link has room for it, so a large request takes neither memory nor the link.
+ * Sends whole records to a peer: those that it has requested, and those in which a repair has found a difference.
+ *
+ * A request can name thousands of records. Reading them all at once would fill the memory, and sending them would block
+ * the link. So only their keys are queued, and each frame is read from the store when the bulk lane has room for it.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
@@ -22,7 +24,9 @@ export class RecordSupply {
   readonly #context: ReplicaContext
   readonly #lanes: Lanes
   readonly #listener: SupplyListener
-  /** The waiting keys, oldest first, each with true if the peer must be told that we have no such record. */
+  /**
+   * The queued keys, oldest first. The value is true if the peer has asked, and so must be told if there is no record.
+   */
   readonly #waiting = new Map<SessionKey, boolean>()
   #isReading = false
 
@@ -60,6 +64,7 @@ export class RecordSupply {
     }, this.#listener.onError)
   }
 
+  /** Reads records until a frame is full, and sends it. */
   async #sendFrame(): Promise<void> {
     const { store } = this.#context
     const { frameBytes } = this.#lanes

@@ -6,7 +6,9 @@ import { encodeMessage, type Omission, type Segment } from '@sojourn/wire'
 /** The memory that the peer needs for a decoded item until it is on disk, in addition to its encoded size. */
 export const RECEIVED_ITEM_BYTES = 2_048
 
-/** The items of whole records share blocks of memory, because they live only until their frame is encoded. */
+/**
+ * Encodes whole records. Their items can share blocks of memory, because they live only until their frame is encoded.
+ */
 const itemWriter = new ByteWriter(128 * 1024)
 
 /** Encodes a whole record as an item. */

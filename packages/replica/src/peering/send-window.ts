@@ -8,24 +8,28 @@
  */
 import type { Clock, Limits } from '@sojourn/core/internal'
 import { LANES, type Lane } from '@sojourn/wire'
-import { type FlyingBatch, WindowSize } from './window-size.js'
+import { type WindowFlight, WindowSize } from './window-size.js'
 
-/** A frame is this share of the window, so that the room for the next one comes often. */
+/** The number of frames that fill the window. Small frames free room often, so an urgent one never waits long. */
 const FRAMES_PER_WINDOW = 8
 /** After this time and two round trips, data counts as stuck, and leaves its room to the other links. */
 const STUCK_MS = 1_000
 
-/** A link with waiting data. */
+/** A link, as the window sees it. */
 export interface WindowUser {
   /** Sends the next frame of a lane, and returns its bytes. It calls {@link SendWindow.request} again for any further. */
   sendNext(lane: Lane): number
 }
 
+/** The links that wait to send in one lane. */
 interface LaneQueue {
   readonly lane: Lane
-  /** In the order of their turns. */
+  /** The links, in the order of their turns. */
   readonly users: Set<WindowUser>
-  /** The bytes that the lane has sent. A lane that was idle continues at the count of the others, and saves up nothing. */
+  /**
+   * The bytes that the lane has sent, which decide whose turn it is. After an idle time, it is raised to the count of
+   * the others. Otherwise, the lane could save up turns, and then have the link to itself.
+   */
   sentBytes: number
 }
 
@@ -36,11 +40,11 @@ export class SendWindow {
   readonly #clock: WindowClock
   readonly #limits: WindowLimits
   readonly #queues: readonly LaneQueue[] = LANES.map((lane) => ({ lane, users: new Set(), sentBytes: 0 }))
-  /** The `sentBytes` of the lane that went last, before it did. */
+  /** The `sentBytes` that the last lane to go had at the start of its turn. An idle lane continues from here. */
   #turnBytes = 0
   #isGranting = false
-  /** Oldest first, without the stuck ones. */
-  readonly #flights = new Set<FlyingBatch>()
+  /** The data in flight, oldest first, except for stuck flights. */
+  readonly #flights = new Set<WindowFlight>()
   #flyingBytes = 0
   readonly #size: WindowSize
 
@@ -90,6 +94,7 @@ export class SendWindow {
     }
   }
 
+  /** The waiting lane that has sent the least. */
   get #nextQueue(): LaneQueue | undefined {
     let next: LaneQueue | undefined
     for (const queue of this.#queues)
@@ -97,8 +102,8 @@ export class SendWindow {
     return next
   }
 
-  /** Counts bytes that were just sent. */
-  depart(bytes: number): FlyingBatch {
+  /** Counts bytes that were just sent as a flight. Pass the result to {@link arrive} when the peer has confirmed it. */
+  depart(bytes: number): WindowFlight {
     this.#flyingBytes += bytes
     const flight = { bytes, sentAt: this.#clock.monotonic(), flyingBytes: this.#flyingBytes }
     this.#flights.add(flight)
@@ -106,17 +111,19 @@ export class SendWindow {
   }
 
   /** Counts the arrival of a flight. Call {@link grant} afterwards. */
-  arrive(flight: FlyingBatch): void {
+  arrive(flight: WindowFlight): void {
     this.#release(flight)
     this.#size.measure(flight)
   }
 
   /** True if a flight has taken so long that the window has given its room to others. Its own link must still wait. */
-  isStuck(flight: FlyingBatch): boolean {
+  isStuck(flight: WindowFlight): boolean {
     return !this.#flights.has(flight)
   }
 
-  /** Keeps a link whose peer process hangs from holding up the links to the other processes of that region. */
+  /**
+   * Frees the room of overdue flights. Otherwise, one hanging process of the peer would block the links to all others.
+   */
   #releaseStuck(): void {
     const sentBefore = this.#clock.monotonic() - STUCK_MS - 2 * this.#size.latestMs
     for (const flight of this.#flights) {
@@ -125,12 +132,12 @@ export class SendWindow {
     }
   }
 
-  #release(flight: FlyingBatch): void {
+  #release(flight: WindowFlight): void {
     if (this.#flights.delete(flight)) this.#flyingBytes -= flight.bytes
   }
 
   /** Removes a closed link with its flights. */
-  leave(user: WindowUser, flights: readonly FlyingBatch[]): void {
+  leave(user: WindowUser, flights: readonly WindowFlight[]): void {
     for (const { users } of this.#queues) users.delete(user)
     for (const flight of flights) this.#release(flight)
     // The next connection may take a slower way than the one that has broken.
@@ -153,6 +160,7 @@ export class SendWindows {
     this.#limits = limits
   }
 
+  /** Returns the window that all links to a region share. */
   to(region: string): SendWindow {
     const window = this.#byRegion.get(region) ?? new SendWindow(this.#clock, this.#limits)
     this.#byRegion.set(region, window)

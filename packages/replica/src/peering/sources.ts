@@ -9,6 +9,7 @@
 import type { FeedId } from '@sojourn/core/internal'
 import type { ReplicationProgress } from './replication-progress.js'
 
+/** A link, with the facts that the choice needs. */
 export interface SourceCandidate {
   readonly feed: FeedId
   /** False for a peer of an earlier version. */
@@ -17,7 +18,10 @@ export interface SourceCandidate {
   readonly isStalled: boolean
 }
 
-/** Returns the links to pause. The one whose copy has come furthest goes on, so that a reset loses no progress. */
+/**
+ * Returns the links to pause. The link whose scan has come furthest is preferred as a source, so that no progress is
+ * lost when a connection is reset.
+ */
 export const linksToPause = <Link extends SourceCandidate>(
   links: readonly Link[],
   progress: Pick<ReplicationProgress, 'through' | 'scannedThrough' | 'ackedBy'>,

@@ -1,10 +1,17 @@
 /**
- * Knows whether this replica is behind its peers (ADR 9). Its *standing* with each peer is one of three:
+ * Knows whether this replica is behind its peers (ADR 9).
+ *
+ * A replica answers from its own store. After a start or a cut, that store may lack logouts, and an open link alone
+ * does not say when they have arrived. But waiting for every peer would let one region's failure stop all others. So
+ * the replica has one of three *standings* with each peer:
+ *
  * - `level`: it has what the peer announced when their link opened.
  * - `behind`: after a start, a pause of the process or a gap in the link, until it is level again.
- * - `alone`: there was no link for `links.timeout`, in time during which this process ran.
+ * - `alone`: there was no link for `links.timeout`, not counting the time in which this process was paused.
  *
- * Calls (`calls/catch-up.ts`), quorum reads and health checks all take their waits from here.
+ * Calls (`calls/catch-up.ts`), quorum reads and health checks all take their waits from here. Two questions must be
+ * kept apart: {@link Standings.isSettled} says whether a call may be answered now, and changes with every cut.
+ * {@link Standings.isCaughtUp} says whether the start is over, and no later cut takes that back.
  */
 import type { ErrorCode, FeedId } from '@sojourn/core/internal'
 import { pause, SojournError, Task } from '@sojourn/core/internal'
@@ -47,6 +54,7 @@ export const isRefusal = (failure: LinkFailure | undefined): failure is LinkFail
 export const isWrongAnswer = (failure: LinkFailure | undefined): failure is LinkFailure =>
   failure?.reason === 'not-websocket' || (failure?.reason === 'http-status' && !/response: 5\d\d/.test(failure.why))
 
+/** The part of `Links` that is needed here. */
 interface StandingLinks {
   readonly isIsolated: boolean
   historyOf(region: string): { readonly lastError: LinkFailure | undefined }
@@ -54,13 +62,14 @@ interface StandingLinks {
   reconnect(error: SojournError): void
 }
 
+/** The facts from which the standing with one peer follows. */
 interface PeerState {
   link: Link | undefined
   /** When the last link was lost (monotonic), moved forward by the pauses since. */
   unlinkedSince: number
   /** True once the replica has been level with the peer, since the start. */
   wasLevel: boolean
-  /** Until then: the latest link on which the peer has announced how much it has. */
+  /** Until then: the head that the peer has last announced. It is kept when its link is lost. */
   announcement: Link['peerHead'] | undefined
   /** The number of our commits when the first link opened. Undefined until then. */
   ownHeadAtFirstLink: number | undefined
@@ -71,20 +80,30 @@ export class Standings {
   readonly #links: StandingLinks
   readonly #peers = new Map<string, PeerState>()
   readonly #task: Task
+  /** True if the store had no records at the start. */
   readonly #wasEmpty: boolean
-  /** The last moment at which the process is known to have run. Only the wall clock counts a suspended machine's time. */
+  /**
+   * The last moment at which the process is known to have run, on both clocks. A pause is measured by the wall clock,
+   * because the monotonic one stands still while a machine is suspended.
+   */
   #ranAt = { wall: Number.POSITIVE_INFINITY, monotonic: 0 }
   /** The start, or the end of the last pause (monotonic). */
   #wokeAt = 0
+  /** The monotonic time until which calls wait for a first link. */
   #linkWaitEndsAt = 0
-  /** The peers' feeds (their numbered writes) as of then. A peer with a new feed has restarted, and may be behind too. */
+  /**
+   * The peers' feeds as of the start or the last pause. A peer with a new feed has restarted, and may be behind, too.
+   */
   #knownFeeds: ReadonlySet<FeedId>
   /** The number of links that have opened. It tells a caller whether asking again could help. */
   linksOpened = 0
+  /** Wakes the calls that wait for a link. */
   readonly #waiters = new Set<() => void>()
   /** Caches {@link isSettled}, which only a new link or a pause can end. */
   #isSettled = false
+  /** True once the start is over. See {@link isCaughtUp}. */
   #hasCaughtUp = false
+  /** True once the store has received the sessions of any peer, in this run or an earlier one. */
   #hasBeenFilled: boolean
 
   constructor(context: ReplicaContext, links: StandingLinks) {
@@ -115,37 +134,45 @@ export class Standings {
   remove(region: string): void {
     this.#peers.delete(region)
     // Without peers, the waits of the start are over, even if others are added later.
-    if (this.#peers.size === 0) this.#wokeAt = this.#linkWaitEndsAt = Number.NEGATIVE_INFINITY
+    if (this.#peers.size === 0) {
+      this.#wokeAt = Number.NEGATIVE_INFINITY
+      this.#linkWaitEndsAt = Number.NEGATIVE_INFINITY
+    }
     this.#wakeWaiters()
   }
 
   #stateOf(region: string): PeerState {
     const peer = this.#peers.get(region) ?? {
-      ...{ link: undefined, unlinkedSince: this.#context.clock.monotonic() },
-      ...{ wasLevel: false, announcement: undefined, ownHeadAtFirstLink: undefined },
+      link: undefined,
+      unlinkedSince: this.#context.clock.monotonic(),
+      wasLevel: false,
+      announcement: undefined,
+      ownHeadAtFirstLink: undefined,
     }
     this.#peers.set(region, peer)
     return peer
   }
 
+  /** Runs once in each heartbeat interval, so that a gap between two runs reveals a pause. */
   #tick(): void {
     const { clock, settings } = this.#context
     this.noticePause()
     this.#ranAt = { wall: clock.wall(), monotonic: clock.monotonic() }
-    // A first link after this moment must not undo the result.
+    // Evaluate it even if nobody asks. Otherwise, a peer that links much later would make the start unfinished again.
     this.#hasCaughtUp ||= this.isCaughtUp
     this.#task.after(settings.heartbeatMs, () => this.#tick())
   }
 
   /**
-   * Treats the end of a pause like a start. The peers have closed their links meanwhile, although our sockets may never
-   * show it. A shorter pause than `links.timeout` leaves the links open, and is ordinary lag.
+   * Checks whether the process has just been paused, and treats that like a start. After more than `links.timeout`, the
+   * peers have closed their links, although our sockets may never show it. A shorter pause is ordinary lag.
    */
   noticePause(): void {
     const { clock, settings } = this.#context
     const pausedMs = clock.wall() - this.#ranAt.wall
     if (pausedMs <= Math.max(settings.linkTimeoutMs, LINK_WAIT_MS) + settings.heartbeatMs) return
     const now = clock.monotonic()
+    // The part of the pause that the monotonic clock has counted. It must not count toward any wait.
     const countedMs = now - this.#ranAt.monotonic
     const linked = [...this.#peers.values()].flatMap(({ link }) => link ?? [])
     this.#ranAt = { wall: clock.wall(), monotonic: now }
@@ -159,7 +186,7 @@ export class Standings {
     this.#wokeAt = clock.monotonic()
   }
 
-  /** For more than ordinary lag: other processes and clients must not keep answering from their copies either. */
+  /** Records a gap that is longer than ordinary lag. Other processes and clients must drop their copies, too. */
   #fallBehind(): void {
     this.#isSettled = false
     this.#context.settings.dropCopies?.()
@@ -186,7 +213,9 @@ export class Standings {
     if (this.#missesCommits) this.#fallBehind()
   }
 
-  /** Notes the progress of the first catch-up with a peer. */
+  /**
+   * Brings `wasLevel` up to date, and returns the peer. Nothing tells us when a catch-up ends, so readers call this.
+   */
   #review(peer: PeerState): PeerState {
     if (peer.wasLevel) return peer
     if (peer.link?.peerHead.target !== undefined) peer.announcement = peer.link.peerHead
@@ -224,6 +253,7 @@ export class Standings {
     return this.#isSettled && !this.#missesCommits
   }
 
+  /** True while a peer that has had no link since the start or the pause may still connect. */
   get #expectsFirstLink(): boolean {
     const isMissing = (peer: PeerState) =>
       !peer.link && this.#msUntilAlone(peer) > 0 && peer.unlinkedSince <= this.#wokeAt
@@ -235,7 +265,11 @@ export class Standings {
     return [...this.#peers.values()].flatMap(({ link }) => (link && !link.hasCaughtUp ? link : []))
   }
 
-  /** Writes are not refused here: they fail by themselves, and show when there is space again. @throws UNAVAILABLE */
+  /**
+   * Refuses a read while the storage refuses a peer's commits, which may be logouts. Writes need no such check: they
+   * fail by themselves, and show when there is space again.
+   * @throws UNAVAILABLE
+   */
   checkMayRead(): void {
     if (this.#missesCommits)
       throw new SojournError(
@@ -244,7 +278,7 @@ export class Standings {
       )
   }
 
-  /** @throws UNAVAILABLE for a restored store, until all peers have reported */
+  /** Refuses a call to a restored store until all peers have reported their ends. @throws UNAVAILABLE */
   checkMayServe(): void {
     if (this.#lacksReports)
       throw new SojournError(
@@ -253,7 +287,10 @@ export class Standings {
       )
   }
 
-  /** True while a peer has commits for us that the storage refuses. A peer's answer could not be stored either. */
+  /**
+   * True while a peer has commits for us that the storage refuses. Asking the peer would not help, because its answer
+   * could not be stored either.
+   */
   get #missesCommits(): boolean {
     if (!this.#context.store.isRefusing) return false
     return [...this.#peers].some(([region, { link }]) =>
@@ -263,7 +300,10 @@ export class Standings {
     )
   }
 
-  /** True for a restored store, until it has been level with every peer. A single one may know of a logout. */
+  /**
+   * True for a restored store until it has been level with every peer, because any one may be alone in knowing a
+   * logout.
+   */
   get #lacksReports(): boolean {
     if (this.#context.settings.isRestored?.() !== true) return false
     return [...this.#peers.values()].some((peer) => !this.#review(peer).wasLevel)
@@ -335,7 +375,10 @@ export class Standings {
     return this.#context.store.index.size > 0 && [...this.#peers.values()].some((peer) => this.#review(peer).wasLevel)
   }
 
-  /** True while a replica that has never been filled waits for a peer that has more. Of two, only the smaller waits. */
+  /**
+   * True while this replica has never been filled, and must wait for this peer's sessions. If neither of two regions
+   * has been filled, only the one with fewer commits waits, or each would wait for the other.
+   */
   #isFilledBy(peer: PeerState): boolean {
     if (this.#context.settings.wasFilling?.())
       return [...this.#peers.values()].every((each) => !this.#review(each).wasLevel)
@@ -343,11 +386,15 @@ export class Standings {
     return !this.#hasBeenFilled && (this.#review(peer).announcement?.target ?? 0) > (peer.ownHeadAtFirstLink ?? 0)
   }
 
+  /** True while this replica has never been filled, and knows that a peer has more. */
   get isFilling(): boolean {
     return [...this.#peers.values()].some((peer) => this.#isFilledBy(peer))
   }
 
-  /** True if the replica should not get users yet, because this peer runs, or has run a moment ago. */
+  /**
+   * True if the replica should not get users yet because of this peer. That is so if the peer is filling it, has linked
+   * and is not level yet, or evidently runs but refuses the link.
+   */
   #isAwaited(region: string, peer: PeerState): boolean {
     if (this.#isFilledBy(peer)) return true
     if (this.#hasCaughtUp || this.#review(peer).wasLevel) return false

@@ -14,22 +14,28 @@ import type { Clock } from '@sojourn/core/internal'
 
 /** The time that data may wait in the network, and so the delay of everything that overtakes. */
 const QUEUE_MS = 100
-/** The window of an idle link: two or three sessions. Every window gets it on top, so small ones grow beside large ones. */
+/**
+ * The window of an idle link: two or three sessions. It is also added to every larger window, so that a process with a
+ * small window can grow beside one with a large window.
+ */
 export const MIN_WINDOW_BYTES = 12 * 1024
 /** The most that the window grows in one round trip. */
 const MAX_GROWTH = 3
-/** A window that is not used shrinks within this time, because the network may have become thinner. */
+/** The time within which an unused window shrinks, because the network may have lost bandwidth meanwhile. */
 const UNUSED_MS = 2_000
 /** The time between two common pauses. */
 const PAUSE_PERIOD_MS = 15_000
 /** A pause lasts this many round trips, so that the last data meets an empty network. */
 const PAUSE_ROUND_TRIPS = 1.25
 const MAX_PAUSE_MS = 2_000
-/** The most that the round trip may exceed the shortest one of a connection. It bounds the queue if clocks are wrong. */
+/**
+ * The most by which the empty network's round trip may be taken to exceed the connection's shortest one. If clocks
+ * disagree, the senders never pause together, and this still bounds the queue.
+ */
 const MAX_DETOUR_MS = 1_000
 
-/** Bytes that were sent, and whose arrival the peer will confirm. */
-export interface FlyingBatch {
+/** A *flight*: bytes that were sent, and whose arrival the peer will confirm. */
+export interface WindowFlight {
   readonly bytes: number
   /** On the monotonic clock. */
   readonly sentAt: number
@@ -42,7 +48,7 @@ export class WindowSize {
   readonly #maxBytes: number
   #bytes = MIN_WINDOW_BYTES
   #measuredAt = Number.NEGATIVE_INFINITY
-  /** The shortest round trips: since the last common pause began, in the period before, and of the connection. */
+  /** The shortest round trips: in the current period between two pauses, in the previous one, and ever. */
   readonly #shortest = { period: 0, currentMs: Infinity, previousMs: Infinity, everMs: Infinity }
   /** The latest round trip, with its queue. */
   latestMs = 0
@@ -54,6 +60,7 @@ export class WindowSize {
     this.#maxBytes = maxBytes
   }
 
+  /** The size of the window. It falls back to the minimum if nothing has been measured for a while. */
   get bytes(): number {
     return this.#clock.monotonic() - this.#measuredAt > UNUSED_MS + this.latestMs ? MIN_WINDOW_BYTES : this.#bytes
   }
@@ -64,6 +71,7 @@ export class WindowSize {
     return everMs === Infinity ? 0 : Math.min(currentMs, previousMs, everMs + MAX_DETOUR_MS)
   }
 
+  /** True if more may be sent while this much is in flight. The minimum is allowed even during a pause. */
   hasRoom(flyingBytes: number): boolean {
     return flyingBytes < MIN_WINDOW_BYTES || (flyingBytes < this.bytes && !this.#isPausing())
   }
@@ -81,15 +89,18 @@ export class WindowSize {
   }
 
   /** Adjusts the window to a flight whose arrival has just been confirmed. */
-  measure({ bytes, sentAt, flyingBytes }: FlyingBatch): void {
+  measure({ bytes, sentAt, flyingBytes }: WindowFlight): void {
     const now = this.#clock.monotonic()
     const size = this.bytes
     const tripMs = now - sentAt
     this.#noteRoundTrip(tripMs)
+    // Above 1 if the flight has waited less than `QUEUE_MS` in a queue, and below 1 if it has waited longer.
     const growth = Math.min(MAX_GROWTH, (this.#roundTripMs + QUEUE_MS) / tripMs)
     const target = Math.min(this.#maxBytes, flyingBytes * growth + MIN_WINDOW_BYTES)
-    // A long queue corrects the window within one round trip. Without one, a low target only means that little was sent.
-    const weight = target >= size ? 1 : growth < 1 ? bytes / size : (now - this.#measuredAt) / UNUSED_MS
+    // The window grows at once. With a long queue, it shrinks within one round trip. Without one, a low target means
+    // only that little was sent, so the window shrinks slowly.
+    const shrinkWeight = growth < 1 ? bytes / size : (now - this.#measuredAt) / UNUSED_MS
+    const weight = target >= size ? 1 : shrinkWeight
     this.#bytes = size + (target - size) * Math.min(1, weight)
     this.#measuredAt = now
   }

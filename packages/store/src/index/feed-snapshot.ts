@@ -40,7 +40,9 @@ export class FeedSnapshot {
     return low
   }
 
-  /** Returns up to `count` keys. In place of a record that was purged since, there can be a later one. */
+  /**
+   * Returns up to `count` keys from an index on. If a record was purged since, its slot may give another record's key.
+   */
   keys(start: number, count: number): SessionKey[] {
     return Array.from(this.#slots.subarray(start, start + count), (slot) => this.#columns.keyAt(slot))
   }

@@ -17,12 +17,12 @@ import { entriesBetween } from './readers.js'
 /** The time, or the bytes of commits, after which the next entry gets a mark. */
 const MARK_INTERVAL_MS = 1_000
 const MARK_INTERVAL_BYTES = 256 * 1024
-/** Beyond this number, the mark that is closest to its neighbours is removed. */
+/** The most marks that are kept. Beyond that, the mark that is closest to its neighbours is removed. */
 const MAX_MARKS = 128
 /** The weight of each new record in the average size of records. */
 const RECORD_WEIGHT = 1 / 64
 
-/** The commits after a sequence. */
+/** The size and age of the commits after a sequence. */
 export interface BacklogSize {
   /** The approximate bytes that a peer must be sent. */
   readonly bytes: number
@@ -37,7 +37,7 @@ type FeedLogContext = Pick<StoreContext, 'journal' | 'clock' | 'peerPositions'> 
 
 export class FeedLog {
   readonly #context: FeedLogContext
-  /** Oldest first. The journal has all entries after the first one. */
+  /** The marks, oldest first. The journal has all entries after the first one. */
   #marks: FeedMark[]
   /** The position after the last entry with commits. Its `time` is that of the last mark. */
   readonly #end: { -readonly [field in keyof FeedMark]: number }
@@ -54,7 +54,9 @@ export class FeedLog {
   }
 
   /**
-   * Ends the recovery, which has passed the entries since the last checkpoint to {@link addReplayed}.
+   * Checks the marks at the end of the recovery, after {@link addReplayed} has seen all entries since the checkpoint.
+   * They are dropped unless they lead up to the head without a gap.
+   * @param head the last sequence of the feed
    * @param isIntact false if recovery found a loss, after which the marks may name other entries than they did
    */
   finishRecovery(head: number, isIntact: boolean): void {
@@ -76,6 +78,7 @@ export class FeedLog {
 
   /** Notes an entry that the journal has just accepted. */
   add(entry: number, commits: readonly JournalCommit[]): void {
+    // A journal that cannot be read while it is written is of no use to peers, so it gets no marks.
     if (!this.#context.journal.readsAnytime) {
       this.#count(entry, commits)
       return
@@ -105,6 +108,7 @@ export class FeedLog {
     this.#recordBytes += (bytes - this.#recordBytes) * (this.#recordBytes === 0 ? 1 : RECORD_WEIGHT)
   }
 
+  /** Moves the end past an entry. `ownBytes` counts only the commits that were made here, and `allBytes` all. */
   #count(entry: number, commits: readonly JournalCommit[]): void {
     const end = this.#end
     end.entry = entry
@@ -116,6 +120,7 @@ export class FeedLog {
     }
   }
 
+  /** Removes the mark whose loss costs the least precision. The first and the last one always stay. */
   #removeClosestMark(): void {
     const marks = this.#marks
     const spanAround = (index: number) => marks[index + 1]!.allBytes - marks[index - 1]!.allBytes
@@ -194,7 +199,8 @@ export class FeedLog {
   }
 
   /**
-   * Returns what a checkpoint stores: the marks that peers need, and one at the end, where recovery continues.
+   * Returns the part of the log that a checkpoint stores: the marks that peers need, and one at the end, from which
+   * recovery continues.
    * @param head the journal's last entry
    */
   toStored(head: number): StoredFeedLog {

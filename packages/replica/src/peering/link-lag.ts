@@ -1,0 +1,98 @@
+/**
+ * Judges whether a link keeps up, and reports the result to the host and to the peer. There are two measures:
+ *
+ * - The *state*, `live` or `lagging`, is for operators. It tolerates a delay of `links.timeout`, so that a busy moment
+ *   raises no alarm.
+ * - {@link LinkLag.areAcksLate} and {@link LinkLag.isLevel} are for the replica, and tolerate little more than a round
+ *   trip. They decide when commits overtake the backlog, and when digests can be compared.
+ *
+ * A receiver knows only how many commits it lacks, and not their size or age. So the sender tells it, in `backlog`
+ * messages.
+ */
+import type { ReplicaContext } from '../context.js'
+import type { LinkHeartbeat } from './heartbeat.js'
+import type { Outbound } from './outbound.js'
+import type { PeerLink } from './peer.js'
+import type { PeerHead } from './peer-head.js'
+
+/** An acknowledgement is late if it takes this much longer than a round trip. */
+const LATE_ACK_MS = 200
+
+type LagState = 'live' | 'lagging'
+
+export interface LinkLagOptions {
+  readonly link: Pick<PeerLink, 'can' | 'send'>
+  /** Knows how far the peer is behind us. */
+  readonly outbound: Outbound
+  /** Knows how far we are behind the peer. */
+  readonly peerHead: PeerHead
+  readonly heartbeat: LinkHeartbeat
+  readonly onStateChange: (state: LagState) => void
+}
+
+export class LinkLag {
+  readonly #context: Pick<ReplicaContext, 'settings'>
+  readonly #options: LinkLagOptions
+  /** The state that the host was last told. */
+  #reportedState: LagState | undefined
+  /** True if our last `backlog` message told the peer that it lacks nothing. */
+  #hasReportedLevel = false
+
+  constructor(context: Pick<ReplicaContext, 'settings'>, options: LinkLagOptions) {
+    this.#context = context
+    this.#options = options
+  }
+
+  /** `lagging` while either side reads its feed from the storage, or is more than `links.timeout` behind. */
+  get state(): LagState {
+    const { report, waitedMs } = this.#options.peerHead
+    // A peer of an earlier version sends no report, so our own wait must do.
+    const isReceiverLagging = report?.isLagging ?? waitedMs > this.#context.settings.linkTimeoutMs
+    return this.#isSenderLagging || isReceiverLagging ? 'lagging' : 'live'
+  }
+
+  get #isSenderLagging(): boolean {
+    const { heartbeatMs, linkTimeoutMs } = this.#context.settings
+    const { outbound, heartbeat } = this.#options
+    // After a cut, even a few commits are old. So their age counts only once the link has had time to send them.
+    return !outbound.isLive || (heartbeat.ageMs >= heartbeatMs && outbound.lagMs > linkTimeoutMs)
+  }
+
+  /** True if the peer is not acknowledging our commits as they are made. */
+  get areAcksLate(): boolean {
+    const { outbound, heartbeat } = this.#options
+    return !outbound.isLive || outbound.lagMs > (heartbeat.rttMs ?? 0) + LATE_ACK_MS
+  }
+
+  /** True if each side has what the other has, except for the commits of the last moment. */
+  get isLevel(): boolean {
+    return !this.areAcksLate && this.#options.peerHead.waitedMs <= this.#context.settings.heartbeatMs + LATE_ACK_MS
+  }
+
+  /** True while a new link sends a few commits from memory, which is not worth a report that it lags. */
+  get #isStarting(): boolean {
+    const { outbound, heartbeat } = this.#options
+    return !outbound.hasStarted && heartbeat.ageMs < this.#context.settings.heartbeatMs
+  }
+
+  /** Tells the peer how much it lacks. That it lacks nothing is said only once. */
+  reportBacklog(): void {
+    const { link, outbound } = this.#options
+    if (!link.can('lanes') || this.#isStarting) return
+    const isLagging = this.#isSenderLagging
+    const lacksNothing = !isLagging && !this.areAcksLate
+    if (lacksNothing && this.#hasReportedLevel) return
+    const bytes = lacksNothing ? 0 : outbound.unackedBytes
+    const lagMs = lacksNothing ? 0 : Math.round(outbound.lagMs)
+    this.#hasReportedLevel = lacksNothing
+    link.send({ type: 'backlog', bytes, lagMs, isLagging })
+  }
+
+  /** Tells the host the state, if that has changed. */
+  reportState(): void {
+    const { state } = this
+    if (state === this.#reportedState || this.#isStarting) return
+    this.#reportedState = state
+    this.#options.onStateChange(state)
+  }
+}

@@ -1,0 +1,164 @@
+/**
+ * Handles the messages that a link carries besides the two feeds:
+ *
+ * - *questions* about one record, from a peer's quorum read or lookup, and the answers to ours;
+ * - *repairs*, in which the two sides compare digests and exchange the records that differ;
+ * - notices about options, formats, splits and delivered events.
+ *
+ * The parts of the replica that decide about these (`agreement/`, the gates, the outbox) know nothing of pacing. This
+ * file passes each message to its part, and sends the reply in the right lane, or drops it if the link is too full.
+ */
+import { andThen, quoted, SojournError } from '@sojourn/core/internal'
+import type { Heartbeat, Lane, Message, Records, VersionQuery, Versions } from '@sojourn/wire'
+import { answerQuestion } from '../agreement/record-repair.js'
+import type { Inbound } from './inbound.js'
+import type { Lanes } from './lanes.js'
+import type { LinkContext, LinkHost } from './link-host.js'
+import type { PeerLink } from './peer.js'
+import { KEY_WIRE_BYTES, type RecordSupply } from './record-supply.js'
+import { differingOptions, type OptionHashes } from './shared-options.js'
+
+/** The link on which the messages arrive. */
+interface CarryingLink extends PeerLink {
+  readonly inbound: Pick<Inbound, 'onRecordsSupplied'>
+  readonly isLevel: boolean
+  send(message: Message, lane?: Lane): void
+}
+
+export interface SideMessagesOptions {
+  readonly link: CarryingLink
+  readonly host: Pick<LinkHost<unknown>, 'format' | 'split'>
+  readonly lanes: Lanes
+  readonly supply: RecordSupply
+  /** Called if the work that a message has started fails. The link must be closed. */
+  readonly onError: (error: unknown) => void
+}
+
+export class SideMessages {
+  readonly #context: LinkContext
+  readonly #options: SideMessagesOptions
+  /** The shared options that differ at the peer. Undefined until it has sent its hashes. */
+  differingOptions: readonly string[] | undefined
+
+  constructor(context: LinkContext, options: SideMessagesOptions) {
+    this.#context = context
+    this.#options = options
+  }
+
+  /** Sends the notices with which every link begins. */
+  greet(): void {
+    const { settings, outbox } = this.#context
+    const { link, host } = this.#options
+    if (link.can('options')) link.send({ type: 'options', hashes: settings.sharedOptions })
+    outbox.greet(link)
+    host.split.sendState(link)
+  }
+
+  /** Handles a message. Returns false if it is of no type that belongs here. */
+  handle(message: Message): boolean {
+    const { reads, digests, outbox } = this.#context
+    const { link, host, lanes, supply, onError } = this.#options
+    switch (message.type) {
+      case 'ask':
+        this.#answer(message).catch(onError)
+        break
+      case 'search':
+        // The peer wants the regions that it cannot reach to be asked, too.
+        reads
+          .fetchFor(link.peer, message.key)
+          .then(() => this.#answer(message))
+          .catch(onError)
+        break
+      case 'tell':
+        reads
+          .handleResponse(link.peer, message)
+          .then((repair) => this.#sendIfAny(repair, 'answers'))
+          .catch(onError)
+        break
+      case 'want':
+        supply.add(message.keys, true)
+        break
+      case 'records':
+        this.#mergeRecords(message).catch(onError)
+        break
+      case 'digest':
+        // Do not respond to a peer that is behind, or has not read our earlier messages. It will compare again.
+        if (link.isLevel && lanes.isIdle('bulk')) this.#sendIfAny(digests.compareDigest(link.peer, message), 'bulk')
+        break
+      case 'versions':
+        this.#repairDifferences(message).catch(onError)
+        break
+      case 'options':
+        this.#compareOptions(message.hashes)
+        break
+      case 'format':
+        host.format.received(link, message)
+        break
+      case 'split':
+        host.split.received(link, message)
+        break
+      case 'delivered':
+        outbox.received(link, message)
+        break
+      default:
+        return false
+    }
+    return true
+  }
+
+  /**
+   * Compares the sum over all records in a heartbeat with ours, which may begin a repair. On a link that is behind, the
+   * sums differ anyway, so they are ignored.
+   */
+  compareSum({ sum }: Heartbeat): void {
+    const { link } = this.#options
+    if (link.isLevel && link.can('digest')) this.#sendIfAny(this.#context.digests.receivedSum(link.peer, sum), 'bulk')
+  }
+
+  /** Answers a question with our copy of a record. */
+  async #answer(question: Omit<VersionQuery, 'type'>): Promise<void> {
+    const { settings } = this.#context
+    const { link, lanes } = this.#options
+    const reply = await answerQuestion(this.#context, question)
+    // If we may have lost the shard, we stay silent, and the peer asks again when the next owner has linked.
+    if (!settings.isOwner()) return
+    // A record that must wait behind this much data would come too late. The peer goes on without it.
+    const isTooLate = reply.record && lanes.waitingBytes > settings.limits.maxBufferedBytes / 2
+    if (!isTooLate) link.send(reply, reply.record && 'answers')
+  }
+
+  /** Exchanges the records whose versions differ from the peer's list: asks for its copies, and sends ours. */
+  async #repairDifferences(message: Versions): Promise<void> {
+    const { digests, totals, settings } = this.#context
+    const { link, supply } = this.#options
+    const keys = (await digests.compareVersions(link.peer, message)) ?? []
+    const keysPerFrame = Math.max(1, Math.floor(settings.limits.targetFrameBytes / KEY_WIRE_BYTES))
+    totals.repaired.digest += keys.length
+    for (let start = 0; start < keys.length; start += keysPerFrame)
+      link.send({ type: 'want', keys: keys.slice(start, start + keysPerFrame) }, 'bulk')
+    supply.add(keys, false)
+  }
+
+  /** Merges whole records from the peer, and then releases the acknowledgements that waited for them. */
+  #mergeRecords({ records, absent }: Records): Promise<void> {
+    const { intake, settings } = this.#context
+    const { link } = this.#options
+    const keys = new Set([...records.map(({ key }) => key), ...absent])
+    const merging = intake.mergeRecords(records, link.peer.region)
+    return merging.then(() => andThen(settings.copiesEnded?.(), () => link.inbound.onRecordsSupplied(keys)))
+  }
+
+  /** Reports the options that must be the same in all regions, and are not. */
+  #compareOptions(peerHashes: OptionHashes): void {
+    const differing = differingOptions(this.#context.settings.sharedOptions, peerHashes)
+    this.differingOptions = differing
+    if (differing.length === 0) return
+    const region = quoted(this.#options.link.peer.region)
+    const text = `${region} has other values for ${differing.join(', ')}. Set the same in all regions`
+    this.#context.reportFault(new SojournError('OPTIONS_DIFFER', text))
+  }
+
+  #sendIfAny(message: Message | undefined, lane: Lane): void {
+    if (message) this.#options.link.send(message, lane)
+  }
+}
