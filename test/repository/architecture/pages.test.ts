@@ -39,6 +39,7 @@ const LINKING = [
   '.changeset/README.md',
   ...filesBelow('docs/adr', '.md'),
   ...['packages', 'deploy', 'bench'].flatMap((folder) => filesBelow(folder, 'README.md')),
+  ...filesBelow('packages', 'ARCHITECTURE.md'),
 ]
 
 describe('[README-5] links', () => {
