@@ -13,7 +13,10 @@ import { awaitedRefusal, Readiness, type ShardProgress } from './readiness.js'
 /** The result of `Region.health`. */
 export type Health = { readonly isHealthy: true } | { readonly isHealthy: false; readonly reason: string }
 
-/** The note that a region has begun to copy the sessions of its peers. Without it, a restart would forget that. */
+/**
+ * The name of the note which says that the region's first copy of its peers' sessions is unfinished. Without it, a
+ * restart would take a half-filled region for a complete one.
+ */
 export const FILLING_NOTE = 'filling'
 
 const MIN_POLL_MS = 50
@@ -79,7 +82,10 @@ export class HealthCheck {
     })
   }
 
-  /** A region that was alone at first may find a peer that has more. */
+  /**
+   * Starts polling again if a new link shows that the region must be filled. It may have been alone, and so ready,
+   * before.
+   */
   onLinkChange(): void {
     if (this.#isFilling) this.start()
   }
@@ -88,7 +94,7 @@ export class HealthCheck {
     return this.#membership().shards.all.some(({ replica }) => replica.states.catchUp.isFilling)
   }
 
-  /** Tells the next start what the region still lacks. */
+  /** Keeps the notes current from which the next start learns that the region is still restored or half filled. */
   async #updateNotes(): Promise<void> {
     const { lacks } = this.#context
     const { storage } = this.#membership().shards
@@ -100,7 +106,9 @@ export class HealthCheck {
     if (isFilling || !this.readiness.isCaughtUp) return
     if (lacks.reports) await forgetRestored(storage)
     if (lacks.firstCopy || this.#hasNotedFilling) await storage.notes?.write(FILLING_NOTE, undefined)
-    lacks.reports = lacks.firstCopy = this.#hasNotedFilling = false
+    lacks.reports = false
+    lacks.firstCopy = false
+    this.#hasNotedFilling = false
   }
 
   async #askOwners(): Promise<boolean> {

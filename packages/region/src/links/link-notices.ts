@@ -31,6 +31,7 @@ export class LinkNotices {
     if (this.#task.timer === undefined) this.#task.after(CHECK_INTERVAL_MS, () => this.#check())
   }
 
+  /** Prints a notice for each link that has been in trouble for a minute, or that has recovered after such a notice. */
   #check(): void {
     const { clock, print } = this.#options
     const links = this.#options.links()
@@ -57,6 +58,7 @@ export class LinkNotices {
   }
 }
 
+/** Says how much waits on a link, and what the operator can do. */
 const describe = ({ state, lastError, unackedBytes = 0, toReceiveBytes = 0 }: LinkStatus): string => {
   const megabytes = (bytes: number) => `${(bytes / 1e6).toFixed(1)} MB`
   const toSend = `${megabytes(unackedBytes)} wait to be sent`

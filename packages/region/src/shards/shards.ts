@@ -99,7 +99,7 @@ export class Shards implements ShardStates {
   #leasesValidUntil = 0
   /** The monotonic time of the first renewal since the last answer. Undefined while none is unanswered. */
   #unansweredSince: number | undefined
-  /** Ticks from a renewal until the next answer, to count how long the database was silent while this process ran. */
+  /** Runs the timer of {@link #beginSilence}. */
   readonly #silenceTask: Task
   #observedSilenceMs = 0
   /** After an outage of the database, a process leaves the others until this monotonic time to regain their leases. */
@@ -324,6 +324,10 @@ export class Shards implements ShardStates {
     this.#schedule()
   }
 
+  /**
+   * Starts to measure how long the database leaves a renewal unanswered. It counts the ticks of a timer, and not the
+   * time, so that a pause of this process is not blamed on the database.
+   */
   #beginSilence(now: number): void {
     this.#unansweredSince = now
     this.#observedSilenceMs = 0
@@ -346,8 +350,9 @@ export class Shards implements ShardStates {
       eligible: { ...eligible, owners: eligible.owners.map((owner, shard) => owner && owners[shard]) },
     }
     const hadLeasesExpired = !this.areLeasesValid()
-    // If the database was silent, the others' leases have expired, too, and regaining is faster than reopening. If only
-    // this process was paused, nothing speaks for them. A shard that had no owner before must not wait again.
+    // If our leases have expired because the database was silent, so have those of the others. They get time to regain
+    // them, which is faster than reopening their shards. They get none if only this process was paused, or if a shard
+    // already had no owner before.
     const wasDatabaseSilent = this.#observedSilenceMs >= (this.storage.leaseMs ?? 0) / RENEWALS_PER_LEASE
     if (hadLeasesExpired && wasDatabaseSilent && hadAllOwners)
       this.#sparesOthersUntil = this.#options.clock.monotonic() + this.leaseLength.ms
@@ -371,6 +376,7 @@ export class Shards implements ShardStates {
     return this.all.some((ownShard) => ownShard.isStarting)
   }
 
+  /** The shards that this process wants now, for `planHandovers`. */
   get #wants(): RegionView['wants'] {
     const { isNonOwner, hasSuccessor } = this.#roles
     if (isNonOwner || this.#isClosing) return 'none'

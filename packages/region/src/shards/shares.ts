@@ -11,7 +11,9 @@ export const ROSTER_MS = 1_000
 export const RETRY_MS = 25
 /** If a shard stays free for this long, a process takes it even beyond its fair share. */
 const ORPHANED_MS = 250
-/** A process that drains takes a free shard only after this time, in which its successor has had every chance. */
+/**
+ * How long a shard must stay free before a draining process takes it back. Its successor has had every chance by then.
+ */
 const UNWANTED_MS = 3_000
 /** How many shards may open or close at once. More would delay each other, and the renewal of the leases. */
 const MAX_CONCURRENT_HANDOVERS = 4

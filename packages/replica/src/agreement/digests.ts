@@ -216,7 +216,10 @@ export class Digests {
     return keysToRepair.length > 0 ? keysToRepair : undefined
   }
 
-  /** Waits for all commits that a peer has now. Returns false if they do not arrive with its next heartbeat. */
+  /**
+   * Waits until we have all commits that a peer has made so far, which its next heartbeat shows. Returns false if that
+   * takes longer, or if the link is lost.
+   */
   async #awaitCommitsOf(peer: Peer): Promise<boolean> {
     const { clock, settings } = this.#context
     const askedAt = clock.monotonic()
@@ -229,6 +232,7 @@ export class Digests {
     return false
   }
 
+  /** Returns the link on which a comparison began. Undefined if it has been closed or replaced since. */
   #linkTo(peer: Peer): PeerLink | undefined {
     const link = this.#context.links.get(peer.region)
     return link?.peer === peer ? link : undefined

@@ -21,7 +21,10 @@ interface Question {
   readonly key: SessionKey
   /** The local version of the record when the question was sent. */
   readonly version: string | undefined
-  /** True unless a quorum is counted. A peer then also asks the regions that we have no link with. */
+  /**
+   * True if the question looks for the record, and counts no quorum. A peer then also asks the regions that we have no
+   * link with.
+   */
   readonly isSearch: boolean
   /** Set if the local record is unverified. The question clears only this corruption, not one that is found later. */
   readonly corruptionId: number | undefined
@@ -107,15 +110,15 @@ export class QuorumReads {
   }
 
   /**
-   * Fetches a record for a peer, from the regions that it has no link with. Each record is fetched once at a time, so
-   * that a search cannot go round in a ring of regions.
+   * Serves a peer's search: fetches the record from the regions that the peer has no link with. Only one fetch of a
+   * record runs at a time, so that a search cannot circle for ever in a ring of regions.
    */
   async fetchFor(asker: Peer, key: SessionKey): Promise<void> {
     const { links, settings } = this.#context
     const others = [...links].flatMap(({ peer }) => (asker.directFeeds.has(peer.feed) ? [] : peer))
     if (others.length === 0 || this.#forwarded.has(key)) return
     this.#forwarded.add(key)
-    // The asker must still be waiting when we answer.
+    // Allow only half of the timeout, so that the peer is still waiting when we answer.
     await Promise.allSettled(others.map((peer) => this.askRegions(key, peer, settings.timeoutMs / 2)))
     this.#forwarded.delete(key)
   }

@@ -39,7 +39,10 @@ export class WriteQuorum {
   #pendingCount = 0
   /** Encoded size of the results, which are kept for QUORUM_UNMET errors. */
   #pendingBytes = 0
-  /** The regions that had a write when its wait ended, for receipts. */
+  /**
+   * The regions that had a commit when its wait ended. A receipt needs them, because a region can have a commit that
+   * was sent ahead without having acknowledged it.
+   */
   readonly #holders = new WeakMap<CommitResult, readonly string[]>()
   readonly #disconnectedCallers = new WeakSet<object>()
 
@@ -149,6 +152,7 @@ export class WriteQuorum {
     this.#ackedThrough.delete(region)
   }
 
+  /** Records a region's acknowledgement of our feed, and counts it for every waiting write that it covers. */
   recordAck(region: string, through: number): void {
     if (through <= (this.#ackedThrough.get(region) ?? 0)) return
     this.#ackedThrough.set(region, through)

@@ -46,7 +46,7 @@ import type { Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
 
-/** A write to a session's data: its edits, and the two states between which they lead, which give the order of keys. */
+/** A write to a session's data. The edits lead from `base` to `next`, and those two give the order of keys. */
 interface Write {
   readonly edits: readonly Edit[]
   readonly base: object

@@ -53,6 +53,9 @@ export class Ends {
     })
   }
 
+  /**
+   * True if the session is live here, but we have never seen the id's secret. Another region may just have issued it.
+   */
   #lacksSecret({ key, secret }: ResolvedId, reading: RecordRead): reading is Entry & { readonly record: LiveRecord } {
     const { subjects, clock } = this.#runtime
     if (secret === undefined || reading.state !== 'held' || reading.record.kind !== 'live') return false
@@ -62,7 +65,10 @@ export class Ends {
     )
   }
 
-  /** Stores the end of an id, which takes effect wherever its secret is valid. See `id-end.ts` of core. */
+  /**
+   * Stores the *end of an id* (`id-end.ts` of core), for a logout whose secret no reachable region knows. It ends the
+   * session in every region in which that secret is valid, once it arrives there (ADR 83).
+   */
   async #storeIdEnd(
     { key, secret }: ResolvedId,
     known: LiveRecord,

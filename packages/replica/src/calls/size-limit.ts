@@ -99,10 +99,10 @@ const scalarBytes = (value: Scalar): number => {
   return value instanceof Uint8Array ? value.length : SCALAR_BYTES
 }
 
-/** Finding the largest field decodes the whole session, so later writes must not repeat it. */
+/** True after the warning. It saves later writes from decoding a whole session to find its largest field. */
 let hasWarnedOfSize = false
 
-/** Names only the top-level field, because deeper keys can be personal data. */
+/** Warns once that a session is large. It names only a top-level field, because deeper keys can be personal data. */
 const warnOfSize = (liveRecord: LiveRecord, bytes: number): void => {
   if (hasWarnedOfSize) return
   hasWarnedOfSize = true

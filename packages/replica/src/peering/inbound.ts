@@ -29,7 +29,10 @@ interface PendingAck {
   readonly holds: Map<FeedId, number>
   /** True if the sender waits for the ack, which must then not be delayed for batching. */
   isUrgent: boolean
-  /** False during a catch-up scan. The records that come later in it have earlier commits, so only its end is acked. */
+  /**
+   * False in the middle of a scan. The records that the scan has not reached may have earlier commits, too, so only its
+   * end can be acknowledged.
+   */
   coversWholeFeed: boolean
 }
 
@@ -77,8 +80,8 @@ export class Inbound {
   }
 
   /**
-   * Queues a segment, because they are applied in order. The limit is in bytes, like the sender's window: under a limit
-   * of frames, a correct sender could overload every new link with the same burst.
+   * Queues a segment until the previous one is applied. The queue's limit is in bytes, as is the sender's own. Under a
+   * limit on frames, a correct sender could overload every new link with the same burst.
    * @throws LINK_OVERLOADED
    */
   #queueSegment(segment: Segment): void {
@@ -89,6 +92,9 @@ export class Inbound {
     throw new SojournError('LINK_OVERLOADED', `${problem} (limits.maxPendingBytes)`)
   }
 
+  /**
+   * Commits the items of a segment. If their records must first be read from the disk, later segments queue meanwhile.
+   */
   #apply(segment: Segment): void {
     const { link, onError } = this.#options
     const { region, feed } = link.peer
@@ -129,6 +135,7 @@ export class Inbound {
     this.#apply(next)
   }
 
+  /** Asks for missing records, checks that the segment continues the previous one, and queues its acknowledgements. */
   #afterApply(segment: Segment, { writes, missingRecords }: AppliedItems): void {
     const { link, host, onError } = this.#options
     if (missingRecords.length > 0) link.send({ type: 'want', keys: missingRecords })

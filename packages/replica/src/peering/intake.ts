@@ -29,11 +29,13 @@ interface IntakeContext extends ReplicaContext {
 export interface ReceivedItems {
   readonly region: string
   readonly items: readonly Uint8Array[]
-  /** The peer's feed, and the sequence at which the segment ends. */
+  /** The peer's feed, and the sequence in it at which the message ends. */
   readonly origin: Origin
   /**
-   * `feed`: commits in their order. `scan`: whole records, which are many and must not displace the cache. `ahead`:
-   * commits that overtake earlier ones.
+   * The way in which the items came:
+   * - `feed`: as commits, in their order;
+   * - `scan`: as the whole records of a scan, which are many, and must not displace the cache;
+   * - `ahead`: before earlier commits (`overtaking.ts`).
    */
   readonly arrival: 'feed' | 'scan' | 'ahead'
 }
@@ -84,6 +86,7 @@ export class Intake {
     return this.#context.store.load(keys, commitItems, received.arrival === 'scan' ? 'scan' : 'decision')
   }
 
+  /** Decides on all items, and then commits those that change a record. @param readings the record of each item */
   #commitItems(
     { region, items: encoded, origin, arrival }: ReceivedItems,
     items: readonly Item[],
@@ -136,6 +139,7 @@ export class Intake {
     this.#context.reportFault(new SojournError('ITEM_REFUSED', text))
   }
 
+  /** Commits the result of a merge, and reports the local edits that it has lost. Returns the write to the journal. */
   #commitDecision(
     key: SessionKey,
     reading: RecordRead,

@@ -42,6 +42,7 @@ const STEADY_LINK_MS = 100
  */
 const ACCEPTED_LINK_MS = 2_000
 
+/** The longest wait of {@link Links.flush}. */
 const MAX_FLUSH_MS = 1_000
 const FLUSH_POLL_MS = 5
 
@@ -222,7 +223,10 @@ export class Links implements LinkHost<Link> {
     this.dialAll()
   }
 
-  /** Gives up all links without waiting for their sockets to close, and dials again at once. */
+  /**
+   * Gives up all links and dials again at once. It does not wait for the sockets to close, because after a pause of the
+   * process, they may never report it.
+   */
   reconnect(error: SojournError): void {
     for (const link of [...this.#links.values()]) {
       const { region } = link.peer

@@ -71,16 +71,21 @@ export class ReplicationProgress {
     for (const link of this.#context.links) link.onFeedAdvanced(feed)
   }
 
+  /** Returns the progress of all unfinished scans, for a hello. */
   scanEntries(): VectorEntry[] {
     return [...this.#scanProgress].map(([feed, through]) => ({ feed, through }))
   }
 
-  /** Records a scan's progress apart from the vector, because the records that come later in it have earlier commits, too. */
+  /**
+   * Records how far an unfinished scan of a feed has come. That must stay out of the vector, because the records that
+   * the scan has not reached may have earlier commits, too.
+   */
   recordScan(feed: FeedId, through: number): void {
     if (through <= this.through(feed) || !raiseEntry(this.#scanProgress, feed, through)) return
     this.#trimVector(this.#scanProgress)
   }
 
+  /** Returns the sequence from which a scan of a feed would continue. */
   scannedThrough(feed: FeedId): number {
     return Math.max(this.through(feed), this.#scanProgress.get(feed) ?? 0)
   }

@@ -262,7 +262,9 @@ export class SessionIndex {
     this.#setFlags(slot, flags, ~flags & (FLAG.expired | FLAG.due))
   }
 
-  /** Call it when the journal has the events of all expiries so far. Returns false if there were no new ones. */
+  /**
+   * Marks the expiries so far as reported. Call it when the journal has their events. Returns false if there were none.
+   */
   confirmExpiries(): boolean {
     const hasExpiries = this.#unconfirmedExpiries.size > 0
     for (const slot of this.#unconfirmedExpiries) this.#columns.flags[slot]! |= FLAG.unsaved

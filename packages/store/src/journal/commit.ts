@@ -33,7 +33,10 @@ export interface Commit extends JournalCommit {
   readonly bookmark: RecordBookmark | undefined
   /** The encoded row, built early while the record is still in the CPU cache. Undefined for a purge. */
   readonly row: RecordRow | undefined
-  /** Where the item came from, if it is as a peer sent it. Unlike `origin`, this says nothing about the whole record. */
+  /**
+   * The peer's feed from which this commit's item came, if the item is unchanged. `origin` claims more: that the whole
+   * record came from there.
+   */
   readonly itemOrigin: Origin | undefined
   /** The change in the session's lifecycle, if there is one. */
   readonly event: Transition | undefined
@@ -135,7 +138,10 @@ export const nextState = (
   return { entry, encoded, item: recordItem?.item }
 }
 
-/** Copies the item of a peer if it ends with the next record, so that one copy serves as both. */
+/**
+ * Copies a peer's item if it carries a whole record that we store unchanged. The encoded record is the end of that
+ * item, so one copy serves as both.
+ */
 const copyOfRecordItem = ({ item, encoded }: Decision, received: Uint8Array | undefined) => {
   if (item === undefined || encoded === undefined || received === undefined) return undefined
   const copy = new Uint8Array(received)

@@ -60,7 +60,8 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   const stored = { journal, rows, index, savedIndex, unverified, writeIds, format, extraWrites }
   const context: StoreContext = { ...options, ...owner, ...stored }
   const writer = new JournalWriter(context)
-  // Half of the erasure's interval leaves the other half for a checkpoint to drop an entry that was kept for a peer.
+  // An entry that is kept for a peer may contain data that must be erased. It is given up after half of the erasure's
+  // interval, which leaves the other half for a checkpoint to drop it.
   const maxAgeMs = (options.erasureIntervalMs ?? ERASURE_INTERVAL_MS) / 2
   const feedLog = new FeedLog({ ...context, maxAgeMs }, state ? state.feedLog : logOfNewStore(clock.now()))
   const readers = await JournalReaders.open({ ...context, writer, feedLog })
@@ -82,7 +83,10 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   return { ...parts, storage, gate, erasure, recovered, incarnation, inherited }
 }
 
-/** Before its first checkpoint, a store's journal has all its commits. */
+/**
+ * Returns the feed log of a store without a checkpoint. Its journal has all commits, so one mark at the start is
+ * enough.
+ */
 const logOfNewStore = (time: number): StoredFeedLog => ({
   marks: [{ entry: 0, sequence: 0, allBytes: 0, ownBytes: 0, time }],
   recordBytes: 0,

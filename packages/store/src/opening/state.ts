@@ -38,7 +38,7 @@ export interface FeedMark {
   readonly allBytes: number
   /** The same for the commits without an origin, which peers get from this store. */
   readonly ownBytes: number
-  /** When the next commit was made, or earlier, milliseconds since the epoch. */
+  /** A time no later than the next commit, in milliseconds since the epoch. */
   readonly time: number
 }
 
@@ -60,8 +60,10 @@ export interface StoreState extends Incarnation, StoreProgress {
   /** True if the store was closed cleanly, so that no entry follows {@link checkpoint}. */
   readonly isClosed?: boolean
   /**
-   * Undefined in a copy of the store, which has another journal. It comes last in the row. Earlier versions do not read
-   * that far, and leave it out when they write the row, so it never outlives the entries that they drop.
+   * The marks of the entries that are kept for peers. Undefined in a copy of the store, which has another journal.
+   *
+   * They come last in the row. Earlier versions do not read that far, and leave them out when they write the row, so
+   * the marks never outlive the entries that such a version drops.
    */
   readonly feedLog?: StoredFeedLog | undefined
 }

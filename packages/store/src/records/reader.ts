@@ -280,7 +280,7 @@ type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
 const entryOf = ({ encoded, sequence }: Pick<RecordRow, 'encoded' | 'sequence'>): Entry =>
   new Entry(decodeTrustedRecord(encoded), sequence, encoded.length)
 
-/** The row's checksum is right, so its bytes can go to a peer as they are. */
+/** Wraps a row without decoding it. Its checksum has been verified, so its bytes can go to a peer as they are. */
 const journaledRecordOf: FromRow<JournaledRecord> = ({ encoded, sequence }) =>
   new JournaledRecord(sequence, undefined, encoded)
 
