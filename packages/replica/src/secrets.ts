@@ -33,8 +33,12 @@ export const reportUnsafeLinks = (options: LinkOptions): void => {
     )
   // Another transport may encrypt by itself.
   if (ports?.transport) return
-  const listensUnencrypted = !tls && listen?.host !== undefined && !isThisMachine(listen.host)
-  if (listensUnencrypted || Object.values(peers).some((url) => url && isUnencryptedRemote(url)))
+  const urls = Object.values(peers).flatMap((url) => url || [])
+  // Peers with wss:// addresses mean that a proxy ends TLS in front of a plain listener. If a peer dials it without TLS
+  // nonetheless, that peer warns.
+  const usesTls = Boolean(tls) || urls.some((url) => new URL(url).protocol === 'wss:')
+  const listensUnencrypted = !usesTls && listen?.host !== undefined && !isThisMachine(listen.host)
+  if (listensUnencrypted || urls.some(isUnencryptedRemote))
     reportUnsafe(
       'Links to other machines are not encrypted, so the network can read all sessions. Set tls, and give peers wss:// addresses',
     )

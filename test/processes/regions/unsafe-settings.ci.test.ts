@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import { connect, openRegion, openReplica } from 'sojourn'
 import { session } from 'sojourn/express'
 import { reportPublicCalls } from ${JSON.stringify(`${ROOT}/packages/region/dist/own-address.js`)}
+import { reportUnsafeLinks } from ${JSON.stringify(`${ROOT}/packages/replica/dist/secrets.js`)}
 const eu = { region: 'eu', location: ':memory:', secret: 'a secret of thirty-two characters' }
 const token = 'a token that no server checks'
 `
@@ -63,6 +64,14 @@ it('[SAFE-1] signed cookies, encrypted or local connections and private instance
     session({ sessions, cookie: { keys: sessions.cookieKeys } })
     await sessions.close()`
   expect(await warningsOf(code)).toEqual([])
+})
+
+it('[SAFE-1] a plain listener for links is unsafe, unless wss:// peers show that a proxy ends TLS', async () => {
+  const warningsWith = (us: string | null) =>
+    warningsOf(`reportUnsafeLinks({ listen: { host: '10.1.0.11', port: 7400 }, peers: ${JSON.stringify({ us })} })
+      session({ sessions: await openRegion(eu), signed: true })`)
+  expect(await warningsWith('wss://us.invalid/links')).toEqual([])
+  expect(await warningsWith(null)).toEqual([findings(/^Links.*Set tls/)])
 })
 
 it('[SAFE-1] the warning about unsafe settings appears even before the middleware has opened its sessions', async () => {

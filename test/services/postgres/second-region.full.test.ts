@@ -1,0 +1,244 @@
+/**
+ * Follows docs/second-region.md with its app, its configuration of nginx and its commands. Only the names, addresses
+ * and paths of the page are replaced, by those of this machine.
+ */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdir, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { freePort } from '#support/free-port.js'
+import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
+import { has, output, run } from '#support/processes/program.js'
+import { CertificateDirectory, type TlsPaths } from '#support/regions/certificates.js'
+import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
+import { readSource } from '#support/sources.js'
+import { until } from '#support/until.js'
+
+const PAGE = 'docs/second-region.md'
+const REGIONS = ['eu', 'us'] as const
+type RegionName = (typeof REGIONS)[number]
+
+const codeOf = (heading: string, language: string): string =>
+  snippetsOfPage(PAGE).find((snippet) => snippet.heading === heading && snippet.language === language)!.code
+
+const canRun =
+  (await hasPostgres()) &&
+  (await has('nginx', ['-v'], 'the test of the second region')) &&
+  (await has('curl', ['--version'], 'the test of the second region'))
+
+/** The ports of a region: that of its proxy, and two for each instance. */
+interface Ports {
+  readonly proxy: number
+  readonly instances: readonly { readonly http: number; readonly links: number }[]
+}
+
+const freePorts = async (): Promise<Ports> => {
+  const instance = async () => ({ http: await freePort(), links: await freePort() })
+  return { proxy: await freePort(), instances: [await instance(), await instance()] }
+}
+
+const startDatabase = async (): Promise<string> => {
+  const postgres = await PostgresServer.start()
+  onTestFinished(() => postgres[Symbol.asyncDispose]())
+  return postgres.url
+}
+
+/** Both regions of the page, in one directory. */
+class Shop {
+  /** The output of all instances. */
+  printed = ''
+  readonly databaseUrls: Record<RegionName, string>
+  readonly #cwd: string
+  readonly #ports: Record<RegionName, Ports>
+  readonly #tls: TlsPaths
+  readonly #secret = randomBytes(32).toString('base64')
+  readonly #children = new Map<string, ChildProcess>()
+
+  constructor(cwd: string, ports: Record<RegionName, Ports>, tls: TlsPaths, databaseUrls: Record<RegionName, string>) {
+    this.#cwd = cwd
+    this.#ports = ports
+    this.#tls = tls
+    this.databaseUrls = databaseUrls
+  }
+
+  /** Replaces the names of the page. It fails if one is left, so that no request leaves this machine. */
+  #local(text: string): string {
+    const local = text
+      .replace(/(eu|us)\.shop\.example:443/g, (_, region: RegionName) => `127.0.0.1:${this.#ports[region].proxy}`)
+      .replace('eu.shop.example', '127.0.0.1')
+      .replaceAll('shop.example', 'localhost')
+    expect(local).not.toMatch(/\.example\b|\b(?!127\.)\d+\.\d+\.\d+\.\d+|listen 443|\/etc\//)
+    return local
+  }
+
+  #envOf(region: RegionName) {
+    return {
+      PATH: `${join(this.#cwd, 'node_modules/.bin')}:${process.env.PATH}`,
+      NODE_ENV: 'production',
+      NODE_EXTRA_CA_CERTS: this.#tls.caFile,
+      DATABASE_URL: this.databaseUrls[region],
+      SOJOURN_SECRET: this.#secret,
+      REGION: region,
+      HOST: '127.0.0.1',
+    }
+  }
+
+  async install(): Promise<void> {
+    await writeFile(join(this.#cwd, 'before.mjs'), readSource('examples/production/app.js').text)
+    await writeFile(join(this.#cwd, 'app.mjs'), this.#local(codeOf('The app', 'js')))
+  }
+
+  async startProxy(region: RegionName): Promise<void> {
+    const { proxy, instances } = this.#ports[region]
+    const site = codeOf('The proxy', 'nginx')
+      .replace(/10\.1\.0\.1([12]):(3000|7400)/g, (_, number: string, port: string) => {
+        const { http, links } = instances[Number(number) - 1]!
+        return `127.0.0.1:${port === '3000' ? http : links}`
+      })
+      .replace('listen 443', `listen 127.0.0.1:${proxy}`)
+      .replace('203.0.113.0/24', '127.0.0.1')
+      .replace('/etc/nginx/tls/shop.crt', this.#tls.certFile)
+      .replace('/etc/nginx/tls/shop.key', this.#tls.keyFile)
+    const directory = join(this.#cwd, region)
+    await mkdir(directory)
+    const places = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`)
+    await writeFile(
+      join(directory, 'nginx.conf'),
+      `daemon off; master_process off; pid pid; error_log stderr; events {}
+      http { access_log off; ${places.join(' ')}\n${this.#local(site)}\n}`,
+    )
+    const args = ['-p', directory, '-c', 'nginx.conf', '-e', 'stderr']
+    await output('nginx', ['-t', ...args])
+    this.#children.set(`proxy of ${region}`, spawn('nginx', args, { stdio: 'ignore' }))
+  }
+
+  /** Starts an instance, and waits until it is healthy. */
+  async start(region: RegionName, index: number, file = 'app.mjs'): Promise<void> {
+    const { http, links } = this.#ports[region].instances[index]!
+    const env = { ...this.#envOf(region), PORT: String(http), LINKS_PORT: String(links) }
+    const child = spawn(process.execPath, [file], { cwd: this.#cwd, env })
+    this.#children.set(`${region} ${index}`, child)
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (this.printed += chunk))
+    await this.#poll(async () => {
+      expect(child.exitCode, this.printed).toBeNull()
+      return (await fetch(`http://127.0.0.1:${http}/health`).catch(() => undefined))?.ok
+    }, `${region} to be healthy`)
+  }
+
+  /** Starts both instances, and waits as the page says: for the health check at the proxy, and for a live link. */
+  async startRegion(region: RegionName): Promise<void> {
+    await Promise.all([this.start(region, 0), this.start(region, 1)])
+    await this.awaitHealth(region)
+    await this.awaitLink(region)
+  }
+
+  async awaitHealth(region: RegionName): Promise<void> {
+    const check = () => this.type(`${region} https://shop.example/health`).catch(() => '')
+    await this.#poll(async () => (await check()) === 'OK', `the proxy of ${region}`)
+  }
+
+  async awaitLink(region: RegionName): Promise<void> {
+    const [, command] = /`npx (sojourn status [^`]+)`/.exec(readSource(PAGE).text)!
+    const expected = new RegExp(`^${region} +ready [^]*^${region} → \\w+ +live `, 'm')
+    const status = () => run('sh', ['-c', command!], { cwd: this.#cwd, env: this.#envOf(region) })
+    await this.#poll(async () => expected.test((await status()).stdout), `the link of ${region}`)
+  }
+
+  /** Pauses between the attempts, which start programs. */
+  async #poll(condition: () => Promise<unknown>, what: string): Promise<void> {
+    const attempt = async () => (await condition()) || new Promise((resolve) => setTimeout(resolve, 200))
+    await until(attempt, () => `${what}. The instances said: ${this.printed}`)
+  }
+
+  /** Resolves with the exit code. */
+  async stop(name: string, signal: NodeJS.Signals): Promise<number | null> {
+    const child = this.#children.get(name)!
+    this.#children.delete(name)
+    if (child.kill(signal)) await once(child, 'close')
+    return child.exitCode
+  }
+
+  /** Runs a command in the shell of a user who has defined the functions of the page. Each user has their own cookies. */
+  async type(command: string, user = 'ada'): Promise<string> {
+    const cwd = join(this.#cwd, user)
+    await mkdir(cwd, { recursive: true })
+    const env = { CURL_CA_BUNDLE: this.#tls.caFile, NO_PROXY: '*', no_proxy: '*' }
+    return output('sh', ['-ec', this.#local(codeOf('See that it works', 'sh') + command)], { cwd, env })
+  }
+
+  /** Types the commands of the transcript under this heading. Each must print what the page shows. */
+  async play(heading: string): Promise<void> {
+    const steps = [...codeOf(heading, 'console').matchAll(/^\$ (.*)\n(.*)$/gm)]
+    expect(steps).not.toEqual([])
+    for (const [, command, printed] of steps) expect(await this.type(command!), command).toBe(printed)
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#children.keys()].map((name) => this.stop(name, 'SIGKILL')))
+    await rm(this.#cwd, { recursive: true, force: true })
+  }
+}
+
+it('[README-1] the app of the second region differs from the production app only in its marked lines', () => {
+  const production = readSource('examples/production/app.js').text.split('\n')
+  const lines = codeOf('The app', 'js').split('\n')
+  expect(lines.filter((line) => !production.includes(line) && !line.endsWith('// new'))).toEqual([])
+  expect(production.slice(1).filter((line) => !lines.includes(line))).toEqual([
+    "  region: 'eu',",
+    expect.stringContaining('session({'),
+  ])
+})
+
+it.skipIf(!canRun)(
+  '[README-1] a second region joins the production app through nginx, serves its users after a crash, and fills it again',
+  async () => {
+    const [euUrl, usUrl] = await Promise.all([startDatabase(), startDatabase()])
+    await using certificates = await CertificateDirectory.open()
+    const ports = { eu: await freePorts(), us: await freePorts() }
+    const urls = { eu: euUrl, us: usUrl }
+    const shop = new Shop(await emptyDirectory(), ports, await certificates.issue('shop'), urls)
+    onTestFinished(() => shop.close())
+    await shop.install()
+    const crashEu = () => Promise.all([shop.stop('eu 0', 'SIGKILL'), shop.stop('eu 1', 'SIGKILL')])
+    const userAt = async (region: RegionName, user: string, path = '') =>
+      JSON.parse(await shop.type(`${region} https://shop.example/${path}`, user)).user
+
+    // Two users log in while the production app runs alone.
+    for (const region of REGIONS) await shop.startProxy(region)
+    await Promise.all([shop.start('eu', 0, 'before.mjs'), shop.start('eu', 1, 'before.mjs')])
+    await shop.awaitHealth('eu')
+    for (const user of ['bob', 'cy']) expect(await userAt('eu', user, `login --json '{"user":"${user}"}'`)).toBe(user)
+
+    for (const index of [0, 1]) {
+      expect(await shop.stop(`eu ${index}`, 'SIGTERM')).toBe(0)
+      await shop.start('eu', index)
+      expect(await userAt('eu', 'bob')).toBe('bob')
+    }
+    await shop.startRegion('us')
+    await shop.awaitLink('eu')
+    expect(await userAt('us', 'bob')).toBe('bob')
+    await shop.play('See that it works')
+    for (const path of ['metrics', 'Metrics/'])
+      expect(await shop.type(`eu https://shop.example/${path}`)).toContain('403 Forbidden')
+
+    await crashEu()
+    await shop.play('Fail over')
+    // Cy logs out, but the cookie of the login is kept, as a thief would keep it.
+    await shop.type('cp cookies stolen; us https://shop.example/logout -X POST; mv stolen cookies', 'cy')
+
+    const expectReturn = async () => {
+      await shop.startRegion('eu')
+      await shop.play('Return')
+      expect([await userAt('eu', 'bob'), await userAt('eu', 'cy')]).toEqual(['bob', null])
+    }
+    await expectReturn()
+    // The same with an empty database.
+    await crashEu()
+    shop.databaseUrls.eu += '?prefix=empty_'
+    await expectReturn()
+
+    expect(shop.printed).not.toContain('SOJOURN_UNSAFE')
+  },
+)
