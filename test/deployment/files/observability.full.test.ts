@@ -87,8 +87,8 @@ describe('[DEPLOY-4] monitoring', () => {
     for (const [title, expr] of shown) expect(expr, title).not.toMatch(/\[\d+\w\]/)
   })
 
-  it('the operations page documents every metric and alert, and no others', async () => {
-    const page = readSource('docs/operations.md').text
+  it('the monitoring page documents every metric and alert, and no others', async () => {
+    const page = readSource('docs/monitoring.md').text
     const documented = new Set([...page.matchAll(/`(sojourn_[a-z_]+)/g)].map((match) => match[1]!))
     const names = [...(await exposed())].filter((name) => name.startsWith('sojourn_'))
     const whole = names.filter((name) => !/_(bucket|count|sum)$/.test(name))
@@ -97,9 +97,9 @@ describe('[DEPLOY-4] monitoring', () => {
     for (const [alert] of alerts) expect(page, alert).toContain(`\`${alert}\``)
   })
 
-  it('the operations page lists the labels of each metric correctly', async () => {
+  it('the monitoring page lists the labels of each metric correctly', async () => {
     const text = await (await servers.get('eu').ask('/metrics', { token: TOKENS.read })).text()
-    const wrong = [...readSource('docs/operations.md').text.matchAll(/`(sojourn_\w+)(?:\{([\w,]+)\})?`/g)].filter(
+    const wrong = [...readSource('docs/monitoring.md').text.matchAll(/`(sojourn_\w+)(?:\{([\w,]+)\})?`/g)].filter(
       ([, name, labels = '']) => {
         const sample = text.match(new RegExp(`^${name}(?:_count)?\\{(.*)\\} `, 'm'))?.[1]
         const has = [...(sample ?? '').matchAll(/(\w+)="/g)].map(([, label]) => label!)

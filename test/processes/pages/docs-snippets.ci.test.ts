@@ -31,6 +31,7 @@ const marked = (mark: string) =>
 /** How a test runs a snippet, here, in docs-shell.ci.test.ts and in services/postgres/scaling.full.test.ts. */
 const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: script': ['js', 'ts'],
+  'run: script with a key': ['js'],
   'run: page': ['js'],
   'run: region': ['js', 'ts'],
   'run: app': ['js', 'ts'],
@@ -125,6 +126,15 @@ const expectScript = async (script: { readonly code: string }): Promise<void> =>
 describe.each(marked('run: script'))("the manual's script %s", (_name, snippet) => {
   it("[README-1] the manual's script runs to completion in one region without a secret", () =>
     expectScript(javaScriptOf(snippet)))
+})
+
+describe.each(marked('run: script with a key'))("the manual's script %s", (_name, { code }) => {
+  it("[README-1] the manual's script opens its encrypted region again in a second run", async () => {
+    const twice = { code: "await import('./first.mjs')\nawait import('./second.mjs')" }
+    const files = { 'first.mjs': code, 'second.mjs': code }
+    await using running = await runSnippet(twice, { files, env: { SESSION_KEY: '5a'.repeat(32) } })
+    await endedWell(running)
+  })
 })
 
 describe.each(PAGES.filter((page) => marked('run: page').some(([, snippet]) => snippet.page === page)))(

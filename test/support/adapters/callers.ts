@@ -7,15 +7,18 @@ import { snippetsOfPage } from '../pages/snippets.js'
 import { until } from '../until.js'
 import { Visitor } from './workers.js'
 
-/** Writes the README's app with that section's option, its `primary.mjs` and its file for PM2. */
+const codeUnder = (title: string): string =>
+  snippetsOfPage('docs/operations.md').find(({ heading }) => heading === title)!.code
+
+/** Writes the README's app with that section's option and the page's stop, its `primary.mjs` and its file for PM2. */
 export const writeCallerApp = async (directory: string): Promise<void> => {
-  const [opening, primary, ecosystem] = snippetsOfPage('docs/operations.md')
-    .filter(({ heading }) => heading === 'Workers that block')
-    .map(({ code }) => code)
-  const app = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: app')!.code
-  await writeFile(join(directory, 'app.mjs'), app.replace(/^.*openRegion\(.*\n/m, opening!))
-  await writeFile(join(directory, 'primary.mjs'), primary!)
-  await writeFile(join(directory, 'ecosystem.config.cjs'), ecosystem!)
+  const app = snippetsOfPage('README.md')
+    .find(({ mark }) => mark === 'run: app')!
+    .code.replace(/^.*openRegion\(.*\n/m, () => codeUnder('Workers that block'))
+    .replace(/^app\.listen\(.*\n/m, () => codeUnder('Stop a process'))
+  await writeFile(join(directory, 'app.mjs'), app)
+  await writeFile(join(directory, 'primary.mjs'), codeUnder('With `node:cluster`'))
+  await writeFile(join(directory, 'ecosystem.config.cjs'), codeUnder('With PM2 or systemd'))
 }
 
 /** Freezes each worker in turn, and counts a view at the next one meanwhile. */

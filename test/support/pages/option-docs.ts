@@ -66,24 +66,39 @@ const differencesOf = (options: Options, others: Options): string => {
 }
 
 /** The options of `openRegion` that most apps need, in the order in which they come to need them. */
-const MAIN = [
+export const MAIN_OPTIONS = [
   'region',
   'location',
   'secret',
   'session.idleTimeout',
   'session.maxLifetime',
+  'memory',
   'processes.host',
-  'listen',
-  'peers',
-  'tls',
-  'consistency.write',
   'shards',
   'movedFrom',
+  'listen',
+  'peers',
+  'consistency.write',
 ]
 
 const { limits: _, ...WITHOUT_LIMITS } = REGION_OPTIONS
 const regionRows = rowsOf(WITHOUT_LIMITS)
-const mainRows = MAIN.map((path) => regionRows.find(([name]) => name.startsWith(`\`${path}\``))!)
+const mainRows = MAIN_OPTIONS.map((path) => regionRows.find(([name]) => name.startsWith(`\`${path}\``))!)
+
+/** The topics of the other options, with the first parts of their names. An option without a topic is about storage. */
+const TOPICS = {
+  sessions: ['session', 'reuse', 'purgeGrace'],
+  secrets: ['acceptedSecret', 'subjectKey', 'encryption'],
+  links: ['listen', 'tls', 'links', 'consistency', 'maxClockSkew'],
+  processes: ['processes'],
+  events: ['events', 'archive'],
+}
+
+const topicOf = ([name]: Row): string | undefined =>
+  Object.entries(TOPICS).find(([, firstParts]) => firstParts.includes(/\w+/.exec(name)![0]))?.[0]
+
+const topicTable = (topic: string | undefined): string =>
+  tableOfRows(regionRows.filter((row) => !mainRows.includes(row) && topicOf(row) === topic))
 
 /** The options of each call of the session API. */
 const CALLS: { readonly [call: string]: Options } = {
@@ -151,7 +166,8 @@ const serverTable = (): string => {
 /** The tables that can be used in pages between `<!-- options: NAME -->` and `<!-- /options -->`. */
 export const TABLES: { readonly [name: string]: () => string } = {
   region: () => tableOfRows(mainRows),
-  'region in depth': () => tableOfRows(regionRows.filter((row) => !mainRows.includes(row))),
+  ...Object.fromEntries(Object.keys(TOPICS).map((topic) => [`region ${topic}`, () => topicTable(topic)])),
+  'region in depth': () => topicTable(undefined),
   events: () => tableOf(optionsOfGroup(REPLICA_OPTIONS.events)!),
   limits: () => tableOf(LIMITS),
   client: () => tableOf(CLIENT_OPTIONS.ClientOptions),
