@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './machine.js'
-import { figureOf, type Result, type Row, type SuiteName, savedResults } from './results.js'
-import { markdown, showFigure, showTable } from './table.js'
+import { type Result, type SuiteName, savedResults } from './results.js'
+import { boundSign, markdown, showFigure, showTable } from './table.js'
 
 export const PAGES = ['README.md', 'bench/README.md']
 
@@ -38,19 +38,34 @@ export const showOrigin = (results: readonly Result[]): string => {
   return origins.map((origin) => `The figures of ${suitesOf(origin).join(', ')} are from ${origin}.`).join(' ')
 }
 
-type Headline = readonly [name: string, suite: SuiteName, row: string, unit: Row['unit']]
+/** A line of the README's table. `rival` names another column of Redis than its suite's usual one. */
+type Headline = readonly [name: string, suite: SuiteName, row: string, rival?: string]
 
-const HEADLINES: readonly Headline[] = [
-  ['one process', 'process', 'Express: a mix', '/s'],
-  ['one process, 2,000 users', 'process', 'Express: a mix of 2,000 users', '/s'],
-  ['one process, reads of 64 users', 'process', 'Express: reads of 64 users', '/s'],
-  ['one process, edits of the cart', 'process', 'Express: edits of one line', '/s'],
-  ["peak memory, without Redis's server", 'process', 'Express: peak memory of the app', 'B'],
-  ['two workers', 'workers', 'two workers: a mix', '/s'],
-  ['two instances, Sojourn on PostgreSQL', 'production', 'two instances: a mix', '/s'],
-  ['median write in a region 80 ms from Redis', 'regions', 'second region: median', 'ms'],
-  ['failed requests while it is cut off', 'regions', 'cut off, second region: failed requests', '%'],
-]
+/** The lines of the README's table, under their titles. */
+const HEADLINES: { readonly [title: string]: readonly Headline[] } = {
+  'Three regions, 80 ms apart': [
+    ['median request that writes, far from Redis', 'regions', 'second region: median'],
+    ['the same, with a replica of Redis nearby', 'regions', 'second region: median', 'Redis with replicas'],
+    ['failed requests in a region that is cut off', 'regions', 'cut off, second region: failed requests'],
+    ['stale reads of users who alternate regions', 'regions', 'users who alternate between both: stale reads'],
+  ],
+  'After a cut of 10,000 writes, on 2 Mbit/s': [
+    ['time to catch up', 'links', 'after a cut: time until level, on 2 Mbit/s'],
+    ['bytes to catch up', 'links', 'after a cut: bytes'],
+    ['slowest logout meanwhile', 'links', 'during that backlog: slowest logout'],
+  ],
+  'One region, a fifth of the requests writing': [
+    ['one process', 'process', 'Express: a mix'],
+    ['one process, 2,000 users', 'process', 'Express: a mix of 2,000 users'],
+    ['two workers', 'workers', 'two workers: a mix'],
+    ['two instances, Sojourn on PostgreSQL', 'production', 'two instances: a mix'],
+  ],
+  'One process': [
+    ['only reads, of 64 users', 'process', 'Express: reads of 64 users'],
+    ['only edits of the cart', 'process', 'Express: edits of one line'],
+    ["peak memory, without Redis's server", 'process', 'Express: peak memory of the app'],
+  ],
+}
 
 /** The columns that the headlines compare. */
 const RIVALS: { readonly [suite in SuiteName]?: readonly [sojourn: string, redis: string] } = {
@@ -58,17 +73,23 @@ const RIVALS: { readonly [suite in SuiteName]?: readonly [sojourn: string, redis
   workers: ['`session()`', 'connect-redis'],
   production: ['Sojourn', 'connect-redis'],
   regions: ['Sojourn', 'one Redis'],
+  links: ['Sojourn', 'Redis'],
 }
 
 const showHeadlines = (results: readonly Result[]): string => {
   const resultOf = (name: SuiteName) => results.find(({ suite }) => suite === name)!
-  const lines = HEADLINES.map(([name, suite, row, unit]) => [
-    name,
-    ...RIVALS[suite]!.map((column) => showFigure(figureOf(resultOf(suite), row, column), unit)),
-  ])
+  const cellsOf = ([name, suite, rowName, rival]: Headline): string[] => {
+    const result = resultOf(suite)
+    const row = result.rows.find((each) => each.name === rowName)
+    if (row === undefined) throw new Error(`the README shows the row "${rowName}", which the suite "${suite}" lacks`)
+    const [sojourn, redis] = RIVALS[suite]!
+    const cellOf = (column: string) => boundSign(row, column) + showFigure(row.values[column], row.unit)
+    return [name, cellOf(sojourn), cellOf(rival ?? redis)]
+  }
+  const lines = Object.entries(HEADLINES).flatMap(([title, group]) => [[`**${title}**`, '', ''], ...group.map(cellsOf)])
   const first = resultOf('process')
   const command = `npm run bench${quickFlag(first) && ' -- --quick'}`
-  const opening = `The app above, for ${first.plan.sessions.toLocaleString('en-US')} users with tokens and a cart, and a fifth of the requests writing. On ${first.machine.cores} cores and Node.js ${Number.parseInt(first.machine.node, 10)}, beside express-session with Redis (\`${command}\`):`
+  const opening = `Sojourn beside express-session with Redis, for up to ${first.plan.sessions.toLocaleString('en-US')} users with tokens and a cart, on ${first.machine.cores} cores and Node.js ${Number.parseInt(first.machine.node, 10)} (\`${command}\`). Redis replicates the whole session for each write, and after the cut it needs a full copy, because its default backlog is 1 MB.`
   return `${opening}\n\n${markdown([['', 'Sojourn', 'Redis'], ...lines])}`
 }
 

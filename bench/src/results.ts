@@ -57,9 +57,6 @@ export interface Result extends Table {
   readonly plan: Plan
 }
 
-export const figureOf = ({ rows }: Table, row: string, column: string): number | undefined =>
-  rows.find(({ name }) => name === row)?.values[column]
-
 /** @param share 0.5 for the median */
 export const quantile = (values: readonly number[], share: number): number | undefined =>
   values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(values.length * share))]

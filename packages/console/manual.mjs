@@ -7,20 +7,26 @@ import { Marked } from 'marked'
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const STYLES = ['shared/theme.css', 'demo/manual.css'].map((path) => join(ROOT, 'packages/console/web', path))
 
+/** The folders with the manual's pages. */
+const FOLDERS = ['docs', 'docs/frameworks']
+
+const pagesIn = (folder) =>
+  readdirSync(join(ROOT, folder))
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => `${folder}/${name}`)
+
+/** `docs/frameworks/koa.md` becomes `manual-frameworks-koa.html`. */
+const htmlNameOf = (path) => path.replace(/^docs/, 'manual').replaceAll('/', '-').replace(/\.md$/, '.html')
+
 /** The name of each page's HTML file, by its path. */
 const pages = () =>
-  new Map([
-    ['README.md', 'manual.html'],
-    ...readdirSync(join(ROOT, 'docs'))
-      .filter((name) => name.endsWith('.md'))
-      .map((name) => [`docs/${name}`, `manual-${name.slice(0, -'.md'.length)}.html`]),
-  ])
+  new Map([['README.md', 'manual.html'], ...FOLDERS.flatMap(pagesIn).map((path) => [path, htmlNameOf(path)])])
 
-/** The files on which the result depends. The folder changes when a page is added. */
+/** The files on which the result depends. A folder changes when a page is added. */
 export const manualSources = () => [
   fileURLToPath(import.meta.url),
   ...STYLES,
-  ...['docs', ...pages().keys()].map((path) => join(ROOT, path)),
+  ...[...FOLDERS, ...pages().keys()].map((path) => join(ROOT, path)),
 ]
 
 /** The anchor that GitHub gives a heading. */

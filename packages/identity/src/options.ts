@@ -114,7 +114,7 @@ export const COOKIE_OPTIONS = {
   ),
   insecureLocalhost: optional(
     FLAG_RULE,
-    'For development: no prefix, no `Secure`, and a warning',
+    'For development: no prefix and no `Secure`. It causes a warning, unless `url` and the requests name localhost',
     'true where `url` is http://localhost',
   ),
   url: optional(

@@ -1,5 +1,5 @@
 /** The snippets of README.md and docs/ work as the pages say, without changes. */
-import { createHmac } from 'node:crypto'
+import { createHmac, generateKeyPairSync } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,6 +11,7 @@ import {
   PAGES,
   type PageSnippet,
   type Running,
+  type RunOptions,
   runSnippet,
   snippetsOfPage,
 } from '#support/pages/snippets.js'
@@ -28,7 +29,7 @@ const nameOf = ({ page, line }: PageSnippet): string => `${page}:${line}`
 const marked = (mark: string) =>
   snippets.filter((snippet) => snippet.mark === mark).map((snippet) => [nameOf(snippet), snippet] as const)
 
-/** How a test runs a snippet, here, in docs-shell.ci.test.ts and in services/postgres/scaling.full.test.ts. */
+/** The ways in which tests run a snippet. To find the test of one, search the tests for its annotation. */
 const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: script': ['js', 'ts'],
   'run: script with a key': ['js'],
@@ -38,6 +39,11 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: second region of the app': ['js'],
   'run: path of growth': ['js'],
   'run: login app': ['js'],
+  'run: routes of the login app': ['js'],
+  'run: task': ['js'],
+  'run: secret of the first shop': ['sh'],
+  'run: first shop': ['js'],
+  'run: transcript of the first shop': ['console'],
   'run: framework': ['js', 'ts'],
   'run: client': ['js', 'ts'],
   'run: app from redis': ['js'],
@@ -102,21 +108,32 @@ describe("[README-2] the manual's TypeScript snippets", () => {
 const javaScriptOf = (snippet: PageSnippet): { readonly code: string } =>
   snippet.language === 'ts' ? { code: emitted.get(nameOf(snippet)) ?? '' } : snippet
 
-/** The files that a page tells its reader to save, next to each snippet of the page. */
-const filesOf = ({ page }: PageSnippet): Record<string, string> =>
+/** The files that a page tells its reader to save. */
+const filesOf = (page: string): Record<string, string> =>
   Object.fromEntries(
     snippets.flatMap(({ page: other, mark = '', code }) =>
       other === page && mark.startsWith('file: ') ? [[mark.slice('file: '.length), code]] : [],
     ),
   )
 
+/** The snippets of a page that have one annotation, joined. */
+const codeOf = (page: string, mark: string): string =>
+  marked(mark)
+    .filter(([, snippet]) => snippet.page === page)
+    .map(([, { code }]) => code)
+    .join('\n')
+
+// The secrets that pages tell their reader to generate.
+const SOJOURN_SECRET = 'a secret of the tests, at length'
+const TOKEN_KEY = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+
 const endedWell = async (running: Running): Promise<void> => {
   expect({ code: await running.ended(), output: running.output() }).toMatchObject({ code: 0 })
 }
 
 /** Runs a script to its end. It must print the values in the comments after its calls. */
-const expectScript = async (script: { readonly code: string }): Promise<void> => {
-  await using running = await runSnippet(script)
+const expectScript = async (script: { readonly code: string }, options?: RunOptions): Promise<void> => {
+  await using running = await runSnippet(script, options)
   await endedWell(running)
   const bare = (text: string) => text.replaceAll("'", '')
   for (const [, comment] of script.code.matchAll(/console\.log\(.*\) +\/\/ ('[^'\n]*'|\{.*\})/g))
@@ -141,12 +158,10 @@ describe.each(PAGES.filter((page) => marked('run: page').some(([, snippet]) => s
   'the snippets of %s',
   (page) => {
     it('[README-1] the snippets of a page form one program, which runs to completion', () =>
-      expectScript({
-        code: marked('run: page')
-          .filter(([, snippet]) => snippet.page === page)
-          .map(([, { code }]) => code)
-          .join('\n'),
-      }))
+      expectScript(
+        { code: codeOf(page, 'run: page') },
+        { env: { SOJOURN_SECRET }, files: { 'token-key.pem': TOKEN_KEY } },
+      ))
   },
 )
 
@@ -198,7 +213,7 @@ describe.each(marked('run: second region of the app'))('the regions of %s', (_na
     await using eu = await runSnippet({ code })
     expect([await viewsAt(eu), await viewsAt(eu)]).toEqual([1, 2])
     const env = { REGION: 'us' }
-    await using us = await runSnippet({ code }, { env, ports: { 7101: await eu.port(7101) } })
+    await using us = await runSnippet({ code }, { env, ports: { 7201: await eu.port(7201) } })
     const url = `http://localhost:${await us.port(3000)}`
     // A copy, because a region that lacks the session starts another.
     await until(async () => (await browser.copy().json('GET', url)).views === 3, 'the session to arrive')
@@ -208,9 +223,13 @@ describe.each(marked('run: second region of the app'))('the regions of %s', (_na
   })
 })
 
-describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) => {
+describe.each(marked('run: login app'))("the manual's app %s", (_name, app) => {
+  const routes = codeOf(app.page, 'run: routes of the login app')
+  const snippet = { code: app.code.replace('app.listen(', () => `${routes}app.listen(`) }
+  const secrets = { SOJOURN_SECRET, COOKIE_SECRET: 'another secret of the tests, at length' }
+
   it("[README-1] the manual's app logs a visitor in under a new id, and keeps the visitor's cart", async () => {
-    await using running = await runSnippet(javaScriptOf(snippet))
+    await using running = await runSnippet(snippet, { env: secrets })
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()
     await browser.json('GET', url)
@@ -230,15 +249,13 @@ describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) 
   })
 
   it("[README-1] the manual's app sets a Secure cookie in production, and only over HTTPS", async () => {
-    const production = { NODE_ENV: 'production', SUBJECT_KEY: 'a secret of the tests, at length' }
-    const env = { ...production, COOKIE_SECRET: 'another secret of the tests, at length' }
-    await using running = await runSnippet(javaScriptOf(snippet), { env })
+    await using running = await runSnippet(snippet, { env: { ...secrets, NODE_ENV: 'production' } })
     const url = `http://localhost:${await running.port(3000)}`
     // The cookie is set only over HTTPS, which the proxy in front reports.
     expect((await fetch(url)).headers.getSetCookie()).toEqual([])
     const response = await fetch(url, { headers: { 'x-forwarded-proto': 'https' } })
     expect([response.status, response.headers.getSetCookie()]).toEqual([200, [expect.stringContaining('; Secure;')]])
-    await using secretless = await runSnippet(javaScriptOf(snippet), { env: production })
+    await using secretless = await runSnippet(snippet, { env: { SOJOURN_SECRET, NODE_ENV: 'production' } })
     expect(await secretless.ended()).toBe(1)
     expect(secretless.output()).toContain('Set COOKIE_SECRET')
   })
@@ -246,9 +263,8 @@ describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) 
 
 describe.each(marked('run: framework'))("the manual's app %s", (_name, snippet) => {
   it("[README-1] the manual's app logs a user in under a new id, and recognizes the user in later requests", async () => {
-    const secret = 'a secret of the tests, at length'
-    const env = { APP_URL: 'http://localhost:3000', SOJOURN_SECRET: secret }
-    await using running = await runSnippet(javaScriptOf(snippet), { env, files: filesOf(snippet) })
+    const files = filesOf('docs/frameworks.md')
+    await using running = await runSnippet(javaScriptOf(snippet), { env: { SOJOURN_SECRET }, files })
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()
     const logIn = (username: string) => browser.json('POST', `${url}/login`, { username, password: 'any' })

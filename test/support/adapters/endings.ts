@@ -5,7 +5,7 @@ import { until } from '../until.js'
 import { Browser } from './browser.js'
 import type { StartApp } from './contract.js'
 
-/** The framework has no such ending, or docs/frameworks.md tells apps to call `save` there. */
+/** The framework has no such ending, or the manual tells apps to call `save` there. */
 type Outcome = 'saved' | 'reported' | 'not possible' | 'needs save'
 
 /** The endings of test/frameworks/routes.mjs, with their usual outcomes. */

@@ -170,7 +170,7 @@ export const MATRIX: { readonly [K in Pair]: Outcome } = {
   'set the same field × idle expiry': { cell: 'alive', after: profile({ name: 'eu', city: 'London' }) },
   'set the same field × absolute expiry': { cell: 'gone', after: 'expired' },
 
-  'delete a field × delete a field': { cell: 'both stay', after: profile({ city: 'London' }) },
+  'delete a field × delete a field': { cell: 'deleted', after: profile({ city: 'London' }) },
   'delete a field × replace an object': {
     cell: 'the value wins',
     after: profile({ name: 'new in us', usRole: 'admin' }),
@@ -206,7 +206,7 @@ export const MATRIX: { readonly [K in Pair]: Outcome } = {
   'replace an object × idle expiry': { cell: 'alive', after: profile({ name: 'new in eu', euRole: 'admin' }) },
   'replace an object × absolute expiry': { cell: 'gone', after: 'expired' },
 
-  'delete the object × delete the object': { cell: 'both stay', after: WITHOUT },
+  'delete the object × delete the object': { cell: 'deleted', after: WITHOUT },
   'delete the object × increment': { cell: 'both stay', after: { ...WITHOUT, views: 11 } },
   'delete the object × touch': { cell: 'both stay', after: WITHOUT },
   'delete the object × end': ENDED,

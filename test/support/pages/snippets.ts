@@ -9,11 +9,11 @@ import { withoutNotice } from '../processes/child-output.js'
 import { filesBelow, ROOT } from '../sources.js'
 import { until } from '../until.js'
 
-/** The READMEs of the project and the demo, and the pages of docs/, without its subfolders. */
+/** The READMEs of the project and the demo, and the pages of docs/, without the decisions. */
 export const PAGES: readonly string[] = [
   'README.md',
   'demo/README.md',
-  ...filesBelow('docs', '.md').filter((path) => path.split('/').length === 2),
+  ...filesBelow('docs', '.md').filter((path) => !path.startsWith('docs/adr/')),
 ]
 
 export interface Snippet {

@@ -111,7 +111,7 @@ const STEPS: { readonly [name: string]: () => Promise<void> } = {
   },
   async 'a second region'() {
     const [euPort, usPort] = [await freePort(), await freePort()]
-    const opening = snippet('second region of the app').replaceAll('7101', euPort).replaceAll('7102', usPort)
+    const opening = snippet('second region of the app').replaceAll('7201', euPort).replaceAll('7202', usPort)
     const code = `${app.replace(OPENING, opening)}\napp.get('/count', async (_, res) => res.json(await sessions.count()))`
     const [eu, us, view] = [await start(code), await start(code, { REGION: 'us' }), browser()]
     deepStrictEqual(await view(eu), 1)

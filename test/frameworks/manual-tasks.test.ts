@@ -1,0 +1,227 @@
+/**
+ * The manual's examples of single tasks, marked `run: task`. Each is a part of an Express app: it adds routes to `app`,
+ * or mounts the middleware with some options. Every one runs here, and must do what its section says.
+ */
+import { generateKeyPairSync } from 'node:crypto'
+import { EventEmitter, once } from 'node:events'
+import type { Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import type { AnyData } from '@sojourn/core'
+import express, { type RequestHandler } from 'express'
+import { SignJWT } from 'jose'
+import type { MiddlewareOptions } from 'sojourn'
+import { devicesRouter } from 'sojourn/devices'
+import { session } from 'sojourn/express'
+import { logoutTokens } from 'sojourn/identity'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { Browser } from '#support/adapters/browser.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
+import { PAGES, snippetsOfPage } from '#support/pages/snippets.js'
+import { until } from '#support/until.js'
+
+const tasks = PAGES.flatMap(snippetsOfPage)
+  .filter(({ mark }) => mark === 'run: task')
+  .map(({ page, heading, code }) => [`${page}, ${heading}`, code] as const)
+
+/** The keys of an OpenID provider. */
+const provider = generateKeyPairSync('ed25519')
+
+/** The names that an example may import, by module. */
+const MODULES: { readonly [name: string]: object } = {
+  'sojourn/devices': { devicesRouter },
+  'sojourn/identity': { logoutTokens },
+}
+
+/** Runs an example with these names in its scope. */
+const evaluate = (code: string, scope: Record<string, unknown>): void => {
+  const body = code.replace(/^import (\{.*\}) from ('.*')$/gm, 'const $1 = MODULES[$2]')
+  new Function('MODULES', ...Object.keys(scope), body)(MODULES, ...Object.values(scope))
+}
+
+/** Holds the requests with the header `x-overlap` until two have read their session, so that they overlap. */
+const overlapping = (): RequestHandler => {
+  const waiting: (() => void)[] = []
+  return (req, _res, next) => {
+    if (!req.headers['x-overlap']) return next()
+    if (waiting.push(next) === 2) for (const resume of waiting.splice(0)) resume()
+  }
+}
+
+/** Starts an app with an example. Its own route `/data` shows the session, and stores the fields that are posted. */
+const startApp = async (code: string) => {
+  const { sessions } = await regionOfTest()
+  const options: MiddlewareOptions = { sessions, subject: (data) => data.user }
+  const app = express().use(express.json())
+  const listen = app.listen.bind(app)
+  let server: Server | undefined
+  app.listen = (() => (server ??= listen(0, '127.0.0.1'))) as never
+  // An example that has no middleware gets the default one.
+  if (!/\bsession\((?:\{|\s|options)/.test(code)) app.use(session(options), overlapping())
+  const sessionOfExample = (given: MiddlewareOptions) => {
+    const middleware = session(given)
+    return Object.assign([middleware, overlapping()], { drain: middleware.drain, close: middleware.close })
+  }
+  const process = new EventEmitter()
+  const providerKeys = { keys: [{ ...provider.publicKey.export({ format: 'jwk' }), alg: 'EdDSA' }] }
+  evaluate(code, { app, express, options, process, providerKeys, session: sessionOfExample, sessions })
+  app.use(['/data', '/saml/callback'], (req, res) => void res.json(Object.assign(req.session, req.body)))
+  await once(app.listen(), 'listening')
+  onTestFinished(() => void server!.close().closeAllConnections())
+  const url = `http://127.0.0.1:${(server!.address() as AddressInfo).port}`
+
+  const browser = new Browser()
+  const send = (line: string, body?: object, headers: Record<string, string> = {}, from = browser) => {
+    const [method, path] = line.split(' ')
+    return from.request(method!, url + path, body, headers)
+  }
+  return {
+    url,
+    sessions,
+    process,
+    browser,
+    send,
+    data: (from = browser): Promise<AnyData> => from.json('GET', `${url}/data`),
+    store: (fields: object, from = browser) => send('POST /data', fields, {}, from),
+    overlap: (...requests: (readonly [line: string, body?: object])[]) =>
+      Promise.all(requests.map(([line, body]) => send(line, body, { 'x-overlap': '1' }))),
+  }
+}
+
+type App = Awaited<ReturnType<typeof startApp>>
+
+const cookieOf = (response: Response): string => response.headers.getSetCookie().join()
+
+/** What each example must do, by its page and heading. */
+const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
+  'docs/frameworks.md, The session': async ({ send, data }) => {
+    await send('POST /settings', { theme: 'dark' })
+    expect(await data()).toEqual({ settings: { theme: 'dark' } })
+  },
+  'docs/frameworks.md, Log in and out': async ({ send, store, data, browser }) => {
+    await store({ cart: ['tea'] })
+    const visitor = browser.copy()
+    await send('POST /login', { user: 'ada' })
+    expect([await data(), await data(visitor)]).toEqual([{ cart: ['tea'], user: 'ada' }, {}])
+    const user = browser.copy()
+    expect(await (await send('POST /logout')).json()).toEqual({ goodbye: 'ada' })
+    expect(await data(user)).toEqual({})
+  },
+  'docs/frameworks.md, Remember me': async ({ send }) => {
+    const logIn = async (rememberMe: boolean) =>
+      cookieOf(await send('POST /login', { user: 'ada', rememberMe }, {}, new Browser()))
+    expect(Number(/Max-Age=(\d+)/.exec(await logIn(true))?.[1])).toBeGreaterThan(29 * 86_400)
+    expect(await logIn(false)).toMatch(/^sid=(?!.*Max-Age)/)
+  },
+  'docs/frameworks.md, Flash messages': async ({ url, browser }) => {
+    await browser.request('POST', `${url}/order`, undefined, {}, 'manual')
+    expect(await browser.json('GET', url)).toEqual({ messages: ['Your order is on its way'] })
+    expect(await browser.json('GET', url)).toEqual({ messages: [] })
+  },
+  'docs/frameworks.md, Posts from other sites': async ({ send, store }) => {
+    await store({ user: 'ada' })
+    const statusOf = async (line: string, origin: string, from?: Browser) =>
+      (await send(line, {}, { origin, 'sec-fetch-site': 'same-site' }, from)).status
+    expect(await statusOf('POST /data', 'https://blog.shop.example')).toBe(403)
+    expect(await statusOf('POST /data', 'https://blog.shop.example', new Browser())).toBe(200)
+    expect(await statusOf('POST /data', 'https://admin.shop.example')).toBe(200)
+    expect(await statusOf('POST /saml/callback', 'null')).toBe(200)
+  },
+  'docs/frameworks.md, Locking': async ({ send, store }) => {
+    await store({ user: 'ada' })
+    const responses = await Promise.all([send('POST /coupon/a'), send('POST /coupon/b')])
+    expect(responses.map(({ status }) => status).sort()).toEqual([204, 409])
+  },
+  'docs/frameworks.md, Streams': async ({ send, data }) => {
+    expect(await (await send('POST /chat')).text()).toBe('Hello')
+    expect(await data()).toEqual({ chat: ['Hello'] })
+  },
+  'docs/frameworks.md, While the store is unavailable': async ({ store, data, sessions }) => {
+    await store({ user: 'ada' })
+    await sessions.close()
+    expect(await data()).toEqual({})
+  },
+  'docs/frameworks.md, Going to production': async ({ process, sessions }) => {
+    process.emit('SIGTERM')
+    const isClosed = () =>
+      sessions.count().then(
+        () => false,
+        ({ code }) => code === 'REPLICA_CLOSED',
+      )
+    await until(isClosed, 'the region to close')
+  },
+
+  'docs/conflicts.md, Change objects in place': async ({ store, overlap, data }) => {
+    await store({ user: 'ada' })
+    await overlap(['POST /cart/tea'], ['POST /cart/honey'])
+    expect((await data()).cart).toEqual({ tea: 1, honey: 1 })
+  },
+  'docs/conflicts.md, Count': async ({ send, overlap, data }) => {
+    await send('POST /view')
+    await overlap(['POST /view'], ['POST /view'])
+    expect(await data()).toEqual({ views: 3 })
+    await overlap(['POST /reset'], ['POST /reset'])
+    expect(await data()).toEqual({})
+  },
+  'docs/conflicts.md, Arrays': async ({ store, overlap, data }) => {
+    await store({ user: 'ada' })
+    await overlap(['POST /cart/tea'], ['POST /cart/honey'])
+    await overlap(['DELETE /cart/tea'], ['POST /cart/milk'])
+    expect((await data()).cart).toEqual(['honey', 'milk'])
+  },
+  'docs/conflicts.md, Keep fields consistent': async ({ send, overlap, data }) => {
+    await send('POST /cart/tea', { price: 1 })
+    await overlap(['POST /cart/honey', { price: 2 }], ['POST /cart/milk', { price: 4 }])
+    expect((await data()).cart).toBeOneOf([
+      { items: { tea: 1, honey: 2 }, total: 3 },
+      { items: { tea: 1, milk: 4 }, total: 5 },
+    ])
+  },
+  'docs/conflicts.md, Read your writes': async ({ store, data }) => {
+    const [first, second] = [cookieOf(await store({ step: 1 })), cookieOf(await store({ step: 2 }))]
+    // The cookie carries the position of the last write.
+    expect(second).toMatch(/^sid=/)
+    expect(second.split(';')[0]).not.toBe(first.split(';')[0])
+    expect(await data()).toEqual({ step: 2 })
+  },
+  'docs/conflicts.md, Consistency levels': async ({ send, store, data }) => {
+    await store({ user: 'ada' })
+    await send('POST /pay')
+    expect(await data()).toEqual({ user: 'ada', paid: true })
+  },
+
+  'docs/logins.md, Devices': async ({ send, store }) => {
+    await send('POST /data', { user: 'ada' }, { 'user-agent': 'A phone' }, new Browser())
+    await store({ user: 'ada' })
+    expect(await (await send('GET /devices')).text()).toContain('A phone')
+  },
+  'docs/logins.md, Log out everywhere': async ({ send, store, data }) => {
+    const phone = new Browser()
+    await Promise.all([store({ user: 'ada' }), store({ user: 'ada' }, phone)])
+    expect(await (await send('POST /logout-everywhere')).json()).toEqual({ ended: 2, regions: { eu: 'held' } })
+    expect([await data(), await data(phone)]).toEqual([{}, {}])
+  },
+  'docs/logins.md, Back-channel logout': async ({ url, store, data }) => {
+    await store({ user: 'ada' })
+    const events = { 'http://schemas.openid.net/event/backchannel-logout': {} }
+    const token = await new SignJWT({ iss: 'https://login.example', aud: 'shop', sub: 'ada', jti: 'first', events })
+      .setProtectedHeader({ alg: 'EdDSA' })
+      .setIssuedAt()
+      .sign(provider.privateKey)
+    const body = new URLSearchParams({ logout_token: token })
+    expect((await fetch(`${url}/backchannel-logout`, { method: 'POST', body })).status).toBe(200)
+    expect(await data()).toEqual({})
+  },
+  'docs/logins.md, Cookies': async ({ store }) => {
+    expect(cookieOf(await store({ user: 'ada' }))).toMatch(/^__Secure-sid=.*Domain=shop\.example/)
+  },
+}
+
+describe("[README-1] the manual's examples of tasks", () => {
+  it('every example of a task has one check', () => {
+    expect(tasks.map(([name]) => name).sort()).toEqual(Object.keys(CHECKS).sort())
+  })
+
+  it.each(tasks)('the example does what its section says: %s', async (name, code) =>
+    CHECKS[name]!(await startApp(code)),
+  )
+})
