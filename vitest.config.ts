@@ -32,8 +32,12 @@ const through = (door: string, include: string[]) => ({ name: `ci:${door}`, incl
  *   x.full.test.ts   full    npm run test:all, which runs all three tiers, in the parts of tools/suite
  */
 const TIERS = [
-  // An `exclude` here would replace the one of the command line.
-  { name: 'quick', include: [...named('.test.ts'), '!**/*.{ci,full}.test.ts'] },
+  {
+    name: 'quick',
+    // An `exclude` here would replace the one of the command line.
+    include: [...named('.test.ts'), '!**/*.{ci,full}.test.ts'],
+    setupFiles: 'test/support/patient-timers.ts',
+  },
 
   { name: 'ci', include: [...named('.ci.test.ts'), `!${ALONE}`] },
   { name: 'ci:alone', include: [ALONE], isolate: true },

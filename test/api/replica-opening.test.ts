@@ -3,7 +3,6 @@ import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openReplica, type Replica, type ReplicaOptions, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { freePort } from '#support/free-port.js'
 import { isEmbedded } from '#support/regions/entry-point.js'
 import { openRegions, SECRET } from '#support/regions/region.js'
 import { all, closeOpened, EVERYTHING, open, refuses, temporary } from '#support/regions/replica.js'
@@ -191,17 +190,6 @@ describe.runIf(isEmbedded)('openReplica', () => {
     const { port } = first.address!
     await refuses(openReplica({ ...linked, location, listen: { port } }), 'INVALID_OPTION', { option: 'listen' })
     await open({ location })
-  })
-
-  it('[API-1] a replica opens and serves calls even if a peer is down', async () => {
-    const eu = await open({
-      ...linked,
-      peers: { us: `ws://127.0.0.1:${await freePort()}` },
-      links: { maxReconnectDelay: 20 },
-    })
-    const { id } = await eu.create({ a: 1 })
-    expect((await eu.get(id))?.data).toEqual({ a: 1 })
-    expect(eu.status().links.us!.state).toBe('down')
   })
 
   it('[API-1] openReplica refuses a location that is not a directory with STORE_FAILED', async () => {

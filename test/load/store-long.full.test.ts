@@ -7,7 +7,7 @@ import { levelEngine } from '@sojourn/store'
 import { expect, test } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { EVERYTHING } from '#support/runs.js'
-import { until } from '#support/until.js'
+import { StillWaiting, until } from '#support/until.js'
 
 /** `npm run test:all` makes enough writes that LevelDB keeps compacting its tables while they are read. */
 const WRITES = EVERYTHING ? 1_000_000 : 60_000
@@ -73,13 +73,13 @@ class Worker {
   }
 }
 
-/** Retries an action, because catching up with a million writes takes long. */
-const withRetries = async (action: () => Promise<void>): Promise<void> => {
-  for (let tries = EVERYTHING ? 20 : 1; ; tries--)
+/** Gives a wait twenty of its deadlines, because catching up with a million writes takes long. Other errors count. */
+const patiently = async (wait: () => Promise<unknown>): Promise<unknown> => {
+  for (let deadlinesLeft = 20; ; deadlinesLeft--)
     try {
-      return await action()
+      return await wait()
     } catch (error) {
-      if (tries === 1) throw error
+      if (deadlinesLeft === 1 || !(error instanceof StillWaiting)) throw error
     }
 }
 
@@ -164,17 +164,17 @@ test(
       }
       expect(regions.faults).toEqual([])
     }
-    await withRetries(() => regions.settled())
+    await patiently(() => regions.settled())
     await expectAll()
     for (const name of regions.names) await regions.reopen(name)
-    await withRetries(() => regions.settled())
+    await patiently(() => regions.settled())
     await expectAll()
 
     // All sessions are purged two lifetimes later: a login may have prolonged an ended one.
     for (const name of regions.names) await regions.shut(name)
     for (const name of regions.names) await regions.reopen(name, { ports: { clock: later(6 * HOUR) } })
     const isEmpty = () => regions.all.every((each) => each.status().sessions + each.status().tombstones === 0)
-    await withRetries(async () => void (await until(isEmpty, 'all to be purged')))
+    await patiently(() => until(isEmpty, 'all to be purged'))
     for (const name of regions.names) {
       await regions.shut(name)
       const location = regions.location(name)

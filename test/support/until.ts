@@ -8,6 +8,9 @@ const EAGER_TURNS = 50
 
 type Truthy<T> = Exclude<T, undefined | null | false | 0 | ''>
 
+/** The error of a condition that was not met in time. */
+export class StillWaiting extends Error {}
+
 /** Repeats `condition` until it returns a truthy value, and returns that. */
 export const until = async <T>(condition: () => T, what: string | (() => string)): Promise<Truthy<Awaited<T>>> => {
   const deadline = performance.now() + DEADLINE_MS
@@ -15,7 +18,7 @@ export const until = async <T>(condition: () => T, what: string | (() => string)
     const value = await condition()
     if (value) return value as Truthy<Awaited<T>>
     if (performance.now() > deadline)
-      throw new Error(`waited ${DEADLINE_MS} ms for ${typeof what === 'string' ? what : what()}`)
+      throw new StillWaiting(`waited ${DEADLINE_MS} ms for ${typeof what === 'string' ? what : what()}`)
     await new Promise((resolve) => (turn < EAGER_TURNS ? setImmediate(resolve) : setTimeout(resolve, 1)))
   }
 }

@@ -1,7 +1,7 @@
 /** The contract tests that every framework adapter must pass, with the oldest and newest version that it supports. */
 import type { Server } from 'node:http'
 import { type SessionApi, SojournError } from '@sojourn/core/internal'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { openRegions } from '../regions/region.js'
 import { type SteppedClock, steppedClock } from '../regions/regions.js'
 import { Browser } from './browser.js'
@@ -25,17 +25,18 @@ export type StartApp = (
 const MINUTE_MS = 60_000
 const DAY_MS = 1_440 * MINUTE_MS
 
-/** A session API that a test can take away. */
+/** A session API that a test can take away, or send to another region. */
 const awayable = (sessions: SessionApi) => {
-  const state = { isAway: false }
+  const state = { isAway: false, region: sessions }
   const api = new Proxy(sessions, {
-    get(target, name) {
-      const value = Reflect.get(target, name, target)
+    get(_, name) {
+      const { region } = state
+      const value = Reflect.get(region, name, region)
       if (typeof value !== 'function') return value
       return (...args: unknown[]) => {
         if (state.isAway && name !== 'lifetimes' && name !== 'now')
           throw new SojournError('UNAVAILABLE', 'no server can be reached')
-        return value.apply(target, args)
+        return value.apply(region, args)
       }
     },
   })
@@ -75,6 +76,27 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect(response.status).toBe(200)
       expect(response.headers.getSetCookie()).toEqual([])
       expect(await regions.eu.count()).toBe(before)
+    })
+
+    it('[WEB-1] a login, a change and a logout each show in the other of two linked regions on LevelDB', async () => {
+      await using linked = await openRegions(['eu', 'us'], { disk: true, ports: { clock } })
+      onTestFinished(() => {
+        store.state.region = regions.eu
+      })
+      const travelTo = async (name: 'eu' | 'us') => {
+        await linked.settled()
+        store.state.region = linked[name]
+      }
+      await travelTo('eu')
+      const browser = await loggedIn()
+      await travelTo('us')
+      await get(browser, '/add?name=tea')
+      await travelTo('eu')
+      expect((await get(browser, '/')).before).toEqual({ user: 'ada', fields: { tea: 1 } })
+      const withOldCookie = browser.copy()
+      await get(browser, '/logout')
+      await travelTo('us')
+      expect((await get(withOldCookie, '/')).before).toEqual({})
     })
 
     it('[WEB-1] three concurrent requests that each write one field keep all three fields', async () => {

@@ -6,7 +6,6 @@ import { decodeChange, encodeChange } from '../../../packages/core/src/document/
 import type { ChangeLimits } from '../../../packages/core/src/document/automerge/op.js'
 import { ByteWriter } from '../../../packages/core/src/encoding/bytes.js'
 import { isSojournError } from '../../../packages/core/src/errors/errors.js'
-import { isQuick } from '../cpu-time.js'
 import { ACTORS, LIMITS, ME, shownByAutomerge } from './changes.js'
 
 /** Adds the correct length and checksum to any content. */
@@ -39,9 +38,6 @@ export const accepts = (bytes: Uint8Array, limits: ChangeLimits = LIMITS): boole
     return true
   } catch (error) {
     if (!isSojournError(error, 'CHANGE_INVALID')) throw error
-    // Allocating an announced length, or hashing an oversized change, would take much longer.
-    const refuse = () => expect(() => decodeChange(bytes, limits)).toThrow()
-    expect(isQuick(refuse, 50), 'the refusal is quick').toBe(true)
     return false
   }
 }

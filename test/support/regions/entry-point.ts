@@ -37,7 +37,7 @@ export const openDoor = async (options: ReplicaOptions): Promise<Replica> =>
 export const door = async (replica: Replica): Promise<Replica> => {
   if (isEmbedded) return replica
   const listener = await listenForClients({ replica, tokens: ANYBODY, listen: { port: 0 } })
-  const client = await connect({ url: `${protocol}://127.0.0.1:${listener.address.port}`, timeout: '20s' })
+  const client = await connect({ url: `${protocol}://127.0.0.1:${listener.address.port}`, timeout: '60s' })
   // Over `fetch`, a client knows the lifetimes from the first answer on.
   await client.ready()
   const close = async () => {

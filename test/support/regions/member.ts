@@ -25,7 +25,7 @@ export const openMember = async (options: ReplicaOptions, isNeighbour: boolean):
       location,
       shards: isNeighbour ? 1 : 4,
       ports: options.ports,
-      processes: { timeout: '20s' },
+      processes: { timeout: '60s' },
     })
   const owner = await enter()
   const member = isNeighbour ? await enter() : owner

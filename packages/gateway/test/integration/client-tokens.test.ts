@@ -103,7 +103,7 @@ describe('client tokens', () => {
     }
     const { url, listener } = await opened.serve({ tokens: bookOf(bearers) })
     const one = await opened.connect({ url, token: 'one' })
-    const other = await opened.connect({ url, token: 'other', timeout: 300 })
+    const other = await opened.connect({ url, token: 'other', timeout: 300, connectTimeout: '60s' })
     bearers.one = { name: 'one', scope: 'read' }
     delete bearers.other
     listener.recheck()

@@ -15,13 +15,13 @@ import {
 import type { Fault } from '@sojourn/replica'
 import { encodeMessage } from '@sojourn/wire'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { cpuMs } from '#support/cpu-time.js'
 import { hex } from '#support/hostile/peer.js'
 import {
   ACTOR,
   a,
   c,
   change,
+  changes,
   changesOf,
   closeBoth,
   expectService,
@@ -145,9 +145,9 @@ describe('invalid input from an authenticated peer', () => {
     const encoded = Buffer.from(change().bytes)
     const key = encoded.indexOf('by')
     expect(encoded[key - 1]).toBe(2)
-    const before = cpuMs()
     await refused('CHANGE_INVALID', () => items(changesOf({ bytes: rleBomb(), context: [] })))
-    expect(cpuMs() - before).toBeLessThan(2_000)
+    // This fault comes from the count at the start of a run, before any of its values is made.
+    expect(changes.map(({ why }) => why).join()).toMatch(/more than \d+ values/)
   })
 
   /** A change whose columns each repeat one value a million times. */

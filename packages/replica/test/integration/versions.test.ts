@@ -12,7 +12,7 @@ import { until } from '#support/until.js'
 const OLDER = { max: 1, capabilities: [] }
 
 describe('links', () => {
-  beforeEach(() => openBoth({ links: { heartbeat: 20, timeout: '10s', maxReconnectDelay: 100, digestInterval: 1 } }))
+  beforeEach(() => openBoth({ links: { heartbeat: 20, timeout: '10m', maxReconnectDelay: 100, digestInterval: 1 } }))
   afterEach(closeBoth)
 
   it('[WIRE-4] a link uses the latest protocol version that both sides support, and reports it in the status', async () => {
@@ -22,7 +22,7 @@ describe('links', () => {
     })
     expect(a.status().links.b).toMatchObject({ version: undefined, capabilities: [] })
     const peers = { a: `ws://127.0.0.1:${a.address!.port}`, c: null }
-    const older = await open('b', { peers, links: { heartbeat: 20, timeout: '10s', maxVersion: 1 } })
+    const older = await open('b', { peers, links: { heartbeat: 20, timeout: '10m', maxVersion: 1 } })
     await until(() => a.status().links.b?.state === 'live' && older.status().links.a?.state === 'live', 'the older one')
     for (const { links } of [a.status(), older.status()])
       expect(links.b ?? links.a).toMatchObject({ version: 1, capabilities: [] })

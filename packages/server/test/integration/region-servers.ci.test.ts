@@ -19,7 +19,7 @@ const openDirectory = async (): Promise<string> => {
 
 const start = async (data: string, flags: Flags = {}, env: NodeJS.ProcessEnv = {}): Promise<Server> => {
   const server = await startServer('eu', data, {
-    flags: { shards: String(SHARDS), 'clients.port': '0', ...flags },
+    flags: { shards: String(SHARDS), 'clients.port': '0', 'processes.timeout': '60s', ...flags },
     env,
   })
   onTestFinished(async () => {
@@ -29,8 +29,11 @@ const start = async (data: string, flags: Flags = {}, env: NodeJS.ProcessEnv = {
   return server
 }
 
+/** Timeouts that do not fire on a busy machine. */
+const PATIENT = { timeout: '60s', connectTimeout: '60s', connection: { timeout: '10m' } }
+
 const clientOf = async (server: Server) => {
-  const client = await connect({ url: server.url('clients'), token: TOKENS.write })
+  const client = await connect({ url: server.url('clients'), token: TOKENS.write, ...PATIENT })
   onTestFinished(() => client.close())
   return client
 }

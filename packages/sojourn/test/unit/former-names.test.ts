@@ -8,12 +8,8 @@ afterEach(() => vi.restoreAllMocks())
 describe('[UPGRADE-2] API names from the first version', () => {
   it("a replica's deprecated members still work, and each warns once", async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockReturnValue()
-    await using replica = await openReplica({
-      region: 'eu',
-      location: ':memory:',
-      peers: { us: null },
-      secret: 'sixteen characters',
-    })
+    const place = { region: 'eu', location: ':memory:' }
+    await using replica = await openReplica(place)
     const { id } = await replica.create({ user: 'ada' })
     expect([replica.readLevel, replica.readLevel]).toEqual(['local', 'local'])
     expect(await replica.exportDocument(id)).toEqual({ user: 'ada' })
@@ -22,7 +18,8 @@ describe('[UPGRADE-2] API names from the first version', () => {
       'replica.readLevel is deprecated. Use replica.levels.read',
       'replica.exportDocument(id) is deprecated. Use exportDocument(replica, id) of @sojourn/automerge',
     ])
-    const { links, totals } = replica.status()
+    await using linked = await openReplica({ ...place, peers: { us: null }, secret: 'sixteen characters' })
+    const { links, totals } = linked.status()
     expect([links.us!.behind, totals.rotten]).toEqual([links.us!.unacked, totals.corrupt])
   })
 

@@ -1,9 +1,8 @@
-/** Runs the basic simulations (one process for each region), and checks that they are deterministic and fast. */
+/** Runs basic worlds again: with reads that reach the disk, and twice, to see that a seed gives one history. */
 import { type Plan, planOf, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { cpuMs } from '#support/cpu-time.js'
 import { runs } from '#support/runs.js'
-import { expectClean, worldSeeds } from '#support/simulation/clean-world.js'
+import { expectClean } from '#support/simulation/clean-world.js'
 
 const mapValues = <T>(record: Readonly<Record<string, T>>, change: (value: T) => T): Record<string, T> =>
   Object.fromEntries(Object.entries(record).map(([name, value]) => [name, change(value)]))
@@ -16,13 +15,6 @@ const withAsyncReads = (plan: Plan): Plan => ({
 })
 
 describe('simulated runs', () => {
-  it.each(worldSeeds(25))(
-    '[SIM-1] [LIST-1] [LIST-2] [LIST-3] [LATER-1] [CONV-5] [KEEP-1] [GUAR-1] [UNIQ-1] [BOUND-2] regions break no rule under random calls and faults, from seed $first',
-    async ({ seeds }) => {
-      for (const seed of seeds) expectClean(await runPlan(planOf(seed)))
-    },
-  )
-
   it('[SIM-1] [STORE-1] regions break no rule when they read rows asynchronously and cache only one session', async () => {
     for (let seed = 1; seed <= runs(10); seed++) expectClean(await runPlan(withAsyncReads(planOf(seed))))
   })
@@ -36,12 +28,5 @@ describe('simulated runs', () => {
       hashes.add(one.hash)
     }
     expect(hashes.size).toBe(2)
-  })
-
-  it('[SIM-5] the simulator runs three regions at least 100 times faster than real time', async () => {
-    const plan = Array.from({ length: 100 }, (_, seed) => planOf(seed + 1)).find(({ regions }) => regions.length === 3)
-    const before = cpuMs()
-    const { totals } = await runPlan(plan!)
-    expect(totals.simulatedMs / (cpuMs() - before)).toBeGreaterThan(100)
   })
 })

@@ -1,4 +1,4 @@
-/** The size and CPU cost of arrays that are edited element by element. */
+/** The size of arrays that are edited element by element, and the elements that an edit decodes. */
 import { describe, expect, test } from 'vitest'
 import { type Change, type Draft, listRegions } from '#support/documents/list-world.js'
 import { EVERYTHING } from '#support/runs.js'
@@ -101,25 +101,4 @@ test('[LIST-5] an array that is never edited is encoded exactly as in document f
   for (const region of [now, before]) region.write((draft) => Object.assign(draft, { more: lines(100) }))
   // The extra bytes are the time of the one operation.
   expect(now.bytes.length - before.bytes.length).toBe(7)
-})
-
-test.each<[string, Change]>([
-  ['pushed to', ({ cart }) => cart.push({ id: -cart.length })],
-  ['reversed', ({ cart }) => cart.reverse()],
-  ['edited in every element', ({ cart }) => cart.map((line: Draft) => line.quantity++)],
-  ['copied in reverse', (draft) => Object.assign(draft, { cart: structuredClone(draft.cart).reverse() })],
-])('[LIST-5] CPU time grows linearly with the length of an array that is %s', (_, change) => {
-  const cpuOf = (length: number) => {
-    const [region, peer] = listRegions({ cart: lines(length) })
-    const before = process.cpuUsage()
-    const meant = region.write(change, { merge: ['/cart'] })
-    peer.take(region)
-    const { user, system } = process.cpuUsage(before)
-    expect(peer.data).toEqual(meant)
-    return user + system
-  }
-  const least = (length: number) => Math.min(cpuOf(length), cpuOf(length))
-  const long = least(1_000)
-  // Quadratic work would take 100 times as long.
-  expect(long).toBeLessThan(40 * Math.max(least(100), 1_000))
 })

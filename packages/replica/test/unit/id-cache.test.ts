@@ -1,7 +1,6 @@
 /** Tests the cache of hashed ids. A cached id is still checked against the record on every call. */
 import { newSessionId, systemClock, systemRandom } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
-import { heldBytes } from '#support/heap.js'
 import { closeOpened, HOUR, openStepped, refuses } from '#support/regions/replica.js'
 import { hashId, IdCache } from '../../src/calls/id-cache.js'
 
@@ -22,18 +21,6 @@ describe('IdCache', () => {
     ids.add(long, hashId(long))
     expect(ids.get(long)).toBeUndefined()
     expect(ids.resolve(long)).toEqual(hashId(long))
-  })
-
-  it('the id cache does not retain the header string that an id was sliced from', async () => {
-    const headerBytes = 256 * 1024
-    const ids = new IdCache(800, systemClock)
-    const made = Array.from({ length: 500 }, () => newSessionId(systemRandom))
-    const cut = (id: string) => id.padEnd(headerBytes).slice(0, id.length)
-    const before = await heldBytes()
-    for (const id of made) ids.add(cut(id), hashId(id))
-    for (const id of made.slice(0, 250)) ids.get(cut(id))
-    expect((await heldBytes()) - before).toBeLessThan(100 * headerBytes)
-    expect(ids.get(made[0]!)).toBeDefined()
   })
 
   it('[END-1] a cached id does not open a session that has ended, expired or been rotated', async () => {

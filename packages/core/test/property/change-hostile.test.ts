@@ -25,7 +25,7 @@ import type { ChangeLimits } from '../../src/document/automerge/op.js'
 import { ByteWriter } from '../../src/encoding/bytes.js'
 
 const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Array])[] = [
-  // Decompression bombs.
+  // Decompression bombs. A decoder that expanded a trillion values before it counted them would never finish.
   ['a trillion operations', 'more than 10000 values', assemble(nulls(HUGE))],
   ['a trillion keys', 'more than 10000 values', assemble(nulls(2, { 21: run(HUGE, 2, 0x2f, 0x6b) }))],
   ['a trillion literal keys', 'more than 10000 values', assemble(nulls(2, { 21: run(-HUGE, 2, 0x2f, 0x6b) }))],
@@ -262,7 +262,11 @@ describe('decoding untrusted changes', () => {
   })
 
   test('[WIRE-1] decodeChange refuses an oversized change before it hashes it', () => {
-    expect(accepts(new Uint8Array(256 << 20))).toBe(false)
+    const padded = seal(bytesOf(contentOf(assemble()), new Uint8Array(LIMITS.maxChangeBytes)))
+    // The checksum follows the four magic bytes. A decoder that had hashed the change would name it as the fault.
+    padded[4]! ^= 1
+    expect(() => decodeChange(padded, LIMITS)).toThrow('the change is longer than')
+    expect(() => decodeChange(padded, { ...LIMITS, maxChangeBytes: padded.length })).toThrow('the checksum is wrong')
   })
 
   test('[WIRE-1] decodeChange refuses a change with any bit flipped', () => {

@@ -1,0 +1,56 @@
+/** The rules that keep `npm test` from failing by chance, and the tests easy to find. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { filesBelow, ROOT, readSource, resolveImport, type Source, sourceFiles, testFiles } from '#support/sources.js'
+
+const tests = testFiles('.test.ts').map(readSource)
+const quickTests = tests.filter(({ path }) => !/\.(ci|full)\.test\.ts$/.test(path))
+
+/** The files of `test/support` that a file imports itself. */
+const supportOf = (source: Source): string[] =>
+  source.imports
+    .map((name) =>
+      name.startsWith('.') ? resolveImport(source, name) : name.replace(/^#support(.*)\.js$/, 'test/support$1.ts'),
+    )
+    .filter((path) => path.startsWith('test/support/') && path.endsWith('.ts'))
+
+const pathsOf = (sources: Iterable<Source>, pattern: RegExp): string[] =>
+  [...sources].filter(({ code }) => pattern.test(code)).map(({ path }) => path)
+
+describe('[CI-2] the tests', () => {
+  it('no test of `npm test` measures time or memory, itself or through shared code', () => {
+    const reached = new Map(quickTests.map((source) => [source.path, source]))
+    // A map's iterator also visits the entries that are added on the way.
+    for (const source of reached.values())
+      for (const path of supportOf(source)) if (!reached.has(path)) reached.set(path, readSource(path))
+    // `until` reads the clock only to end a test that hangs.
+    reached.delete('test/support/until.ts')
+    expect(pathsOf(reached.values(), /(cpuUsage|memoryUsage|hrtime|performance\.now)\(|--expose[-]gc/)).toEqual([])
+  })
+
+  it('no test is run again after a failure', () => {
+    expect(pathsOf([...tests, readSource('vitest.config.ts')], /\bretry: *\d/)).toEqual([])
+  })
+
+  it('tests import their shared code as #support', () => {
+    expect(tests.filter(({ imports }) => imports.some((name) => /^\.\..*\/support\//.test(name)))).toEqual([])
+  })
+
+  it('every test file that a page or a comment names exists', () => {
+    const pages = ['README.md', 'CONTRIBUTING.md', 'SPEC.md', ...filesBelow('docs', '.md')]
+    const stale = [...pages, ...filesBelow('packages', '.md'), ...sourceFiles()].flatMap((path) =>
+      [...readSource(path).text.matchAll(/(?<![\w/])(?:packages|test)\/[\w/-]+(?:\.ci|\.full)?\.test\.ts/g)]
+        .filter(([named]) => !existsSync(join(ROOT, named)))
+        .map(([named]) => `${path}: ${named}`),
+    )
+    expect(stale).toEqual([])
+  })
+
+  it('every script of package.json fits on one line', () => {
+    const { scripts } = JSON.parse(readSource('package.json').text)
+    expect(
+      Object.keys(scripts).filter((name) => `    "${name}": ${JSON.stringify(scripts[name])},`.length > 120),
+    ).toEqual([])
+  })
+})
