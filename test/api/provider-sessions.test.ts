@@ -1,5 +1,5 @@
 /** Logins with the session of an identity provider, and back-channel logouts that end them. */
-import { EVERY_SID, type LazySession, systemClock } from '@sojourn/core/internal'
+import { EVERY_SID, type LazySession, sessionKey, systemClock } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/api-regions.js'
 import { isEmbedded } from '#support/regions/entry-point.js'
@@ -157,6 +157,19 @@ describe('[NET-16] the order of calls that are not awaited', () => {
     expect(await eu.endAll()).toBe(1)
     expect(await eu.get((await made).id)).toBeUndefined()
     await ended
+  })
+
+  it('endAll ends the sessions that were created just before it, and spares those created just after it', async () => {
+    const eu = await open({ subjectKey })
+    // The scan begins with the lowest keys, so it reaches these before the journal has them.
+    const ids = Array.from({ length: 2_000 }, (_, n) => `id ${n}`).filter((id) => sessionKey(id).startsWith('00'))
+    const [laterId, ...earlierIds] = ids
+    const earlier = [...earlierIds.map((id) => eu.create({}, { id })), eu.create({}), eu.create({}, { subject: 'ada' })]
+    const ended = eu.endAll()
+    const later = eu.create({}, { id: laterId })
+    expect(await ended).toBe(earlier.length)
+    for (const { id } of await Promise.all(earlier)) expect(await eu.get(id)).toBeUndefined()
+    expect(await eu.get((await later).id)).toBeDefined()
   })
 
   it('elevate, endOthers and endHandle take effect in that order, even if they are not awaited', async () => {

@@ -334,6 +334,11 @@ export class RecordStore {
     return this.#reader.pending(key)?.done
   }
 
+  /** Resolves when {@link index} has every commit so far that the journal accepts; undefined if it already has. */
+  whenIndexed(): Promise<void> | undefined {
+    return this.#parts.writer.whenSettled()
+  }
+
   /**
    * Checks that the storage still has everything that is in memory. A database can lose its last writes in a failover,
    * which only an append reveals. @throws STORE_FENCED, STORE_FAILED, REPLICA_CLOSED

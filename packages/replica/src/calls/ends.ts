@@ -155,7 +155,11 @@ export class Ends {
       ended.catch(() => {})
       endedEarly.set(key, ended)
     }
-    const slices = Array.from({ length: DIGEST_SLICES }, (_, slice) => () => liveKeysIn(slice))
+    // The scan reads the index, which has a session that an earlier call created only once the journal has it.
+    const firstSlice = () => andThen(store.whenIndexed(), () => liveKeysIn(0)) as Promise<readonly SessionKey[]>
+    const slices = Array.from({ length: DIGEST_SLICES }, (_, slice) =>
+      slice === 0 ? firstSlice : () => liveKeysIn(slice),
+    )
     const end = (key: SessionKey) => {
       if (spared.has(key)) return NOT_COUNTED
       const earlyEnd = endedEarly.get(key)

@@ -238,6 +238,15 @@ export class JournalWriter {
     followingBatch?.reject(isSojournError(error) && error.mayHaveApplied ? notWrittenError(error) : error)
   }
 
+  /**
+   * Resolves when the commits so far are in the journal or have failed. Unlike {@link idle}, it does not wait for later
+   * commits, so it also resolves under load. Undefined if none is pending.
+   */
+  whenSettled(): Promise<void> | undefined {
+    if (this.#pendingCount === 0) return undefined
+    return this.#nextBatch ? this.#nextBatch.promise.catch(() => {}) : this.#runningAppend
+  }
+
   /** Resolves when all commits are in the journal or have failed. */
   async idle(): Promise<void> {
     for (;;) {
