@@ -16,6 +16,8 @@ export interface Option<in Given = never, out Setting = unknown, out Required ex
   readonly fallback: unknown
   /** Returns the default that follows from the option `memory`, in bytes. It replaces `fallback`. */
   readonly fallbackFor?: (budget: number) => unknown
+  /** Only for the option `memory`: returns the budget in bytes that a valid value, or none, stands for. */
+  readonly budgetOf?: (given: unknown) => number
   /** For an option without `fallback`: what happens if it is omitted, in words for the documentation. */
   readonly otherwise: string | undefined
   readonly isRequired: Required
@@ -89,7 +91,7 @@ export const shared = <Given, Setting, R extends boolean>(
 export const limit = (fallback: number, about: string, max?: number): Option<number, number, false> =>
   option(wholeNumberRule(1, max), fallback, about)
 
-export const MEMORY_OPTION: Option<Size, number, false> = {
+const memoryOption = (): Option<Size, number, false> => ({
   ...option(
     BUDGET_RULE,
     FULL_BUDGET,
@@ -98,7 +100,11 @@ export const MEMORY_OPTION: Option<Size, number, false> = {
   fallback: undefined,
   fallbackFor: (budget) => budget,
   otherwise: "an eighth of the container's memory, at most 256 MB",
-}
+  budgetOf,
+})
+
+/** It is marked as pure, so that the bundle of an edge function leaves out the code that finds a container's memory. */
+export const MEMORY_OPTION = /* @__PURE__ */ memoryOption()
 
 /** Lets the default of a limit follow `memory`, down to a minimum. */
 export const budgeted = (limit: Option<number, number, false>, min: number): Option<number, number, false> => ({
@@ -137,7 +143,7 @@ export const optionsOfGroup = ({ inside }: Option): Options | undefined =>
 export const readOptions = <T extends Options>(
   options: T,
   given: NoInfer<InputOf<T>>,
-  budget = options.memory === MEMORY_OPTION ? budgetOf((given as { memory?: unknown }).memory) : FULL_BUDGET,
+  budget = options.memory?.budgetOf?.((given as { memory?: unknown }).memory) ?? FULL_BUDGET,
 ): SettingsOf<T> =>
   Object.fromEntries(
     Object.entries(options).map(([name, declared]) => [name, readOption(declared, given[name as never], budget)]),
