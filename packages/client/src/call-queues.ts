@@ -5,10 +5,26 @@
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { sessionKey } from '@sojourn/core/internal'
-import { type ClientRequest, callOf } from '@sojourn/wire'
+import { type ClientRequest, callOf, wireOptionsIn } from '@sojourn/wire'
 
 /** Takes the place of a session key in calls that end many sessions. */
 export const ALL_SESSIONS = '*'
+
+/** True for `endSubject`, `endOthers` and `endAll`. */
+export const endsManySessions = (request: ClientRequest): boolean => {
+  const { about, changes } = callOf(request)
+  return about === 'many' && changes
+}
+
+/** True if a write may add a session to those that `end` ends. */
+export const addsTo = (end: ClientRequest, write: ClientRequest): boolean => {
+  if (callOf(write).returns !== 'new session') return false
+  // A rotation may move the session of any subject to a new handle.
+  if (end.type === 'endAll' || write.type === 'rotate') return true
+  const subject = write.type === 'elevate' ? write.subject : wireOptionsIn(write).subject
+  // An empty subject means that the `sid` alone selects the sessions.
+  return subject !== undefined && (end.type !== 'endSubject' || end.subject === '' || end.subject === subject)
+}
 
 /** Returns the key of a request's session, or `ALL_SESSIONS`. Undefined for a new session, and for lists and counts. */
 export const sessionKeyOf = (request: ClientRequest): SessionKey | typeof ALL_SESSIONS | undefined => {

@@ -3,14 +3,23 @@
  * lost connection (a *channel*), each unanswered call takes one of three ways, and keeps its order (call-queues.ts):
  *
  * - If the same server is back, the call is resent with its old number, by which the server replays its answer.
- * - Otherwise, an idempotent call is sent to another server under a new number.
+ * - Otherwise, an idempotent call is sent to another server under a new number. So is a login or rotation whose next id
+ *   the caller has chosen.
  * - Any other call fails with CONNECTION_LOST, because it may have been applied.
  */
 import { SojournError, type Timer } from '@sojourn/core/internal'
-import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
+import {
+  type Answer,
+  adaptToServer,
+  type ClientRequest,
+  callOf,
+  type FailedAnswer,
+  ROUTING,
+  wireOptionsIn,
+} from '@sojourn/wire'
 import { type NumberedItem, NumberTable } from './by-number.js'
 import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
-import { CallQueues, type QueuedCall } from './call-queues.js'
+import { addsTo, CallQueues, endsManySessions, type QueuedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
 import type { ClientSettings } from './options.js'
 import type { Route } from './route.js'
@@ -142,9 +151,21 @@ export class Calls {
     // Do not queue the call until `sendWaiting` runs. Otherwise, earlier calls that also lack a connection would end up
     // behind it.
     if (channel === undefined) return
+    if (endsManySessions(call.request)) this.#waitForWritesElsewhere(call, channel)
     if (call.step !== 'last' && this.#queues.enqueueIfBlocked(call)) return
     if (call.step === 'first') this.#queues.block(call)
     this.#send(call, channel)
+  }
+
+  /**
+   * Makes a call that ends many sessions wait for the earlier writes that went straight to their owners. It takes another
+   * connection, and could otherwise arrive first, and miss a session that one of them creates.
+   */
+  #waitForWritesElsewhere(end: PendingCall, channel: Channel): void {
+    if (channel.pendingCalls === this.#calls.size - 1) return
+    for (const call of this.#calls.all())
+      if (call.channel && call.channel !== channel && call.position < end.position && addsTo(end.request, call.request))
+        this.#queues.block(call)
   }
 
   /** Starts the calls that waited for this one. */
@@ -233,7 +254,7 @@ export class Calls {
     if (channel === undefined) return
     // Its server is being redialed, and may have the answer. Later calls for the session must not overtake it.
     if (this.#options.routeOf(lostChannel)?.isRedialing) this.#queues.block(call)
-    else if (mayRetryElsewhere(call)) {
+    else if (mayRetryElsewhere(call, channel)) {
       call.wasSentElsewhere = true
       this.#retry(call, channel, false)
     } else this.#fail(call, connectionLostError(call, 'and its server is unreachable or no longer has the answer'))
@@ -343,7 +364,11 @@ export class Calls {
   }
 }
 
-const mayRetryElsewhere = ({ request }: PendingCall): boolean => {
+/** True if another server may receive a call that its last one may have applied. */
+const mayRetryElsewhere = ({ request, lastChannel }: PendingCall, channel: Channel): boolean => {
   const { repeat } = callOf(request)
-  return repeat === 'freely' || repeat === 'anywhere'
+  if (repeat === 'freely' || repeat === 'anywhere') return true
+  // Both servers must use the next id. Between the processes of a region, the router retries by the write id instead.
+  const { nextId, writeId } = wireOptionsIn(request)
+  return nextId !== undefined && !writeId && lastChannel!.can('repeatedLogins') && channel.can('repeatedLogins')
 }

@@ -28,6 +28,7 @@ import {
   sessionNotFound,
   subjectText,
   withContext,
+  withNextId,
 } from '@sojourn/core/edge'
 import type {
   AnyData,
@@ -106,17 +107,23 @@ export class Client extends SessionCalls implements AsyncDisposable {
   }
 
   /** Executes any call by its declaration. The methods below override this where the client does part of the work. */
-  #execute({ declaration, args, options }: Call): Promise<unknown> {
+  #execute(call: Call): Promise<unknown> {
+    const { declaration, args, options } = call
     const checkedArgs: unknown[] = []
     for (const parameter of declaration.parameters)
       checkedArgs.push(ARGUMENT_CHECKS[parameter](args[checkedArgs.length] as never, options))
     checkCall(declaration.name, options)
-    return this.#transport.sendCall(declaration, checkedArgs, options)
+    return this.#transport.sendCall(declaration, checkedArgs, withNextId(call, this.#transport.random).options)
   }
 
   /** @internal True if the latest server was a process of the same region that deduplicates writes by their ids. */
   get isRouting(): boolean {
     return this.#transport.isRouting === true
+  }
+
+  /** @internal True if the latest server recognizes a repeated login or rotation by its next id. */
+  get recognizesNextIds(): boolean {
+    return this.#transport.recognizesNextIds === true
   }
 
   /** @internal True while no server can be reached. */

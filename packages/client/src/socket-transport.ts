@@ -4,7 +4,15 @@
  * connections to shard owners (owners.ts) and the near cache. It decides which answers may be cached, and when a cached
  * session may be used.
  */
-import type { CallDeclaration, Deferred, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
+import type {
+  CallDeclaration,
+  Deferred,
+  Lifetimes,
+  Random,
+  ReadOptions,
+  ReplaceOptions,
+  Session,
+} from '@sojourn/core/internal'
 import { cacheWeight, deferred, editsAnArray, includesWrite, SojournError } from '@sojourn/core/internal'
 import {
   CHOICES,
@@ -46,7 +54,9 @@ const NO_TIMING: CallTiming = {}
 type SessionWrite = ClientRequest & { readonly id: string }
 
 export class SocketTransport implements CallTransport {
+  readonly random: Random
   isRouting = false
+  recognizesNextIds = false
   lifetimes: Lifetimes = { idleTimeoutMs: 0, maxLifetimeMs: 0 }
   readonly #settings: ClientSettings
   readonly #calls: Calls
@@ -62,6 +72,7 @@ export class SocketTransport implements CallTransport {
 
   constructor(settings: ClientSettings) {
     this.#settings = settings
+    this.random = settings.random
     this.#calls = new Calls({
       settings,
       unavailableError: (detail) => this.#route.unavailableError(detail),
@@ -92,6 +103,7 @@ export class SocketTransport implements CallTransport {
       onOpen: (channel) => {
         this.#connectionCount++
         this.isRouting = channel.can(ROUTING)
+        this.recognizesNextIds = channel.can('repeatedLogins')
         const isOtherRegion = channel.welcome.region !== this.#region
         this.#region = channel.welcome.region
         this.lifetimes = lifetimesIn(channel.welcome)

@@ -1,5 +1,13 @@
 /** The interface between `Client` and its two transports: a persistent WebSocket, and requests over `fetch`. */
-import type { CallDeclaration, DataEdit, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
+import type {
+  CallDeclaration,
+  DataEdit,
+  Lifetimes,
+  Random,
+  ReadOptions,
+  ReplaceOptions,
+  Session,
+} from '@sojourn/core/internal'
 import type { UpdateStep } from './calls.js'
 import type { CacheStatus } from './near-cache.js'
 import type { DirectConnection } from './owners.js'
@@ -48,6 +56,8 @@ export interface DataChange {
 }
 
 export interface CallTransport {
+  /** The source of new secrets. */
+  readonly random: Random
   /** The defaults that the latest server reported. */
   readonly lifetimes: Lifetimes
   /** The time of the server's clock. Undefined while it is not known. */
@@ -56,6 +66,8 @@ export interface CallTransport {
   readonly hasCacheGrants: boolean
   /** True if the server is a process of the same region that deduplicates writes by their ids. */
   readonly isRouting?: boolean
+  /** True if the server recognizes a repeated login or rotation by its next id. */
+  readonly recognizesNextIds?: boolean
   /** True while new calls fail at once, because no server can be reached. */
   readonly isUnreachable?: boolean
   /** The monotonic time at which the last answered ping was sent. Undefined without a connection. */

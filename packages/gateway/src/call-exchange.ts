@@ -5,7 +5,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import type { Call, SessionApi } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { asUncertain, SojournError } from '@sojourn/core/internal'
 import {
   type CALLS_BODY,
   callFromJson,
@@ -95,6 +95,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     const { totals, reportIfBug, requestReplies } = this.#host
     let cachedReplies: ClientReplies | undefined
     let answer: Omit<JsonAnswer, 'call'>
+    let mayHaveRunElsewhere = false
     totals.requests++
     try {
       const call = callFromJson(json)
@@ -112,12 +113,15 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
         return
       }
       cachedReplies?.beginWrite(callIndex, this)
-      if (retryPolicy === 'same server' && !this.#isFirstDelivery(body))
+      mayHaveRunElsewhere = call.declaration.changes && !this.#isFirstDelivery(body)
+      // The session itself shows whether a login or rotation with a next id was applied.
+      if (mayHaveRunElsewhere && retryPolicy === 'same server' && call.context.nextId === undefined)
         throw connectionLostError(call, 'and another server may have received it')
       answer = { result: await this.#perform(call, callIndex, bytes, cachedReplies ?? this) }
     } catch (error) {
       reportIfBug(error)
-      answer = { error: errorToJson(toClientError(error)) }
+      const clientError = toClientError(error)
+      answer = { error: errorToJson(mayHaveRunElsewhere ? asUncertain(clientError) : clientError) }
     }
     const line = toJsonLine({ call: callIndex, ...answer })
     if (cachedReplies) cachedReplies.finishWrite(callIndex, this, line)

@@ -59,6 +59,8 @@ interface Attempt {
   readonly server: string | undefined
   /** On the monotonic clock. */
   readonly sentAt: number
+  /** The version of the server that its calls were adapted to. */
+  readonly serverVersion: number
 }
 
 export class BatchSender {
@@ -144,7 +146,8 @@ export class BatchSender {
     const wasSentElsewhere = firstUncertain !== undefined && firstUncertain.address !== address
     const server = wasSentElsewhere ? undefined : (firstUncertain ?? address).server
     const ageMs = firstUncertain && Math.ceil(sentAt - firstUncertain.sentAt)
-    const { calls, version } = this.#callsFor(address)
+    const serverVersion = this.#versionFor(address)
+    const { calls, version } = this.#callsFor(serverVersion)
     const request = { calls, name: this.#requestName, server, ageMs, version }
     this.#isRequestInFlight = true
     try {
@@ -152,10 +155,11 @@ export class BatchSender {
         this.#handleAnswer(answer, wasSentElsewhere)
       return this.#pending.size === 0
         ? undefined
-        : this.#recordUncertain({ address, server, sentAt }, 'the answer is incomplete')
+        : this.#recordUncertain({ address, server, sentAt, serverVersion }, 'the answer is incomplete')
     } catch (error) {
       if (!isSojournError(error)) throw error
-      if (error.mayHaveApplied) return this.#recordUncertain({ address, server, sentAt }, messageOf(error))
+      if (error.mayHaveApplied)
+        return this.#recordUncertain({ address, server, sentAt, serverVersion }, messageOf(error))
       if (error.code === 'LINK_VERSION' && version !== undefined) return this.#adaptToOlderServer(address, error)
       // A different server answers at that address now.
       if (firstUncertain && error.code === 'CONNECTION_LOST')
@@ -166,12 +170,17 @@ export class BatchSender {
     }
   }
 
-  /** Returns the JSON of the calls for the server at an address, and the version that the request must name. */
-  #callsFor(address: ServerAddress): Pick<OutgoingRequest, 'calls' | 'version'> {
+  /** Returns the version to adapt the calls to. A retry must not have fields that the first attempt went without. */
+  #versionFor(address: ServerAddress): number {
+    return Math.min(address.version, this.#firstUncertain?.serverVersion ?? address.version)
+  }
+
+  /** Returns the JSON of the calls for a server, and the version that the request must name. */
+  #callsFor(serverVersion: number): Pick<OutgoingRequest, 'calls' | 'version'> {
     const calls: string[] = []
     let version = UNREPORTED_VERSION
     for (const pending of this.#sent) {
-      const adapted = adaptedTo(address.version, pending)
+      const adapted = adaptedTo(serverVersion, pending)
       calls.push(adapted.json)
       version = Math.max(version, adapted.version)
     }

@@ -4,7 +4,7 @@
  */
 
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
-import type { CallDeclaration, Lifetimes } from '@sojourn/core/internal'
+import type { CallDeclaration, Lifetimes, Random } from '@sojourn/core/internal'
 import { callToJson, type JsonServer, jsonVersionOf, toTwoCopies } from '@sojourn/wire/edge'
 import { clientClosedError, tooLargeError, tooManyCallsError } from '../shared-errors.js'
 import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession } from '../transport.js'
@@ -25,6 +25,7 @@ const UNUSED_HANDLE = '0'.repeat(32)
 export class FetchTransport implements CallTransport {
   /** Over `fetch`, an update with a function cannot require that the session is unchanged. */
   readonly hasCacheGrants = false
+  readonly random: Random
   readonly #settings: FetchSettings
   readonly #context: FetchContext
   /** The calls of the current tick. */
@@ -38,6 +39,7 @@ export class FetchTransport implements CallTransport {
 
   constructor(settings: FetchSettings) {
     this.#settings = settings
+    this.random = settings.random
     const onServer = (server: JsonServer, sentAt: number) => {
       this.#server = server
       this.#clockOffset = server.now - sentAt

@@ -55,6 +55,30 @@ describe('a client of a region with several servers', () => {
     expect((await client.increment(id, '/n')).data).toEqual({ n: 22 })
   })
 
+  it.each(['endAll', 'endSubject'] as const)(
+    '[NET-16] %s does not overtake an earlier creation that went straight to its owner',
+    async (name) => {
+      const first = await opened.serve({ region: { subjectKey: 'a key for the subjects of these tests' } })
+      const second = await opened.serve({ on: first.replica })
+      first.listener.showOwners({ urls: [second.url], owners: [1, 1] })
+      const client = await opened.connect({ url: first.url, timeout: '5m' })
+      await until(
+        async () => !(await client.get('new')) && client.status().direct[0]?.isOpen,
+        'the owner to be connected',
+      )
+      second.proxy.stall()
+      const created = client.create({}, { id: 'new', subject: 'ada' })
+      // The end of another subject has no reason to wait, and its round trip lets the next call arrive, if it is sent.
+      await client.endSubject('bob')
+      const ended = name === 'endAll' ? client.endAll() : client.endSubject('ada').then((receipt) => receipt.ended)
+      await (await opened.connect({ url: first.url })).count()
+      second.proxy.flow()
+      await created
+      expect(await ended).toBe(1)
+      expect(await client.get('new')).toBeUndefined()
+    },
+  )
+
   it('[NET-3] a write whose direct connection breaks is retried at the owner, which applies it once', async () => {
     const gate = new Gate()
     const { first, second } = await openPair({ around: gate.around })

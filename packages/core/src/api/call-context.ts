@@ -11,7 +11,7 @@ import type { WriteId } from './write-id.js'
 export interface SentContext {
   /**
    * For `elevate` and `rotate`: an id whose secret the session gets. The caller then knows the new id, even if no answer
-   * arrives.
+   * arrives, and may repeat the call (next-id.ts).
    */
   readonly nextId?: string | undefined
   /** Between the processes of a region: lets the next owner of a shard recognize a retried write. */

@@ -84,7 +84,7 @@ interface CallRow {
    * Where a client may retry the call after a lost connection:
    * - `freely`: on any server, which executes it again.
    * - `anywhere`: on any server. The original server replays its stored answer, and another one executes it again.
-   * - `same server`: only on the server that stored the answer.
+   * - `same server`: only on the server that stored the answer. With a next id, `anywhere` (next-id.ts).
    * - `never`: the call depends on the lost connection.
    */
   readonly repeat: 'freely' | 'anywhere' | 'same server' | 'never'
@@ -312,7 +312,8 @@ const ROWS = {
       ),
       writeId: WRITE_ID_FIELD,
       batch: BATCH_FIELD,
-      nextId: sentContext('id', ID_RULE, omittedBefore(14, 'nextIdsOfRotations')),
+      // From this version on, a server also recognizes a repeated `rotate` or `elevate` by its next id.
+      nextId: sentContext('id', ID_RULE, omittedBefore(14, 'repeatedLogins')),
     },
   },
 

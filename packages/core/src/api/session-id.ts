@@ -96,7 +96,8 @@ const keyOfLocator = (locator: string): SessionKey => {
   return lastKey
 }
 
-const isGenerated = (id: string): boolean =>
+/** True if an id has the form of those that the store creates. */
+export const isGenerated = (id: string): boolean =>
   id.length === 2 * PART_CHARS + 1 && id[PART_CHARS] === '.' && GENERATED_ID_PATTERN.test(id)
 
 /** @throws INVALID_OPTION if it is not a text */
@@ -120,13 +121,18 @@ export const sessionKey = (rawId: string): SessionKey => {
 
 const encodeIdPart = (bytes: Buffer, from: number): string => bytes.toString('base64url', from, from + PART_BYTES)
 
-const randomBuffer = (random: Random, count: number): Buffer => Buffer.from(random.bytes(count))
-
 /** Creates an id of 45 characters: a locator, a dot and a secret, each part 128 random bits in URL-safe Base64. */
 export const newSessionId = (random: Random): string => {
-  const bytes = randomBuffer(random, 2 * PART_BYTES)
+  const bytes = Buffer.from(random.bytes(2 * PART_BYTES))
   return `${encodeIdPart(bytes, 0)}.${encodeIdPart(bytes, PART_BYTES)}`
 }
+
+/** Clients in edge runtimes create secrets, too, so this does without `Buffer`. */
+const newSecret = (random: Random): string =>
+  btoa(String.fromCharCode(...random.bytes(PART_BYTES)))
+    .slice(0, PART_CHARS)
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
 
 /**
  * Returns an id for the same session with a new secret.
@@ -134,8 +140,6 @@ export const newSessionId = (random: Random): string => {
  * @param otherId another such id, whose secret is copied. Otherwise, the secret is random
  */
 export const withNewSecret = (id: string, random: Random, otherId = ''): string => {
-  const secret = isGenerated(otherId)
-    ? otherId.slice(PART_CHARS + 1)
-    : encodeIdPart(randomBuffer(random, PART_BYTES), 0)
+  const secret = isGenerated(otherId) ? otherId.slice(PART_CHARS + 1) : newSecret(random)
   return `${id.slice(0, PART_CHARS)}.${secret}`
 }

@@ -59,6 +59,17 @@ export class OpenWrites {
     return tagged
   }
 
+  /**
+   * Discards the next id that a client chose for a rotation, for an owner of an earlier version. If the client repeats
+   * the call, that owner would give the session the same secret twice, which makes its record invalid.
+   */
+  forOlderOwner(call: Call): Call {
+    const { nextId, writeId } = call.context
+    // Our own retry must keep its id, because the first attempt may have been applied.
+    if (call.name !== 'rotate' || nextId === undefined || writeId?.isRepeated) return call
+    return call.withContext({ nextId: undefined, writeId: writeId && { ...writeId, newId: this.#newId() } })
+  }
+
   /** Records that a write will not be repeated, so that the owner may forget its id. */
   markAnswered(call: Call): void {
     const { writeId } = call.context

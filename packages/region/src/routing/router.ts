@@ -376,7 +376,9 @@ export class Router {
     const { shard } = routed
     if (typeof owner === 'function') return prefetchIfList(routed.call, owner(shard, routed.call))
     if (owner instanceof OwnShard) return prefetchIfList(routed.call, owner.perform(routed.call))
-    routed.call = this.#writesByShard[shard]!.assignWriteId(routed.call)
+    const writes = this.#writesByShard[shard]!
+    if (!owner.recognizesNextIds) routed.call = writes.forOlderOwner(routed.call)
+    routed.call = writes.assignWriteId(routed.call)
     const batch = routed.position && this.#orderByShard[shard]!.batch
     const call =
       batch && routed.call.declaration.options.rules.size > 0 ? routed.call.withContext({ batch }) : routed.call

@@ -93,7 +93,7 @@ export class Commits {
     onDenied?: () => DecisionOrRefusal,
   ): MaybePromise<T> {
     const { store, clock } = this.#runtime
-    const { writeId } = contextOf(options)
+    const { writeId, nextId } = contextOf(options)
     const commit = () => {
       const committed = store.transact(
         id.key,
@@ -103,6 +103,8 @@ export class Commits {
           const now = clock.now()
           // A client that lost its connection retries under the same write id, and must not apply the write twice.
           if (writeId && store.writeIds.has(writeId)) return this.decideRetry(id, writeId, reading)
+          // So does a caller that repeats a login or rotation. Its old id must not count as reused.
+          if (nextId && hasSecretOf(nextId, entry, now)) return this.decideRetry(id, { newId: nextId }, reading)
           if (onDenied && entry && !this.idOpensSession(id, entry, now)) return onDenied()
           return decide(entry?.record, now, entry)
         },
@@ -121,7 +123,7 @@ export class Commits {
   }
 
   /** Decides the outcome of a retried write: the caller gets the current session, if its id still opens it. */
-  decideRetry({ key, secret }: ResolvedId, { newId }: WriteId, reading: RecordRead): DecisionOrRefusal {
+  decideRetry({ key, secret }: ResolvedId, { newId }: Pick<WriteId, 'newId'>, reading: RecordRead): DecisionOrRefusal {
     const { subjects, clock } = this.#runtime
     const now = clock.now()
     if (reading.state !== 'held' || !subjects.isLive(key, reading.record, now)) return notFound()
@@ -264,6 +266,13 @@ export class Commits {
   toSession<T extends object>(id: string, handle: SessionKey, entry: Entry): Session<T> {
     return new LazySession<T>(new StoredSession(id, handle, entry, this.#runtime))
   }
+}
+
+/** True if a session has had the secret of this id, even if it is superseded. */
+const hasSecretOf = (id: string, entry: Entry | undefined, now: number): boolean => {
+  const { secret } = resolveId(id)
+  if (secret === undefined || entry?.record.kind !== 'live') return false
+  return matchSecret(entry.record.identity?.credentials, secret, now) !== 'unknown'
 }
 
 // These two are kept outside `commitAndWait`, so that the common write without a hook or a wait allocates no closure.
