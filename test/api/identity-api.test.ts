@@ -1,5 +1,5 @@
 /** Handles, logins, id rotation and the sessions of a subject, through the session API. */
-import { systemClock, withContext } from '@sojourn/core/internal'
+import { type EndReason, systemClock, withContext } from '@sojourn/core/internal'
 import { type Replica, type SessionApi, type SubjectSession, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { isSharded } from '#support/regions/entry-point.js'
@@ -47,6 +47,25 @@ describe('handles and ids', () => {
     expect((await eu.elevate(id, chosen)).id).toBe(nextId)
     const invalid = withContext({ subject: 'ada' }, { nextId: 'short' })
     expect((await eu.elevate(nextId, invalid)).id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
+  })
+
+  it('[WEB-15] ending the predecessor of a step-up fails after a logout, but not after a displacement', async () => {
+    const eu = await open({ subjectKey })
+    const forSuccessor = withContext({ reason: 'rotated' } as const, { hasSuccessor: true })
+    const endedBy = async (reason: EndReason) => {
+      const { id } = await eu.create({}, { subject: 'ada' })
+      await eu.end(id, { reason })
+      return id
+    }
+    for (const reason of ['logout', 'revoked', 'reused'] as const)
+      await refuses(eu.end(await endedBy(reason), forSuccessor), 'SESSION_NOT_FOUND')
+    for (const reason of ['displaced', 'rotated'] as const)
+      expect(await eu.end(await endedBy(reason), forSuccessor)).toBe(false)
+    const live = await eu.create({}, { subject: 'ada' })
+    expect([await eu.end(live.id, forSuccessor), await eu.get(live.id)]).toEqual([true, undefined])
+    const revoked = await eu.create({}, { subject: 'ada' })
+    await eu.endSubject('ada')
+    await refuses(eu.end(revoked.id, forSuccessor), 'SESSION_NOT_FOUND')
   })
 
   it('[API-1] an id with the right locator and a wrong secret does not open the session in any call', async () => {

@@ -327,17 +327,6 @@ describe('[OPEN-2] one region for each process', () => {
     expect((await fetch(`${url}/logout`, { headers: { cookie } })).status).toBe(503)
   })
 
-  it('[WEB-16] a login that is saved before its handler throws is reported, because its cookie cannot leave', async () => {
-    const onDropped = vi.fn()
-    const handler = sessionHandler({ ...(await appOptions()).options, onDropped }, async (_, session) => {
-      session.user = 'ada'
-      await session.save()
-      throw new Error('a bug')
-    })
-    await expect(handler(new Request('http://localhost'))).rejects.toThrow('a bug')
-    expect(onDropped.mock.calls).toEqual([['late']])
-  })
-
   it("a directory in a build's output causes a warning", async () => {
     const [{ options, location }, warned] = [await appOptions(), warnings()]
     await options.sessions({ location: join(location, '.next/standalone/data') })

@@ -147,7 +147,7 @@ const PACKAGES = [
     about: 'The options of a `SojournStore`',
     imports: [
       "import type { AnyData, Clock, Duration } from '@sojourn/core/internal'",
-      "import type { SaveFailure } from './save-failure.js'",
+      "import type { SaveFailure } from './store/save-failure.js'",
       "import type { AuthOf, LegacyStore, SessionsOption, SubjectOf } from '@sojourn/middleware'",
     ],
     tables: { SojournStoreOptions: STORE_OPTIONS, LockOptions: LOCK_OPTIONS },

@@ -4,9 +4,9 @@
  */
 import { refuseOption } from '@sojourn/core/internal'
 import { BaseSession, type RequestSession, signalOf, type Watchable } from '@sojourn/middleware'
-import { attachedRead } from './reads.js'
-import { SojournStore } from './store.js'
-import { requestOf } from './subject.js'
+import { attachedRead } from './store/reads.js'
+import { requestOf } from './store/requests.js'
+import { SojournStore } from './store/sojourn-store.js'
 
 /**
  * Returns a signal that aborts within a second after the session has ended or expired, in any process or region. It is
@@ -18,6 +18,7 @@ import { requestOf } from './subject.js'
 export const endSignal = (session: object, socket?: object): AbortSignal =>
   signalOf(toWatchable(Object(session)), socket)
 
+/** Returns the store and the handle of a session object, or undefined if it is not stored. @throws INVALID_OPTION */
 const toWatchable = (session: object): Watchable | undefined => {
   const requestSession = BaseSession.ownerOf(session) as RequestSession | undefined
   if (requestSession) {
@@ -27,8 +28,10 @@ const toWatchable = (session: object): Watchable | undefined => {
   const sessionRead = attachedRead(session)
   // Fastify's request wraps that of Node.js.
   const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)
-  if (sessionRead)
-    return { ...sessionRead.owner.source, handle: sessionRead.storedSession?.handle, request: request?.raw ?? request }
+  if (sessionRead) {
+    const { sessions, settings, saver } = sessionRead
+    return { sessions, clock: settings.clock, handle: saver.live?.handle, request: request?.raw ?? request }
+  }
   // The session is not stored yet if its request uses our store, or, with koa-session, if it has `isNew`.
   if (request ? request.sessionStore instanceof SojournStore : 'isNew' in session && session.isNew) return undefined
   return refuseOption(

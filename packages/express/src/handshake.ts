@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isUpgrade } from '@sojourn/middleware'
 
-/** Socket.IO and apps that use `ws` pass a stub as the response, which cannot be delayed. */
+/** Returns true for a handshake whose response is a stub, as Socket.IO and apps with `ws` pass. A stub cannot be held. */
 export const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   response.flushHeaders === undefined && request.headers.upgrade !== undefined
 
@@ -10,7 +10,7 @@ export const isHandshake = (request: IncomingMessage, response: Partial<ServerRe
 export const isSocket = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   isUpgrade(request) || isHandshake(request, response) || '_query' in request
 
-/** Socket.IO's stub adds headers to the handshake's response, but would join several cookies into one line. */
+/** Returns a function that sends a cookie through Socket.IO's stub. It sends only one, as the stub would join several. */
 export const sendByStub =
   (stub: Partial<ServerResponse>) =>
   (cookies: readonly string[]): void => {

@@ -10,8 +10,8 @@ export {
   type SubjectOf,
 } from '@sojourn/middleware'
 export { endSignal } from './end-signal.js'
+export { session } from './middleware/session.js'
 export { LOCK_OPTIONS, type LockOptions, type SojournStoreOptions, STORE_OPTIONS } from './options.js'
-export type { SaveFailure } from './save-failure.js'
-export { session } from './session.js'
-export { SojournStore } from './store.js'
+export type { SaveFailure } from './store/save-failure.js'
+export { SojournStore } from './store/sojourn-store.js'
 export { withLock } from './with-lock.js'

@@ -11,6 +11,7 @@ import {
   SojournError,
   settingsReader,
   systemClock,
+  systemRandom,
   typedOption,
 } from '@sojourn/core/internal'
 import {
@@ -22,13 +23,13 @@ import {
   SESSIONS_RULE,
   SessionsSource,
 } from '@sojourn/middleware'
-import type { SaveFailure } from './save-failure.js'
-import { Warnings } from './warnings.js'
+import type { SaveFailure } from './store/save-failure.js'
+import { Warnings } from './store/warnings.js'
 
 export type { LockOptions, SojournStoreOptions } from './options.generated.js'
 
 const MIN_TIMEOUT_MS = 5_000
-/** By default, a call times out this much later than the region or client, so that their more precise error wins. */
+/** The time by which a call's default timeout exceeds that of the region or client, so that their more precise error wins. */
 const MARGIN_MS = 1_000
 /** How long a call waits while the region or client is still being opened. */
 const OPENING_TIMEOUT_MS = 60_000
@@ -103,7 +104,7 @@ export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
   checkLogins(settings)
   const source = SessionsSource.of(sessions)
   const timeoutMs = () => timeout ?? defaultTimeoutMs(source.store)
-  return { ...settings, source, timeoutMs, clock, warnings: new Warnings() }
+  return { ...settings, source, timeoutMs, clock, random: systemRandom, warnings: new Warnings() }
 }
 
 export type StoreSettings = ReturnType<typeof checkOptions>

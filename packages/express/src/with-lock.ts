@@ -4,7 +4,7 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import { BaseSession, runLocked, withStatus } from '@sojourn/middleware'
-import { StoreLocks } from './locks.js'
+import { StoreLocks } from './store/locks.js'
 
 const USAGE =
   "withLock takes the session of a request, and a function. The session must be one of Sojourn's middleware, or of express-session or @fastify/session with a SojournStore"

@@ -1,6 +1,6 @@
 /**
  * The entry point of `@sojourn/middleware`: the framework-independent handling of a request's session, on which all
- * adapters and `SojournStore` are built.
+ * adapters and `SojournStore` are built. A name after `as` is a former one, for adapters outside this repository.
  */
 
 export { type Adopter, Adoption, type FormerSessions, type LegacyStore } from './adoption/adoption.js'
@@ -8,7 +8,6 @@ export { formerSessionOf } from './adoption/former-entry.js'
 export { formerSessions } from './adoption/former-sessions.js'
 export { warnOfDefaultTimeout } from './adoption/shorter-timeout.js'
 export { isRenewal } from './cookies/browser-cookies.js'
-// Former names, for adapters outside this repository.
 export type { IncomingRequest, IncomingRequest as VisitedRequest } from './cookies/other-sites.js'
 export { makePrivate, shouldSkipCookies, warnCachedRoute } from './cookies/shared-caches.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
@@ -23,7 +22,8 @@ export {
 } from './frameworks/framework-server.js'
 export { checkPeer } from './frameworks/framework-versions.js'
 export { KeyValues, warnOfUntimedValue } from './key-values/key-values.js'
-export { type Lockable, runLocked, sectionLockOf, sessionEnded, writesAllFields } from './locks/lockable.js'
+export { type Lockable, runLocked, sectionLockOf, sessionEnded } from './locks/lockable.js'
+export { overwritesAChange, writeUnderLock } from './locks/locked-write.js'
 export { isAborted, RequestLock, RequestLock as Turn } from './locks/request-lock.js'
 export { isUpgrade, SessionMiddleware } from './middleware.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
@@ -51,6 +51,10 @@ export { withStatus } from './responses/error-status.js'
 export { refusal, respond, withCookies } from './responses/fetch-response.js'
 export { addCookies, answerFailure, hasSentHeaders, headersOf, holdResponse } from './responses/held-response.js'
 export { savingAtEnd, warnNoLateSave, warnNoSaveInAfter } from './responses/late-saves.js'
+export { type DropReason, reportDrop } from './saving/drops.js'
+export { type SaveOrder, SaveQueue, saveInOrder } from './saving/save-queue.js'
+export { Saver, type SaverContext } from './saving/saver.js'
+export { type RequestSessionState, VISITOR } from './saving/session-state.js'
 export type { LoginOptions as Logins } from './saving/subject.js'
 export {
   type AuthOf,
@@ -64,25 +68,12 @@ export {
   type SubjectOf,
   subjectIn,
 } from './saving/subject.js'
-export {
-  changeTracked,
-  createTracked,
-  type DropReason,
-  endTracked,
-  ownSuccessor,
-  reportDrop,
-  type SaveOrder,
-  saveInOrder,
-  successorOf,
-  type Tracked,
-  writeTracked,
-} from './saving/tracking.js'
+export { ownSuccessor, successorOf } from './saving/successor.js'
+export { changeTracked, createTracked, type Tracked, writeTracked } from './saving/tracked-writes.js'
 export { plainFields, toPlain } from './snapshots/plain.js'
+export { refreshFields, refreshFields as refreshed } from './snapshots/refresh.js'
 export {
   NO_DATA,
-  overwritesAChange,
-  refreshFields,
-  refreshFields as refreshed,
   type Snapshot,
   Sources,
   snapshotOf,
@@ -96,11 +87,14 @@ export {
   SessionsSource,
   type ShutdownHooks,
 } from './store/opening.js'
-export type { ResilientSessions as Sessions } from './store/store-calls.js'
+export { RecentIds } from './store/recent-ids.js'
+export type { OpenSessions, ResilientSessions as Sessions } from './store/store-calls.js'
 export {
+  endSession as endTracked,
   getPresentedSession,
   getSession,
   type ResilientSessions,
   replaceSession,
   touchSession,
+  writesAllFields,
 } from './store/store-calls.js'

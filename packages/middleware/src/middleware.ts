@@ -26,13 +26,13 @@ import { checkOptions, type MiddlewareOptions, type MiddlewareSettings, PLACEHOL
 import { BaseSession, type SessionClass, withOverridableMembers } from './request/app-session.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request/request-session.js'
 import { withStatus } from './responses/error-status.js'
+import { type RequestSessionState, VISITOR } from './saving/session-state.js'
 import { boundToUser } from './saving/subject.js'
-import { type RequestSessionState, VISITOR } from './saving/write-choice.js'
 import { plainFields } from './snapshots/plain.js'
 import { PRERENDER_HEADER, SessionsSource } from './store/opening.js'
 import { getPresentedSession, getSession, type OpenSessions, type ResilientSessions } from './store/store-calls.js'
 
-/** The request property that holds the cookie name of the middleware that has handled the request. */
+/** The request property with the cookie name of the middleware that has handled the request. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
 
 /** Returns true if locking failed because the store is unreachable. Other lock errors must reach the developer. */
@@ -42,14 +42,29 @@ const isOutage = (error: unknown): boolean =>
 /** Stands for a cookie that cannot be verified, because the region with its keys does not open. */
 const UNVERIFIED: readonly CookieValue[] = [{ id: '' }]
 
+/** The part of a request that {@link SessionMiddleware.open} works on. */
+interface Opening {
+  readonly request: IncomingRequest
+  readonly settings: MiddlewareSettings
+  /** The request's session cookies. They are {@link UNVERIFIED} until the keys for that are there. */
+  cookies: readonly CookieValue[]
+  /** The id in the cookie of the app's previous middleware (`adoptFrom`). */
+  readonly formerId: string | undefined
+  readonly expose: ExposeSession | undefined
+  readonly send: SendCookies | undefined
+}
+
 export class SessionMiddleware {
   readonly #settings: MiddlewareSettings
   /** The settings for requests to http://localhost, if those get another cookie (local-cookie.ts). */
   readonly #localSettings: MiddlewareSettings | undefined
   /** The names of the cookies that it may set. */
   readonly cookieNames: readonly string[]
+  /** Opens and closes the region or client. */
   readonly source: SessionsSource
+  /** Returns the open region or client. With `signed`, the cookie has its keys by then. */
   readonly sessions: OpenSessions
+  /** The class of the session objects. */
   readonly #Session: SessionClass
   /** With the option `signed`: the options of the cookie, until the open region has provided its keys. */
   #keylessCookie: SessionCookieOptions | undefined
@@ -82,7 +97,7 @@ export class SessionMiddleware {
     if (this.source.store) printUnsafe()
   }
 
-  /** @throws INVALID_OPTION if the store has no keys */
+  /** Gives the cookie the region's keys, once. @throws INVALID_OPTION if the store has none */
   readonly #takeKeys = (sessions: ResilientSessions): ResilientSessions => {
     if (this.#keylessCookie === undefined) return sessions
     const { cookieKeys: keys } = sessions as { readonly cookieKeys?: Uint8Array[] }
@@ -100,6 +115,7 @@ export class SessionMiddleware {
     return this.#settings.cookie.name
   }
 
+  /** Returns the settings for a request. They differ only in the cookie. */
   #settingsFor(request: IncomingRequest): MiddlewareSettings {
     if (!this.#localSettings || !needsLocalCookie(request, this.cookieName)) return this.#settings
     warnOfHiddenProxy(request)
@@ -117,7 +133,8 @@ export class SessionMiddleware {
    */
   tagOnce(request: object): boolean {
     const taggedRequest = request as { [COOKIE_NAME]?: string }
-    const [existingName, name] = [taggedRequest[COOKIE_NAME], this.cookieName]
+    const existingName = taggedRequest[COOKIE_NAME]
+    const name = this.cookieName
     if (existingName === undefined) taggedRequest[COOKIE_NAME] = name
     else if (existingName !== name)
       refuseOption(
@@ -143,67 +160,82 @@ export class SessionMiddleware {
   ): MaybePromise<RequestSession> {
     const settings = this.#settingsFor(request)
     const lacksKeys = this.#keylessCookie && headerOf(request.headers, 'cookie', '; ')?.includes(settings.cookie.name)
-    let cookieValues = lacksKeys ? UNVERIFIED : settings.cookie.readAll(request)
+    const cookies = lacksKeys ? UNVERIFIED : settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
-    const createRequestSession = (state: RequestSessionState, lock?: RequestLock) =>
-      new RequestSession({
-        sessions: this.sessions,
-        settings,
-        Session: this.#Session,
-        request,
-        values: cookieValues,
-        state,
-        expose,
-        send,
-        lock,
-        lastingIn: this.#hasLastingCookies ? this.source : undefined,
-      })
-    if (cookieValues.length === 0 && formerId === undefined) {
+    const opening: Opening = { request, settings, cookies, formerId, expose, send }
+    if (cookies.length === 0 && formerId === undefined) {
       if (!this.source.store && !headerOf(request.headers, PRERENDER_HEADER)) this.source.start()
-      return createRequestSession(VISITOR)
+      return this.#requestSession(opening, VISITOR)
     }
-    const findWithKeys = () => {
-      cookieValues = settings.cookie.readAll(request)
-      return this.#findFirstLive(cookieValues, request)
+    try {
+      guardWrite(request, settings)
+    } catch (error) {
+      return Promise.reject(withStatus(error))
     }
-    const findSession = () =>
-      andThen(
-        lacksKeys ? andThen(this.sessions(), findWithKeys) : this.#findFirstLive(cookieValues, request),
-        (session) => (session || formerId === undefined ? session : andThen(this.#adopt(formerId), this.#bound)),
-      )
-    const onReadError = (error: unknown, isStoreDown: boolean) => {
-      // With this option, the user continues as an anonymous visitor while the store is unreachable ("away").
-      if (settings.guestsWhenAway && isStoreDown) return createRequestSession({ name: 'away', find: findSession })
-      throw withStatus(error)
-    }
-    const lockAndCreate = (stored: Session | undefined) => {
-      if (stored === undefined) return createRequestSession(VISITOR)
-      const { lock } = settings
-      const needsLock = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
-      if (!needsLock) return createRequestSession({ name: 'live', stored })
-      return this.#readLocked(request, stored).then(
-        (locked) => createRequestSession(locked.state, locked.lock),
-        (error: unknown) => onReadError(error, isOutage(error)),
-      )
-    }
-    const refused = rejectOnThrow(() => guardWrite(request, settings))
-    if (types.isPromise(refused))
-      return (refused as Promise<never>).catch((error: unknown) => onReadError(error, false))
-    const found = rejectOnThrow(findSession)
-    if (!types.isPromise(found)) return lockAndCreate(found)
-    return found.then(lockAndCreate, (error: unknown) => onReadError(error, true))
+    const found = rejectOnThrow(() => this.#findSession(opening))
+    if (!types.isPromise(found)) return this.#onFound(opening, found, isExempt)
+    return found.then(
+      (stored) => this.#onFound(opening, stored, isExempt),
+      (error: unknown) => this.#onStoreDown(opening, error),
+    )
   }
 
-  /** Takes the lock, and reads the session again, because the previous holder may have changed or ended it. */
+  #requestSession(opening: Opening, state: RequestSessionState, lock?: RequestLock): RequestSession {
+    const { request, settings, cookies, expose, send } = opening
+    return new RequestSession({
+      sessions: this.sessions,
+      settings,
+      Session: this.#Session,
+      request,
+      values: cookies,
+      state,
+      expose,
+      send,
+      lock,
+      lastingIn: this.#hasLastingCookies ? this.source : undefined,
+    })
+  }
+
+  /** Returns the session of the request's cookies, or else that of its former cookie. */
+  #findSession(opening: Opening): MaybePromise<Session | undefined> {
+    const { request, settings, formerId } = opening
+    if (opening.cookies === UNVERIFIED)
+      return andThen(this.sessions(), () => {
+        opening.cookies = settings.cookie.readAll(request)
+        return this.#findSession(opening)
+      })
+    const found = this.#findFirstLive(opening.cookies, request)
+    if (formerId === undefined) return found
+    return andThen(found, (session) => session ?? andThen(this.#adopt(formerId), this.#boundToUser))
+  }
+
+  /** Continues a request whose session has been read. With the option `lock`, it waits for the lock first. */
+  #onFound(opening: Opening, stored: Session | undefined, isExempt: boolean): MaybePromise<RequestSession> {
+    if (stored === undefined) return this.#requestSession(opening, VISITOR)
+    const { request } = opening
+    const { lock } = opening.settings
+    const needsLock = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
+    if (!needsLock) return this.#requestSession(opening, { name: 'live', stored })
+    return this.#readLocked(request, stored).then(
+      (locked) => this.#requestSession(opening, locked.state, locked.lock),
+      (error: unknown) => (isOutage(error) ? this.#onStoreDown(opening, error) : Promise.reject(withStatus(error))),
+    )
+  }
+
+  /** Fails a request whose session cannot be read. With `guestsWhenAway`, it continues as a visitor's instead. */
+  #onStoreDown(opening: Opening, error: unknown): RequestSession {
+    if (!opening.settings.guestsWhenAway) throw withStatus(error)
+    return this.#requestSession(opening, { name: 'away', find: () => this.#findSession(opening) })
+  }
+
+  /** Takes the lock, and reads the session again, because the request before this one may have changed or ended it. */
   async #readLocked(request: object, firstRead: Session): Promise<{ state: RequestSessionState; lock: RequestLock }> {
     const sessions = await this.sessions()
     const lock = new RequestLock(sessions, firstRead.handle, this.#settings, request)
     const stored = await lock.take(() => getSession(sessions, firstRead.id))
     if (stored) return { state: { name: 'live', stored }, lock }
-    return {
-      state: { name: 'displaced', id: firstRead.id, ...((await lock.mayUseFirstRead()) && { last: firstRead }) },
-      lock,
-    }
+    const last = (await lock.mayUseFirstRead()) ? { last: firstRead } : {}
+    return { state: { name: 'displaced', id: firstRead.id, ...last }, lock }
   }
 
   /** Returns the first live session that the cookies name. A browser may send several: see `SessionCookie.readAll`. */
@@ -213,12 +245,13 @@ export class SessionMiddleware {
   ): MaybePromise<Session | undefined> {
     if (value === undefined) return undefined
     return andThen(
-      andThen(this.#readSession(value, request), this.#bound),
+      andThen(this.#readSession(value, request), this.#boundToUser),
       (session) => session ?? this.#findFirstLive(others, request),
     )
   }
 
-  readonly #bound = (session: Session | undefined): MaybePromise<Session | undefined> =>
+  /** Makes sure that a session is stored under the user in its data (ADR 77). */
+  readonly #boundToUser = (session: Session | undefined): MaybePromise<Session | undefined> =>
     andThen(this.sessions(), (sessions) => boundToUser(session, sessions, this.#settings))
 
   /** Finds a session of the app's previous session library (`adoptFrom`), and copies it to Sojourn if necessary. */
@@ -232,7 +265,7 @@ export class SessionMiddleware {
     return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, auth, dataOf }))
   }
 
-  /** With the option `follow`, waits until this region has the write whose position the cookie carries (`after`). */
+  /** Reads the session of one cookie. With `follow`, it waits for the write whose position the cookie carries. */
   #readSession({ id, after }: CookieValue, request: IncomingRequest): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isPositionToken(after))

@@ -31,13 +31,13 @@ import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionC
 import type { FormerSessions, LegacyStore } from './adoption/adoption.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
 import type { UntypedMiddlewareOptions } from './options.generated.js'
+import type { DropReason } from './saving/drops.js'
 import { type AuthOf, checkLogins, type SubjectOf } from './saving/subject.js'
-import type { DropReason } from './saving/tracking.js'
 import { SESSIONS_RULE } from './store/opening.js'
 
 export type { KeyValueOptions } from './options.generated.js'
 
-/** Data without a declared type may have any field. */
+/** The data that `subject` and `auth` receive. Without a declared type, it may have any field. */
 type DataOf<T> = string extends keyof T ? AnyData : T
 
 /**
@@ -210,7 +210,7 @@ const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
   saveUninitialized: 'A session is stored when there is something to keep',
 })
 
-/** With `signed`, this stands in until the region is open. No cookie is read before then. */
+/** The cookie's key with `signed`, until the region is open and provides its own. No cookie is read before then. */
 export const PLACEHOLDER_KEY = new Uint8Array(32)
 
 /** Validates the options, and returns them with their defaults. @throws INVALID_OPTION */

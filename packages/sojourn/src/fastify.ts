@@ -124,7 +124,7 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
   // If @fastify/session is registered too, this fails with Fastify's own error.
   if (!app.hasRequestDecorator('session') || app.hasRequestDecorator('sessionStore')) app.decorateRequest('session')
   if (!app.hasDecorator('sojourn')) app.decorate('sojourn', withRegion(middleware, {}))
-  const { drain, release } = middleware.source.hold(false)
+  const { drain, release } = middleware.source.shutdownHooks(false)
   app.addHook('preClose', async () => drain()).addHook('onClose', release)
   app.addHook('onRequest', async (request, reply) => {
     if (!middleware.tagOnce(request.raw)) return

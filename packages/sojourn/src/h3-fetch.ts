@@ -82,7 +82,7 @@ export const respondInH3 = async (
   if (next === undefined)
     throw new SojournError('INVALID_OPTION', 'session: h3 passed no `next`. Mount it as middleware, not as a route')
   if (!middleware.tagOnce(event)) return next()
-  const held = defineSession()
+  const finalSession = defineSession()
   let value: unknown
   let opened: RequestSession
   const handler = async (session: object) => {
@@ -92,7 +92,7 @@ export const respondInH3 = async (
     return asResponse(value, event)
   }
   const sendCookies = (cookies: readonly string[]): undefined => {
-    Object.assign(event, { [OPEN_ANSWER]: { cookies, saveLate: () => opened.close(held(), true) } })
+    Object.assign(event, { [OPEN_ANSWER]: { cookies, saveLate: () => opened.close(finalSession(), true) } })
     followErrorHandler(event.app?.config)
     for (const headers of [event.res.headers, event.res.errHeaders]) {
       if (!headers || shouldSkipCookies(headers, cookies)) continue
@@ -100,7 +100,12 @@ export const respondInH3 = async (
       for (const cookie of cookies) headers.append('set-cookie', cookie)
     }
   }
-  const response = await respond(middleware, event.req, handler, { held, isExempt, isAnswer: () => true, sendCookies })
+  const response = await respond(middleware, event.req, handler, {
+    finalSession,
+    isExempt,
+    isAnswer: () => true,
+    sendCookies,
+  })
   if (response?.headers.has('set-cookie')) makePreparedPrivate(event, response)
   return response ?? value
 }

@@ -45,7 +45,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
       },
       {
         context: c,
-        held: () => c.get('session'),
+        finalSession: () => c.get('session'),
         refused: (res, cause) => throwHttpException(c, res, cause),
         server: c.env,
       },

@@ -18,25 +18,25 @@ export type { AppSession, MiddlewareOptions }
 
 checkPeer('koa')
 
-const HELD = Symbol('sojourn.session')
+const STATE = Symbol('sojourn.session')
 
-interface HeldSession {
+interface ContextState {
   readonly requestSession: RequestSession
   /** True after `ctx.session = null`, which logs out. */
   isUnset: boolean
 }
 
 /** As in koa-session, assigning an object replaces the data, and keeps the methods. All requests share this accessor. */
-const SESSION: PropertyDescriptor & ThisType<{ readonly [HELD]: HeldSession }> = {
+const SESSION: PropertyDescriptor & ThisType<{ readonly [STATE]: ContextState }> = {
   configurable: true,
   enumerable: true,
   get() {
-    return this[HELD].isUnset ? null : this[HELD].requestSession.session
+    return this[STATE].isUnset ? null : this[STATE].requestSession.session
   },
   set(value: object | null | undefined) {
-    const held = this[HELD]
-    held.isUnset = !value
-    if (value && value !== held.requestSession.session) held.requestSession.assign(value)
+    const state = this[STATE]
+    state.isUnset = !value
+    if (value && value !== state.requestSession.session) state.requestSession.assign(value)
   },
 }
 
@@ -53,12 +53,12 @@ export const session = <T extends object = { [key: string]: AnyData }>(
   return withRegion<Middleware<DefaultState, { session: AppSession<T> }>>(middleware, async (ctx, next) => {
     // Skip a request that already has a session, as when the middleware is mounted twice.
     if (!middleware.tagOnce(ctx.req)) return next()
-    let held: HeldSession | undefined
+    let state: ContextState | undefined
     const requestSession = await middleware.open(ctx.req, () => {
-      if (held) held.isUnset = false
+      if (state) state.isUnset = false
     })
-    held = { requestSession, isUnset: false }
-    Object.defineProperty(Object.assign(ctx, { [HELD]: held }), 'session', SESSION)
+    state = { requestSession, isUnset: false }
+    Object.defineProperty(Object.assign(ctx, { [STATE]: state }), 'session', SESSION)
     if (isUpgrade(ctx.req)) requestSession.withoutResponse()
     // koa-websocket makes a context without a response.
     if (!ctx.res) return next()

@@ -19,13 +19,13 @@ export const SESSIONS = 'sojourn sessions'
 const OPTIONS_TOKEN = 'sojourn options'
 const STORE_TOKEN = 'sojourn store'
 
-interface HeldStore extends ShutdownHooks {
+interface OpenedStore extends ShutdownHooks {
   readonly sessions: SessionApi
 }
 
-const openStore = async ({ sessions }: MiddlewareOptions): Promise<HeldStore> => {
+const openStore = async ({ sessions }: MiddlewareOptions): Promise<OpenedStore> => {
   const source = SessionsSource.of(sessions)
-  return { ...source.hold(true), sessions: await source.sessions() }
+  return { ...source.shutdownHooks(true), sessions: await source.sessions() }
 }
 
 const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOptions>({
@@ -38,7 +38,7 @@ const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOpti
     providers: [
       ...(definition.providers ?? []),
       { provide: STORE_TOKEN, inject: [OPTIONS_TOKEN], useFactory: openStore },
-      { provide: SESSIONS, inject: [STORE_TOKEN], useFactory: ({ sessions }: HeldStore) => sessions },
+      { provide: SESSIONS, inject: [STORE_TOKEN], useFactory: ({ sessions }: OpenedStore) => sessions },
     ],
     exports: [SESSIONS],
   }))
@@ -53,11 +53,11 @@ const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOpti
 export class SessionModule extends ConfigurableModuleClass implements NestModule, OnApplicationShutdown {
   readonly #options: MiddlewareOptions
   readonly #sessions: SessionApi
-  readonly #store: HeldStore | undefined
+  readonly #store: OpenedStore | undefined
   readonly #host: HttpAdapterHost
   #isMounted = false
 
-  constructor(options: MiddlewareOptions, sessions: SessionApi, host: HttpAdapterHost, store?: HeldStore) {
+  constructor(options: MiddlewareOptions, sessions: SessionApi, host: HttpAdapterHost, store?: OpenedStore) {
     super()
     this.#options = options
     this.#sessions = sessions

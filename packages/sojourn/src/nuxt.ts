@@ -135,7 +135,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     if (pendingSaves.size > 0 && req.headers.cookie) await Promise.all(pendingSaves)
     const isSocketless = '__unenv__' in res
     hasSockets ||= !isSocketless
-    const held = defineSession(event, middleware)
+    const finalSession = defineSession(event, middleware)
     const attachSession = (session: object) => Object.assign(event.context, { session })
     const requestSession = await middleware.open(req, attachSession, undefined, isSocketless && hasSockets)
     // h3 does not handle errors once a handler has responded.
@@ -143,13 +143,13 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
       console.error(error)
       event.captureError?.(error as Error, { tags: ['session'] })
     }
-    const close = (isLate: boolean) => requestSession.close(held(), isLate)
+    const close = (isLate: boolean) => requestSession.close(finalSession(), isLate)
     if (isSocketless) {
       // The cookie is signed before the save, so its keys must be there. The save reports a failure to open.
       if (options.signed && !req.headers['x-nitro-prerender']) await Promise.allSettled([middleware.sessions()])
       await requestSession.openAhead()
       const closeAhead = () => {
-        const closed = requestSession.closeAhead(held())
+        const closed = requestSession.closeAhead(finalSession())
         if (!types.isPromise(closed.saved)) return closed
         const pendingSave: Promise<unknown> = closed.saved.catch(report).finally(() => pendingSaves.delete(pendingSave))
         pendingSaves.add(pendingSave)

@@ -56,7 +56,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
         args.context.set(context, session as AppSession<T>)
         return next()
       },
-      { held: () => args.context.get(context) },
+      { finalSession: () => args.context.get(context) },
     )
   })
 }

@@ -92,7 +92,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
         context: event.locals,
         // A sub-request must not wait for the lock that its outer request holds.
         isExempt: event.isSubRequest,
-        held: () => (event.locals as { session?: unknown }).session,
+        finalSession: () => (event.locals as { session?: unknown }).session,
         isAnswer,
         sendCookies: (cookies, thrown) => sendCookies(event, cookies, thrown),
       },

@@ -14,6 +14,11 @@ export interface SentContext {
    * arrives, and may repeat the call (next-id.ts).
    */
   readonly nextId?: string | undefined
+  /**
+   * For `end`: a step-up has copied the session to a successor, which must not outlive a logout of this one. If there was
+   * such a logout, here or in a linked region, the call fails with SESSION_NOT_FOUND (ADR 90).
+   */
+  readonly hasSuccessor?: boolean | undefined
   /** Between the processes of a region: lets the next owner of a shard recognize a retried write. */
   readonly writeId?: WriteId | undefined
   /**

@@ -272,7 +272,17 @@ const ROWS = {
     },
   },
 
-  end: { ...END, parameters: ['id'], returns: 'boolean', optionsType: 'EndOptions', fields: END_FIELDS },
+  end: {
+    ...END,
+    parameters: ['id'],
+    returns: 'boolean',
+    optionsType: 'EndOptions',
+    fields: {
+      ...END_FIELDS,
+      // An older server ends the session without the check, so a step-up can outlive a logout there.
+      hasSuccessor: sentContext('flag', FLAG_RULE, omittedBefore(14, 'dependentLogins')),
+    },
+  },
 
   elevate: {
     ...WRITE,

@@ -98,6 +98,8 @@ describe.each(['a socket', 'fetch'] as const)('a client that uses %s', (protocol
     const rotation = await arrivalOf('rotate', withContext({ grace: 5 }, { nextId: EXAMPLE_CONTEXT.nextId }))
     expect(rotation.options).toMatchObject({ grace: 5 })
     expect(rotation.context.nextId).toBeUndefined()
+    const end = await arrivalOf('end', withContext({ reason: 'rotated' }, { hasSuccessor: true }))
+    expect([end.options?.reason, end.context.hasSuccessor]).toEqual(['rotated', undefined])
     const increment = await arrivalOf('increment', { atomic: ['/n'], touch: false })
     expect(Object.keys(increment.options!)).toEqual(['touch'])
   })

@@ -15,8 +15,7 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { type LoginOptions, loginIn } from '../saving/subject.js'
-import { endTracked } from '../saving/tracking.js'
-import { ignoring } from '../store/store-calls.js'
+import { endSession, ignoring } from '../store/store-calls.js'
 import { type FormerSession, formerKeyOf, formerSessionOf } from './former-entry.js'
 import { warnOfDefaultTimeout } from './shorter-timeout.js'
 
@@ -91,7 +90,7 @@ export class Adoption {
    * records the end of a session that it has, so an empty session is created with the id first.
    */
   async end(sid: string, sessions: SessionApi): Promise<void> {
-    await endTracked(sessions, sid, 'logout')
+    await endSession(sessions, sid, 'logout')
     if (!this.from) return
     try {
       await sessions.create({}, { id: sid, write: 'local' })
@@ -100,9 +99,10 @@ export class Adoption {
       // If the session is live, a request has just adopted it, and it must still be ended.
       if (error.state !== 'live') return
     }
-    await endTracked(sessions, sid, 'logout')
+    await endSession(sessions, sid, 'logout')
   }
 
+  /** Reads a session from the previous store, and stores it here unless somebody else has been quicker. */
   async #adopt(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
     const key = formerKeyOf(sid)
     const stored = await this.#readLegacy(key, from, adopter.clock).catch((error: unknown) => this.#onReadError(error))
@@ -124,6 +124,7 @@ export class Adoption {
     }
   }
 
+  /** Handles a failed read of the previous store. @throws UNAVAILABLE unless only this session is affected */
   #onReadError(cause: unknown): undefined {
     const reason = reasonOf(cause)
     // express-session treats ENOENT as a missing session, and file-based stores rely on that.
@@ -137,6 +138,7 @@ export class Adoption {
     )
   }
 
+  /** Counts a session that cannot be adopted. Its request goes on without it. */
   #skipSession(error: unknown): undefined {
     this.failed++
     warnOnce(

@@ -4,8 +4,8 @@
  */
 
 /**
- * Since version 11.2, @fastify/session keeps a session's key at a login, and gives it a new *generation* instead. Its
- * cookie names both, and opens the session only in that generation.
+ * The start of an id that names a key and a *generation*. Since version 11.2, @fastify/session keeps a session's key at
+ * a login, and gives it a new generation instead. Its cookie opens the session only in that generation.
  */
 const GENERATION_PREFIX = '@fastify/session:v1.'
 const METADATA = '__fastifySessionMetadata'
@@ -27,7 +27,7 @@ interface StoredFields {
   readonly [METADATA]?: { readonly generation?: unknown } | null
 }
 
-/** @param key the entry's key in the previous store, without the store's prefix */
+/** Returns the session that an entry stands for. @param key the entry's key, without the previous store's prefix */
 export const formerSessionOf = (key: string, stored: object): FormerSession => {
   const { [METADATA]: metadata, ...fields } = stored as StoredFields
   const maxAge = fields.cookie?.originalMaxAge ?? fields._maxAge

@@ -13,6 +13,7 @@ import {
 import { signedIdIn } from '@sojourn/identity'
 import type { FormerSessionsOptions } from '../options.generated.js'
 import { FORMER_OPTIONS } from '../options.js'
+import { RecentIds } from '../store/recent-ids.js'
 import { getPresentedSession, ignoring } from '../store/store-calls.js'
 import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
 import { formerSessionOf } from './former-entry.js'
@@ -20,14 +21,12 @@ import { warnOfDefaultTimeout } from './shorter-timeout.js'
 
 const readFormerOptions = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
-/** More than the requests that run at one time. */
-const MAX_NOTED_IDS = 4_096
-
+/** The sessions of a middleware that signs the id in its cookie, as express-session and @fastify/session do. */
 class SignedSessions extends Adoption implements FormerSessions {
   readonly #cookieName: string
   readonly #secrets: readonly (string | Uint8Array)[]
-  /** The latest adopted sessions whose cookie ended with the browser. Parallel requests no longer see that in the data. */
-  readonly #idsWithoutLifetime = new Set<string>()
+  /** Marks the sessions whose former cookie ended with the browser. Adoption removes that fact from their data. */
+  readonly #idsWithoutLifetime = new RecentIds<true>()
 
   constructor(options: FormerSessionsOptions) {
     const { store, secret, cookie, timeout } = readFormerOptions(options)
@@ -41,27 +40,26 @@ class SignedSessions extends Adoption implements FormerSessions {
   }
 
   find(id: string, adopter: Adopter): MaybePromise<Session | undefined> {
-    return andThen(getPresentedSession(adopter.sessions, id), (found) =>
-      found
-        ? completeMigration(this.#noteCookie(id, found), adopter)
-        : this.take(id, {
-            ...adopter,
-            dataOf: (legacy) => adopter.dataOf(this.#noteCookie(id, { data: legacy }).data),
-          }),
-    )
+    const dataOf = (legacy: object) => {
+      this.#noteCookie(id, legacy)
+      return adopter.dataOf(legacy)
+    }
+    return andThen(getPresentedSession(adopter.sessions, id), (found) => {
+      if (found === undefined) return this.take(id, { ...adopter, dataOf })
+      this.#noteCookie(id, found.data)
+      return completeMigration(found, adopter)
+    })
   }
 
-  #noteCookie<S extends { readonly data: object }>(id: string, session: S): S {
-    const { idleTimeoutMs, fixedEnd } = formerSessionOf(id, session.data)
-    const { cookie } = session.data as { readonly cookie?: unknown }
-    const hadNoLifetime = typeof cookie === 'object' && idleTimeoutMs === undefined && fixedEnd === undefined
-    const ids = this.#idsWithoutLifetime
-    if (hadNoLifetime && ids.add(id).size > MAX_NOTED_IDS) ids.delete(ids.values().next().value!)
-    return session
+  /** Remembers it if the `cookie` object in a session's data has no lifetime. */
+  #noteCookie(id: string, data: { readonly cookie?: unknown }): void {
+    const { idleTimeoutMs, fixedEnd } = formerSessionOf(id, data)
+    const hasLifetime = idleTimeoutMs !== undefined || fixedEnd !== undefined
+    if (typeof data.cookie === 'object' && !hasLifetime) this.#idsWithoutLifetime.set(id, true)
   }
 
   endsWithBrowser(id: string): boolean {
-    return this.#idsWithoutLifetime.has(id)
+    return this.#idsWithoutLifetime.get(id) === true
   }
 }
 

@@ -1,7 +1,7 @@
 /** Warns an app that comes from another store, if its sessions now end sooner and it has not asked for that. */
 import { DEFAULT_IDLE_TIMEOUT_MS, type Lifetimes, warnOnce } from '@sojourn/core/internal'
 
-/** Call it for a session whose cookie has no lifetime, so that the region's idle timeout applies. */
+/** Warns if the region has the default idle timeout. Call it for a session whose cookie has no lifetime of its own. */
 export const warnOfDefaultTimeout = (lifetimes: Lifetimes | undefined): void => {
   if (lifetimes?.idleTimeoutMs === DEFAULT_IDLE_TIMEOUT_MS && !lifetimes.isDefaultChosen)
     warnOnce(

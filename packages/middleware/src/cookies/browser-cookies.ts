@@ -9,11 +9,11 @@
 import { type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
 import { type CookieValue, standInMark } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
-import { reportDrop } from '../saving/tracking.js'
-import type { RequestSessionState } from '../saving/write-choice.js'
+import { reportDrop } from '../saving/drops.js'
+import type { RequestSessionState } from '../saving/session-state.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 
-/** Browsers cap the lifetime of a cookie at 400 days. */
+/** The longest lifetime of a cookie. Browsers cap it at 400 days. */
 const MAX_COOKIE_MS = 34_560_000_000
 
 /** The time of issue that marks a cookie which lasts for the maximum lifetime. 0 means that the time is unknown. */
@@ -63,7 +63,7 @@ export class BrowserCookies {
   #spareId: string | undefined
   /** True if the browser may have another session, so an anonymous one must go into the spare cookie. */
   #needsSpare: boolean
-  /** Marks the id that opened nothing when the spare cookie was issued. Undefined if the browser had withheld its cookie. */
+  /** A mark of the id that opened nothing when the spare cookie was issued. Undefined if no main cookie was sent. */
   readonly #spareStandsInFor: string | undefined
   /** The session as the browser's cookie describes it: as the request read it, or as the cookie was last set. */
   #lastSent: CookieFields | undefined
@@ -118,7 +118,7 @@ export class BrowserCookies {
     return this.issue(this.#withLifetime({ id }, lifetimeMs), use)
   }
 
-  /** After a login with an unknown outcome, one of two ids opens the session. The old one becomes the spare cookie. */
+  /** Returns cookies for both ids of a login with an unknown outcome. The old id becomes the spare cookie. */
   issueBoth(newId: string, stored: CookieFields): readonly string[] {
     const { cookie, clock } = this.#settings
     const lifetimeMs = this.#lastingIn?.store?.lifetimes().maxLifetimeMs ?? stored.expiresAt - clock.now()
@@ -129,6 +129,7 @@ export class BrowserCookies {
     return [...serialize(newId, false), ...serialize(stored.id, true)]
   }
 
+  /** The options that make a cookie end with the browser, if it must. */
   get #browserEndOptions() {
     return this.#endsWithBrowser ? { endsWithBrowser: true, issuedAt: ENDS_WITH_BROWSER } : undefined
   }
@@ -140,6 +141,7 @@ export class BrowserCookies {
     return { id, written, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt }
   }
 
+  /** True if the session has been in use for half its idle timeout since the browser's cookie was set. */
   get #isRenewalOverdue(): boolean {
     const { lastUsedAt, expiresAt } = this.#lastSent!
     return lastUsedAt - this.#renewedAt > (expiresAt - lastUsedAt) / 2
@@ -161,8 +163,8 @@ export class BrowserCookies {
   }
 
   /**
-   * After a logout, the main cookie holds no session to protect, so the next session may use it. That session gets a
-   * lasting cookie again.
+   * Records a logout. The main cookie then has no session to protect, so the next session may use it. That session gets
+   * a lasting cookie again.
    * @param isRegenerated true to keep a choice that the app has made in this request
    */
   onLogout(isRegenerated: boolean): void {
@@ -189,13 +191,8 @@ export class BrowserCookies {
     // If neither the id nor the write position has changed, the cookie is at most a renewal.
     const hasChanged = session.id !== this.#lastSent?.id || (hasWritten && writePosition !== this.#lastWritePosition)
     if (!hasChanged && !this.needsUpdate(session)) return NO_COOKIES
-    // Report the data of another session in the spare cookie as lost, because that is about to be cleared.
-    if (!hasChanged && this.#hasStaleSpare && sessionKey(this.#spareId!) !== sessionKey(session.id))
-      reportDrop(this.#spareStandsInFor === standInMark(session.id) ? 'away' : 'displaced', this.#settings.onDropped)
-    if (isLogin) this.#needsSpare = false
-    else if (this.#cookielessRequest) this.#needsSpare = isCookieWithheld(this.#cookielessRequest, this.#settings)
-    if (!this.#needsSpare) this.#cookielessRequest = undefined
-    const spare = this.#needsSpare
+    if (!hasChanged) this.#reportStaleSpare(session.id)
+    const spare = this.#chooseSpare(isLogin)
     const sessionCookies = cookie.serializeAll(session, {
       after: spare && this.#spareStandsInFor ? this.#spareStandsInFor + (writePosition ?? '') : writePosition,
       issuedAt: Math.floor(session.lastUsedAt),
@@ -212,6 +209,21 @@ export class BrowserCookies {
     return cookies
   }
 
+  /** Reports the data of another session in the spare cookie as lost, because that cookie is about to be cleared. */
+  #reportStaleSpare(id: string): void {
+    if (!this.#hasStaleSpare || sessionKey(this.#spareId!) === sessionKey(id)) return
+    reportDrop(this.#spareStandsInFor === standInMark(id) ? 'away' : 'displaced', this.#settings.onDropped)
+  }
+
+  /** Returns true if the session goes into the spare cookie. A login always takes the main one. */
+  #chooseSpare(isLogin: boolean): boolean {
+    if (isLogin) this.#needsSpare = false
+    else if (this.#cookielessRequest) this.#needsSpare = isCookieWithheld(this.#cookielessRequest, this.#settings)
+    if (!this.#needsSpare) this.#cookielessRequest = undefined
+    return this.#needsSpare
+  }
+
+  /** Returns the header that deletes the spare cookie, if the browser has one. */
   #clearSpare(): readonly string[] {
     if (this.#spareId === undefined) return NO_COOKIES
     this.#spareId = undefined

@@ -6,7 +6,7 @@ import { headerOf, warnOnce } from '@sojourn/core/internal'
 import { isHttpLocalhost, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import type { IncomingRequest } from './other-sites.js'
 
-/** The app's port is not known, so the cookie vouches for no origin. */
+/** Returns the cookie for http://localhost. It vouches for no origin, because the app's port is not known. */
 export const localCookie = (keys: SessionCookieOptions['keys']): SessionCookie => ({
   ...sessionCookie({ url: 'http://localhost', keys }),
   origin: undefined,
@@ -27,17 +27,18 @@ export const needsLocalCookie = (request: IncomingRequest, secureName: string): 
   if (headerOf(headers, 'cookie', '; ')?.includes(secureName)) return false
   // Only Node.js shows this header of HTTP/2. `Headers` would refuse its name.
   const host = header('host') ?? (headers as { readonly ':authority'?: string })[':authority']
-  return (
-    isLocalUrl(host === undefined ? url : `http://${host}`) &&
-    !socket?.encrypted &&
-    !url.startsWith('https:') &&
-    (header('forwarded') ?? header('via')) === undefined &&
-    LOOPBACK_ADDRESS.test(header('x-real-ip') ?? '::1') &&
-    (header('x-forwarded-proto') ?? 'http') === 'http' &&
-    isLocalUrl(`http://${header('x-forwarded-host') ?? 'localhost'}`) &&
-    LOOPBACK_ADDRESS.test(header('x-forwarded-for') ?? '::1')
-  )
+  const isLocalHost = isLocalUrl(host === undefined ? url : `http://${host}`)
+  const isEncrypted = socket?.encrypted || url.startsWith('https:')
+  return isLocalHost && !isEncrypted && !showsProxy(header)
 }
+
+/** Returns true if a request's headers show a proxy, or a client, protocol or host that is not the local one. */
+const showsProxy = (header: (name: string) => string | undefined): boolean =>
+  (header('forwarded') ?? header('via')) !== undefined ||
+  !LOOPBACK_ADDRESS.test(header('x-real-ip') ?? '::1') ||
+  !LOOPBACK_ADDRESS.test(header('x-forwarded-for') ?? '::1') ||
+  (header('x-forwarded-proto') ?? 'http') !== 'http' ||
+  !isLocalUrl(`http://${header('x-forwarded-host') ?? 'localhost'}`)
 
 /** Warns if one of the app's own pages shows that a proxy has hidden the app's address. */
 export const warnOfHiddenProxy = ({ headers }: IncomingRequest): void => {

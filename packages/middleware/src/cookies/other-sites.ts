@@ -9,7 +9,7 @@ export interface IncomingRequest {
   readonly headers: RequestHeaders
 }
 
-/** Next.js does not reveal the method. A request with an Origin header is then taken for a write. */
+/** Returns true for GET and HEAD. Next.js does not reveal the method, so there, an Origin header marks a write. */
 export const isRead = ({ method, headers }: IncomingRequest): boolean =>
   method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
 

@@ -29,9 +29,11 @@ const CACHEABLE = /^(?:public$|(?:(?:max-age|s-maxage|cache-maxage)\s*=\s*"?|@)?
 const directivesOf = (headers: ResponseHeaders, name: string): readonly string[] =>
   headers.get(name)?.match(DIRECTIVE) ?? []
 
+/** Returns the names of the response's headers that are meant for a CDN or proxy. */
 const proxyHeaders = (headers: ResponseHeaders): string[] =>
   [...headers.keys()].filter((name) => PROXY_HEADER.test(name))
 
+/** Returns true if these directives keep a response out of shared caches. */
 const forbidsSharing = (directives: readonly string[]): boolean =>
   directives.some(
     (directive) => PRIVATE_DIRECTIVE.test(directive) || NO_SHARED_AGE.test(directive) || directive === '0',

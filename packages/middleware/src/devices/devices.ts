@@ -3,7 +3,7 @@
  * for browsers or as JSON. The framework adapters wrap it.
  */
 import { createHash } from 'node:crypto'
-import { headerOf, type SubjectSession, systemClock } from '@sojourn/core/internal'
+import { headerOf, type Session, type SessionApi, type SubjectSession, systemClock } from '@sojourn/core/internal'
 import { type IncomingRequest, rejectCrossSiteWrite } from '../cookies/other-sites.js'
 import type { DevicesOptions } from '../options.generated.js'
 import { readDevicesOptions } from '../options.js'
@@ -59,23 +59,7 @@ export const devices = (options: DevicesOptions) => {
     const allSessions: SubjectSession[] = []
     for await (const session of sessions.sessionsOf(current.subject)) allSessions.push(session)
     const wantsHtml = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
-    if (request.method === 'POST') {
-      try {
-        rejectCrossSiteWrite(request, origin)
-      } catch (error) {
-        return jsonResponse(403, { error: (error as Error).message })
-      }
-      const target = /[?&]end=(\w+)/.exec(request.url ?? '')?.[1] ?? ''
-      // Handles are not secret (they appear in logs), so only this user's own may be ended.
-      if (target !== 'others' && allSessions.every(({ handle }) => handle !== target))
-        return jsonResponse(404, { error: 'No device of this user has that handle' })
-      const receipt = await (target === 'others'
-        ? sessions.endOthers(current.id, { reason: 'revoked' })
-        : sessions.endHandle(target as SubjectSession['handle'], { reason: 'revoked' }))
-      return wantsHtml
-        ? { status: 303, headers: { ...NO_STORE_HEADERS, location: '?' }, body: '' }
-        : jsonResponse(200, receipt)
-    }
+    if (request.method === 'POST') return logOut(sessions, { request, origin, current, allSessions, wantsHtml })
     // A list that is too long keeps this device and the latest logins.
     const others = allSessions.filter(({ handle }) => handle !== current.handle)
     const omitted = new Set(others.slice(0, Math.max(0, allSessions.length - maxSessions)))
@@ -85,4 +69,36 @@ export const devices = (options: DevicesOptions) => {
     const page = { sessions: userSessions, current: current.handle, now, language, texts: { ...TEXTS, ...texts } }
     return { status: 200, headers: HTML_HEADERS, body: renderDevicesPage(page) }
   }
+}
+
+interface LogoutRequest {
+  readonly request: DevicesRequest
+  readonly origin: string | undefined
+  /** The requesting session. */
+  readonly current: Session
+  /** All sessions of its user. */
+  readonly allSessions: readonly SubjectSession[]
+  readonly wantsHtml: boolean
+}
+
+/** Answers a `POST`: ends the session that the query names, or all but the requesting one. */
+const logOut = async (
+  sessions: SessionApi,
+  { request, origin, current, allSessions, wantsHtml }: LogoutRequest,
+): Promise<DevicesAnswer> => {
+  try {
+    rejectCrossSiteWrite(request, origin)
+  } catch (error) {
+    return jsonResponse(403, { error: (error as Error).message })
+  }
+  const target = /[?&]end=(\w+)/.exec(request.url ?? '')?.[1] ?? ''
+  // Handles are not secret (they appear in logs), so only this user's own may be ended.
+  if (target !== 'others' && allSessions.every(({ handle }) => handle !== target))
+    return jsonResponse(404, { error: 'No device of this user has that handle' })
+  const receipt = await (target === 'others'
+    ? sessions.endOthers(current.id, { reason: 'revoked' })
+    : sessions.endHandle(target as SubjectSession['handle'], { reason: 'revoked' }))
+  return wantsHtml
+    ? { status: 303, headers: { ...NO_STORE_HEADERS, location: '?' }, body: '' }
+    : jsonResponse(200, receipt)
 }

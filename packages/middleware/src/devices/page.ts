@@ -47,7 +47,7 @@ const formatTimeAgo = (time: number, now: number, language: string): string => {
   return format.format(-Math.floor(elapsedMs / unitMs), unit)
 }
 
-/** @param label the accessible name, which lets a screen reader distinguish the buttons */
+/** Renders a logout button. @param label its accessible name, by which a screen reader tells the buttons apart */
 const renderButton = (query: string, text: string, label = text): string =>
   `<form method="post" action="?${query}"><button aria-label="${escapeHtml(label)}">${escapeHtml(text)}</button></form>`
 

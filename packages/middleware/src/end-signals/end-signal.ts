@@ -15,6 +15,7 @@ export interface Watchable {
   readonly request: object | undefined
 }
 
+/** The controller of one signal, for one session and one connection. */
 class EndController extends AbortController {
   readonly handle: SessionKey
   /** The previous controller of the same socket or request. They form a linked list, with one entry per session. */

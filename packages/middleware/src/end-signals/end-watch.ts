@@ -14,9 +14,9 @@ import {
 } from '@sojourn/core/internal'
 import type { OpenSessions, ResilientSessions } from '../store/store-calls.js'
 
-/** A signal must abort within a second of its session's end. This leaves over half of that for replication. */
+/** The pause between polls. A signal must abort within a second, and this leaves over half of that for replication. */
 const POLL_INTERVAL_MS = 400
-/** A store without `recentEnds` is asked about each session, so the pause grows with their number to bound the load. */
+/** The pause for each watched session, if the store lacks `recentEnds` and must be asked about all of them. */
 const PAUSE_PER_SESSION_MS = 1
 /** Limits concurrent `isLive` calls, to leave capacity for the app's own calls. */
 const MAX_CONCURRENT_CHECKS = 128
@@ -24,7 +24,9 @@ const MAX_CONCURRENT_CHECKS = 128
 export class EndWatch {
   readonly #openSessions: OpenSessions
   readonly #clock: Clock
+  /** The signals of each watched session. They are weak, so that a closed socket takes its signal with it. */
   readonly #controllers = new Map<SessionKey, readonly WeakRef<AbortController>[]>()
+  /** The signals that belong to no socket, and are therefore kept here. */
   readonly #sharedControllers = new Map<SessionKey, AbortController>()
   /** Watched sessions that may have ended, and that `isLive` still has to confirm. */
   readonly #unchecked = new Set<SessionKey>()
@@ -63,6 +65,7 @@ export class EndWatch {
     this.#unchecked.delete(handle)
   }
 
+  /** Polls for as long as any session is watched. */
   async #pollLoop(): Promise<void> {
     this.#isRunning = true
     for (let since: readonly string[] = []; this.#controllers.size > 0; ) {
@@ -92,6 +95,7 @@ export class EndWatch {
       )
   }
 
+  /** Aborts the signals of a session unless it is live. */
   async #check(sessions: ResilientSessions, handle: SessionKey): Promise<void> {
     if (await sessions.isLive(handle)) return void this.#unchecked.delete(handle)
     const controllers = this.#controllers.get(handle)?.map((ref) => ref.deref()) ?? []
@@ -101,7 +105,7 @@ export class EndWatch {
   }
 }
 
-/** Returns undefined if the store is too old to support the call. */
+/** Lists the sessions that have ended since the last poll. Returns undefined if the store is too old for that. */
 const fetchRecentEnds = async (
   sessions: ResilientSessions,
   since: readonly string[],

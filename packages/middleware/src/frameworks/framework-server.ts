@@ -36,25 +36,28 @@ export const closeAtEvent = (name: string): void => {
   if (isLongLived) node!.off(name, closeRegions).on(name, closeRegions)
 }
 
-/** The latest request. A process may have other servers, such as one for metrics. */
+/** The host and server of the latest request. They identify the framework's server among others, such as one for metrics. */
 let latest: { readonly host: string | undefined; readonly server: Server } | undefined
 /** The framework's server, once a request has shown it. */
 let frameworkServer: Server | undefined
+/** Resolves when the regions have closed after that server. */
 let closing: Promise<void> | undefined
 
-const remember = ({ request, server }: RequestStart): void => {
+const rememberLatest = ({ request, server }: RequestStart): void => {
   if (frameworkServer === undefined) latest = { host: request.headers.host, server }
 }
 
+/** The listeners that {@link watchRequests} has added. */
 const subscribed = new Set<unknown>()
 
 /** Calls a listener for each HTTP request of this process, before the framework sees it. Repeating this does nothing. */
-export const watchRequests = (listener: (start: RequestStart) => void = remember): void => {
+export const watchRequests = (listener: (start: RequestStart) => void = rememberLatest): void => {
   if (!isLongLived || subscribed.has(listener)) return
   subscribed.add(listener)
   node!.getBuiltinModule('node:diagnostics_channel').subscribe('http.server.request.start', listener as () => void)
 }
 
+/** Waits for the saves that follow their responses, within a limit. */
 const waitForSaves = async (): Promise<void> => {
   const limit = pause(systemClock, MAX_WAIT_FOR_SAVES_MS)
   limit.timer.hold()

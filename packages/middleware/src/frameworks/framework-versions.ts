@@ -13,7 +13,10 @@ const MIN_VERSIONS = {
   'react-router': [7, 0],
 } as const
 
-/** Searches the module paths, because not every package exports its package.json. Undefined in bundles and on edge. */
+/**
+ * Returns the installed version of a package, or undefined in bundles and edge runtimes. It searches the module paths,
+ * because not every package exports its package.json.
+ */
 const installedVersion = (name: string): string | undefined => {
   try {
     const load = node!.getBuiltinModule('node:module').createRequire(import.meta.url)
@@ -25,7 +28,7 @@ const installedVersion = (name: string): string | undefined => {
   return undefined
 }
 
-/** Only warns, because the app may use a different copy of the framework than the one installed beside Sojourn. */
+/** Warns if a framework is too old. It does not throw, as the app may use another copy than the one beside Sojourn. */
 export const checkPeer = (name: keyof typeof MIN_VERSIONS, version = installedVersion(name)): void => {
   const [major, minor] = MIN_VERSIONS[name]
   const [foundMajor = major, foundMinor = minor] = version?.split('.').map(Number) ?? []

@@ -11,13 +11,14 @@ import { currentTime, lifetimeFor, type ValueSession, type ValueSessionData, Val
 const MAX_LISTED_KEYS = 10_000
 const MAX_COUNTER_RESTARTS = 32
 
-/** A map of numbers that a key can hold instead of a value, such as the expiry time of each of a user's logins. */
+/** A map of numbers that a key can have instead of a value, such as the expiry time of each of a user's logins. */
 export type Entries = ReadonlyMap<string, number>
 
+/** Converts a value to session data. A JSON object becomes fields, so that changes in different regions merge. */
 const encodeValue = (text: string): ValueSessionData => {
   try {
     const fields: unknown = JSON.parse(text)
-    // Fields cannot hold half of a surrogate pair, which JSON escapes.
+    // Fields cannot contain half of a surrogate pair, which JSON escapes.
     if (isPlainObject(fields) && !/\\ud[89a-f]/i.test(text)) return { fields: fields as Data }
   } catch {}
   return { text }
@@ -28,7 +29,7 @@ const decodeValue = ({ data }: ValueSession): string | null =>
 
 /**
  * Stores each key's value in a session. Concurrent writers that find no value each create such a session. The newest
- * one holds the value, and each write ends the others, so that an older value never reappears.
+ * one has the value, and each write ends the others, so that an older value never reappears.
  */
 export class KeyValues {
   readonly #settings
@@ -49,6 +50,7 @@ export class KeyValues {
     return new ValueSessions(await this.source.get(), this.#subjectOf(key))
   }
 
+  /** Returns a key's value, or null. A read renews a value that has no time to live. */
   async get(key: string): Promise<string | null> {
     const valueSessions = await this.#sessionsOf(key)
     const { values, isDeleted } = await valueSessions.read()
@@ -73,6 +75,7 @@ export class KeyValues {
   }
 
   /**
+   * Deletes a key's value.
    * @param deletedFor how long the key rejects new values, in milliseconds. `Infinity` is for a key that is never used
    * again: it rejects values for as long as one can live, even if none has reached this region yet
    */
@@ -103,7 +106,7 @@ export class KeyValues {
     return (await valueSessions.sessions.end(newest.id)) ? decodeValue(newest) : null
   }
 
-  /** Reads a key that holds entries instead of a value. If a name was added twice, the larger number wins. */
+  /** Reads a key that has entries instead of a value. If a name was added twice, the larger number wins. */
   async entries(key: string): Promise<Entries> {
     const entries = new Map<string, number>()
     for (const { data } of (await (await this.#sessionsOf(key)).read()).values)

@@ -35,13 +35,13 @@ export const currentTime = (sessions: ResilientSessions): number => sessions.now
 
 /** Returns a time to live in milliseconds, and warns if no session can last that long. @param ttl in seconds */
 export const lifetimeFor = (sessions: ResilientSessions, ttl: number): number => {
-  const [askedMs, { maxLifetimeMs }] = [Math.round(ttl * 1_000), sessions.lifetimes()]
+  const askedMs = Math.round(ttl * 1_000)
+  const { maxLifetimeMs } = sessions.lifetimes()
   if (askedMs <= maxLifetimeMs) return askedMs
-  const [code, asked] = Number.isFinite(ttl)
-    ? ['SOJOURN_TTL', `has a ttl of ${ttl} seconds`]
-    : ['SOJOURN_NO_TTL', 'such as an API key has no ttl']
+  const hasTtl = Number.isFinite(ttl)
+  const asked = hasTtl ? `has a ttl of ${ttl} seconds` : 'such as an API key has no ttl'
   warnOnce(
-    code,
+    hasTtl ? 'SOJOURN_TTL' : 'SOJOURN_NO_TTL',
     `a stored value ${asked}, but expires after the region's session.maxLifetime of ${maxLifetimeMs / 1_000} seconds. Raise that, or keep such values in your database`,
   )
   return maxLifetimeMs
@@ -78,7 +78,7 @@ export class ValueSessions {
     return ttl === undefined ? Math.min(idleTimeoutMs, maxLifetimeMs) : lifetimeFor(this.sessions, ttl)
   }
 
-  /** @param ttl in seconds */
+  /** Stores a value in a new session of the key. @param ttl in seconds */
   async create(value: ValueSessionData, ttl: number | undefined): Promise<void> {
     const subject = this.#subject
     // The random part of the id is stored as `device`, because `sessionsOf` lists devices but no ids.

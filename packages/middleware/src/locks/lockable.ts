@@ -3,8 +3,8 @@
  * (ADR 50). A nested call runs under the outer call's lock. Parallel calls of one request run one after the other.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { isSojournError, type MaybePromise, type SessionApi, SojournError, warnOnce } from '@sojourn/core/internal'
-import type { OpenSessions } from '../store/store-calls.js'
+import { isSojournError, type MaybePromise, SojournError, warnOnce } from '@sojourn/core/internal'
+import { type OpenSessions, writesAllFields } from '../store/store-calls.js'
 import { lockTimeoutError, type RequestLock, type RequestLockSettings } from './request-lock.js'
 
 /** The operations that `withLock` needs on a request's session. The middleware and `SojournStore` each provide them. */
@@ -14,7 +14,7 @@ export interface Lockable {
   readonly sessions: OpenSessions
   readonly settings: RequestLockSettings & { readonly atomic: readonly string[] }
   /** The lock that the whole request took because of the option `lock`. It may have been released or lost since. */
-  readonly heldLock: RequestLock | undefined
+  readonly requestLock: RequestLock | undefined
   /** Creates a lock for one `withLock` call, without acquiring it. Undefined if the session is not stored. */
   newLock(): MaybePromise<RequestLock | undefined>
   save(): Promise<void>
@@ -28,18 +28,15 @@ export interface Lockable {
   refresh(dropsEdits: boolean): MaybePromise<boolean>
 }
 
-/** The lock that `withLock` has taken for a request. Its saves run under that one, instead of under `heldLock`. */
+/** The lock that `withLock` has taken for a request. Its saves run under that one, instead of under `requestLock`. */
 const sectionLocks = new WeakMap<object, RequestLock>()
 
 export const sectionLockOf = (request: object): RequestLock | undefined => sectionLocks.get(request)
 
-/** True if the whole session is atomic, so that every save writes all its fields. */
-export const writesAllFields = (sessions: Partial<SessionApi>, atomic: readonly string[] = []): boolean =>
-  atomic.includes('') || sessions.lifetimes?.().atomic?.includes('') === true
-
 const ATOMIC_WARNING =
   "withLock cannot protect a session with atomic: ['']. A request without the lock writes all fields, and so can bring back a token that was just refreshed. Name only the dependent fields in atomic, or set lock"
 
+/** Returns the error for a `withLock` whose session is gone. */
 export const sessionEnded = (): SojournError =>
   new SojournError('SESSION_NOT_FOUND', 'withLock: the session has ended, or a login has changed its id')
 
@@ -50,7 +47,7 @@ interface CriticalSection {
   isOver: boolean
 }
 
-/** Distinguishes a nested call, which must not wait for the outer one, from a parallel call, which must. */
+/** The section in which the caller runs. A nested call must not wait for the outer one, but a parallel call must. */
 const currentSection = new AsyncLocalStorage<CriticalSection>()
 
 /** Resolves when the `withLock` calls of a request or section have settled. The next call there waits for that. */
@@ -62,7 +59,8 @@ const findOpenSection = (request: object, section: CriticalSection | undefined):
 
 /** Runs `work` under the lock, after the request's earlier calls. @throws LOCK_TIMEOUT, LOCK_LOST, SESSION_NOT_FOUND */
 export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>): Promise<T> => {
-  const [{ request }, outer] = [session, currentSection.getStore()]
+  const { request } = session
+  const outer = currentSection.getStore()
   const section: CriticalSection = { request, outer, isOver: false }
   const runSection = async () => {
     try {
@@ -77,7 +75,7 @@ export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>):
   const calledAt = session.settings.clock.monotonic()
   const runWithLock = () => lockAndRun(session, runSection, calledAt)
   // A nested call already has the lock. `during` keeps the request's own lock from being released meanwhile.
-  const start = enclosing ? runSection : () => session.heldLock?.during(runWithLock) ?? runWithLock()
+  const start = enclosing ? runSection : () => session.requestLock?.during(runWithLock) ?? runWithLock()
   const earlierCalls = lastCalls.get(enclosing ?? request)
   const call = waitFor(earlierCalls, session.settings).then(start)
   lastCalls.set(enclosing ?? request, Promise.allSettled([earlierCalls, call]).then(noop))
@@ -95,6 +93,7 @@ const waitFor = (earlierCalls: Promise<unknown> | undefined, { clock, lockTimeou
     void earlierCalls.then(() => resolve(timer.cancel()))
   })
 
+/** Takes the lock of the request's session, and runs `work` on its current data. */
 const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt: number): Promise<T> => {
   // No other request can have changed a session that is not stored yet, so its first save needs no lock.
   const lock = (await session.newLock()) ?? (await session.save().then(() => session.newLock()))
@@ -103,24 +102,26 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     return runAndSave(session, work)
   }
   const { request, sessions, settings } = session
-  if (!session.heldLock && writesAllFields(await sessions(), settings.atomic))
+  if (!session.requestLock && writesAllFields(await sessions(), settings.atomic))
     warnOnce('SOJOURN_ATOMIC_LOCK', ATOMIC_WARNING)
-  const heldLock = session.heldLock?.handle === lock.handle ? session.heldLock : undefined
-  const lastLock = sectionLockOf(request) ?? session.heldLock
-  const isHeld = (await heldLock?.isHeld()) === true
-  if (!isHeld) await lock.take(noop, calledAt)
+  // If the whole request still owns the lock of this session, the call runs under that.
+  const requestLock = session.requestLock?.handle === lock.handle ? session.requestLock : undefined
+  const lastLock = sectionLockOf(request) ?? session.requestLock
+  const usesRequestLock = (await requestLock?.isOwned()) === true
+  if (!usesRequestLock) await lock.take(noop, calledAt)
   let isLost = false
   try {
     // After a lost lock, the rejected changes are dropped, so that the call begins afresh.
-    const isCurrent = await session.refresh(lastLock?.wasWriteRejected === true)
-    heldLock?.forgetRejection()
+    const hasConflict = !(await session.refresh(lastLock?.wasWriteRejected === true))
+    requestLock?.forgetRejection()
     sectionLocks.delete(request)
-    if (!isCurrent && !isHeld) heldLock?.rejectConflict()
-    if (!isHeld) sectionLocks.set(request, lock)
-    // The request's earlier edits merge as usual. If they contain a login, another session may have to be locked.
+    if (hasConflict && !usesRequestLock) requestLock?.rejectConflict()
+    if (!usesRequestLock) sectionLocks.set(request, lock)
+    // The request's earlier edits merge as usual. They may contain a login, which can lead to another session.
     await session.save()
-    if ((await session.newLock())?.handle === lock.handle) {
-      if (!isCurrent) await session.refresh(false)
+    const isSameSession = (await session.newLock())?.handle === lock.handle
+    if (isSameSession) {
+      if (hasConflict) await session.refresh(false)
       const result = await runAndSave(session, work)
       if (await session.hasEnded()) throw sessionEnded()
       return result
@@ -133,10 +134,11 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     if (!isLost && sectionLockOf(request) === lock) sectionLocks.delete(request)
     await lock.leave()
   }
+  // The request has another session now, so start again with the lock of that.
   return lockAndRun(session, work, calledAt)
 }
 
-/** Saves even if the function throws, because it may have made a change that must not be lost, such as a new token. */
+/** Runs the app's function, and saves even if it throws. It may have got a new token, which must not be lost. */
 const runAndSave = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> => {
   try {
     return await work()

@@ -4,7 +4,7 @@
  * 1. The request sends a random ticket to the process that runs the session's shard (the owner), which queues it.
  * 2. It polls until its ticket is first, and then keeps renewing the ticket, so the lock of a dead process expires.
  * 3. It confirms the lock before a write, because an abort, a streamed response or a stall may have let it expire. If
- *    another request may have held the lock meanwhile, the write is refused if one of its fields has changed.
+ *    another request may have had the lock meanwhile, the write is refused if one of its fields has changed.
  */
 import type { IncomingMessage } from 'node:http'
 import {
@@ -29,7 +29,7 @@ import { type Waiter, WaitingLine } from './waiting-line.js'
 
 /** The interval between renewals, and the longest wait of one poll. It must be well below {@link LOCK_GRACE_MS}. */
 const RENEW_MS = 250
-/** How long a confirmation holds. Even a new owner of the shard gives the lock to nobody else within this time. */
+/** How long a confirmation is valid. Even a new owner of the shard gives the lock to nobody else within this time. */
 const CONFIRMATION_VALID_MS = LOCK_GRACE_MS / 2
 const TICKET_BYTES = 16
 
@@ -47,7 +47,7 @@ type AbortableRequest = Partial<IncomingMessage> & { readonly signal?: AbortSign
 export const isAborted = ({ socket, signal }: AbortableRequest): boolean =>
   (socket ? socket.destroyed : signal?.aborted) === true
 
-/** On an abort, Node.js discards a body that has not been read. The handler would then hang, or run without it. */
+/** Returns true if an abort has discarded the request's unread body. The handler would hang, or run without it. */
 const hasLostBody = ({ readableAborted, headers }: AbortableRequest): boolean =>
   readableAborted === true && (Number(headers?.['content-length']) > 0 || headers?.['transfer-encoding'] !== undefined)
 
@@ -71,11 +71,12 @@ export class RequestLock {
   readonly #withLockCalls = new WorkCounter()
   #acquisition: Acquisition | undefined
   #releasing: Promise<void> | undefined
-  /** True if another request may have held the lock since this request first acquired it. */
+  /** True if another request may have had the lock since this request first acquired it. */
   #wasInterrupted = false
   /** True once writes bypass the lock and merge with those of other requests. */
   #mergesWrites = false
   #wasWriteRejected = false
+  /** True if this request, or an earlier owner of the lock, has logged the session out. */
   #isDestroyed = false
 
   /**
@@ -161,7 +162,7 @@ export class RequestLock {
     return this.#sessions.turn!(this.handle, options)
   }
 
-  /** If this call fails, the ticket simply expires. */
+  /** Takes a ticket out of the queue. If this call fails, the ticket simply expires. */
   async #returnTicket(ticket: string): Promise<void> {
     await this.#callOwner({ step: 'leave', ticket, place: this.#isDestroyed ? DESTROYED : undefined }).catch(() => {})
   }
@@ -181,7 +182,8 @@ export class RequestLock {
     const { renewals, renewsUntil } = acquisition
     renewals.every(RENEW_MS, () => {
       const isStillNeeded = this.#withLockCalls.isBusy || (!isAborted(this.#request) && !this.#hasSentHeaders())
-      if (!this.#writes.isBusy && !(isStillNeeded && this.#settings.clock.monotonic() < renewsUntil)) renewals.cancel()
+      const isInTime = this.#settings.clock.monotonic() < renewsUntil
+      if (!this.#writes.isBusy && !(isStillNeeded && isInTime)) renewals.cancel()
       // A failure is ignored here. The next renewal, or the write, finds out whether the lock was lost.
       else if (!renewals.isBusy) renewals.track(this.#confirm(acquisition)).catch(() => {})
     })
@@ -201,6 +203,7 @@ export class RequestLock {
     acquisition.confirmedAt = Math.max(acquisition.confirmedAt, sentAt)
   }
 
+  /** Records that the lock is gone, so that other requests may get it from now on. */
   #dropAcquisition({ renewals }: Acquisition): void {
     void renewals.close()
     this.#acquisition = undefined
@@ -217,7 +220,7 @@ export class RequestLock {
   }
 
   async #write(hasConflict: () => MaybePromise<boolean>, write: () => MaybePromise<void>): Promise<void> {
-    const wasLost = !(await this.isHeld())
+    const wasLost = !(await this.isOwned())
     if (wasLost) await this.#acquire()
     try {
       this.#wasWriteRejected = this.#wasInterrupted && (await hasConflict())
@@ -244,8 +247,8 @@ export class RequestLock {
     this.#wasWriteRejected = false
   }
 
-  /** Confirms that the lock is still held, and resumes its renewals. */
-  async isHeld(): Promise<boolean> {
+  /** Returns true if this request still owns the lock. It confirms that if necessary, and resumes the renewals. */
+  async isOwned(): Promise<boolean> {
     const acquisition = this.#acquisition
     if (acquisition && !acquisition.renewals.timer) this.#startRenewals(acquisition)
     if (acquisition && this.#settings.clock.monotonic() - acquisition.confirmedAt >= CONFIRMATION_VALID_MS)
@@ -280,6 +283,7 @@ export class RequestLock {
     this.#mergesWrites ||= !this.#wasWriteRejected && !this.#withLockCalls.isBusy
   }
 
+  /** Gives the lock up at once. The result resolves when the shard's owner knows that. */
   #release(): MaybePromise<void> {
     const acquisition = this.#acquisition
     if (acquisition) {

@@ -76,6 +76,7 @@ export interface SessionOwner {
   lastingId(): string
   /** True if the value is the session's id. If the last read of the id has reserved it, that is undone. */
   takeBackId(value: unknown): boolean
+  /** Renews the session in the background, if that is due. */
   touch(): void
   save(): Promise<void>
   reload(): Promise<void>
@@ -93,7 +94,10 @@ export const answer = (operation: Promise<void>, callback: Callback | undefined)
   return operation
 }
 
-/** Not a private field, which a proxy of the session would hide. It holds a function, which no deep copy enters. */
+/**
+ * The property that links a session object to its owner. It is no private field, because a proxy of the session would
+ * hide that. Its value is a function, because no deep copy enters one.
+ */
 const OWNER = Symbol('sojourn.owner')
 
 /** The base class of session objects. Its own properties are the data, and adapters add members in subclasses. */
@@ -102,7 +106,7 @@ export class BaseSession {
     Object.defineProperty(this, OWNER, { value: () => owner, configurable: true })
   }
 
-  /** Returns undefined for a session of other middleware. */
+  /** Returns the owner of a session object, or undefined for a session of other middleware. */
   static ownerOf(session: unknown): SessionOwner | undefined {
     return (session as { readonly [OWNER]?: () => SessionOwner } | null | undefined)?.[OWNER]?.()
   }
@@ -112,7 +116,7 @@ export class BaseSession {
     return data
   }
 
-  /** True if a stored field `flash` may hold messages of connect-flash, which `session.flash()` then takes over. */
+  /** True if a stored field `flash` may have messages of connect-flash, which `session.flash()` then takes over. */
   static readonly adoptsFlash: boolean = false
 
   /** Returns true if this request uses a library that keeps its messages in the field `flash`. */
@@ -148,8 +152,10 @@ export class BaseSession {
   }
 
   regenerate(...args: [keep?: readonly string[] | Callback, callback?: Callback]) {
-    const [keep = [], callback] = Array.isArray(args[0]) ? args : [[], args[0]]
-    return answer(ownerOf(this).destroy(keep as readonly string[]), callback as Callback | undefined)
+    const hasList = Array.isArray(args[0])
+    const keep = hasList ? (args[0] as readonly string[]) : []
+    const callback = hasList ? args[1] : (args[0] as Callback | undefined)
+    return answer(ownerOf(this).destroy(keep), callback)
   }
 
   remember(duration: Duration | false) {
@@ -173,7 +179,7 @@ const setField = (session: object, key: string, value: unknown): void => {
   Object.defineProperty(session, key, ordinaryField(value))
 }
 
-/** Maps each `session.flash` proxy (see `methodWithFields`) to the plain object that holds its fields. */
+/** Maps each `session.flash` proxy (see `methodWithFields`) to the plain object with its fields. */
 const flashFields = new WeakMap<object, Fields>()
 
 /** Returns the value of `session.flash`. @param stored messages that connect-flash left in the field `flash` */
@@ -212,6 +218,7 @@ const VISITORS_WITH_MEMBER = new Map([
   ['handle', 'every visitor with any data'],
 ])
 
+/** Warns that a field of the app has the name of a member. In production, `id` and `handle` count as unsafe. */
 const warnOfField = (session: object, key: string, field: unknown): void => {
   if (typeof field === 'function' || (key === 'flash' && hasFlashField(session))) return
   const remedy = `give the middleware the option fields: ['${key}']`
@@ -301,6 +308,7 @@ export const createAppSession = (
   return session as unknown as AppSession
 }
 
+/** Puts a stored field into a session object that has a member of the same name. */
 const setMemberField = (Session: SessionClass, owner: SessionOwner, session: object, key: string, value: unknown) => {
   const isDeclared = owner.settings.fields.includes(key)
   if (key === 'flash' && Session.adoptsFlash && isFlashMessages(value) && !isDeclared)
@@ -319,7 +327,7 @@ const defineFlashAccessor = (session: object, messages: FlashMessages): void => 
   })
 }
 
-/** For an adapter whose framework's usual library takes a lifetime from the field `maxAge`. */
+/** Warns of the field `maxAge`, from which koa-session takes a lifetime. Here, it is only data. */
 export const warnOfMaxAge = (session: { readonly maxAge?: unknown } | null | undefined): void => {
   if (session?.maxAge !== undefined)
     warnOnce(

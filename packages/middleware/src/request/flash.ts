@@ -7,7 +7,7 @@ import { isPlainObject, type Random } from '@sojourn/core/internal'
 import { type Fields, ordinaryField } from '../snapshots/unread-fields.js'
 
 const FLASH_FIELD = '_flash'
-/** A message's key is its time in base 36 plus a random suffix, so keys sort by time. */
+/** The length of the time in a message's key. The time is in base 36, and a random suffix follows, so keys sort by time. */
 const TIME_CHARS = 9
 const RANDOM_BYTES = 6
 
@@ -52,6 +52,7 @@ export const takeFlash = (data: Fields, kind: string): unknown[] => {
 /** Returns the kinds that have or have had messages. */
 export const flashKinds = (data: Fields): string[] => Object.keys(objectFieldOf(data, FLASH_FIELD) ?? {})
 
+/** The properties of a function that stay available when it also acts as an object. */
 const FUNCTION_METHODS = new Set<unknown>(['call', 'apply', 'bind'])
 
 /**

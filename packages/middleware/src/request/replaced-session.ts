@@ -1,5 +1,5 @@
 /**
- * Keeps the old session object working after `regenerate` or `destroy`, because the app may still hold it. Its fields
+ * Keeps the old session object working after `regenerate` or `destroy`, because the app may still use it. Its fields
  * stay readable, since Passport copies them. Writes are forwarded to the new session, as in this handler:
  *
  *     await session.regenerate()
@@ -10,6 +10,7 @@ import { type Data, mutableCopy, sameValue } from '@sojourn/core/internal'
 import { snapshotOf } from '../snapshots/snapshot.js'
 import { type Fields, ordinaryField } from '../snapshots/unread-fields.js'
 
+/** The session that has taken the old object's place. */
 export interface NextSession {
   /** Returns the session that receives the writes. Undefined after a logout, which no write may undo. */
   session(): Fields | undefined
@@ -21,14 +22,14 @@ export interface NextSession {
 
 export class ReplacedSession {
   readonly #oldSession: Fields
-  readonly #successor: NextSession
+  readonly #next: NextSession
   readonly #fields: Map<string, unknown>
   /** Copies of the objects that the app has read since the replacement, to detect changes inside them. */
   readonly #snapshots = new Map<string, Data>()
 
-  constructor(object: Fields, successor: NextSession) {
+  constructor(object: Fields, next: NextSession) {
     this.#oldSession = object
-    this.#successor = successor
+    this.#next = next
     this.#fields = new Map(Object.entries(object))
     // Existing fields get setters, because comparing values would miss a login under the same user name.
     for (const key of this.#fields.keys()) this.#interceptField(key)
@@ -38,6 +39,7 @@ export class ReplacedSession {
     Object.setPrototypeOf(object, new Proxy(Object.create(Object.getPrototypeOf(object)), { set }))
   }
 
+  /** Replaces a field of the old object with a getter and a setter. */
   #interceptField(key: string): true {
     const replaced = this
     Object.defineProperty(this.#oldSession, key, {
@@ -56,7 +58,10 @@ export class ReplacedSession {
     return true
   }
 
-  /** Libraries give a clone the old object's prototype or accessors. Filling it must not log the old user in again. */
+  /**
+   * Returns true for a clone, to which a library has given the old object's prototype or accessors. Its writes are not
+   * forwarded, because filling it would log the old user in again.
+   */
   #isClone(receiver: object): boolean {
     return receiver !== this.#oldSession && !types.isProxy(receiver)
   }
@@ -65,6 +70,7 @@ export class ReplacedSession {
     return this.#isClone(receiver) ? Reflect.defineProperty(receiver, key, ordinaryField(value)) : this.#set(key, value)
   }
 
+  /** Returns a field. The app may change an object in place, so a copy is kept to compare it with. */
   #get(key: string): unknown {
     const value = this.#fields.get(key)
     if (typeof value === 'object' && !this.#snapshots.has(key)) this.#snapshots.set(key, this.#snapshotField(key))
@@ -75,10 +81,11 @@ export class ReplacedSession {
     return snapshotOf({ [key]: this.#fields.get(key) }).data
   }
 
+  /** Sets a field in the old object and in the new session. */
   #set(key: string, value: unknown): true {
-    const session = this.#successor.session()
+    const session = this.#next.session()
     if (session) session[key] = value
-    else this.#successor.onDropped()
+    else this.#next.onDropped()
     this.#fields.set(key, value)
     this.#snapshots.delete(key)
     return this.#interceptField(key)
@@ -86,7 +93,7 @@ export class ReplacedSession {
 
   /** Forwards the writes that no setter sees: deleted fields, and changes inside an object. */
   forwardChanges(): void {
-    const session = this.#successor.session()
+    const session = this.#next.session()
     for (const [key, value] of this.#fields) {
       if (!Object.hasOwn(this.#oldSession, key)) {
         this.#fields.delete(key)
@@ -96,8 +103,8 @@ export class ReplacedSession {
         if (sameValue(copy, this.#snapshots.get(key))) continue
         this.#snapshots.set(key, copy)
         // The app changed a nested value. Forward it only if that overwrites nothing, and restores no login.
-        if (session && !Object.hasOwn(session, key) && this.#successor.isSafeToForward(copy)) session[key] = value
-        else this.#successor.onDropped()
+        if (session && !Object.hasOwn(session, key) && this.#next.isSafeToForward(copy)) session[key] = value
+        else this.#next.onDropped()
       }
     }
   }

@@ -22,23 +22,24 @@ import {
 } from '@sojourn/core/internal'
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
 import type { IncomingRequest } from '../cookies/other-sites.js'
-import { type Lockable, sectionLockOf, sessionEnded, writesAllFields } from '../locks/lockable.js'
+import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js'
+import { writeUnderLock } from '../locks/locked-write.js'
 import { RequestLock } from '../locks/request-lock.js'
 import type { MiddlewareSettings } from '../options.js'
-import { Saver, type SaverContext, type SessionToEnd } from '../saving/saver.js'
+import { reportDrop } from '../saving/drops.js'
+import { SaveQueue, type SessionToEnd } from '../saving/save-queue.js'
+import { Saver, type SaverContext } from '../saving/saver.js'
+import { ENDED, type RequestSessionState } from '../saving/session-state.js'
 import { decodeUserAgent } from '../saving/subject.js'
-import { reportDrop, type SaveOrder, saveInOrder } from '../saving/tracking.js'
-import { ENDED, type RequestSessionState } from '../saving/write-choice.js'
-import { hasSameData, overwritesAChange, refreshFields, Sources, snapshotOf } from '../snapshots/snapshot.js'
-import { getSession, type OpenSessions, retryIfResponseLost } from '../store/store-calls.js'
+import { refreshFields } from '../snapshots/refresh.js'
+import { hasSameData, Sources, snapshotOf } from '../snapshots/snapshot.js'
+import { getSession, type OpenSessions } from '../store/store-calls.js'
 import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
 import { ReplacedSession } from './replaced-session.js'
 
 const CLOSED_TEXT = 'changes were dropped: a handler was still running when the sessions were closed'
 
-const NO_ENDS: readonly SessionToEnd[] = []
-
-/** Bounds the old session objects that a long-lived WebSocket accumulates. Evicted ones still forward assignments. */
+/** The most old session objects that a request keeps, as a WebSocket can gather many. Others still forward assignments. */
 const MAX_REPLACED = 8
 
 /** Attaches the session object to the request, and its successor after `destroy`. Without it, the object is reused. */
@@ -62,11 +63,14 @@ export class RequestSession implements SessionOwner, SaverContext {
   readonly sessions: OpenSessions
   readonly settings: MiddlewareSettings
   readonly request: IncomingRequest
+  readonly queue: SaveQueue
+  /** The session that the request came with. */
   readonly found: Session | undefined
   readonly #options: RequestSessionOptions
   readonly #browserCookies: BrowserCookies
-  readonly #saveOrder: SaveOrder = { saving: undefined }
+  /** Saves the current session. `destroy` and `regenerate` replace it. */
   #saver: Saver
+  /** The object that the app sees. */
   #session: AppSession
   /** The session objects that `regenerate` and `destroy` have replaced. */
   #replacedSessions: readonly ReplacedSession[] | undefined
@@ -76,8 +80,6 @@ export class RequestSession implements SessionOwner, SaverContext {
   #endedId: string | undefined
   /** The last result of {@link lastingId}, and whether that call was the one that reserved it. */
   #lastIdRead: { readonly id: string; readonly hasReserved: boolean } | undefined
-  /** The sessions that could not be ended, at most one for each logout and login. The next save retries them. */
-  #failedEnds = NO_ENDS
   /** True if a save reserves the session's id before it starts, so that {@link closeAhead} can put it in the cookie. */
   #assignsIdsEarly = false
   /** True once the response's cookies are final. */
@@ -85,11 +87,12 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   constructor(options: RequestSessionOptions) {
     const { sessions, settings, request, state, expose } = options
-    this.#saver = new Saver(this, state)
-    const found = this.#saver.live
     this.sessions = sessions
     this.settings = settings
     this.request = request
+    this.queue = new SaveQueue(sessions)
+    this.#saver = new Saver(this, state)
+    const found = this.#saver.live
     this.found = found
     this.#options = options
     this.#browserCookies = new BrowserCookies(settings, options, found)
@@ -103,14 +106,16 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Makes this state the base that the next save is compared with, and returns the app's object for it. */
   #sessionObjectOf(found: Session, reused?: object): AppSession {
     const { Session } = this.#options
-    const [data, sources] = [Session.visible(fieldsOf(found)), new Sources()]
+    const data = Session.visible(fieldsOf(found))
+    const sources = new Sources()
     this.#saver.base = { data, sources }
     return createAppSession(Session, this, data, reused, sources.add)
   }
 
-  /** Starts a new session with some fields of the previous one. */
+  /** Gives the app a new session object, with the listed fields of the previous one. */
   #replaceSessionObject(keep: readonly string[]): void {
-    const [{ Session, expose }, previous] = [this.#options, this.#session]
+    const { Session, expose } = this.#options
+    const previous = this.#session
     const keptFields = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
     // An object that the app has frozen stays as it is, and must not prevent the logout.
     const isChangeable = Object.isExtensible(previous)
@@ -132,6 +137,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#session = createAppSession(this.#options.Session, this, { ...fields })
   }
 
+  /** Takes over the changes that the app has made to session objects from before a `regenerate`. */
   #forwardReplacedChanges(): void {
     if (this.#replacedSessions) for (const replaced of this.#replacedSessions) replaced.forwardChanges()
   }
@@ -150,9 +156,9 @@ export class RequestSession implements SessionOwner, SaverContext {
     return !hasSameData(this.#session, this.#saver.base.data)
   }
 
-  /** True if a save has given the session an id that the browser does not have yet. */
+  /** True if a save has given the session an id that the browser does not have yet, or may have done so. */
   get hasNewId(): boolean {
-    return this.id !== undefined && this.id !== this.found?.id
+    return this.id !== undefined && (this.id !== this.found?.id || this.#saver.ids.inDoubt !== undefined)
   }
 
   get handle() {
@@ -162,21 +168,20 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Returns the id that the browser will have after this request. */
   lastingId(): string {
     this.#forwardReplacedChanges()
-    const saver = this.#saver
-    const { data } = saver.base
-    const isUnchanged = hasSameData(this.#session, data)
+    const { ids, base, state } = this.#saver
+    const isUnchanged = hasSameData(this.#session, base.data)
     // A logger that reads the id after a logout must not cause a new session to be stored.
-    if (this.#endedId && saver.state === ENDED && !saver.hasReservedId && isUnchanged) return this.#endedId
-    const hadReservedId = saver.hasReservedId
-    const id = saver.idFor(isUnchanged ? data : snapshotOf(this.#session).data)
-    this.#lastIdRead = { id, hasReserved: !hadReservedId && saver.hasReservedId }
+    if (this.#endedId && state === ENDED && !ids.hasReserved && isUnchanged) return this.#endedId
+    const hadReserved = ids.hasReserved
+    const id = ids.idFor(isUnchanged ? base.data : snapshotOf(this.#session).data)
+    this.#lastIdRead = { id, hasReserved: !hadReserved && ids.hasReserved }
     return id
   }
 
   takeBackId(value: unknown): boolean {
     const read = this.#lastIdRead
     if (typeof value !== 'string' || ![read?.id, this.id, this.#endedId].includes(value)) return false
-    if (read?.hasReserved && read.id === value) this.#saver.releaseReservedId()
+    if (read?.hasReserved && read.id === value) this.#saver.ids.releaseUntaken()
     return true
   }
 
@@ -213,20 +218,21 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Renews the session in the background, if that is due. */
   touch(): void {
-    const renewal = rejectOnThrow(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
+    const renewal = rejectOnThrow(() => this.queue.run(() => this.#saver.renew(false)))
     if (types.isPromise(renewal)) renewal.catch(() => {})
   }
 
-  /** For the handshake of a socket. No cookie can follow it, so a stored session must keep its id. */
+  /** Marks the request as the handshake of a socket. No cookie can follow it, so a stored session must keep its id. */
   withoutResponse(): void {
     this.#isClosed = this.found !== undefined
   }
 
-  /** Waits for the renewal at the start of the request, for frameworks that may never call {@link close}. */
+  /** Waits for the running saves, such as the first renewal, where a framework may never call {@link close}. */
   async renew(): Promise<void> {
-    await this.#saveOrder.saving
+    await this.queue.saving
   }
 
+  /** Implements `session.save()`. */
   async save(): Promise<void> {
     // After the headers, an unchanged session would not be renewed.
     if (this.#isClosed) this.touch()
@@ -240,28 +246,39 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#options.send?.(this.#responseCookies())
   }
 
+  /** Implements `session.reload()`, which discards unsaved changes. @throws SESSION_NOT_FOUND */
   async reload(): Promise<void> {
-    await this.#saveOrder.saving
-    const [saver, { id }] = [this.#saver, this]
-    const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
+    await this.queue.saving
+    const saver = this.#saver
+    const found = await this.#readAgain()
     if (found === undefined || saver !== this.#saver)
       throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
-    saver.stored(found)
-    // Refill the same object, because the app may hold it, as the handler of a socket does.
+    // Refill the same object, because the app may still use it, as the handler of a socket does.
     this.#session = this.#sessionObjectOf(found, Object.isExtensible(this.#session) ? this.#session : undefined)
     this.#options.expose?.(this.#session)
   }
 
+  /** Reads the stored session again, and gives it to the present saver. Returns undefined if there is none. */
+  async #readAgain(): Promise<Session | undefined> {
+    const saver = this.#saver
+    const { id } = this
+    const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
+    if (found) saver.stored(found)
+    return found
+  }
+
+  /** Returns the operations with which `withLock` works on this session. */
   lockable(): Lockable {
-    const { lock, send, Session } = this.#options
+    const { lock, send } = this.#options
     return {
       request: this,
       sessions: this.sessions,
       settings: this.settings,
-      heldLock: lock,
+      requestLock: lock,
       newLock: async () => {
-        await this.#saveOrder.saving
-        const [sessions, { handle }] = [await this.sessions(), this]
+        await this.queue.saving
+        const sessions = await this.sessions()
+        const { handle } = this
         return handle === undefined ? undefined : new RequestLock(sessions, handle, this.settings, {})
       },
       save: async () => {
@@ -271,32 +288,40 @@ export class RequestSession implements SessionOwner, SaverContext {
         if (id !== this.id) send?.(this.#responseCookies())
       },
       hasEnded: () => this.#saver.state.name === 'displaced',
-      refresh: (dropsEdits) =>
-        saveInOrder(this.#saveOrder, async () => {
-          const [saver, { id }] = [this.#saver, this]
-          const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
-          if (found === undefined || saver !== this.#saver) throw sessionEnded()
-          const data = Session.visible(found.data)
-          saver.stored(found)
-          saver.base = refreshFields(this.#session, dropsEdits ? snapshotOf(this.#session) : saver.base, data)
-          return saver.base.data === data
-        }),
+      refresh: (dropsEdits) => this.queue.run(() => this.#refresh(dropsEdits)),
     }
   }
 
-  /** Ends the session. The object is replaced synchronously, because apps often respond without awaiting this. */
+  /** Implements {@link Lockable.refresh}. */
+  async #refresh(dropsEdits: boolean): Promise<boolean> {
+    const saver = this.#saver
+    const found = await this.#readAgain()
+    if (found === undefined || saver !== this.#saver) throw sessionEnded()
+    const data = this.#options.Session.visible(found.data)
+    saver.base = refreshFields(this.#session, dropsEdits ? snapshotOf(this.#session) : saver.base, data)
+    return saver.base.data === data
+  }
+
+  /**
+   * Ends the session. The object is replaced synchronously, because apps often respond without awaiting this.
+   * @param keep given by `regenerate`: the names of the fields that the next session keeps
+   */
   async destroy(keep?: readonly string[]): Promise<void> {
     const previousSaver = this.#saver
-    if (!keep) this.#options.lock?.destroyed()
-    this.#endedId = keep ? undefined : (this.id ?? this.#endedId ?? previousSaver.idFor(previousSaver.base.data))
+    const isRegenerated = keep !== undefined
+    if (!isRegenerated) this.#options.lock?.destroyed()
+    this.#endedId = isRegenerated
+      ? undefined
+      : (this.id ?? this.#endedId ?? previousSaver.ids.idFor(previousSaver.base.data))
     this.#forwardReplacedChanges()
-    this.#isRegenerated = keep !== undefined
+    this.#isRegenerated = isRegenerated
     this.#replaceSessionObject(keep ?? [])
     this.#saver = new Saver(this, ENDED)
-    if (keep) this.#saver.idleTimeout = previousSaver.idleTimeout
-    this.#browserCookies.onLogout(keep !== undefined)
-    const ending = saveInOrder(this.#saveOrder, () =>
-      this.#endSessions({ state: previousSaver.state, reason: 'logout' }, ...this.#otherCookies(keep !== undefined)),
+    if (isRegenerated) this.#saver.idleTimeout = previousSaver.idleTimeout
+    this.#browserCookies.onLogout(isRegenerated)
+    // The previous saver's state is read only when the earlier saves are done, because they may change its id.
+    const ending = this.queue.run(() =>
+      this.queue.endAll([{ state: previousSaver.state, reason: 'logout' }, ...this.#otherCookies(isRegenerated)]),
     )
     try {
       this.#options.send?.(this.#responseCookies())
@@ -305,7 +330,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     }
   }
 
-  /** A cookie that another one hides, or whose session looks expired to a wrong clock, could open it after a logout. */
+  /**
+   * Returns the sessions of the request's other cookies, which a logout ends, too. Otherwise, one of them could open a
+   * session afterwards: if this one has hidden it, or if it only looked expired to a wrong clock.
+   */
   #otherCookies(isRegenerated: boolean): SessionToEnd[] {
     const { values } = this.#options
     const foundAt = values.findIndex(({ id }) => id === this.found?.id)
@@ -315,62 +343,30 @@ export class RequestSession implements SessionOwner, SaverContext {
     return others.map(({ id }) => ({ state: { name: 'away', find: () => ({ id }) }, reason: 'logout' }))
   }
 
-  /** Ends a stored session. If that fails, the next save retries it. */
-  async end(end: SessionToEnd): Promise<void> {
-    const { state, reason } = end
-    try {
-      const found = state.name === 'away' ? await state.find() : state.name === 'live' ? state.stored : undefined
-      if (!found) return
-      const sessions = await this.sessions()
-      const wasLive = await retryIfResponseLost(() => sessions.end(found.id, { reason }))
-      // A step-up may have changed the id meanwhile. Only a user's logout follows it: a visitor must not end a login.
-      if (!wasLive && reason === 'logout' && state.name === 'live' && state.stored.subject !== undefined)
-        await sessions.endHandle(state.stored.handle, { reason })
-    } catch (error) {
-      this.#failedEnds = [...this.#failedEnds, end]
-      throw error
-    }
-  }
-
-  /** Ends these sessions, and retries those that an earlier attempt failed to end. */
-  #endSessions(...newEnds: SessionToEnd[]): MaybePromise<void> {
-    const ends = [...this.#failedEnds, ...newEnds]
-    if (ends.length === 0) return
-    this.#failedEnds = NO_ENDS
-    return Promise.all(ends.map((end) => this.end(end))).then(() => {})
-  }
-
   /** Writes the changes, or only renews the session if there are none. @param isLate true after the headers */
   #save(sessionObject: object, isLate: boolean): MaybePromise<void> {
     this.#forwardReplacedChanges()
     const saver = this.#saver
     // After the headers, a renewal is needed only to store an idle timeout that the app has set.
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewBeforeResponse(saver))
-    const isIdle = this.#saveOrder.saving === undefined && this.#failedEnds.length === 0
-    if (isIdle && !saver.hasReservedId && hasSameData(sessionObject, saver.base.data))
-      return saveInOrder(this.#saveOrder, renew)
+    const { isIdle } = this.queue
+    if (isIdle && !saver.ids.hasReserved && hasSameData(sessionObject, saver.base.data)) return this.queue.run(renew)
     const next = snapshotOf(sessionObject, undefined, saver.base)
-    if (this.#assignsIdsEarly && Object.keys(next.data).length > 0) saver.idFor(next.data)
-    const id = saver.useReservedId(next.data)
-    // Compare again when this save's turn comes, because the saves before it may have stored the same data.
-    const write = () =>
-      !id && (isLate || !isIdle) && hasSameData(next.data, saver.base.data)
-        ? renew()
-        : this.#writeUnderLock(saver, next.data, () => saver.write(next, id, isLate))
-    return saveInOrder(this.#saveOrder, () => andThen(this.#endSessions(), write))
+    if (this.#assignsIdsEarly && Object.keys(next.data).length > 0) saver.ids.idFor(next.data)
+    const id = saver.ids.takeReserved(next.data)
+    return this.queue.write(() => {
+      // Compare again when this save's turn comes, because the saves before it may have stored the same data.
+      const isStored = !id && (isLate || !isIdle) && hasSameData(next.data, saver.base.data)
+      return isStored ? renew() : this.#writeUnderLock(saver, next.data, () => saver.write(next, id, isLate))
+    })
   }
 
-  /** Runs a write under the request's lock, if it has one for this session. */
+  /** Runs a write under the lock of `withLock` or of the whole request, if there is one. */
   #writeUnderLock(saver: Saver, next: Data, write: () => MaybePromise<void>): MaybePromise<void> {
-    const [{ Session }, { live }, lock] = [this.#options, saver, sectionLockOf(this) ?? this.#options.lock]
-    if (!lock || live?.handle !== lock.handle) return write()
-    const hasConflict = async () => {
-      const sessions = await this.sessions()
-      const found = await getSession(sessions, live.id)
-      const writesAll = writesAllFields(sessions, this.settings.atomic)
-      return found !== undefined && overwritesAChange(saver.base.data, next, Session.visible(found.data), writesAll)
-    }
-    return lock.write(hasConflict, write)
+    const lock = sectionLockOf(this) ?? this.#options.lock
+    if (lock === undefined) return write()
+    const appFieldsOf = (data: Data) => this.#options.Session.visible(data)
+    return writeUnderLock(lock, { context: this, saver, next, appFieldsOf }, write)
   }
 
   /** Releases the lock for the session's next request. Never rejects. */
@@ -402,7 +398,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     return saved
   }
 
-  /** Before a cookie is resent, confirms that its id is still live. A stale id could overwrite a login's cookie. */
+  /** Renews the session. If its cookie will be resent, confirms its id, as a stale one could overwrite a login's cookie. */
   #renewBeforeResponse(saver: Saver): MaybePromise<void> {
     return saver.renew(saver.live !== undefined && this.#browserCookies.needsUpdate(saver.live))
   }
@@ -428,8 +424,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     }
   }
 
+  /** Returns the `Set-Cookie` headers that bring the browser up to date with the saves so far. */
   #responseCookies(): readonly string[] {
-    const { state, live, base, hasWritten, inDoubt } = this.#saver
+    const { state, live, base, hasWritten } = this.#saver
+    const { inDoubt } = this.#saver.ids
     if (live && live.id === inDoubt?.id) return this.#browserCookies.issueBoth(inDoubt.nextId, live)
     // A shortcut for most responses, which set no cookie.
     if (live && !hasWritten && !this.#browserCookies.needsUpdate(live)) return NO_COOKIES
@@ -462,11 +460,12 @@ export class RequestSession implements SessionOwner, SaverContext {
   closeAhead(current: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
     const saved = this.#saveAndUnlock(current)
     if (!types.isPromise(saved) || current === null) return { cookies: this.#responseCookies(), saved }
-    const [saver, { data }] = [this.#saver, snapshotOf(current)]
+    const saver = this.#saver
+    const { data } = snapshotOf(current)
     const willCreate = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
     // The cookie changes if the save gives the session a new id, or a new idle timeout.
-    if (saver.hasReservedId && (willCreate || saver.live))
-      return { cookies: this.#issueBeforeSave(saver.idFor(data), this.idleTimeoutMs, data), saved }
+    if (saver.ids.hasReserved && (willCreate || saver.live))
+      return { cookies: this.#issueBeforeSave(saver.ids.idFor(data), this.idleTimeoutMs, data), saved }
     if (saver.live && saver.idleTimeout !== undefined)
       return { cookies: this.#issueBeforeSave(saver.live.id, this.idleTimeoutMs, data), saved }
     return { cookies: this.#responseCookies(), saved }

@@ -1,15 +1,19 @@
-/** Runs a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. */
+/**
+ * Runs a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. Frameworks that
+ * write to a Node.js response use `held-response.ts` instead.
+ */
 import type { ServerResponse } from 'node:http'
-import { isSojournError, type MaybePromise, warnOnce } from '@sojourn/core/internal'
+import { isSojournError, type MaybePromise, type SojournError, warnOnce } from '@sojourn/core/internal'
 import { makePrivate, shouldSkipCookies } from '../cookies/shared-caches.js'
 import type { SessionMiddleware } from '../middleware.js'
 import type { MiddlewareSettings } from '../options.js'
 import { type AppSession, BaseSession } from '../request/app-session.js'
 import type { RequestSession } from '../request/request-session.js'
 import { statusOf } from './error-status.js'
+import { addCookies } from './held-response.js'
 import { saveBeforeEnd, savingAtEnd } from './late-saves.js'
 
-/** Adds the cookies to a copy, because the app may return the same response object to all users. */
+/** Returns a response with the cookies. It is a copy, because the app may return the same response object to all users. */
 export const withCookies = (response: Response, cookies: readonly string[]): Response => {
   if (shouldSkipCookies(response.headers, cookies)) return response
   const copy = withBody(response, response.body)
@@ -21,11 +25,13 @@ export const withCookies = (response: Response, cookies: readonly string[]): Res
 const withBody = ({ status, statusText, headers }: Response, body: ReadableStream | null): Response =>
   new Response(body, { status, statusText, headers: new Headers(headers) })
 
-/** Describes how a framework holds the session of a request, and how its requests end. */
+/** Describes where a framework keeps the session of a request, and how its requests end. */
 export interface FrameworkBinding {
   /** The object that identifies the request across all its middleware. */
   readonly context?: object
   /** Returns the session as the app left it. Null ends the session, and another object replaces its data. */
+  finalSession?(): unknown
+  /** @deprecated Use `finalSession`. */
   held?(): unknown
   /** Replaces the 403 or 5xx response with which a session error is answered. */
   refused?(response: Response, error: Error): Response
@@ -66,7 +72,8 @@ export const respond = async (
     openSessions.set(context, [...outerSessions, requestSession])
     return (await runAndSave(requestSession, handler, binding)) as Response
   } catch (error) {
-    return refused(withCookies(refusal(error), requestSession?.failureCookies() ?? []), error as Error)
+    if (!isRefused(error)) return answerError(error, requestSession, binding)
+    return refused(withCookies(refusal(error), requestSession?.failureCookies() ?? []), error)
   } finally {
     openSessions.set(context, outerSessions)
     // Wait for the lock's release, because edge runtimes cancel calls that outlast the response.
@@ -75,15 +82,17 @@ export const respond = async (
   }
 }
 
+/** Runs the handler, saves the session, and returns the response with its cookies. */
 const runAndSave = async (
   opened: RequestSession,
   handler: Handler,
-  { held, server, isAnswer, sendCookies }: FrameworkBinding,
+  { held, finalSession = held, server, isAnswer, sendCookies }: FrameworkBinding,
 ): Promise<Response | undefined> => {
   const close = (isLate: boolean) => {
-    const finalSession = held ? ((held() ?? null) as object | null) : opened.session
+    const sessionObject = finalSession ? ((finalSession() ?? null) as object | null) : opened.session
     // Middleware with another cookie name may have put its own session there, which is not ours to save.
-    return opened.close((BaseSession.ownerOf(finalSession) ?? opened) === opened ? finalSession : undefined, isLate)
+    const isOurs = (BaseSession.ownerOf(sessionObject) ?? opened) === opened
+    return opened.close(isOurs ? sessionObject : undefined, isLate)
   }
   let response: Response | undefined
   try {
@@ -92,42 +101,82 @@ const runAndSave = async (
     if (isAnswer?.(thrown)) {
       const replacement = sendCookies!(await close(false), thrown)
       if (replacement) return replacement
-    } else if (opened.hasChanges || opened.hasNewId || (held && held() !== opened.session))
-      reportUnsaved(opened.settings)
+    } else {
+      // The app may not have awaited its `save`, which can give the session a new id.
+      await opened.renew()
+      if (opened.hasChanges || (finalSession && finalSession() !== opened.session)) reportUnsaved(opened.settings)
+    }
     throw thrown
   }
   const cookies = await close(false)
   // After a WebSocket upgrade, Deno returns a response that cannot be copied, and Bun returns none.
   if (!response?.headers || response.status < 200) return sendCookies?.(cookies) ?? response
-  const { outgoing } = Object(server) as { readonly outgoing?: ServerResponse }
-  if (typeof outgoing?.on === 'function') saveBeforeEnd(outgoing, () => close(true))
-  else if (response.body?.locked === false)
-    response = withBody(
-      response,
-      savingAtEnd(response.body, () => close(true)),
-    )
+  const saveLate = () => close(true)
+  const nodeResponse = nodeResponseOf(server)
+  if (nodeResponse) saveBeforeEnd(nodeResponse, saveLate)
+  else if (response.body?.locked === false) response = withBody(response, savingAtEnd(response.body, saveLate))
   return withCookies(response, cookies)
+}
+
+/** Returns the Node.js response in a server's bindings, as @hono/node-server passes them. */
+const nodeResponseOf = (server: unknown): ServerResponse | undefined => {
+  const { outgoing } = Object(server) as { readonly outgoing?: ServerResponse }
+  return typeof outgoing?.on === 'function' ? outgoing : undefined
 }
 
 const reportUnsaved = ({ onDropped }: MiddlewareSettings): void => {
   warnOnce(
     'SOJOURN_DROPPED_UNSAVED',
-    'changes were dropped: a handler changed the session, and then threw an error. To keep them, catch it and return a response. onDropped reports each case',
+    'changes were dropped: a handler changed the session, and then threw an error. To keep them, call save() first, or catch the error and return a response. onDropped reports each case',
   )
   onDropped?.('late')
 }
+
+/**
+ * Handles an error of the app. Usually, it goes on to the server, which answers it.
+ *
+ * But if the request has already saved a login, the old id is gone, and the browser must get the new one. So the cookie
+ * is attached to the server's response. If the server does not show that, the error is logged and answered here.
+ * @throws the error, if the server is to answer it
+ */
+const answerError = (
+  error: unknown,
+  opened: RequestSession | undefined,
+  { server, isAnswer }: FrameworkBinding,
+): Response => {
+  const cookies = opened?.failureCookies() ?? []
+  // A thrown answer has got its cookies from `sendCookies`, unless the error is that of its save.
+  const hasCookies = isAnswer?.(error) && !isSojournError(error)
+  if (hasCookies || !opened?.hasNewId || cookies.length === 0) throw error
+  if (error instanceof Response) throw withCookies(error, cookies)
+  const nodeResponse = nodeResponseOf(server)
+  if (nodeResponse?.headersSent === false) {
+    addCookies(nodeResponse, cookies)
+    throw error
+  }
+  console.error(error)
+  return withCookies(new Response(null, { status: errorStatusOf(error) }), cookies)
+}
+
+/** Returns the status of an error's response. As in Express, an error can name its own. */
+const errorStatusOf = (error: unknown): number => {
+  const { status } = Object(error) as { readonly status?: unknown }
+  return Number.isInteger(status) && Number(status) >= 400 && Number(status) <= 599 ? Number(status) : 500
+}
+
+/** Returns true for a cross-site write, or an outage of the session store. */
+const isRefused = (error: unknown): error is SojournError =>
+  isSojournError(error) && (error.code === 'CSRF_REFUSED' || statusOf(error) > 500)
 
 /**
  * Returns the error response for a cross-site write, or for an outage of the session store.
  * @throws any other error, which is a fault of the app
  */
 export const refusal = (error: unknown): Response => {
-  if (!isSojournError(error)) throw error
-  const status = statusOf(error)
-  const isForged = error.code === 'CSRF_REFUSED'
-  if (!isForged && status <= 500) throw error
-  const message = isForged
-    ? 'The request comes from another site. The options origins and checkOrigin can allow it'
-    : 'Sessions are unavailable'
-  return Response.json({ error: error.code, message }, { status })
+  if (!isRefused(error)) throw error
+  const message =
+    error.code === 'CSRF_REFUSED'
+      ? 'The request comes from another site. The options origins and checkOrigin can allow it'
+      : 'Sessions are unavailable'
+  return Response.json({ error: error.code, message }, { status: statusOf(error) })
 }

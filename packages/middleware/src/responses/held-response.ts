@@ -18,13 +18,15 @@ const SENDING_METHODS = ['writeHead', 'flushHeaders', 'write', 'end'] as const
 /** Headers that describe the app's body, and must not be sent with an error response. */
 const BODY_HEADERS = ['content-encoding', 'content-length', 'content-disposition']
 
+/** The response's property with its `ResponseHold`. */
 const HOLD = Symbol('sojourn.hold')
 
 type Send = (...args: unknown[]) => unknown
 type SendingMethods = Record<(typeof SENDING_METHODS)[number], Send>
-/** `flush` is added by the compression middleware. */
+/** A response with replaced methods. The compression middleware adds `flush`. */
 type HeldResponse = ServerResponse & { [HOLD]?: ResponseHold; flush?: Send }
 
+/** Returns replacements for the sending methods, which pass each call to the response's hold. */
 const interceptorsOf = (holdOf: (response: HeldResponse) => ResponseHold) =>
   Object.fromEntries(
     SENDING_METHODS.map((name) => [
@@ -35,7 +37,7 @@ const interceptorsOf = (holdOf: (response: HeldResponse) => ResponseHold) =>
     ]),
   ) as unknown as SendingMethods
 
-/** All responses share these functions. Closures would give each response its own V8 hidden class, which is slow. */
+/** The replacements that all responses share. Closures would give each its own V8 hidden class, which is slow. */
 const INTERCEPTORS = interceptorsOf((response) => response[HOLD]!)
 
 type Method = keyof SendingMethods | 'flush'
@@ -52,6 +54,7 @@ const throwHeadersSent = (): never => {
   throw new HeadersSentError('Cannot set headers after they are sent to the client')
 }
 
+/** Returns true while the response's calls are queued. */
 const isHeld = (response: ServerResponse): boolean => response.setHeader === throwHeadersSent
 
 const nativeHeadersSent = (response: ServerResponse): boolean =>
@@ -61,6 +64,7 @@ const nativeHeadersSent = (response: ServerResponse): boolean =>
 export const hasSentHeaders = (response: ServerResponse): boolean =>
   isHeld(response) ? nativeHeadersSent(response) : response.headersSent
 
+/** Replaces the property `headersSent`, so that it is also true while a call is queued. */
 const HEADERS_SENT: PropertyDescriptor & ThisType<HeldResponse> = {
   configurable: true,
   get() {
@@ -80,8 +84,8 @@ const simulateHeadersSent = (response: HeldResponse, flush: Send): (() => void) 
 }
 
 /**
- * Express destroys the socket if a handler throws after it has responded. A held response must leave first, because it
- * may have the only cookie of a new id.
+ * Delays the destruction of a response's socket. Express destroys it if a handler throws after it has responded. A held
+ * response must leave first, because it may have the only cookie of a new id.
  * @returns a function that ends the delay
  */
 const delayDestroy = ({ socket, req }: ServerResponse): (() => void) | undefined => {
@@ -107,8 +111,9 @@ interface HoldOptions {
   readonly report: (error: unknown) => void
 }
 
+/** The states of a hold. A usual response goes from `open`, through `held` if its save takes time, to `released`. */
 type State =
-  /** The app has sent nothing yet. `saved` holds the cookies from `saveEarly`, if that was called. */
+  /** The app has sent nothing yet. `saved` has the cookies from `saveEarly`, if that was called. */
   | { readonly name: 'open'; readonly saved?: MaybePromise<Cookies> }
   /** The app's calls are queued until a save finishes. `bytes` counts the queued body, for backpressure. */
   | {
@@ -131,6 +136,7 @@ const OPEN: State = { name: 'open' }
 const STREAMING: State = { name: 'streaming' }
 const RELEASED: State = { name: 'released' }
 
+/** Intercepts the output of one response, and lets it through once the session is saved. */
 class ResponseHold {
   readonly #response: HeldResponse
   readonly #options: HoldOptions
@@ -175,23 +181,36 @@ class ResponseHold {
           ? this.#callAfterSave(this.#save(true), RELEASED, name, args)
           : this.#callOriginal(name, args)
       case 'held':
-        // Before version 1.8, compression repeats writeHead on each write until Node.js has created the headers.
-        if (name === 'writeHead' && state.calls.length > 0)
-          return args.length === 1 && args[0] === state.status ? response : throwHeadersSent()
-        state.calls.push([name, args])
-        if (name !== 'write') return response
-        state.bytes += Buffer.byteLength(args[0] as string)
-        state.needsDrain = !(state.bytes < response.writableHighWaterMark)
-        return !state.needsDrain
+        return this.#queueCall(state, name, args)
       case 'failed':
-        // An error handler sets a new status or a length. Any other call continues the app's body, and is dropped.
-        if (!state.isAppWriting || response.statusCode !== state.status || response.hasHeader('content-length'))
-          return this.#release({ name: 'answering' }, this.#options.cookies(), name, args)
-        state.isAppWriting = name !== 'end'
-        return this.#discardCall(name, args)
+        return this.#callAfterFailure(state, name, args)
       case 'answering':
         return response.writableEnded ? this.#discardCall(name, args) : this.#callOriginal(name, args)
     }
+  }
+
+  /** Queues a call until the save has finished, and returns what Node.js would. */
+  #queueCall(state: State & { name: 'held' }, name: Method, args: unknown[]): unknown {
+    const response = this.#response
+    // Before version 1.8, compression repeats writeHead on each write until Node.js has created the headers.
+    if (name === 'writeHead' && state.calls.length > 0)
+      return args.length === 1 && args[0] === state.status ? response : throwHeadersSent()
+    state.calls.push([name, args])
+    if (name !== 'write') return response
+    state.bytes += Buffer.byteLength(args[0] as string)
+    state.needsDrain = !(state.bytes < response.writableHighWaterMark)
+    return !state.needsDrain
+  }
+
+  /** Lets the call of an error handler through, and drops one that continues the app's own body. */
+  #callAfterFailure(state: State & { name: 'failed' }, name: Method, args: unknown[]): unknown {
+    const response = this.#response
+    // An error handler is recognized by a new status or a length.
+    const isErrorHandler =
+      !state.isAppWriting || response.statusCode !== state.status || response.hasHeader('content-length')
+    if (isErrorHandler) return this.#release({ name: 'answering' }, this.#options.cookies(), name, args)
+    state.isAppWriting = name !== 'end'
+    return this.#discardCall(name, args)
   }
 
   #callOriginal(name: Method, args: unknown[]): unknown {
@@ -224,7 +243,7 @@ class ResponseHold {
     return this.intercept(name, remainingArgs)
   }
 
-  /** A stream that fails, or whose client leaves, may never call `end`, or call it before its handler is done. */
+  /** Saves when a stream fails or its client leaves. It may then never call `end`, or call it too early. */
   #saveIfAborted(): void {
     const save = () => this.#failure ?? this.#save(true)
     const onClose = () => this.#state === STREAMING && void saveAfterAbort(save, this.#options.report)
@@ -326,6 +345,7 @@ export const holdResponse = (
   return () => hold.saveEarly()
 }
 
+/** Gives the headers of a Node.js response the interface of Fetch's `Headers`. */
 export const headersOf = (response: ServerResponse): ResponseHeaders => ({
   get: (name) => response.getHeader(name)?.toString() ?? null,
   set: (name, value) => response.setHeader(name, value),

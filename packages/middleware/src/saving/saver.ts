@@ -1,20 +1,26 @@
 /**
- * Saves one request's data to one session, and follows that session through logins (ADR 37). `RequestSession` calls it,
- * and it carries out the write that `chooseWrite` picks. After `destroy` or `regenerate`, the request gets a new saver.
+ * Saves one request's data to its session, and follows that session through logins and logouts (ADR 37, ADR 90).
+ *
+ * The middleware and `SojournStore` both save through this class, so a login is decided and carried out only here:
+ * 1. `login-change.ts` tells whether the data has a new user.
+ * 2. `write-choice.ts` picks the write.
+ * 3. `new-ids.ts` chooses the id.
+ * 4. `#elevate` gives the session that id, or `#copy` moves the data to a new session under it.
  */
+import { types } from 'node:util'
 import {
   andThen,
+  type Clock,
   type Data,
   isSojournError,
   LazySession,
   type MaybePromise,
-  newSessionId,
-  resolveId,
+  type Random,
   type Session,
+  SojournError,
+  sameInOrder,
   withContext,
-  withNewSecret,
 } from '@sojourn/core/internal'
-import type { MiddlewareSettings } from '../options.js'
 import { NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
 import {
   getSession,
@@ -23,77 +29,69 @@ import {
   retryIfResponseLost,
   touchSession,
 } from '../store/store-calls.js'
-import { isReauthenticated, loginIn, subjectIn } from './subject.js'
-import {
-  changeTracked,
-  createTracked,
-  type DropReason,
-  ownSuccessor,
-  reportDrop,
-  successorOf,
-  type Tracked,
-  writeTracked,
-} from './tracking.js'
-import { chooseWrite, ENDED, type RequestSessionState } from './write-choice.js'
-
-/** Data within this size and depth is assumed to fit the store's limits. Each field is charged `FIELD_BYTES` extra. */
-const SMALL_BYTES = 8_192
-const SMALL_DEPTH = 8
-const FIELD_BYTES = 16
+import { type DropReason, reportDrop } from './drops.js'
+import { type LoginChange, loginChangeBetween, userIn } from './login-change.js'
+import { NewIds } from './new-ids.js'
+import type { SaveQueue } from './save-queue.js'
+import { ENDED, idIn, type RequestSessionState } from './session-state.js'
+import { isSmall } from './small-data.js'
+import { type LoginOptions, loginIn } from './subject.js'
+import { ownSuccessor, successorOf } from './successor.js'
+import { changeTracked, createTracked, type Tracked, writeTracked } from './tracked-writes.js'
+import { chooseWrite, type IdChange } from './write-choice.js'
 
 /** A request that has renewed its session does not renew it again within this time. */
 const JUST_RENEWED_MS = 1_000
 
 const LOCAL_READ = { read: 'local' } as const
 
-/** A session to end, given as the state that the request had for it. */
-export interface SessionToEnd {
-  readonly state: RequestSessionState
-  readonly reason: 'logout' | 'rotated'
+/** The options that the middleware and `SojournStore` have in common. */
+export interface SaverSettings extends LoginOptions {
+  readonly counters: readonly string[]
+  readonly atomic: readonly string[]
+  readonly merge: readonly string[]
+  readonly onDropped?: ((reason: DropReason) => void) | undefined
+  readonly clock: Clock
+  readonly random: Random
 }
 
-/** The parts of a request that all its savers share. */
+/** The request that a saver works for. After `destroy` or `regenerate`, its next saver gets the same one. */
 export interface SaverContext {
-  readonly settings: MiddlewareSettings
+  readonly settings: SaverSettings
+  readonly sessions: OpenSessions
+  readonly queue: SaveQueue
   /** The session that the request came with. */
   readonly found: Session | undefined
-  readonly sessions: OpenSessions
+  /** The JSON pointer of an object that is rebuilt for each request, and so never counts as assigned. */
+  readonly rebuiltPointer?: string
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
-  /** Ends a session. If that fails, the request tries again before its response. */
-  end(end: SessionToEnd): Promise<void>
-}
-
-/** An id that the app read (`session.id`) before it was stored. The save must use it, as the app may rely on it. */
-interface ReservedId {
-  readonly id: string
-  user: string | undefined
-  /** True once a save has used the id. A later login needs a new one. */
-  isUsed: boolean
+  /** Called with SESSION_EXISTS if the id of a new session is or was in use. It may throw a more helpful error. */
+  onIdInUse?(error: SojournError): void
 }
 
 export class Saver implements Tracked {
   readonly #context: SaverContext
+  readonly ids: NewIds
   state: RequestSessionState
-  /** The data that the request read or last wrote. A save writes the differences from it. */
+  /** The data that the request has read or last written. A save writes the differences from it. */
   base: Snapshot = NO_DATA
   /** The idle timeout that the app has requested, in milliseconds, or 'default' to restore the store's. */
   idleTimeout: number | 'default' | undefined
+  /** True once a save has had something to write, even if it was dropped. */
   hasWritten = false
-  /** The change of id by a login whose answer never came. */
-  inDoubt: { readonly id: string; readonly nextId: string } | undefined
-  #reservedId: ReservedId | undefined
   #renewedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: SaverContext, state: RequestSessionState) {
     this.#context = context
     this.state = state
+    this.ids = new NewIds(this, context.settings)
   }
 
   /** Records the result of a read or write as the session's current state. */
   stored(stored: Session): void {
     this.state = { name: 'live', stored }
-    if (stored.id === this.#reservedId?.id) this.#reservedId = undefined
+    this.ids.release(stored.id)
   }
 
   /** The stored session, while it is live. */
@@ -106,42 +104,13 @@ export class Saver implements Tracked {
     return this.live ?? this.#context.found
   }
 
-  get hasReservedId(): boolean {
-    return this.#reservedId !== undefined
-  }
-
-  /** Forgets an id that the app turns out not to need, unless a save has used it. */
-  releaseReservedId(): void {
-    if (!this.#reservedId?.isUsed) this.#reservedId = undefined
-  }
-
   userIn(data: Data): string | undefined {
-    return subjectIn(data, this.#context.settings.subject)
+    return userIn(data, this.#context.settings)
   }
 
-  /** Returns the id that the session will have once this data is saved, and reserves a new id if it needs one. */
-  idFor(data: Data): string {
-    const [{ state }, reserved] = [this, this.#reservedId]
-    const user = this.userIn(data)
-    // Without a login or logout, the session keeps its id.
-    if (!reserved?.isUsed && (data === this.base.data || user === this.userIn(this.base.data))) {
-      if (state.name === 'live' && !isReauthenticated(data, this.base.data, this.#context.settings, state.stored))
-        return state.stored.id
-      if (state.name === 'displaced') return state.id
-    }
-    if (reserved && !reserved.isUsed) reserved.user = user
-    if (!reserved || reserved.user !== user)
-      this.#reservedId = { id: newSessionId(this.#context.settings.random), user, isUsed: false }
-    return this.#reservedId!.id
-  }
-
-  /** Returns the id that a save of this data must use, if the app has read one. */
-  useReservedId(data: Data): string | undefined {
-    if (this.#reservedId === undefined) return undefined
-    const id = this.idFor(data)
-    if (id === this.#reservedId.id) this.#reservedId.isUsed = true
-    else this.#reservedId = undefined
-    return this.#reservedId?.id
+  /** Returns what a save of this data would do to the session's user. */
+  loginChangeTo(data: Data): LoginChange {
+    return loginChangeBetween(this.base.data, data, this.#context.settings, this.#previous)
   }
 
   /** Renews the session if that is due. @param mustConfirm true to confirm that it is live even if no renewal is due */
@@ -158,161 +127,222 @@ export class Saver implements Tracked {
     const confirmOrTouch = (sessions: ResilientSessions) =>
       isRenewed && sessions.getNow
         ? sessions.getNow<Data>(stored.id, LOCAL_READ)
-        : touchSession(sessions, stored.id, this.#idleTimeoutOption(sessions))
+        : touchSession(sessions, stored.id, { idleTimeout: this.#idleTimeoutMs(sessions) })
     return andThen(andThen(this.#context.sessions(), confirmOrTouch), (renewed) => {
       if (!isRenewed) this.#renewedAt = clock.now()
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
   }
 
-  /** Writes the data, as a change, a new session, a login or a logout. @param id the result of {@link useReservedId} */
+  /**
+   * Writes the data, as a change, a new session, a login or a logout. Call it from the request's `SaveQueue`.
+   * @param id the id that the session must have afterwards. Without it, the saver chooses
+   * @param isLate true if the response's headers have been sent
+   */
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
-    const { state } = this
-    const [user, previousUser] = [this.userIn(next.data), this.userIn(this.base.data)]
-    const isEmpty = id === undefined && Object.keys(next.data).length === 0
-    const isRelogin = isReauthenticated(next.data, this.base.data, this.#context.settings, this.#previous)
-    const needsNewSession =
-      (user !== previousUser || isRelogin) && (id !== undefined || remainingBytes(next.data, SMALL_BYTES) < 0)
-    const write = chooseWrite(state, {
-      user,
-      previousUser,
-      isReauthenticated: isRelogin,
-      isEmpty,
-      needsNewSession,
-      isLate,
-    })
-    if (write === 'nothing') return
+    const change = this.loginChangeTo(next.data)
+    const write = chooseWrite(this.state, change, this.#idChangeFor(next.data, change, id, isLate))
+    // A session is stored only if it has data, or if the app has read its id.
+    const hasNoSession = this.state.name === 'guest' || this.state.name === 'ended'
+    if (hasNoSession && id === undefined && isEmpty(next.data)) return
     this.hasWritten = true
-    if (write === 'drop') return this.#dropChanges(next)
-    if (write === 'too late') {
-      // Detach from the anonymous session, so that no later write can put the user into it.
-      if (state.name === 'live') this.state = { name: 'displaced', id: state.stored.id }
-      return this.#dropChanges(next, 'late')
+    switch (write) {
+      case 'change':
+        return this.#change(this.live!.id, next)
+      case 'create':
+        return this.#create(next, id)
+      case 'elevate':
+        return this.#elevate(this.live!, next)
+      case 'copy':
+        return this.#copy(next, id, change === 'step-up')
+      case 'log out':
+        return this.#logOut().then(() => this.write(next, id, isLate))
+      case 'drop':
+        return this.#drop(next, this.state.name === 'away' ? 'away' : 'ended')
+      case 'drop late':
+        // Detach from the anonymous session, so that no later write can put the user into it.
+        if (this.live) this.state = { name: 'displaced', id: this.live.id }
+        return this.#drop(next, 'late')
+      case 'refuse':
+        throw loginWithoutNewId()
     }
-    if (write === 'succeed') return this.#replaceSession(next, id)
-    if (write === 'create' || state.name !== 'live') return this.#create(next, id)
-    if (write === 'change') return this.#writeChanges(state.stored.id, next)
-    if (write === 'elevate') return this.#elevate(state.stored, next)
-    // The last case is 'log out': end the session, and then write the remaining data to an anonymous one.
-    this.state = ENDED
-    this.base = NO_DATA
-    return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id, isLate))
   }
 
-  #idleTimeoutOption(sessions: ResilientSessions): { readonly idleTimeout?: number } {
-    const { idleTimeout } = this
-    if (idleTimeout === undefined) return {}
-    return { idleTimeout: idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : idleTimeout }
+  /** Returns the way in which this save can change the session's id. */
+  #idChangeFor(data: Data, change: LoginChange, id: string | undefined, isLate: boolean): IdChange {
+    if (isLate) return 'too late'
+    // `elevate` keeps the first half of the present id, so it cannot give the session an id that is already chosen.
+    if (id !== undefined) return id === idIn(this.state) ? 'same id' : 'new session'
+    if (change === 'none') return 'new secret'
+    // A session can still be stored under a user whom its data no longer names. That handle is not for another one.
+    const storedUser = change === 'login' ? this.live?.subject : undefined
+    const isOtherUsersHandle = storedUser !== undefined && storedUser !== this.userIn(data)
+    return isSmall(data) && !isOtherUsersHandle ? 'new secret' : 'new session'
   }
 
-  /** Discards the changes, and reports the loss unless the session would have been empty. */
-  #dropChanges(next: Snapshot, reason: DropReason = this.state.name === 'away' ? 'away' : 'ended'): void {
-    this.base = next
-    if (Object.keys(next.data).length > 0) reportDrop(reason, this.#context.settings.onDropped)
-  }
-
-  #loginOptionsFor({ data }: Snapshot) {
-    const login = loginIn(data, this.#context.settings, this.#previous)
-    return login && { ...login, device: this.#context.device() ?? null }
-  }
-
-  async #create(next: Snapshot, reservedId: string | undefined, first = ownSuccessor(next)): Promise<void> {
-    const { atomic, random } = this.#context.settings
-    const login = this.#loginOptionsFor(next)
-    // Choose the id here, so that retrying a login whose response was lost creates no second device.
-    const id = reservedId ?? (login && newSessionId(random))
-    const sessions = await this.#context.sessions()
-    const options = { ...this.#idleTimeoutOption(sessions), atomic }
-    await createTracked(sessions, this, first, { ...options, ...login, id }).catch((error: unknown) => {
-      if (id === undefined || !isSojournError(error, 'SESSION_EXISTS') || error.state !== 'live') throw error
-      // An earlier save of this request created the session, but timed out.
-      return writeTracked(this, first.written, () => sessions.replace(id, first.data, options))
-    })
-    if (first.written !== next && this.live) await this.#writeChanges(this.live.id, next)
-  }
-
-  #writeChanges(id: string, next: Snapshot): MaybePromise<void> {
-    const { counters, atomic, merge } = this.#context.settings
+  /** Writes the differences from the base. If the session has ended meanwhile, they are dropped. */
+  #change(id: string, next: Snapshot): MaybePromise<void> {
     const changed = andThen(this.#context.sessions(), (sessions) =>
-      changeTracked(sessions, this, id, next, { counters, atomic, merge, ...this.#idleTimeoutOption(sessions) }),
+      changeTracked(sessions, this, id, next, this.#replaceOptions(sessions), this.#context.rebuiltPointer),
     )
     return andThen(changed, (isWritten) => {
       if (!isWritten) this.#onEnded(id, next)
     })
   }
 
-  #onEnded(id: string, next: Snapshot): void {
-    this.state = { name: 'displaced', id }
-    this.#dropChanges(next)
+  /** Stores a new session. @param first its first state, which may include the changes of other requests */
+  async #create(next: Snapshot, chosenId: string | undefined, first = ownSuccessor(next)): Promise<void> {
+    const login = this.#loginOptionsFor(next)
+    // The store chooses a visitor's id, in a shard that is near. A lost answer leaves only an unused session behind.
+    const id = chosenId ?? (login && this.ids.forNewSession())
+    // An open store is called at once, so that a `destroy` which the app calls next cannot overtake the creation.
+    const opening = this.#context.sessions()
+    const sessions = types.isPromise(opening) ? await opening : opening
+    const { idleTimeout, atomic } = this.#replaceOptions(sessions)
+    try {
+      await createTracked(sessions, this, first, { idleTimeout, atomic, ...login, id })
+    } catch (error) {
+      if (id === undefined || !isSojournError(error, 'SESSION_EXISTS')) throw error
+      // Usually, an earlier save of this request has created the session, but timed out.
+      const isLive = error.state === 'live'
+      if (isLive && login) await this.#checkSameUser(sessions, id, login.subject)
+      this.#context.onIdInUse?.(error)
+      if (!isLive) throw error
+      await writeTracked(this, first.written, () => sessions.replace(id, first.data, this.#replaceOptions(sessions)))
+    }
+    if (first.written !== next && this.live) await this.#change(this.live.id, next)
   }
 
-  /** Gives the session a login and a new id. The id is chosen here, so that a lost answer does not lose the session. */
-  async #changeId(id: string, next: Snapshot): Promise<Session> {
-    const sessions = await this.#context.sessions()
-    // An adopted id has no secret to replace, so the store moves its data to a new session.
-    const nextId = resolveId(id).secret && withNewSecret(id, this.#context.settings.random, this.inDoubt?.nextId)
-    const options = withContext({ ...this.#loginOptionsFor(next)!, ...this.#idleTimeoutOption(sessions) }, { nextId })
-    const elevated = await retryIfResponseLost(() => sessions.elevate<Data>(id, options)).catch(async (error) => {
-      if (nextId && isSojournError(error) && error.mayHaveApplied) this.inDoubt = { id, nextId }
-      // The old id is gone if an earlier attempt has applied.
-      const isInDoubt = nextId && this.inDoubt && isSojournError(error, 'SESSION_NOT_FOUND')
-      const found = isInDoubt ? await getSession(sessions, nextId) : undefined
-      if (!found || found.subject !== options.subject) throw error
-      return found
-    })
-    this.inDoubt = undefined
-    return elevated
+  /** @throws INVALID_DATA unless the user is already logged in to the session with this id */
+  async #checkSameUser(sessions: ResilientSessions, id: string, user: string): Promise<void> {
+    const existing = await getSession(sessions, id)
+    if (existing === undefined || this.userIn(existing.data) !== user) throw loginWithoutNewId()
   }
 
-  /** Logs in. The data is written only after the id has changed, so that the previous id can never read it. */
+  /** Logs in to the existing session. The data is written after the id has changed, so the old id can never read it. */
   async #elevate({ id, handle }: Session, next: Snapshot): Promise<void> {
     try {
-      await writeTracked(this, this.base, () => this.#changeId(id, next))
+      await writeTracked(this, this.base, () => this.#changeSecret(id, next))
     } catch (error) {
       if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
       // The end of an anonymous session must not undo a login, but a step-up must not undo a logout either.
       return this.userIn(this.base.data) === undefined ? this.#create(next, undefined) : this.#onEnded(id, next)
     }
-    const stored = this.live!
-    // A new handle means a new stored document, in which the ids of the old one's objects and arrays mean nothing.
-    if (stored.handle !== handle) this.base = { ...this.base, written: { on: NO_DATA, as: stored } }
+    const elevated = this.live!
+    // A new handle means a new stored document, in which the identities of the old objects and arrays mean nothing.
+    if (elevated.handle !== handle) this.base = { ...this.base, write: { base: NO_DATA, result: elevated } }
     try {
-      await this.#writeChanges(stored.id, next)
+      await this.#change(elevated.id, next)
     } catch (error) {
       // The store's limits are unusually small. Undo the login: the visitor keeps the old data, under a new id.
       if (isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA'))
-        await this.#replaceSession(this.base, undefined)
+        await this.#copy(this.base, undefined, this.userIn(this.base.data) !== undefined)
       throw error
     }
   }
 
-  /** Creates a new session with the data, and only then ends the previous one. */
-  async #replaceSession(next: Snapshot, id: string | undefined): Promise<void> {
-    const { state, live: previous } = this
-    const first = previous
-      ? await successorOf(await this.#context.sessions(), previous.id, [this.base, next], this.#context.settings)
+  /** Gives the session its user and its new id. If the answer is lost, the session is looked up under that id. */
+  async #changeSecret(id: string, next: Snapshot): Promise<Session> {
+    const { ids } = this
+    const sessions = await this.#context.sessions()
+    const nextId = ids.forElevation(id)
+    const options = withContext(
+      { ...this.#loginOptionsFor(next)!, idleTimeout: this.#idleTimeoutMs(sessions) },
+      { nextId },
+    )
+    const elevated = await retryIfResponseLost(() => sessions.elevate<Data>(id, options)).catch(async (error) => {
+      if (nextId && isSojournError(error) && error.mayHaveApplied) ids.inDoubt = { id, nextId }
+      // The old id is gone if an earlier attempt has applied.
+      const mayHaveChanged = nextId && ids.inDoubt && isSojournError(error, 'SESSION_NOT_FOUND')
+      const found = mayHaveChanged ? await getSession(sessions, nextId) : undefined
+      if (!found || found.subject !== options.subject) throw error
+      return found
+    })
+    ids.inDoubt = undefined
+    return elevated
+  }
+
+  /**
+   * Logs in to a new session, the successor, and only then ends the previous one. So a login that fails loses nothing.
+   * @param isDependent true for a step-up. It rests on the earlier login, so a logout of that ends the successor, too
+   */
+  async #copy(next: Snapshot, id: string | undefined, isDependent: boolean): Promise<void> {
+    const { sessions, settings, queue } = this.#context
+    const { state: previousState, live: predecessor } = this
+    const first = predecessor
+      ? await successorOf(await sessions(), predecessor.id, [this.base, next], settings)
       : ownSuccessor(next)
-    if (first === undefined) return this.#onEnded(previous!.id, next)
+    if (first === undefined) return this.#onEnded(predecessor!.id, next)
     // Keep a "remember me" timeout, unless the session passes from one user to another.
-    if (previous instanceof LazySession && [undefined, this.userIn(next.data)].includes(this.userIn(this.base.data)))
-      this.idleTimeout ??= previous.idleTimeoutMs
+    const keepsTimeout = isDependent || this.userIn(this.base.data) === undefined
+    if (keepsTimeout && predecessor instanceof LazySession) this.idleTimeout ??= predecessor.idleTimeoutMs
     try {
       await this.#create(next, id, first)
     } finally {
-      // End the previous session even if too few regions have confirmed the new one.
-      if (this.state !== state) await this.#context.end({ state, reason: 'rotated' })
+      // End the predecessor once the successor exists, even if too few regions have confirmed that.
+      const successorState = this.state
+      const onLoggedOut = isDependent ? () => this.#endSuccessor(successorState, predecessor!.id) : undefined
+      if (successorState !== previousState) await queue.end({ state: previousState, reason: 'rotated', onLoggedOut })
     }
+  }
+
+  /** Takes a step-up back, because a logout ended its predecessor while it was being copied. */
+  async #endSuccessor(successorState: RequestSessionState, predecessorId: string): Promise<void> {
+    const isCurrent = this.live !== undefined && this.live.id === idIn(successorState)
+    // Leave the successor first, so that its cookie is not sent even if it cannot be ended.
+    if (isCurrent) this.state = { name: 'displaced', id: predecessorId }
+    await this.#context.queue.end({ state: successorState, reason: 'logout' })
+    if (isCurrent) reportDrop('ended', this.#context.settings.onDropped)
+  }
+
+  /** Ends the session. This comes before the write of the remaining data, because a logout must hold if that fails. */
+  #logOut(): Promise<void> {
+    const { state } = this
+    this.state = ENDED
+    this.base = NO_DATA
+    return this.#context.queue.end({ state, reason: 'logout' })
+  }
+
+  /** Handles a write that has found its session ended. */
+  #onEnded(id: string, next: Snapshot): void {
+    this.state = { name: 'displaced', id }
+    this.#drop(next, 'ended')
+  }
+
+  /** Discards the data of a save, and reports that if anything is lost. */
+  #drop(next: Snapshot, reason: DropReason): void {
+    const isLoss = !isEmpty(next.data) && !sameInOrder(next.data, this.base.data)
+    this.base = next
+    if (isLoss) reportDrop(reason, this.#context.settings.onDropped)
+  }
+
+  /** Returns the options that store the login in the data, or undefined if nobody is logged in. */
+  #loginOptionsFor({ data }: Snapshot) {
+    const login = loginIn(data, this.#context.settings, this.#previous)
+    return login && { ...login, device: this.#context.device() ?? null }
+  }
+
+  /** Returns the options of a write. Empty lists are left out, so that they are neither checked nor sent. */
+  #replaceOptions(sessions: ResilientSessions) {
+    const { counters, atomic, merge } = this.#context.settings
+    return {
+      counters,
+      atomic: atomic.length > 0 ? atomic : undefined,
+      merge: merge.length > 0 ? merge : undefined,
+      idleTimeout: this.#idleTimeoutMs(sessions),
+    }
+  }
+
+  #idleTimeoutMs(sessions: ResilientSessions): number | undefined {
+    return this.idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : this.idleTimeout
   }
 }
 
-/** Estimates conservatively how many bytes remain after a value. Negative if it is too large, too deep or cyclic. */
-const remainingBytes = (value: unknown, budget: number, depth = 0): number => {
-  if (typeof value === 'string') return budget - Buffer.byteLength(value)
-  if (typeof value !== 'object' || value === null) return budget
-  if (ArrayBuffer.isView(value)) return budget - 2 * value.byteLength
-  if (depth > SMALL_DEPTH) return -1
-  let remaining = budget
-  for (const [key, item] of Object.entries(value))
-    if (remaining >= 0) remaining = remainingBytes(item, remainingBytes(key, remaining - FIELD_BYTES), depth + 1)
-  return remaining
-}
+const isEmpty = (data: Data): boolean => Object.keys(data).length === 0
+
+/** Only `SojournStore` can meet this error, because its middleware decides the id. */
+const loginWithoutNewId = (): SojournError =>
+  new SojournError(
+    'INVALID_DATA',
+    'a user logged in to a session that is stored already. Call req.session.regenerate() first, and set the user before the new session is saved. With koa-session, set the user first, because its regenerate() saves',
+  )

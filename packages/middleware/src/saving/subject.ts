@@ -29,7 +29,7 @@ import { withStatus } from '../responses/error-status.js'
 /** Returns the user's id, or undefined, null, false or '' if nobody is logged in. */
 export type SubjectOf = (session: AnyData) => string | number | false | null | undefined
 
-/** Passport's variants store the user in different places, and a function for the wrong one finds nobody. */
+/** Warns if `subject` misses a login of Passport, whose variants store the user in different places. */
 const warnOfMissedLogin = ({ passport }: Data): undefined => {
   if (typeof passport === 'object' ? Object.values(passport ?? {}).some(Boolean) : passport)
     warnOnce(
@@ -65,14 +65,15 @@ export interface LoginOptions {
   readonly clock?: Pick<Clock, 'now'> | undefined
 }
 
-/** @throws INVALID_OPTION */
+/** Checks that `auth` comes with `subject`. @throws INVALID_OPTION */
 export const checkLogins = ({ subject, auth }: LoginOptions): void => {
   if (auth && !subject) refuseOption('auth', 'describes the login of a user. Give `subject`, too')
 }
 
-/** An `iat` in 1973, in seconds. A lower one is no time of a login. */
+/** The lowest `iat` that can be the time of a login, in seconds. It is in 1973. */
 const MIN_ISSUED_AT = 1e8
 
+/** Returns a claim as text, or undefined if it is empty or of another type. */
 const labelOf = (claim: unknown): string | undefined =>
   (typeof claim === 'string' && claim !== '') || typeof claim === 'number' ? String(claim) : undefined
 
@@ -89,6 +90,7 @@ const claimsIn = (data: Data, authOf: AuthOf) => {
   return { sid: sidOf(claims), acr, amr, iat: claims.iat }
 }
 
+/** Returns the id of the provider's session, if the store would accept it. */
 const sidOf = (claims: Claims | null | undefined): string | undefined => {
   const sid = labelOf(claims?.sid)
   return sid !== undefined && sid.length <= MAX_SID_CHARS && sid.isWellFormed() ? sid : undefined
@@ -129,14 +131,18 @@ export const isReauthenticated = (
 ): boolean => {
   const user = auth && subjectIn(next, subject)
   if (!auth || user === undefined || user !== subjectIn(base, subject)) return false
-  const [current, earlier] = [claimsIn(next, auth), claimsIn(base, auth)]
+  const current = claimsIn(next, auth)
+  const earlier = claimsIn(base, auth)
   const login = { ...stored?.auth, sid: storedSidOf(stored) }
   const hasNewValue = (name: 'sid' | 'acr' | 'amr') =>
     [current[name] ?? []].flat().some((value) => ![earlier[name], login[name]].flat().includes(value))
   return hasNewValue('sid') || hasNewValue('acr') || hasNewValue('amr')
 }
 
-/** When a process of an earlier version last refused to bind a `sid`. Each attempt counts as an error in its metrics. */
+/**
+ * For each store, the time at which a process of an earlier version last refused to bind a `sid`. Requests then pause
+ * their attempts, because each counts as an error in that process's metrics.
+ */
 const refusedAt = new WeakMap<object, number>()
 const REBIND_PAUSE_MS = 60_000
 
@@ -153,20 +159,18 @@ export const boundToUser = (
   try {
     const user = subjectIn(fieldsOf(stored), options.subject)
     const sid = user && sidOf(options.auth?.(fieldsOf(stored)))
-    if (user === undefined || (user === stored.subject && (sid === undefined || sid === storedSidOf(stored))))
-      return stored
+    const isUserBound = user === stored.subject
+    const isSidBound = sid === undefined || sid === storedSidOf(stored)
+    if (user === undefined || (isUserBound && isSidBound)) return stored
     const now = (options.clock ?? systemClock).now()
-    if (
-      user === stored.subject &&
-      Math.abs(now - (refusedAt.get(sessions) ?? Number.NEGATIVE_INFINITY)) < REBIND_PAUSE_MS
-    )
-      return stored
+    const isPaused = Math.abs(now - (refusedAt.get(sessions) ?? Number.NEGATIVE_INFINITY)) < REBIND_PAUSE_MS
+    if (isUserBound && isPaused) return stored
     const { auth } = loginIn(fieldsOf(stored), options)!
     return sessions.elevate<Data>(stored.id, { subject: user, auth, rebind: true, write: 'local' }).catch((error) => {
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return undefined
       // A later request tries again. A server of an earlier version stores the `sid`, but does not show it.
-      if (isSojournError(error, 'LINK_VERSION') && user === stored.subject) refusedAt.set(sessions, now)
-      if (user !== stored.subject) warnOnce('SOJOURN_NOT_BOUND', `${NOT_BOUND_TEXT}: ${error.message}`)
+      if (isSojournError(error, 'LINK_VERSION') && isUserBound) refusedAt.set(sessions, now)
+      if (!isUserBound) warnOnce('SOJOURN_NOT_BOUND', `${NOT_BOUND_TEXT}: ${error.message}`)
       return stored
     })
   } catch {

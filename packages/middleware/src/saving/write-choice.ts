@@ -1,76 +1,79 @@
 /**
- * The states of a request's session, and the pure function that chooses which write saves the request's data in each
- * state (ADR 37). `Saver` carries that write out.
+ * Decides which write saves a request's data: a change, a new session, a login or a logout (ADR 37, ADR 90).
+ *
+ * The decision is one pure table, for the middleware and for `SojournStore`. `Saver` collects the three facts that
+ * select a cell, and carries out the write in it.
  */
-import type { MaybePromise, Session } from '@sojourn/core/internal'
+import type { LoginChange } from './login-change.js'
+import type { RequestSessionState } from './session-state.js'
 
-export type RequestSessionState =
-  /** An anonymous visitor: none of the request's cookies names a live session. */
-  | { readonly name: 'guest' }
-  /** The session exists. `stored` is the last state that the store reported. */
-  | { readonly name: 'live'; readonly stored: Session }
-  /** A logout, a login or expiry has ended the id since it was read. `last` has the data that the app may still see. */
-  | { readonly name: 'displaced'; readonly id: string; readonly last?: Session }
-  /** The store was unreachable (option `guestsWhenAway`). A logout or login must `find` the session to end it. */
-  | { readonly name: 'away'; readonly find: () => MaybePromise<Pick<Session, 'id'> | undefined> }
-  /** The request has logged out, and nothing has been stored since. */
-  | { readonly name: 'ended' }
-
-export const VISITOR: RequestSessionState = { name: 'guest' }
-export const ENDED: RequestSessionState = { name: 'ended' }
-
-/** How the request's data differs from the data that it read. */
-export interface RequestChange {
-  readonly user: string | undefined
-  readonly previousUser: string | undefined
-  /** True if the user is the same, but has logged in again. */
-  readonly isReauthenticated: boolean
-  /** True if there is nothing to store: no data, and no id that the app has read. */
-  readonly isEmpty: boolean
-  /** True if a login needs a new session: the app has read the next id, or the store may reject the data's size. */
-  readonly needsNewSession: boolean
-  /** True if the headers have been sent, so no new id can reach the browser. */
-  readonly isLate: boolean
-}
+/** The way in which the session can get a new id, if this save needs one. These are the columns of the table. */
+export type IdChange =
+  /** The session can keep its handle, and only the secret half of its id is replaced. */
+  | 'new secret'
+  /** The data must move to a new session, for example because the new id has already been given out. */
+  | 'new session'
+  /** The headers have been sent, so no new id can reach the browser. */
+  | 'too late'
+  /** The caller insists on the present id, as koa-session and @fastify/session do. */
+  | 'same id'
 
 export type SessionWrite =
-  | 'nothing'
-  /** Discards the changes, because the session has ended or the store is unreachable. */
-  | 'drop'
-  /** Discards a write that would need a new cookie after the headers were sent. */
-  | 'too late'
-  | 'create'
   /** Writes the differences. */
   | 'change'
-  /** Logs in to the existing session: gives it a user and a new id, and then writes the differences. */
+  /** Stores a new session. */
+  | 'create'
+  /** Logs in to the existing session: gives it a user and a new secret, and then writes the differences. */
   | 'elevate'
-  /** Creates a successor session, and only then ends the previous one. */
-  | 'succeed'
+  /** Logs in to a new session with a copy of the data, and then ends the previous session. */
+  | 'copy'
   /** Ends the session, and keeps the remaining data in an anonymous one. */
   | 'log out'
+  /** Discards the changes, because the session has ended or the store is unreachable. */
+  | 'drop'
+  /** Discards the changes, because they would need a new cookie after the headers were sent. */
+  | 'drop late'
+  /** Fails a login that would keep its id. Anyone who knew that id beforehand would be logged in, too. */
+  | 'refuse'
 
-export const chooseWrite = (state: RequestSessionState, change: RequestChange): SessionWrite => {
-  const write = chooseWriteBeforeHeaders(state, change)
-  if (!change.isLate || (write !== 'create' && write !== 'elevate' && write !== 'succeed')) return write
-  // It is too late to log the new user in, but the previous user must still be logged out.
-  return state.name === 'live' && change.previousUser !== undefined ? 'log out' : 'too late'
+type Row = readonly [newSecret: SessionWrite, newSession: SessionWrite, tooLate: SessionWrite, sameId: SessionWrite]
+
+const COLUMN = { 'new secret': 0, 'new session': 1, 'too late': 2, 'same id': 3 } as const
+
+// biome-ignore format: the columns are aligned.
+const IN_LIVE_SESSION: Record<LoginChange, Row> = {
+  //          new secret  new session  too late     same id
+  none:      ['change',   'change',    'change',    'change'],
+  login:     ['elevate',  'copy',      'drop late', 'refuse'],
+  'step-up': ['elevate',  'copy',      'change',    'change'],
+  // Another user inherits the data, but not the handle or the lifetime. If it is too late, the first one still leaves.
+  switch:    ['copy',     'copy',      'log out',   'refuse'],
+  logout:    ['log out',  'log out',   'log out',   'change'],
 }
 
-const chooseWriteBeforeHeaders = (state: RequestSessionState, change: RequestChange): SessionWrite => {
-  const { user, previousUser, isEmpty, needsNewSession } = change
-  const isLogin = user !== undefined && user !== previousUser
-  switch (state.name) {
+/** Without a session, any data starts one. */
+const FIRST_WRITE: Row = ['create', 'create', 'drop late', 'create']
+/** A login needs nothing of the session that has ended. */
+const LOGIN_AFTER_END: Row = ['create', 'create', 'drop late', 'refuse']
+/** The browser's session could not be read, but a login must still end it. */
+const LOGIN_WHILE_AWAY: Row = ['copy', 'copy', 'drop late', 'refuse']
+/** No other write may bring a session back, or replace one that could not be read. */
+const DROPPED: Row = ['drop', 'drop', 'drop', 'drop']
+
+const rowOf = (state: RequestSessionState['name'], change: LoginChange): Row => {
+  const hasNewUser = change === 'login' || change === 'switch'
+  switch (state) {
+    case 'live':
+      return IN_LIVE_SESSION[change]
     case 'guest':
     case 'ended':
-      return isEmpty ? 'nothing' : 'create'
+      return FIRST_WRITE
     case 'displaced':
-      return isLogin ? 'create' : 'drop'
+      return hasNewUser ? LOGIN_AFTER_END : DROPPED
     case 'away':
-      return isLogin ? 'succeed' : 'drop'
-    case 'live':
-      if (user === previousUser && (!change.isReauthenticated || change.isLate)) return 'change'
-      if (user === undefined) return 'log out'
-      // A different user needs a new session, which inherits the data but neither the handle nor the lifetime.
-      return needsNewSession || (previousUser ?? state.stored.subject ?? user) !== user ? 'succeed' : 'elevate'
+      return hasNewUser ? LOGIN_WHILE_AWAY : DROPPED
   }
 }
+
+export const chooseWrite = (state: RequestSessionState, change: LoginChange, idChange: IdChange): SessionWrite =>
+  rowOf(state.name, change)[COLUMN[idChange]]

@@ -5,10 +5,10 @@
 import { types } from 'node:util'
 import { type OnCopy, warnOnce } from '@sojourn/core/internal'
 
-/** Copying an own key with this name would replace the copy's prototype. */
+/** A key that is never copied, because it would replace the copy's prototype. */
 const PROTO_KEY = '__proto__'
 
-/** Deeper than any valid session. */
+/** The depth at which copying stops. It is more than any valid session has. */
 const MAX_DEPTH = 256
 
 /** An earlier copy of the same value. The new copy shares its unchanged parts, so comparing the two costs little. */
@@ -63,6 +63,7 @@ export const toPlain = (
   return copyIgnoringToJson(value, ancestorsAndSelf, onCopy)
 }
 
+/** Warns that a value of this type will not be read back as it was written. */
 const warnOfLossyType = (type: string, result: string): void =>
   warnOnce(`SOJOURN_${type.toUpperCase()}`, `a ${type} in a session comes back as ${result}`)
 
@@ -73,6 +74,7 @@ const isObject = (value: unknown): value is object =>
 const isOrdinary = (value: object | bigint): value is object =>
   (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) && !('toJSON' in (value as object))
 
+/** Copies a value by its type, without calling its own `toJSON`. */
 const copyIgnoringToJson = (value: unknown, ancestors: readonly object[], onCopy: OnCopy | undefined): unknown => {
   switch (typeof value) {
     case 'string':
@@ -90,6 +92,7 @@ const copyIgnoringToJson = (value: unknown, ancestors: readonly object[], onCopy
   }
 }
 
+/** Copies an object that may be of any class. */
 const copyObject = (value: object, ancestors: readonly object[], onCopy: OnCopy | undefined): unknown => {
   // A `toJSON` may have returned one of these.
   if (types.isDate(value) || types.isUint8Array(value)) return toPlain(value)
@@ -104,6 +107,7 @@ const copyObject = (value: object, ancestors: readonly object[], onCopy: OnCopy 
   return copyContainer(value, ancestors, onCopy)
 }
 
+/** Copies the items of an array or the fields of an object, and reports the copy. */
 const copyContainer = (
   value: object,
   ancestors: readonly object[],
@@ -117,6 +121,7 @@ const copyContainer = (
   return copy
 }
 
+/** Copies the items of an array. An unchanged item is taken from the previous copy. */
 const copyItems = (
   array: readonly unknown[],
   onCopy: OnCopy | undefined,
@@ -169,8 +174,10 @@ export const plainFields = (
 ): Record<string, unknown> => {
   const copy: Record<string, unknown> = {}
   for (const key of Object.keys(object)) {
-    if (key === PROTO_KEY) warnOnce('SOJOURN_PROTO', 'a field named __proto__ is left out of the session')
-    if (key === PROTO_KEY) continue
+    if (key === PROTO_KEY) {
+      warnOnce('SOJOURN_PROTO', 'a field named __proto__ is left out of the session')
+      continue
+    }
     if (key === omittedKey) {
       copy[key] = undefined
       continue

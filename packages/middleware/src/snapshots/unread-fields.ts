@@ -2,7 +2,7 @@
  * Copies a stored object or array into the app's session object only when the app first reads it (ADR 79). Until then,
  * the field is *unread*: it cannot have changed, so a save need not decode, copy or compare it.
  *
- * All sessions share one getter for each key. V8 keeps getters in its old generation, so one that held anything of its
+ * All sessions share one getter for each key. V8 keeps getters in its old generation, so one that referred to its
  * request would keep that in memory until a full collection (ADR 80).
  */
 import { type Data, mutableCopy, type OnCopy, SojournError, slotsOf } from '@sojourn/core/internal'
@@ -18,13 +18,17 @@ interface Origin {
   copies?: Map<string, unknown>
 }
 
-/** Neither private nor a symbol, so that proxies and clones have it. It holds a function, which no deep copy enters. */
+/**
+ * The property that links a session object to its origin. It is neither private nor a symbol, so that proxies and clones
+ * have it, too. Its value is a function, because no deep copy enters one.
+ */
 const ORIGIN = '\0sojourn'
 
 const originOf = (object: object): Origin | undefined => (object as { [ORIGIN]?: () => Origin })[ORIGIN]?.()
 
 const getterOf = (object: object, key: string) => Object.getOwnPropertyDescriptor(object, key)?.get
 
+/** Returns the descriptor that an assignment would give a new property. */
 export const ordinaryField = (value: unknown): PropertyDescriptor => ({
   value,
   configurable: true,
@@ -36,8 +40,10 @@ export const ordinaryField = (value: unknown): PropertyDescriptor => ({
 export const setOrigin = (origin: Origin): void =>
   void Object.defineProperty(origin.session, ORIGIN, { value: () => origin, configurable: true })
 
+/** The descriptors that all sessions share, by key. The map is emptied when it is full. */
 const fields = new Map<string, PropertyDescriptor>()
 const MAX_FIELDS = 1_024
+/** The getters of all those descriptors, to recognize an unread field. */
 const getters = new WeakSet<object>()
 
 /** Returns a field that becomes an ordinary property at its first use. Its object needs {@link setOrigin}. */
@@ -55,7 +61,10 @@ export const unreadField = (key: string): PropertyDescriptor => {
   return fields.set(key, { configurable: true, enumerable: true, get, set }).get(key)!
 }
 
-/** @param receiver the session, a proxy of it, an object that inherits from it, or a clone with the same getter */
+/**
+ * Copies an unread field's stored value, and makes that an ordinary property.
+ * @param receiver the session, a proxy of it, an object that inherits from it, or a clone with the same getter
+ */
 const read = (receiver: object, key: string, getter: unknown): unknown => {
   const origin = originOf(receiver)
   if (origin === undefined)
@@ -76,7 +85,10 @@ const read = (receiver: object, key: string, getter: unknown): unknown => {
   return own
 }
 
-/** True if a field of a session object is unread, or one of a snapshot deferred, and `base` still has that value. */
+/**
+ * Returns true if a field has the value that it has in `base`, and nobody has read it.
+ * @param object a session object, or the data of a snapshot, which leaves unread fields undecoded
+ */
 export const isUnread = (object: object, key: string, base: Data): boolean => {
   const slot = slotsOf(base)[key]
   if (typeof slot !== 'object' || slot === null) return false

@@ -20,8 +20,8 @@ import {
 } from '@sojourn/core/internal'
 import { watchRequests } from '../frameworks/framework-server.js'
 import { statusOf, withStatus } from '../responses/error-status.js'
-import { Holder, type StoppableStore } from './holders.js'
 import type { OpenSessions, ResilientSessions } from './store-calls.js'
+import { type StoppableStore, StoreUse } from './store-use.js'
 
 /** A region or a client, a promise of it, or a function that opens it. */
 export type SessionsOption = SessionApi | PromiseLike<SessionApi> | (() => MaybePromise<SessionApi>)
@@ -82,12 +82,12 @@ const sources = new WeakMap<object, SessionsSource>()
 /** The sources that are neither open nor closed. The first request of any server in the process starts them. */
 const unopened = new Set<SessionsSource>()
 
-/** A standby may get nothing but health checks, whose route comes before the middleware. */
+/** Starts those sources at any request. A standby may get only health checks, whose route comes before the middleware. */
 const startUnopened = ({ request }: { readonly request: { readonly headers: object } }): void => {
   if (unopened.size > 0 && !(PRERENDER_HEADER in request.headers)) for (const source of unopened) source.start()
 }
 
-/** A store that does not open is never the visitor's fault, not even with a wrong option or token. */
+/** Gives an error of opening the status 500 or above. It is never the visitor's fault, not even with a wrong token. */
 const asServerError = (error: unknown): never => {
   throw error instanceof SojournError && statusOf(error) < 500 ? withStatus(error, 500) : error
 }
@@ -99,15 +99,17 @@ export class SessionsSource {
   #opening: Promise<OpenStore> | undefined
   #isDraining = false
   #isClosed = false
-  /** True if the app can close the store through this source. */
-  #isHolder = false
-  #holder: Holder | undefined
+  /** True if the app can drain and close the store through this source. */
+  #stopsStore = false
+  #use: StoreUse | undefined
+  /** True if another source stops the store (see {@link borrow}). */
   #isBorrowed = false
-  /** By the monotonic clock. */
+  /** The earliest time, by the monotonic clock, at which {@link start} tries again after a failure. */
   #retryAtMs = 0
   /** Throws if the open store does not suit the adapter, so that a health check fails, too. */
   check: ((store: ResilientSessions) => unknown) | undefined
 
+  /** Returns the source for the option `sessions`. If that is the `get` of a source, it returns that source. */
   static of(option: SessionsOption): SessionsSource {
     return sources.get(option) ?? new SessionsSource(option)
   }
@@ -136,6 +138,7 @@ export class SessionsSource {
     return this.#store
   }
 
+  /** Returns the store, synchronously once it is open. */
   readonly get: OpenSessions = () => {
     if (this.#store) return this.#store
     this.#opening ??= this.#open()
@@ -146,6 +149,7 @@ export class SessionsSource {
     return this.#opening
   }
 
+  /** Like {@link get}, for the app. It refuses during a build, and runs the adapter's `check`. */
   readonly sessions = async <S extends SessionApi>(): Promise<S> => {
     if (typeof this.#option === 'function' && isBuilding())
       refuseOption('sessions', 'does not open during a build. Ask for it only while the app serves requests')
@@ -156,7 +160,7 @@ export class SessionsSource {
 
   /** Adds `sessions`, `drain` and `close` to the object that an adapter returns. */
   handOut<H extends object, S extends SessionApi = SessionApi>(adapter: H): H & SessionsAccess<S> {
-    this.#becomeHolder()
+    this.#countUse()
     return Object.assign(adapter, { sessions: this.sessions, drain: this.drain, close: this.close })
   }
 
@@ -170,7 +174,7 @@ export class SessionsSource {
     if (typeof option === 'function') warnIfReopened(option, store)
     unopened.delete(this)
     this.#store = store
-    if (this.#isHolder) this.#becomeHolder()
+    if (this.#stopsStore) this.#countUse()
     return store
   }
 
@@ -188,17 +192,17 @@ export class SessionsSource {
   }
 
   /** Counts this app among those that use the store, from the time when that is open. */
-  #becomeHolder(): void {
+  #countUse(): void {
     if (this.#isBorrowed) return
-    this.#isHolder = true
-    if (this.#store === undefined || this.#holder) return
-    this.#holder = new Holder(this.#store)
-    if (this.#isDraining) this.#holder.drain()
+    this.#stopsStore = true
+    if (this.#store === undefined || this.#use) return
+    this.#use = new StoreUse(this.#store)
+    if (this.#isDraining) this.#use.drain()
   }
 
   readonly drain = (): void => {
     this.#isDraining = true
-    this.#holder?.drain()
+    this.#use?.drain()
   }
 
   readonly close = (): Promise<void> => this.#release(() => true)
@@ -207,8 +211,8 @@ export class SessionsSource {
     this.#isClosed = true
     unopened.delete(this)
     const store = this.#store ?? (await this.#opening?.catch(() => undefined))
-    this.#becomeHolder()
-    if (store) await this.#holder?.release(closes(store))
+    this.#countUse()
+    if (store) await this.#use?.release(closes(store))
   }
 
   /**
@@ -216,8 +220,8 @@ export class SessionsSource {
    * no other app in this process still uses it.
    * @param stopsAny false to stop only a region that the function has opened itself
    */
-  hold(stopsAny: boolean): ShutdownHooks {
-    this.#becomeHolder()
+  shutdownHooks(stopsAny: boolean): ShutdownHooks {
+    this.#countUse()
     const isOwn = (store: OpenStore) => typeof this.#option === 'function' && (stopsAny || isShared(store))
     return {
       drain: () => {
@@ -225,6 +229,11 @@ export class SessionsSource {
       },
       release: () => this.#release(isOwn),
     }
+  }
+
+  /** @deprecated Use {@link shutdownHooks}. */
+  hold(stopsAny: boolean): ShutdownHooks {
+    return this.shutdownHooks(stopsAny)
   }
 }
 
@@ -237,6 +246,7 @@ const REOPEN_WARNING_THRESHOLD = 10
 /** By the source text of each function: its latest result, and the number of results before it. */
 const lastOpenBySource = new Map<string, { readonly store: WeakRef<object>; readonly repeats: number }>()
 
+/** Warns if the same function keeps opening new clients or regions, as when an app makes a middleware per request. */
 const warnIfReopened = (open: () => unknown, store: object): void => {
   if (isShared(store) || !isLongLived) return
   const last = lastOpenBySource.get(String(open))

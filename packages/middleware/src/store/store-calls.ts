@@ -12,6 +12,7 @@ import {
   childOf,
   type Data,
   diff,
+  type EndReason,
   type ErrorCode,
   editBetween,
   type IsAssigned,
@@ -29,6 +30,7 @@ import {
   type SyncSessionCalls,
   sameValue,
   type TouchOptions,
+  withContext,
 } from '@sojourn/core/internal'
 
 /** A region or a client. Not every version has the synchronous calls, locks and `recentEnds`, so they are optional. */
@@ -37,6 +39,7 @@ export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCall
 /** Returns the session store (a region or a client), which is opened on first use. */
 export type OpenSessions = () => MaybePromise<ResilientSessions>
 
+/** Reads a session, synchronously if the store can. */
 export const getSession = (
   sessions: ResilientSessions,
   id: string,
@@ -59,6 +62,7 @@ export const getPresentedSession = (
     (found) => found ?? readFromPeers((options) => getSession(sessions, id, options, isAborted)),
   )
 
+/** Renews a session, synchronously if the store can. */
 export const touchSession = (
   sessions: ResilientSessions,
   id: string,
@@ -86,6 +90,22 @@ export const retryIfResponseLost = <T>(call: () => Promise<T>): Promise<T> =>
     throw error
   })
 
+/** Ends a session, and retries if the response is lost. @returns true if it was live */
+export const endSession = (sessions: ResilientSessions, id: string, reason: EndReason): Promise<boolean> =>
+  retryIfResponseLost(() => sessions.end(id, { reason }))
+
+/**
+ * Ends the predecessor of a step-up, and retries if the response is lost.
+ * @throws SESSION_NOT_FOUND if a logout has ended it first
+ */
+export const endForSuccessor = async (sessions: ResilientSessions, id: string): Promise<void> => {
+  await retryIfResponseLost(() => sessions.end(id, withContext({ reason: 'rotated' } as const, { hasSuccessor: true })))
+}
+
+/** Returns true if the whole session is atomic, so that every save writes all its fields. */
+export const writesAllFields = (sessions: Partial<SessionApi>, atomic: readonly string[] = []): boolean =>
+  atomic.includes('') || sessions.lifetimes?.().atomic?.includes('') === true
+
 /** The options of a write, and a test for objects and arrays that the app replaced rather than edited in place. */
 interface ReplaceRequest {
   readonly options: ReplaceOptions & { readonly base: Data }
@@ -108,9 +128,11 @@ const changedArrays = (before: unknown, after: unknown, path: string): string[] 
 }
 
 /**
- * Writes the differences between `base` and `next`, and retries if the response is lost. An increment could count twice,
- * so it fails instead. So does a change of an array, unless the session is stored as `next`: its items could be inserted
- * twice, and a whole array would overwrite those of other requests.
+ * Writes the differences between `base` and `next`. If the response is lost, it retries only where that is safe:
+ * - Assigned fields are written again.
+ * - An increment could count twice, so the write fails.
+ * - An array's items could be inserted twice, and writing it whole would overwrite those of other requests. So the write
+ *   fails, unless the session turns out to be stored as `next`.
  */
 export const replaceSession = (
   sessions: ResilientSessions,

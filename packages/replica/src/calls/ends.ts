@@ -10,7 +10,17 @@ import type {
   SessionKey,
   WriteOptions,
 } from '@sojourn/core/internal'
-import { addCutoff, andThen, contextOf, idEndKey, matchSecret, NO_SESSION, nextStamp } from '@sojourn/core/internal'
+import {
+  addCutoff,
+  andThen,
+  contextOf,
+  idEndKey,
+  isSojournError,
+  matchSecret,
+  NO_SESSION,
+  nextStamp,
+  notFound,
+} from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
 import type { Runtime } from '../runtime.js'
@@ -24,6 +34,17 @@ const STALL_MARGIN_MS = 10_000
 /** The result for a session that was already counted, or that was created after the `endAll`. */
 const NOT_COUNTED = Promise.resolve(false)
 
+/** For each reason of a session's end, whether it also ends the successor that a step-up has just copied it to (ADR 90). */
+const ENDS_SUCCESSOR: Record<EndReason, boolean> = {
+  logout: true,
+  revoked: true,
+  reused: true,
+  // Under `maxPerSubject`, the successor itself displaces the session.
+  displaced: false,
+  // This may be the first attempt of the same step-up, whose answer was lost.
+  rotated: false,
+}
+
 export class Ends {
   readonly #runtime: Runtime
   readonly #commits: Commits
@@ -35,10 +56,37 @@ export class Ends {
 
   /** Ends a session by its id. If the session is stored here, the id must open it, here or in another region. */
   endById(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
+    if (!contextOf(options).hasSuccessor || this.#runtime.settings.peers.size === 0)
+      return this.#endInOrder(id, reason, options)
+    // Ask before this call takes its place in the order. Otherwise, a logout would wait behind it, and find nothing.
+    return this.#fetchLogout(id.key, options).then(() => this.#endInOrder(id, reason, options))
+  }
+
+  /** Fetches a logout that a linked region has answered, and that is still on its way here. */
+  async #fetchLogout(key: SessionKey, options: WriteOptions): Promise<void> {
+    const { reads, settings } = this.#runtime
+    try {
+      await reads.askRegions(key, 'linked', settings.timeoutMs, contextOf(options).caller)
+    } catch (error) {
+      // With too many open questions, the local state decides, as it does for a region that does not answer.
+      if (!isSojournError(error, 'OVERLOADED')) throw error
+    }
+  }
+
+  /** Returns true if a session was ended in a way that its successor must share. */
+  #isLoggedOut(key: SessionKey, reading: RecordRead): boolean {
+    if (reading.state !== 'held') return false
+    const { record } = reading
+    const end = record.kind === 'ended' ? record.end : this.#runtime.subjects.cutoffFor(key, record)
+    return end !== undefined && ENDS_SUCCESSOR[end.reason]
+  }
+
+  #endInOrder(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
     const { store, settings, clock, reads } = this.#runtime
     this.#commits.fetchIfCatchingUp(id.key, options)
     return this.#commits.order.runUntilCommitted([id.key], options, async (orderedOptions) => {
       let reading = await store.readCommitted(id.key)
+      if (contextOf(options).hasSuccessor && this.#isLoggedOut(id.key, reading)) throw notFound().refusal
       if (settings.peers.size > 0 && this.#lacksSecret(id, reading)) {
         // A login or rotation may not have arrived yet.
         const { answered } = await reads.askRegions(id.key, 'linked', settings.timeoutMs, contextOf(options).caller)

@@ -1,5 +1,5 @@
 /** Tests a region that is behind a peer after a gap in their link, and ids that have not arrived. */
-import { readFromPeers } from '@sojourn/core/internal'
+import { readFromPeers, withContext } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
@@ -215,5 +215,39 @@ describe('[CATCH-12] a logout with an id that has not arrived', () => {
     await heal()
     await time.advance(60_000)
     for (const replica of [eu, us]) expect(await done(replica.get(id))).toMatchObject({ subject: 'ada' })
+  })
+})
+
+describe('[WEB-15] the end of a session that a step-up has copied', () => {
+  const FOR_SUCCESSOR = withContext({ reason: 'rotated' } as const, { hasSuccessor: true })
+
+  it.each(['end', 'endSubject'] as const)(
+    'fails after an %s that is still on its way from another region',
+    async (call) => {
+      const { time, eu, us, done } = await linked()
+      const { id } = await done(eu.create({}, { subject: 'ada' }))
+      await time.advance(500)
+      const logout = call === 'end' ? us.end(id) : us.endSubject('ada')
+      await time.advance(LATENCY_MS / 5)
+      expect(await done(eu.get(id))).toBeDefined()
+      expect(await done(eu.end(id, FOR_SUCCESSOR).catch(({ code }) => code))).toBe('SESSION_NOT_FOUND')
+      await done<unknown>(logout)
+    },
+  )
+
+  it('lets a logout pass while it asks the other regions', async () => {
+    const { time, eu, done } = await linked()
+    const { id } = await done(eu.create({}, { subject: 'ada' }))
+    const ending = eu.end(id, FOR_SUCCESSOR).catch(({ code }) => code)
+    await time.advance(LATENCY_MS / 5)
+    expect([await done(eu.end(id)), await done(ending)]).toEqual([true, 'SESSION_NOT_FOUND'])
+  })
+
+  it('does not wait for a region that is cut off', async () => {
+    const { eu, done, timed, cut } = await linked()
+    const { id } = await done(eu.create({}, { subject: 'ada' }))
+    await cut()
+    const [wasLive, ms] = await timed(eu.end(id, FOR_SUCCESSOR))
+    expect([wasLive, ms < LATENCY_MS]).toEqual([true, true])
   })
 })

@@ -9,11 +9,11 @@ import {
   type RequestSession,
   SessionMiddleware,
 } from '@sojourn/middleware'
-import { useDictionaryMode } from './dictionary-mode.js'
-import { isHandshake, isSocket, sendByStub } from './handshake.js'
+import { useDictionaryMode } from '../dictionary-mode.js'
+import { isHandshake, isSocket, sendByStub } from '../handshake.js'
+import type { SojournStoreOptions } from '../options.js'
+import { SojournStore } from '../store/sojourn-store.js'
 import { defineSessionId, ExpressSession } from './members.js'
-import type { SojournStoreOptions } from './options.js'
-import { SojournStore } from './store.js'
 
 type Next = (error?: unknown) => void
 
@@ -36,7 +36,7 @@ class StoreOfMiddleware extends SojournStore {
     return this
   }
 
-  /** Only `load` may call this. The middleware would save the result as a second login. */
+  /** Builds the result of `load`. It refuses a real request, because the middleware would save that as a second login. */
   override createSession(...[request, data]: Parameters<SojournStore['createSession']>) {
     if ('headers' in request)
       throw new SojournError(

@@ -1,9 +1,10 @@
 /** Derives a session's idle timeout from its cookie's `maxAge`, and keeps both within the region's maximum lifetime. */
-import type { Data, Lifetimes } from '@sojourn/core/internal'
+import { type Data, LazySession, type Lifetimes, type Session } from '@sojourn/core/internal'
 import { warnOfDefaultTimeout } from '@sojourn/middleware'
+import type { StoreSettings } from '../options.js'
 import { capCookie, requestedLifetimeMs, withoutJitter } from './cookie.js'
-import type { StoreSettings } from './options.js'
 
+/** Returns the lifetimes of the region. Undefined until it is open, or until a client has heard from its server. */
 const knownLifetimes = ({ source }: StoreSettings): Lifetimes | undefined => {
   const lifetimes = source.store?.lifetimes?.()
   return (lifetimes?.maxLifetimeMs ?? 0) > 0 ? lifetimes : undefined
@@ -34,3 +35,7 @@ export const capCookieExpiry = (settings: StoreSettings, cookie: unknown, create
 /** Returns the latest possible end of a session, in ms since the epoch. An unsaved session counts as starting now. */
 export const maxExpiryOf = (settings: StoreSettings, createdAt: number | undefined): number =>
   (createdAt ?? settings.clock.now()) + (knownLifetimes(settings)?.maxLifetimeMs ?? Number.POSITIVE_INFINITY)
+
+/** Returns true if the session was renewed so recently that a touch would write nothing, which is the usual case. */
+export const isRenewed = (found: Session | undefined, idleTimeoutMs?: number): boolean =>
+  found instanceof LazySession && found.isRenewed(idleTimeoutMs)

@@ -31,7 +31,7 @@ export interface CallbackOptions {
   readonly failed?: ((error: unknown) => void) | undefined
 }
 
-/** Frameworks continue the request inside the callback, so it may throw. It then gets that error, as in connect-redis. */
+/** Calls a callback. Frameworks continue the request in it, so it may throw. It then gets that error, as in connect-redis. */
 const invokeCallback = <T>(callback: StoreCallback<T>, error: unknown, value?: T): void => {
   try {
     if (error === null) callback(null, value)
@@ -66,7 +66,7 @@ export class ResultDelivery {
     }
     const result = rejectOnThrow(() => work(onProgress))
     if (!types.isPromise(result)) {
-      if (callback && isNextTick) this.#soon(() => this.#invokeCallback(callback, null, result))
+      if (callback && isNextTick) this.#soon(() => this.#invokeDetached(callback, null, result))
       else if (callback) invokeCallback(callback, null, result)
       return Promise.resolve(result)
     }
@@ -76,11 +76,11 @@ export class ResultDelivery {
     if (!callback) return outcome
     return outcome.then(
       (value) => {
-        this.#invokeCallback(callback, null, value)
+        this.#invokeDetached(callback, null, value)
         return value
       },
       (error: unknown) => {
-        this.#invokeCallback(callback, error)
+        this.#invokeDetached(callback, error)
         return undefined as T
       },
     )
@@ -92,8 +92,8 @@ export class ResultDelivery {
     this.#clock.soon(() => context.runInAsyncScope(work))
   }
 
-  /** With no caller left on the stack, an error that the callback throws twice becomes an uncaught exception. */
-  #invokeCallback<T>(callback: StoreCallback<T>, error: unknown, value?: T): void {
+  /** Calls a callback when no caller is left on the stack. If it throws twice, that becomes an uncaught exception. */
+  #invokeDetached<T>(callback: StoreCallback<T>, error: unknown, value?: T): void {
     try {
       invokeCallback(callback, error, value)
     } catch (thrown) {
@@ -103,6 +103,7 @@ export class ResultDelivery {
     }
   }
 
+  /** Makes a result fail with TIMEOUT once a whole timeout has passed without progress. */
   #withTimeout<T>(result: Promise<T>, progress: Progress): Promise<T> {
     return new Promise((resolve, reject) => {
       let timer: Timer

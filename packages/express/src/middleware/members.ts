@@ -7,6 +7,7 @@ import { types } from 'node:util'
 import { type Data, formatValue, isPlainObject, refuseOption } from '@sojourn/core/internal'
 import { answer, BaseSession, type Callback, type SessionOwner } from '@sojourn/middleware'
 
+/** The attributes of the cookie that an app can read in a request, but not change. */
 const ATTRIBUTES = ['domain', 'path', 'httpOnly', 'secure', 'sameSite', 'partitioned'] as const
 
 /** Emulates `session.cookie`. Its lifetime is the session's idle timeout, which this request renews. */
@@ -74,6 +75,7 @@ class Cookie {
 
 const ownerOf = (session: object) => BaseSession.ownerOf(session)!
 
+/** The session object of Sojourn's middleware in Express. It adds the members of express-session's. */
 export class ExpressSession extends BaseSession {
   /** Hides the express-session cookie that `SojournStore` and `sojourn import` keep in the data. */
   static override visible(data: Data): Data {
@@ -101,7 +103,7 @@ export class ExpressSession extends BaseSession {
     return answer(ownerOf(this).reload(), callback)
   }
 
-  /** Only a socket needs this, because every request renews its session anyway. */
+  /** Renews the session. Only a socket needs this, because every request does it anyway. */
   touch(): this {
     ownerOf(this).touch()
     return this
@@ -116,7 +118,7 @@ const ID_SOURCE = Symbol('sojourn.ids')
 
 type IdSource = Pick<SessionOwner, 'lastingId'>
 
-/** All requests share this descriptor, so that they keep a common V8 hidden class. */
+/** The property `request.sessionID`. All requests share its descriptor, so that they keep a common V8 hidden class. */
 const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [ID_SOURCE]: IdSource }> = {
   configurable: true,
   get() {

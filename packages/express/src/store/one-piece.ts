@@ -1,10 +1,10 @@
 /** Corks the socket of an Express response while its session is saved, so that the response goes out in one packet. */
 import type { Clock } from '@sojourn/core/internal'
-import type { SessionWithRequest } from './new-id.js'
+import type { SessionWithRequest } from './requests.js'
 
 /**
- * express-session sends the last byte of a response only after the save, which costs a second packet and system call.
- * Most saves finish within the current tick, so the socket is corked for that tick. A slower save is not waited for.
+ * Corks the socket until the end of this tick, within which most saves finish. express-session sends the last byte of a
+ * response only after the save, which would cost a second packet and system call. A slower save is not waited for.
  * @param session ignored unless it is a session of express-session behind Express, whose response has not begun
  */
 export const corkForTick = (session: object, clock: Clock): void => {

@@ -15,6 +15,7 @@ export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
   return snapshot
 }
 
+/** Returns true for a session in which the app has stored nothing. */
 export const hasOnlyCookie = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')
 
 /** Fills a session object with a mutable copy of stored data, in the form that the middleware expects. */
@@ -32,3 +33,6 @@ export const fillSession = (
   }
   return session as unknown as SessionData
 }
+
+/** Returns the app's part of a session's data. */
+export const withoutCookie = ({ cookie: _, ...data }: Data): Data => data

@@ -6,25 +6,25 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
-import { type Data, type MaybePromise, refuseOption, type Session, systemRandom } from '@sojourn/core/internal'
+import { type Data, type MaybePromise, refuseOption, type Session } from '@sojourn/core/internal'
 import {
   getSession,
   type Lockable,
-  overwritesAChange,
   RequestLock,
   refreshFields,
-  saveInOrder,
   sectionLockOf,
   sessionEnded,
   snapshotOf,
   withStatus,
-  writesAllFields,
+  writeUnderLock,
 } from '@sojourn/middleware'
-import { isSocket } from './handshake.js'
-import { withholdCookie } from './new-id.js'
-import { type LockOptions, readLockOptions, type StoreSettings } from './options.js'
-import type { RequestRead, RequestReads } from './reads.js'
-import { requestOf } from './subject.js'
+import { isSocket } from '../handshake.js'
+import { type LockOptions, readLockOptions, type StoreSettings } from '../options.js'
+import { omitCookie } from './cookie-hooks.js'
+import type { RequestReads } from './reads.js'
+import type { RequestRead } from './request-read.js'
+import { isFastifySession, requestOf } from './requests.js'
+import { withoutCookie } from './snapshot.js'
 
 type Next = (error?: unknown) => void
 
@@ -40,14 +40,11 @@ export interface LockedRead {
   readonly data?: Data
 }
 
-const withoutCookie = ({ cookie: _, ...data }: Data): Data => data
-
 /** A session object of express-session or @fastify/session. */
 type SessionObject = Record<string, unknown> & { save(callback: (error: unknown) => void): void }
 
-/** @fastify/session, which is recognized by `encryptedSessionId`, has the id in `sessionId`. */
-const idOf = (session: SessionObject): string =>
-  String('encryptedSessionId' in session ? session.sessionId : session.id)
+/** Returns the id of a session object, which @fastify/session has in `sessionId`. */
+const idOf = (session: SessionObject): string => String(isFastifySession(session) ? session.sessionId : session.id)
 
 const locksByStore = new WeakMap<object, StoreLocks>()
 
@@ -55,6 +52,7 @@ export class StoreLocks {
   readonly #settings: StoreSettings
   readonly #requestLocks = new WeakMap<object, RequestLock>()
   readonly #reads: RequestReads
+  /** Reads the session of the request that is entering express-session at this moment, under its lock. */
   #pendingRead: ((find: Find) => Promise<LockedRead>) | undefined
   /** The timeout for `withLock`, which is that of the last `store.lock` call. */
   #lockTimeout = readLockOptions({}).timeout
@@ -105,8 +103,9 @@ export class StoreLocks {
 
   /** Lets a streamed response's save bypass the lock. This wrapper of `end` runs before express-session saves. */
   #allowMergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
-    const [lock, { end }] = [this.#requestLocks.get(request), response]
+    const lock = this.#requestLocks.get(request)
     if (lock === undefined) return
+    const { end } = response
     const allowMergeAndEnd = (...args: unknown[]) => {
       if (response.headersSent) lock.allowLateMerge()
       return Reflect.apply(end, response, args)
@@ -121,16 +120,17 @@ export class StoreLocks {
     return read?.(find)
   }
 
+  /** Reads the session to learn its handle, takes its lock, and reads it again. */
   async #lockAndRead(request: IncomingMessage, response: ServerResponse, lockTimeout: number, find: Find) {
     const firstRead = await find()
     if (firstRead === undefined) return {}
-    const settings = { clock: this.#settings.clock, random: systemRandom, lockTimeout }
+    const settings = { clock: this.#settings.clock, random: this.#settings.random, lockTimeout }
     const sessions = await this.#settings.source.get()
     const lock = new RequestLock(sessions, firstRead.handle, settings, request, () => response.headersSent)
     this.#requestLocks.set(request, lock)
     const found = await lock.take(find)
     if (found) return { found }
-    withholdCookie({ res: response }, firstRead.id)
+    omitCookie({ res: response }, firstRead.id)
     return {
       found: firstRead,
       data: (await lock.mayUseFirstRead()) ? firstRead.data : ({ cookie: firstRead.data.cookie } as Data),
@@ -150,72 +150,70 @@ export class StoreLocks {
   #lockable(request: object, currentSession: () => SessionObject | undefined): Lockable {
     const findRead = (sessionObject: SessionObject | undefined) =>
       sessionObject ? this.#reads.find(idOf(sessionObject), sessionObject) : undefined
-    const { source, clock, atomic } = this.#settings
-    const settings = { clock, atomic, random: systemRandom, lockTimeout: this.#lockTimeout }
+    const { source, clock, atomic, random } = this.#settings
+    const settings = { clock, atomic, random, lockTimeout: this.#lockTimeout }
     return {
       request,
       sessions: source.get,
       settings,
-      heldLock: this.#requestLocks.get(request),
+      requestLock: this.#requestLocks.get(request),
       newLock: async () => {
-        await findRead(currentSession())?.saving
-        const found = findRead(currentSession())?.storedSession
+        await findRead(currentSession())?.queue.saving
+        const found = findRead(currentSession())?.saver.live
         return found && new RequestLock(await source.get(), found.handle, settings, {})
       },
       // Use the middleware's `save`, as it compares later changes with its last save. Skip a new, empty session.
       save: async () => {
         const sessionObject = currentSession()
-        if (sessionObject && (findRead(sessionObject)?.storedSession || Object.keys(sessionObject).length > 1))
+        if (sessionObject && (findRead(sessionObject)?.saver.live || Object.keys(sessionObject).length > 1))
           await promisify(sessionObject.save).call(sessionObject)
       },
       hasEnded: async () => {
         const read = findRead(currentSession())
-        return read?.hasEnded || (read?.storedSession !== undefined && !(await this.#readAgain(request, read)))
+        return read?.hasEnded || (read?.saver.live !== undefined && !(await this.#readAgain(request, read)))
       },
       refresh: (dropsEdits) => {
         const sessionObject = currentSession()
         const read = findRead(sessionObject)
         if (!sessionObject || !read) throw sessionEnded()
-        return saveInOrder(read, () => this.#refresh(request, sessionObject, read, dropsEdits))
+        return read.queue.run(() => this.#refresh(request, sessionObject, read, dropsEdits))
       },
     }
   }
 
+  /** Implements {@link Lockable.refresh}. */
   async #refresh(request: object, session: SessionObject, read: RequestRead, dropsEdits: boolean): Promise<boolean> {
     const found = await this.#readAgain(request, read)
     if (found === undefined) throw sessionEnded()
     // The request keeps its own cookie object, which the middleware created.
-    const { cookie } = read.base.data
+    const { saver } = read
+    const { cookie } = saver.base.data
     const withCookie = (data: Data) => ({ ...withoutCookie(data), ...(cookie ? { cookie } : {}) })
-    const [data, unsaved] = [withCookie(found.data), dropsEdits ? snapshotOf(session) : undefined]
-    read.stored(found)
-    read.base = refreshFields(session, unsaved ? { ...unsaved, data: withCookie(unsaved.data) } : read.base, data)
-    return read.base.data === data
+    const data = withCookie(found.data)
+    // Edits are dropped by taking them for the base, so that every difference looks like another request's change.
+    const unsaved = dropsEdits ? snapshotOf(session) : undefined
+    saver.stored(found)
+    saver.base = refreshFields(session, unsaved ? { ...unsaved, data: withCookie(unsaved.data) } : saver.base, data)
+    return saver.base.data === data
   }
 
+  /** Reads the stored session again. If it has ended, the response will not send its cookie. */
   async #readAgain(request: object, { sid }: RequestRead): Promise<Session | undefined> {
     const found = await getSession(await this.#settings.source.get(), sid)
-    if (found === undefined) withholdCookie(request, sid)
+    if (found === undefined) omitCookie(request, sid)
     return found
   }
 
-  /** Releases the lock of the session's request after a save, if it holds one. */
+  /** Releases the lock of the session's request after a save, if it has one. */
   releaseAfterSave(session: object): void {
     this.#requestLocks.get(requestOf(session)!)?.pass()
   }
 
-  /** Runs a save under the lock of the session's request, if it holds one. */
+  /** Runs a save under the lock of the session's request, if it has one. */
   saveUnderLock(session: object, read: RequestRead, next: Data, save: () => MaybePromise<void>): MaybePromise<void> {
     const request = requestOf(session)!
     const lock = sectionLockOf(request) ?? this.#requestLocks.get(request)
-    if (!lock || lock.handle !== read.storedSession?.handle) return save()
-    const hasConflict = async () => {
-      const sessions = await this.#settings.source.get()
-      const found = await getSession(sessions, read.sid)
-      const writesAll = writesAllFields(sessions, this.#settings.atomic)
-      const [base, stored] = [withoutCookie(read.base.data), found && withoutCookie(found.data)]
-      return stored !== undefined && overwritesAChange(base, next, stored, writesAll)
-    }
-    return lock.write(hasConflict, save)
+    if (lock === undefined) return save()
+    return writeUnderLock(lock, { context: read, saver: read.saver, next, appFieldsOf: withoutCookie }, save)
   }
 }

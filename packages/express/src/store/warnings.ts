@@ -1,5 +1,5 @@
 /** The process warnings with which `SojournStore` points out likely mistakes. Each is emitted once per store. */
-import type { SessionWithRequest } from './new-id.js'
+import type { SessionWithRequest } from './requests.js'
 
 const MESSAGES = {
   SOJOURN_COOKIE_CUT: (requestedMs: number, maxLifetimeMs: number) =>

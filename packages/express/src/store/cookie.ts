@@ -5,12 +5,13 @@
 import { types } from 'node:util'
 import { type Data, isPlainObject, mutableCopy } from '@sojourn/core/internal'
 import { toPlain } from '@sojourn/middleware'
+import type { Cookie } from 'express-session'
 
 type Fields = { readonly [name: string]: unknown }
 
 /**
- * express-session recomputes `originalMaxAge` on each request from two clock readings, so a pause between them shrinks
- * it. Shrinking by up to 5 %, clamped to these bounds, counts as such jitter and not as a change by the app.
+ * The bounds of the jitter in a cookie's lifetime. express-session recomputes `originalMaxAge` on each request from two
+ * clock readings, so a pause between them shrinks it. Shrinking by up to 5 %, within these bounds, is no change by the app.
  */
 const JITTER_MS = { least: 10, most: 1_000 }
 
@@ -53,6 +54,15 @@ export const isCookieExpired = ({ cookie }: Data, now: number): boolean => {
   return expires !== undefined && expires <= now
 }
 
+/** Builds the `cookie` object that a session lacks if express-session did not create it, from the app's options. */
+export const createDefaultCookie = (request: object, generate: ((request: never) => void) | undefined): Cookie => {
+  // `store.load` passes a fake request, which has no headers.
+  if (!generate || !('headers' in request)) return { originalMaxAge: null }
+  const scratchRequest = Object.create(request, { res: { value: undefined } })
+  generate(scratchRequest as never)
+  return scratchRequest.session.cookie.toJSON()
+}
+
 /**
  * Returns the lifetime that the cookie requests, in milliseconds; 0 or less ends the session. Returns undefined for a
  * browser-session cookie or an invalid value.
@@ -93,6 +103,7 @@ const MAX_EXPIRY = Symbol('sojourn.latest')
 
 type CappedCookie = object & { readonly [MAX_EXPIRY]: MaxExpiryGetter }
 
+/** Returns the attributes of a cookie, with an `expires` that is no later than the session's last moment. */
 const capExpires = (cookie: CappedCookie, attributes: Fields): Fields => {
   const { expires } = attributes
   if (!(expires instanceof Date)) return attributes

@@ -9,35 +9,35 @@ export interface StoppableStore {
   close?(): Promise<void>
 }
 
-/** The stores that an app has asked to close, while another app still holds them. */
+/** The stores that an app has asked to close, while another app still uses them. */
 const unclosed = new Set<StoppableStore>()
 
-/** An app with several middlewares may close only one. Its region is then handed over when nothing else is left to do. */
+/** Closes those stores when the process has nothing left to do, because an app may close only one of its middlewares. */
 const closeAtExit = (): void => {
   for (const store of unclosed) store.close?.().catch(console.error)
   unclosed.clear()
 }
 
-interface HolderCounts {
+interface UseCounts {
   /** The apps that have not released the store. */
-  holding: number
+  using: number
   /** Those of them that have not begun to stop. */
   serving: number
 }
 
-const countsByStore = new WeakMap<StoppableStore, HolderCounts>()
+const countsByStore = new WeakMap<StoppableStore, UseCounts>()
 
 /** One app's use of a store. Repeating a call has no further effect on the counts. */
-export class Holder {
+export class StoreUse {
   readonly #store: StoppableStore
-  readonly #counts: HolderCounts
+  readonly #counts: UseCounts
   #state: 'serving' | 'draining' | 'released' = 'serving'
 
   constructor(store: StoppableStore) {
     this.#store = store
-    this.#counts = countsByStore.get(store) ?? { holding: 0, serving: 0 }
+    this.#counts = countsByStore.get(store) ?? { using: 0, serving: 0 }
     countsByStore.set(store, this.#counts)
-    this.#counts.holding++
+    this.#counts.using++
     this.#counts.serving++
   }
 
@@ -53,15 +53,18 @@ export class Holder {
     if (this.#counts.serving === 0) this.#store.drain?.()
   }
 
-  /** @param closes false to leave the store open, unless another app has asked to close it */
+  /**
+   * Ends this use. The last one closes the store, if any app has asked for that.
+   * @param closes true to ask for it
+   */
   async release(closes: boolean): Promise<void> {
     const store = this.#store
     this.#stopServing()
-    if (this.#state !== 'released') this.#counts.holding--
+    if (this.#state !== 'released') this.#counts.using--
     this.#state = 'released'
     if (closes) unclosed.add(store)
     if (!unclosed.has(store)) return
-    if (this.#counts.holding === 0) {
+    if (this.#counts.using === 0) {
       unclosed.delete(store)
       await store.close?.()
     } else if (isLongLived) node!.off('beforeExit', closeAtExit).once('beforeExit', closeAtExit)

@@ -1,55 +1,18 @@
 /**
- * Remembers the state in which each request read its session, so that `SojournStore` can save only the difference.
+ * Finds the read on which a save builds, so that `SojournStore` can save only the difference.
  *
  * The store's `set` receives just an id and an object, which is often the middleware's copy of the one that `get`
  * returned. So this file links each returned object, and its copies, to a `RequestRead`: the record of that `get`.
  */
 
-import { type Data, LazySession, ReturnedObject, type Session } from '@sojourn/core/internal'
-import { NO_DATA, type SaveOrder, type Snapshot, type Tracked, type Watchable } from '@sojourn/middleware'
+import { ReturnedObject, type Session } from '@sojourn/core/internal'
+import type { Snapshot } from '@sojourn/middleware'
+import type { StoreSettings } from '../options.js'
+import { PendingIds } from './id-changes.js'
+import { type ReadOwner, RequestRead } from './request-read.js'
+import { requestOf } from './requests.js'
 
-/** The state of one session as one request has read or written it. */
-export class RequestRead implements SaveOrder, Tracked {
-  /** The registry of the store that made this read. An app may save one session object in several stores. */
-  readonly owner: RequestReads
-  readonly sid: string
-  /** The data that the request read or last wrote. A save writes the differences from it. */
-  base: Snapshot
-  /** The session as the store last reported it. Undefined until it is created. */
-  storedSession: Session | undefined
-  saving: Promise<void> | undefined
-  /** True once a save has found that the session has ended. */
-  hasEnded = false
-  /** True once a login has failed the response. Saving it again would send a new id. */
-  isAbandoned = false
-  /** The data of the latest save, which may still be queued. */
-  latestSaveData: Data | undefined
-  /** The read of the previous session, if a login or logout has moved the request to this one. */
-  replaced: RequestRead | undefined
-
-  constructor(owner: RequestReads, sid: string, base = NO_DATA, found?: Session) {
-    this.owner = owner
-    this.sid = sid
-    this.base = base
-    this.storedSession = found
-  }
-
-  /** The data that the request read or last wrote; undefined for a new session. */
-  get data(): Data | undefined {
-    return this.base === NO_DATA ? undefined : this.base.data
-  }
-
-  /** Records the result of a write or reload. */
-  stored(session: Session): void {
-    this.storedSession = session
-  }
-}
-
-/** Returns true if the session was renewed so recently that a touch would write nothing, which is the usual case. */
-export const isRenewed = (found: Session | undefined, idleTimeoutMs?: number): boolean =>
-  found instanceof LazySession && found.isRenewed(idleTimeoutMs)
-
-/** Attaches a read to any object. */
+/** Attaches a read to any object, as a private field. A WeakMap would keep requests in memory for longer (ADR 80). */
 class ReadField extends ReturnedObject {
   #read: RequestRead
 
@@ -115,37 +78,48 @@ export const newResultObject = (): Record<string, unknown> => Object.create(RESU
  * koa-session request, or by the session's cookie object (which a shallow copy shares). The id must match too, because
  * a regenerated session may carry objects of the previous one.
  */
-export class RequestReads {
-  /** The store and clock with which `endSignal` watches these sessions. */
-  readonly source: Pick<Watchable, 'sessions' | 'clock'>
+export class RequestReads implements ReadOwner {
+  readonly settings: StoreSettings
+  readonly pendingIds = new PendingIds()
   /** The fallback for objects that already carry another store's read, or are not extensible. */
   readonly #byObject = new WeakMap<object, RequestRead>()
-  readonly #byContext = new WeakMap<object, Map<string, RequestRead>>()
+  readonly #byKoaContext = new WeakMap<object, Map<string, RequestRead>>()
+  readonly #foundByRequest = new WeakMap<object, Session | undefined>()
 
-  constructor(source: RequestReads['source']) {
-    this.source = source
+  constructor(settings: StoreSettings) {
+    this.settings = settings
+  }
+
+  /** Remembers the session that a request came with. A login after `regenerate` may need the `sid` of its provider. */
+  rememberFound(request: object, found: Session | undefined): void {
+    if (this.settings.auth) this.#foundByRequest.set(request, found)
+  }
+
+  foundSessionOf(session: object): Session | undefined {
+    return this.#foundByRequest.get(requestOf(session)!)
   }
 
   /** Links a result of `get`, or a session object, to its read. Its copies and proxies are found by its cookie. */
-  linkResult(data: object, read: RequestRead, context?: object): void {
-    this.#linkWithContext(data, read, context)
+  linkResult(data: object, read: RequestRead, koaContext?: object): void {
+    this.#linkWithContext(data, read, koaContext)
     const { cookie } = data as { cookie?: unknown }
     if (typeof cookie === 'object' && cookie !== null) this.link(cookie, read)
   }
 
   /** Returns the request's read, or starts an empty one if the request has not read the session. */
-  findOrCreate(sid: string, data: object, context?: object): RequestRead {
-    const existing = this.find(sid, data, context)
+  findOrCreate(sid: string, data: object, koaContext?: object): RequestRead {
+    const existing = this.find(sid, data, koaContext)
     if (existing) return existing
     const created = new RequestRead(this, sid)
-    this.#linkWithContext(data, created, context)
+    this.#linkWithContext(data, created, koaContext)
     return created
   }
 
-  find(sid: string, data: object, context?: object): RequestRead | undefined {
+  /** Returns the read that a save of this object builds on, if there is one. */
+  find(sid: string, data: object, koaContext?: object): RequestRead | undefined {
     const attached = this.#readOf(data)
     if (attached?.sid === sid) return attached
-    const byContext = context && this.#byContext.get(context)?.get(sid)
+    const byContext = koaContext && this.#byKoaContext.get(koaContext)?.get(sid)
     if (byContext) return byContext
     const { cookie } = data as { cookie?: unknown }
     const byCookie = typeof cookie === 'object' && cookie !== null ? this.#readOf(cookie) : undefined
@@ -159,11 +133,10 @@ export class RequestReads {
   transferRead(result: object, sessionObject: object): void {
     const read = this.#readOf(result)
     if (!read) return
-    const own = new RequestRead(this, read.sid, restrictTo(read.base, sessionObject), read.storedSession)
+    const own = new RequestRead(this, read.sid, restrictTo(read.saver.base, sessionObject), read.saver.live)
     this.linkResult(sessionObject, own)
   }
 
-  /** Links an object to a read, on which its next save will build. */
   link(object: object, read: RequestRead): void {
     const attached = ReadField.readOf(object)
     if (attached ? attached.owner === this : Object.isExtensible(object)) ReadField.attach(object, read)
@@ -175,11 +148,11 @@ export class RequestReads {
     return attached?.owner === this ? attached : this.#byObject.get(object)
   }
 
-  #linkWithContext(data: object, read: RequestRead, context?: object): void {
+  #linkWithContext(data: object, read: RequestRead, koaContext?: object): void {
     this.link(data, read)
-    if (context === undefined) return
-    const reads = this.#byContext.get(context) ?? new Map<string, RequestRead>()
-    this.#byContext.set(context, reads.set(read.sid, read))
+    if (koaContext === undefined) return
+    const reads = this.#byKoaContext.get(koaContext) ?? new Map<string, RequestRead>()
+    this.#byKoaContext.set(koaContext, reads.set(read.sid, read))
   }
 }
 

@@ -1,0 +1,67 @@
+/**
+ * The two ways in which `SojournStore` controls the cookie that express-session sends.
+ *
+ * express-session sends its cookie before its own save has finished, and does not ask the store. So it could replace the
+ * browser's session with one that has ended, or that is never stored. The store can therefore hold the response until
+ * the id is certain, and take the cookie of an ended session out of it.
+ */
+import type { ServerResponse } from 'node:http'
+import { andThen, type MaybePromise } from '@sojourn/core/internal'
+import { answerFailure, holdResponse } from '@sojourn/middleware'
+import type { SessionRequest } from './requests.js'
+
+const HEADER_HOOK = Symbol('sojourn.watch')
+
+interface HeaderHook {
+  /** The original method. */
+  readonly writeHead: ServerResponse['writeHead']
+  /** The ids whose cookies the response must not send. */
+  readonly endedIds: string[]
+  /** True once {@link holdUntilSettled} has been called for the response. */
+  isHeld: boolean
+}
+
+interface HookedResponse extends ServerResponse {
+  [HEADER_HOOK]?: HeaderHook
+}
+
+/** Holds the response back until `settle` is done. If that fails, the app's error handler answers instead. */
+export const holdUntilSettled = (request: SessionRequest, settle: () => MaybePromise<void>): void => {
+  const response: HookedResponse | undefined = request.res
+  // The stub of a socket library cannot be held.
+  if (typeof response?.flushHeaders !== 'function' || response[HEADER_HOOK]?.isHeld) return
+  // This hook must lie below the hold, which replays its calls on the methods that it has found.
+  hookOf(response).isHeld = true
+  const onFailure = (error: unknown) => (request.next ? request.next(error) : answerFailure(response, error))
+  holdResponse(response, (isLate) => andThen(isLate ? undefined : settle(), () => []), onFailure)
+}
+
+/** Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. */
+export const omitCookie = (request: object | undefined, id: string): void => {
+  const response = (request as SessionRequest | undefined)?.res
+  if (typeof response?.setHeader === 'function') hookOf(response).endedIds.push(id)
+}
+
+/** Returns the hook of a response, and installs it at the first call. */
+const hookOf = (response: HookedResponse): HeaderHook => {
+  if (!response[HEADER_HOOK]) {
+    response[HEADER_HOOK] = { writeHead: response.writeHead, endedIds: [], isHeld: false }
+    response.writeHead = writeHead
+  }
+  return response[HEADER_HOOK]
+}
+
+/**
+ * Replaces a response's `writeHead`. It filters the cookies in `setHeader`, because express-session adds its cookie only
+ * inside its own `writeHead`. All responses share this function, so that they keep a common V8 hidden class.
+ */
+function writeHead(this: HookedResponse, ...args: unknown[]): HookedResponse {
+  const hook = this[HEADER_HOOK]!
+  const { setHeader } = this
+  const isLive = (line: unknown) =>
+    !hook.endedIds.some((id) => `${line}`.includes(`=${encodeURIComponent(`s:${id}.`)}`))
+  if (hook.endedIds.length > 0)
+    this.setHeader = (name, value) =>
+      setHeader.call(this, name, /^set-cookie$/i.test(name) ? ([value].flat().filter(isLive) as string[]) : value)
+  return Reflect.apply(hook.writeHead, this, args)
+}

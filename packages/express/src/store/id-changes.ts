@@ -1,0 +1,92 @@
+/**
+ * Changes the id of an express-session request when its app logs a user in or out without calling `regenerate` or
+ * `destroy`. That prevents session fixation.
+ *
+ * The middleware's `Saver` decides that a new id is needed, and stores the session under it. This file does only the
+ * part that express-session forces on a store:
+ * - The id must come from the app's `genid`.
+ * - The request and its session object must show it at once, because express-session may send the cookie before the
+ *   save has finished.
+ * - If the save fails, they must get the previous id back.
+ */
+import type { MaybePromise } from '@sojourn/core/internal'
+import { hasSentHeaders, type IncomingRequest, isUpgrade } from '@sojourn/middleware'
+import type { Session } from 'express-session'
+import type { SessionRequest, SessionWithRequest } from './requests.js'
+
+/** A request that shows a new id, which may not be stored yet. */
+export interface NewRequestId {
+  readonly id: string
+  readonly previousId: string
+  /** The session object with the new id. It is the same object, unless another store wraps this one. */
+  readonly session: Session
+  /** Gives the request an earlier id back. Returns false if it is too late for that. */
+  revert(id: string): boolean
+}
+
+/** Replaces a request's new session object with one whose id can change. express-session makes its own read-only. */
+export const withChangeableId = (req: SessionRequest): Session => {
+  const { session } = req
+  const changeable = Object.create(Object.getPrototypeOf(session))
+  Object.defineProperty(changeable, 'req', { value: req })
+  Object.defineProperty(changeable, 'id', { value: session!.id, configurable: true })
+  return Object.assign(req, { session: Object.assign(changeable, session) }).session
+}
+
+/** Returns true if the session is one of express-session, and a cookie with a new id can still reach its browser. */
+const canChangeId = (session: object, req: SessionRequest | undefined): req is SessionRequest => {
+  if (req?.session !== session || !req.sessionStore.generate) return false
+  if (!req.res || hasSentHeaders(req.res) !== false) return false
+  // No cookie follows the handshake of a socket, although its response looks unsent.
+  return !('headers' in req && isUpgrade(req as IncomingRequest))
+}
+
+/**
+ * Gives a session object and its request a new id. The object stays valid for an app that has a reference to it.
+ * @returns undefined if the session must keep its id
+ */
+export const changeRequestId = (session: object): NewRequestId | undefined => {
+  const { req } = session as SessionWithRequest
+  if (!canChangeId(session, req)) return undefined
+  const previousId = req.sessionID
+  // This sets a new `sessionID`, and an empty session object that is not needed.
+  req.sessionStore.generate!(req)
+  const id = req.sessionID
+  // If another store wraps this one, it has made the object. Its id is then read-only, so the data moves to the new one.
+  const isChanged = Reflect.defineProperty(session, 'id', { value: id })
+  const changed = (isChanged ? session : Object.assign(req.session!, session)) as Session
+  Object.assign(req, { session: changed })
+  const revert = (earlierId: string) => {
+    // The app may also have destroyed or regenerated the session meanwhile.
+    if (hasSentHeaders(req.res!) || req.session !== changed) return false
+    Object.assign(req, { session, sessionID: earlierId })
+    return Reflect.defineProperty(session, 'id', { value: earlierId })
+  }
+  return { id, previousId, session: changed, revert }
+}
+
+/**
+ * The new ids whose saves are still running. The browser or the app may already use such an id, so a call about it must
+ * wait. There is at most one entry for each running save.
+ */
+export class PendingIds {
+  readonly #outcomes = new Map<string, Promise<string>>()
+
+  /** @param outcome resolves to the id that the session has after the save, and never rejects */
+  add(id: string, outcome: Promise<string>): void {
+    const settled = outcome.finally(() => {
+      if (this.#outcomes.get(id) === settled) this.#outcomes.delete(id)
+    })
+    this.#outcomes.set(id, settled)
+  }
+
+  /** Returns the outcome of the save that stores this id, or undefined if none is running. */
+  outcomeOf(id: string): Promise<string> | undefined {
+    return this.#outcomes.get(id)
+  }
+
+  /** Returns the id under which a session is stored, once that is certain. It differs if the change of id has failed. */
+  storedIdOf(id: string): MaybePromise<string> {
+    return this.#outcomes.get(id) ?? id
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * The session of one request in `SojournStore`: what `RequestSession` is to Sojourn's own middleware. It saves through
+ * the same `Saver`, and so merges, logs in and logs out in the same way (ADR 90).
+ *
+ * The one difference is the id. Here, the middleware has chosen it and writes the cookie, so the saver is told with each
+ * save which id the session must have.
+ */
+import { callAsPromise, type Data, type MaybePromise, type Session, SojournError } from '@sojourn/core/internal'
+import { NO_DATA, type OpenSessions, SaveQueue, Saver, type SaverContext, VISITOR } from '@sojourn/middleware'
+import type { StoreSettings } from '../options.js'
+import { omitCookie } from './cookie-hooks.js'
+import { changeRequestId, type NewRequestId, type PendingIds } from './id-changes.js'
+import { requestOf, userAgentOf } from './requests.js'
+
+/** The store that a read belongs to. An app may save one session object in several stores. */
+export interface ReadOwner {
+  readonly settings: StoreSettings
+  readonly pendingIds: PendingIds
+  /** Links an object to a read, on which its next save will build. */
+  link(object: object, read: RequestRead): void
+  /** Returns the session that the request of this session object came with, if that is known. */
+  foundSessionOf(session: object): Session | undefined
+}
+
+export class RequestRead implements SaverContext {
+  readonly owner: ReadOwner
+  readonly settings: StoreSettings
+  readonly sessions: OpenSessions
+  readonly queue: SaveQueue
+  readonly saver: Saver
+  /** The id that the request shows. A login changes it before the saver has stored it. */
+  sid: string
+  found: Session | undefined
+  /** True once a failed login has failed the response. Saving it again would send a new id. */
+  isAbandoned = false
+  /** The data of the latest save, which may still be queued. */
+  latestSaveData: Data | undefined
+  /** The latest change of id, until it is stored or reverted. */
+  #newId: NewRequestId | undefined
+  #device: string | undefined
+
+  /** @param stored the session that the request has read, if any, with its data in `base` */
+  constructor(owner: ReadOwner, sid: string, base = NO_DATA, stored?: Session) {
+    this.owner = owner
+    this.settings = owner.settings
+    this.sessions = owner.settings.source.get
+    this.queue = new SaveQueue(this.sessions)
+    this.saver = new Saver(this, stored ? { name: 'live', stored } : VISITOR)
+    this.saver.base = base
+    this.sid = sid
+  }
+
+  /** The middleware builds a new `cookie` object for each request, which must not count as an assignment. */
+  get rebuiltPointer(): string {
+    return '/cookie'
+  }
+
+  /** The data that the request has read or last written. Undefined while the session is not stored. */
+  get data(): Data | undefined {
+    return this.saver.base === NO_DATA ? undefined : this.saver.base.data
+  }
+
+  /** True once a save has found that the session has ended. */
+  get hasEnded(): boolean {
+    return this.saver.state.name === 'displaced'
+  }
+
+  device(): string | undefined {
+    return this.#device
+  }
+
+  onIdInUse(error: SojournError): void {
+    const { warnings } = this.settings
+    const { state = 'ended' } = error
+    // The saver then replaces the data of that session, as other stores would.
+    if (state === 'live') return void warnings.emitOnce('SOJOURN_UNREAD_SAVE')
+    warnings.emitOnce('SOJOURN_ENDED_ID')
+    const message = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`
+    throw new SojournError('SESSION_EXISTS', message, { state, cause: error })
+  }
+
+  /**
+   * Queues a save of a session object. If its data has a login or a logout, the request gets a new id first.
+   * @param write makes the saver's write, with the id that the session must have
+   */
+  save(
+    session: object,
+    data: Data,
+    koaContext: object | undefined,
+    write: (id: string) => MaybePromise<void>,
+  ): MaybePromise<void> {
+    if (this.saver.ids.needsNewId(data)) this.#reserveId(session, data, koaContext)
+    this.latestSaveData = data
+    const id = this.sid
+    const save = () => this.queue.write(() => write(id))
+    const newId = this.#newId
+    if (newId === undefined) return save()
+    const saved = callAsPromise(save).finally(() => {
+      // A later save that is already queued may still store the id.
+      if (this.latestSaveData === data) this.#settleId(session, newId)
+    })
+    const storedId = () => this.saver.live?.id ?? newId.previousId
+    this.owner.pendingIds.add(id, saved.then(storedId, storedId))
+    return saved
+  }
+
+  /** Provides the id for a session that must be created. Without one, the saver refuses a login. */
+  #reserveId(session: object, data: Data, koaContext: object | undefined): void {
+    const { ids, state } = this.saver
+    if (this.settings.subject) {
+      this.#device = userAgentOf(session, koaContext)
+      this.found = this.owner.foundSessionOf(session)
+    }
+    // The middleware has just made the id of a new session, so it needs no other.
+    const isUnusedId = state.name === 'guest' && !ids.hasReserved
+    if (!isUnusedId) {
+      const newId = changeRequestId(session)
+      if (newId === undefined) return
+      this.#newId = newId
+      this.sid = newId.id
+      this.owner.link(newId.session, this)
+    }
+    ids.reserve(this.sid, data)
+  }
+
+  /** Ends a change of id after its save. Unless the new id is stored, the request gets back the one that it had. */
+  #settleId(session: object, newId: NewRequestId): void {
+    const earlierId = this.saver.live?.id ?? newId.previousId
+    if (earlierId === newId.id) this.#newId = undefined
+    else if (newId.revert(earlierId)) {
+      this.#newId = undefined
+      this.sid = earlierId
+      this.saver.ids.release(newId.id)
+    }
+    if (this.hasEnded) omitCookie(requestOf(session), this.sid)
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * Finds the request behind a session object. The API of stores passes only an id and that object, but `SojournStore`
+ * needs the request for locks, cookies, and the device of a login.
+ */
+import type { ServerResponse } from 'node:http'
+import { decodeUserAgent } from '@sojourn/middleware'
+import type { Session } from 'express-session'
+
+/** The fields that the requests of all supported frameworks have. */
+interface AnyRequest {
+  readonly headers?: { readonly 'user-agent'?: string }
+  readonly session?: object | null
+  readonly sessionStore?: object
+}
+
+/** The fields that express-session and Express add to a request. */
+export interface SessionRequest {
+  readonly session?: Session | null
+  readonly sessionID: string
+  readonly sessionStore: { generate?(request: object): void }
+  readonly httpVersionMajor?: number
+  readonly secure?: boolean
+  readonly res?: ServerResponse | undefined
+  readonly next?: (error: unknown) => void
+}
+
+/** A session object, which has these fields if it comes from express-session. */
+export interface SessionWithRequest {
+  readonly cookie?: { readonly secure?: unknown }
+  readonly req?: SessionRequest
+}
+
+/** Returns a session's request. express-session keeps it in `req`, and @fastify/session under a symbol. */
+export const requestOf = (session: { readonly req?: AnyRequest }): AnyRequest | undefined => {
+  if (session.req !== undefined) return session.req
+  const symbol = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'request')
+  return symbol && Reflect.get(session, symbol)
+}
+
+/** Returns true for a session object of @fastify/session. */
+export const isFastifySession = (session: object): boolean => 'encryptedSessionId' in session
+
+/** The argument that koa-session passes in place of a callback: options with the request's context. */
+export interface KoaCall {
+  readonly ctx?: object
+}
+
+/** Returns the Koa context in an argument of a store call, or undefined for other middleware. */
+export const koaContextIn = (argument: unknown): object | undefined => {
+  const ctx = typeof argument === 'object' ? (argument as KoaCall | null)?.ctx : undefined
+  return typeof ctx === 'object' && ctx !== null ? ctx : undefined
+}
+
+/** Returns the User-Agent of the session's request. */
+export const userAgentOf = (session: object, koaContext: AnyRequest | undefined): string | undefined =>
+  decodeUserAgent((koaContext ?? requestOf(session))?.headers?.['user-agent'])

@@ -1,0 +1,390 @@
+/**
+ * `SojournStore`, the session store for express-session and compatible middleware.
+ *
+ * Their API saves whole sessions, so the last writer would win. This class instead finds what the request has read
+ * (`reads.ts`), and hands each save to the `Saver` of Sojourn's own middleware (`request-read.ts`), which writes only the
+ * difference. The rest of this file translates between that API and the saver.
+ */
+
+import { promisify } from 'node:util'
+import {
+  andThen,
+  callAsPromise,
+  type Data,
+  fieldsOf,
+  isPlainObject,
+  type MaybePromise,
+  rejectOnThrow,
+  type Session as StoredSession,
+  sameValue,
+} from '@sojourn/core/internal'
+import {
+  Adoption,
+  boundToUser,
+  getPresentedSession,
+  getSession,
+  isReauthenticated,
+  NO_DATA,
+  RecentIds,
+  type ResilientSessions,
+  type Snapshot,
+  Sources,
+  touchSession,
+} from '@sojourn/middleware'
+import session, { type Session, type SessionData } from 'express-session'
+import { useDictionaryMode } from '../dictionary-mode.js'
+import { checkOptions, type LockOptions, type SojournStoreOptions, type StoreSettings } from '../options.js'
+import { type CallbackOptions, pollForChange, ResultDelivery, type StoreCallback } from './answers.js'
+import { capKoaCookie, createDefaultCookie, isCookieExpired, toStoredCookie } from './cookie.js'
+import { holdUntilSettled, omitCookie } from './cookie-hooks.js'
+import { withChangeableId } from './id-changes.js'
+import { capCookieExpiry, idleTimeoutFor, isRenewed, maxExpiryOf } from './lifetimes.js'
+import { StoreLocks } from './locks.js'
+import { corkForTick } from './one-piece.js'
+import { newResultObject, RequestReads } from './reads.js'
+import { RequestRead } from './request-read.js'
+import { isFastifySession, type KoaCall, koaContextIn, requestOf, type SessionRequest } from './requests.js'
+import { createErrorReporter } from './save-failure.js'
+import { fillSession, hasOnlyCookie, snapshotOf } from './snapshot.js'
+import { warnIfCookieNotSent } from './warnings.js'
+
+/** The argument after the id or data: a callback, or koa-session's `maxAge` or options. */
+type SecondArgument<T> = StoreCallback<T> | KoaCall | number | string | undefined
+
+/** A request of Express. The type is taken from express-session's, so that this package does not need Express's. */
+type Request = Parameters<session.Store['createSession']>[0]
+
+type GenerateSession = (request: Request) => void
+
+/**
+ * A store for express-session, @fastify/session and koa-session. It remembers the state that each request has read and
+ * writes only the changes: concurrent requests keep each other's fields, and a destroyed session stays destroyed.
+ *
+ * Every call takes a callback or returns a promise.
+ *
+ * @example app.use(session({ store: new SojournStore({ sessions: await openReplica({ region: 'eu', location: './data/eu' }) }), … }))
+ */
+export class SojournStore extends session.Store {
+  readonly #settings: StoreSettings
+  readonly #delivery: ResultDelivery
+  readonly #reads: RequestReads
+  readonly #locks: StoreLocks
+  /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
+  readonly adoption: Adoption
+  /** By the id of a new session: the unknown id in the cookie that it replaces. A logout ends both. */
+  readonly #unknownIds = new RecentIds<string>()
+  /** express-session's function that gives a request a new session, as wrapped by this store. */
+  #generate: GenerateSession | undefined
+
+  /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
+  constructor(options: SojournStoreOptions) {
+    super()
+    this.#settings = checkOptions(options)
+    const { timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
+    this.#reads = new RequestReads(this.#settings)
+    this.#locks = new StoreLocks(this, this.#reads, this.#settings)
+    this.#delivery = new ResultDelivery(clock, timeoutMs)
+    this.adoption = new Adoption(adoptFrom, adoptTimeout)
+    // express-session assigns `generate`, and calls it for each new session. That is the store's only chance to see
+    // such a session before its cookie is sent.
+    Object.defineProperty(this, 'generate', {
+      configurable: true,
+      enumerable: true,
+      get: () => this.#generate,
+      set: (generate: GenerateSession) => {
+        this.#generate = (request) => this.#generateSession(request, generate)
+      },
+    })
+  }
+
+  /** Lets express-session give a request a new session, and prepares that as {@link createSession} does a stored one. */
+  #generateSession(request: Request, generate: GenerateSession): void {
+    useDictionaryMode(request)
+    // The middleware found no session for this id, but another region may have one.
+    const unknownId = request.session ? undefined : request.sessionID
+    generate(request)
+    if (unknownId) this.#unknownIds.set(request.sessionID, unknownId)
+    if (this.#settings.subject) withChangeableId(request as SessionRequest)
+    capCookieExpiry(this.#settings, request.session.cookie)
+    this.#settleBeforeResponse(request)
+  }
+
+  /** The region or client, which `#runAndDeliver` has opened. */
+  get #sessions(): ResilientSessions {
+    return this.#settings.source.store!
+  }
+
+  override get(sid: string, callback: StoreCallback<SessionData | null>): Promise<SessionData | null>
+  /** `never`, because frameworks use different session types in their callbacks. */
+  override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null>
+  override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null> {
+    const secondArgument = callback as SecondArgument<SessionData | null>
+    const toResult = (found?: StoredSession, data?: Data) =>
+      this.#toSessionData(sid, found, koaContextIn(callback) ?? koaContextIn(call), data)
+    const lockedRead = this.#locks.readUnderLock(() => this.#runAndDeliver(undefined, () => this.#findOrAdopt(sid)))
+    if (lockedRead)
+      return this.#delivery.deliver(
+        secondArgument as StoreCallback<SessionData | null>,
+        () => lockedRead.then(({ found, data }) => toResult(found, data)),
+        { isTimed: false },
+      )
+    return this.#runAndDeliver(secondArgument, () => andThen(this.#findOrAdopt(sid), toResult), { isNextTick: true })
+  }
+
+  /** Reads a session, or adopts it from the previous store. A new id that is still being saved is waited for. */
+  #findOrAdopt(sid: string): MaybePromise<StoredSession | undefined> {
+    const saving = this.#reads.pendingIds.outcomeOf(sid)
+    if (saving) return saving.then(() => this.#findOrAdopt(sid))
+    const { clock, subject, auth } = this.#settings
+    const adopt = () => this.adoption.take(sid, { clock, subject, auth, dataOf, sessions: this.#sessions })
+    return andThen(getPresentedSession(this.#sessions, sid), (found) =>
+      found ? boundToUser(found, this.#sessions, this.#settings) : adopt(),
+    )
+  }
+
+  /**
+   * Renews a session at the start of a request, so that it cannot expire while the request runs. A plain `get` does not
+   * renew, because apps also call it just to inspect a session.
+   */
+  #renewAtRequestStart(found: StoredSession | undefined): void {
+    // A failure is ignored here, because the renewal at the end of the request will report it.
+    if (found && !isRenewed(found)) void callAsPromise(() => touchSession(this.#sessions, found.id, {})).catch(noop)
+  }
+
+  /**
+   * Wraps the middleware of express-session, so that the requests of one session run one at a time within the region.
+   * @example app.use(store.lock(session({ store, secret }), { when: (req) => req.method !== 'GET' }))
+   * @throws INVALID_OPTION
+   */
+  lock<Middleware>(middleware: Middleware, options?: LockOptions): Middleware {
+    return this.#locks.wrapMiddleware(middleware, options)
+  }
+
+  /** Builds the result of `get`, and links it to a new read. @param data the data to show, if it is not the stored one */
+  #toSessionData(
+    sid: string,
+    found: StoredSession | undefined,
+    koaContext: object | undefined,
+    data = found && fieldsOf(found),
+  ): SessionData | null {
+    const now = this.#settings.clock.now()
+    if (!found || !data || isCookieExpired(data, now)) return null
+    if (koaContext) this.#renewAtRequestStart(found)
+    const sources = new Sources()
+    const sessionData = fillSession(data, found.expiresAt, now, newResultObject(), sources.add)
+    this.#reads.linkResult(sessionData, new RequestRead(this.#reads, sid, { data, sources }, found), koaContext)
+    return sessionData
+  }
+
+  /** express-session calls this to build its session object from the result of `get`. */
+  override createSession(request: Request, data: SessionData): Session & SessionData {
+    useDictionaryMode(request)
+    // `transferRead` below passes the read on, so the prototype's `toJSON` is not needed.
+    Object.setPrototypeOf(data, Object.prototype)
+    data.cookie ??= createDefaultCookie(request, this.#generate)
+    // A call from `load` or `reload` does not start a request.
+    const startsRequest = 'headers' in request && !request.session
+    const created = super.createSession(request, data)
+    const sessionObject = (this.#settings.subject ? withChangeableId(request as SessionRequest) : created) as Session &
+      SessionData
+    // express-session leaves out keys that a session object inherits, such as `constructor`.
+    if (Object.hasOwn(data, 'constructor'))
+      Object.defineProperty(sessionObject, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
+    this.#reads.transferRead(data, sessionObject)
+    const found = this.#reads.find(sessionObject.id, sessionObject)?.saver.live
+    if (startsRequest) this.#renewAtRequestStart(found)
+    this.#reads.rememberFound(request, found)
+    capCookieExpiry(this.#settings, sessionObject.cookie, found?.createdAt)
+    this.#settleBeforeResponse(request)
+    return sessionObject
+  }
+
+  /** Makes the response wait for {@link #settleId}. Without `subject`, no save changes an id, so there is no need. */
+  #settleBeforeResponse(request: Request): void {
+    if (this.#settings.subject) holdUntilSettled(request as SessionRequest, () => this.#settleId(request))
+  }
+
+  /** Makes sure that the response's cookie names a live session. A login or logout is saved now, as it changes the id. */
+  #settleId(request: Request): MaybePromise<void> {
+    const { session } = request
+    const read = session && this.#reads.find(session.id, session)
+    const saving = read && this.#reads.pendingIds.outcomeOf(read.sid)
+    if (saving) return saving.then(() => this.#settleId(request))
+    if (!read?.data) return
+    if (hasUnsavedLoginChange(session, read))
+      return promisify(session.save)
+        .call(session)
+        .then(noop, (error: unknown) => {
+          read.isAbandoned = true
+          throw error
+        })
+    // A cookie with a lifetime may be sent again, and would overwrite that of a concurrent login.
+    if (!session.cookie?.expires) return
+    const confirmed = rejectOnThrow(() =>
+      andThen(getSession(this.#sessions, read.sid), (found) => void (found || omitCookie(request, read.sid))),
+    )
+    if (confirmed) return this.#runAndDeliver(undefined, () => confirmed).catch(noop)
+  }
+
+  override set(sid: string, data: SessionData, callback?: SecondArgument<void>, call?: KoaCall): Promise<void> {
+    const koaContext = koaContextIn(callback) ?? koaContextIn(call)
+    const set = () => andThen(this.#set(sid, data, callback, koaContext), () => this.#locks.releaseAfterSave(data))
+    return this.#runAndDeliver(callback, set, this.#saveOptions(sid, data))
+  }
+
+  /** Returns the options with which the result of `set` and `touch` is delivered. */
+  #saveOptions(sid: string, data: SessionData): CallbackOptions {
+    const { clock, onSaveError } = this.#settings
+    return { waits: () => corkForTick(data, clock), failed: createErrorReporter(sid, onSaveError) }
+  }
+
+  /** Applies the cookie's lifetime, and queues the save. @param koaMaxAge the third argument of `set` */
+  #set(sid: string, data: SessionData, koaMaxAge: unknown, koaContext: object | undefined): MaybePromise<void> {
+    const settings = this.#settings
+    const read = this.#reads.findOrCreate(sid, data, koaContext)
+    if (read.isAbandoned) return
+    const { saver, queue } = read
+    const idleTimeoutMs = idleTimeoutFor(settings, data.cookie, koaMaxAge, read.data)
+    const createdAt = saver.live?.createdAt
+    capCookieExpiry(settings, data.cookie, createdAt)
+    if (koaContext) capKoaCookie(koaContext, maxExpiryOf(settings, createdAt) - settings.clock.now())
+    if (isExpired(idleTimeoutMs)) return queue.write(() => this.#end(saver.live?.id ?? sid))
+    const next = snapshotOf(data, saver.base)
+    const isNew = read.data === undefined
+    // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
+    if (isNew && settings.subject && isFastifySession(data) && queue.isIdle && hasOnlyCookie(next.data)) return
+    const saved = read.save(data, next.data, koaContext, (id) =>
+      this.#locks.saveUnderLock(data, read, next.data, () =>
+        andThen(this.#write(read, next, id, idleTimeoutMs), () => {
+          if (read.hasEnded) omitCookie(requestOf(data as object), id)
+        }),
+      ),
+    )
+    if (isNew || read.sid !== sid) warnIfCookieNotSent(read.sid, data, settings.warnings)
+    return saved
+  }
+
+  /** Has the request's saver write the data under this id. */
+  #write({ saver }: RequestRead, next: Snapshot, id: string, idleTimeoutMs: number | undefined): MaybePromise<void> {
+    saver.idleTimeout = idleTimeoutMs
+    return andThen(saver.write(next, id, false), () => this.#restoreIdleTimeout(saver.live, next.data.cookie))
+  }
+
+  /** Renews the session, and also writes its `cookie` object if the request has changed it. */
+  override touch(sid: string, data: SessionData, callback?: SecondArgument<void>): Promise<void> {
+    const touch = () => {
+      const read = this.#reads.find(sid, data)
+      const idleTimeoutMs = idleTimeoutFor(this.#settings, data.cookie, callback, read?.data)
+      if (isExpired(idleTimeoutMs)) return this.#end(sid)
+      return andThen(read?.queue.saving, () =>
+        andThen(read?.data ? read : this.#readAnew(sid), (known) => known && this.#renew(known, data, idleTimeoutMs)),
+      )
+    }
+    return this.#runAndDeliver(callback, touch, this.#saveOptions(sid, data))
+  }
+
+  /** Reads a session for a `touch` whose object does not come from `get`. Returns undefined if there is none. */
+  #readAnew(sid: string): MaybePromise<RequestRead | undefined> {
+    return andThen(
+      getSession(this.#sessions, sid),
+      (found) => found && new RequestRead(this.#reads, sid, { ...NO_DATA, data: found.data }, found),
+    )
+  }
+
+  #renew(read: RequestRead, data: SessionData, idleTimeout: number | undefined): MaybePromise<void> {
+    const { base, live } = read.saver
+    if (live === undefined) return
+    const cookie = toStoredCookie(data.cookie, base.data.cookie)
+    if (cookie !== undefined && !sameValue(cookie, base.data.cookie))
+      return this.#write(read, { ...base, data: { ...base.data, cookie } as Data }, live.id, idleTimeout)
+    if (isRenewed(live, idleTimeout)) return
+    return andThen(touchSession(this.#sessions, live.id, { idleTimeout }), (renewed) =>
+      this.#restoreIdleTimeout(renewed, cookie),
+    )
+  }
+
+  /**
+   * Applies the idle timeout of the stored cookie, if that differs from this request's. A concurrent request has then
+   * changed it, as with "remember me", and this request has just overwritten the timeout with its older value.
+   * @param cookie this request's version of the cookie
+   */
+  #restoreIdleTimeout(found: StoredSession | undefined, cookie: unknown): MaybePromise<void> {
+    if (!isPlainObject(cookie)) return
+    const stored = found && fieldsOf(found).cookie
+    if (!isPlainObject(stored) || stored.originalMaxAge === cookie.originalMaxAge) return
+    const idleTimeout = idleTimeoutFor(this.#settings, stored)
+    if (idleTimeout !== undefined && idleTimeout > 0)
+      return andThen(touchSession(this.#sessions, found!.id, { idleTimeout }), noop)
+  }
+
+  override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {
+    const destroy = () => andThen(this.#reads.pendingIds.storedIdOf(sid), (id) => this.#end(id))
+    return this.#runAndDeliver(callback, destroy)
+  }
+
+  /** Ends a session, and also that of an unknown id which the browser had before it. */
+  async #end(sid: string): Promise<void> {
+    const unknownId = this.#unknownIds.take(sid)
+    const ids = unknownId === undefined ? [sid] : [sid, unknownId]
+    await Promise.all(ids.map((id) => this.adoption.end(id, this.#sessions)))
+  }
+
+  /** Returns the data of all live sessions, without ids, which the store does not keep. */
+  override all(callback?: SecondArgument<SessionData[]>): Promise<SessionData[]> {
+    return this.#runAndDeliver(callback, async (onProgress) => {
+      const allSessions: SessionData[] = []
+      for await (const { data, expiresAt } of this.#sessions.sessions()) {
+        onProgress()
+        const now = this.#settings.clock.now()
+        if (!isCookieExpired(data, now)) allSessions.push(fillSession(data, expiresAt, now))
+      }
+      return allSessions
+    })
+  }
+
+  override length(callback?: SecondArgument<number>): Promise<number> {
+    return this.#runAndDeliver(callback, () => this.#sessions.count())
+  }
+
+  /** Ends all sessions in this region. The timeout restarts as long as their number falls. */
+  override clear(callback?: SecondArgument<void>): Promise<void> {
+    return this.#runAndDeliver(callback, async (onProgress) => {
+      if (this.adoption.from) this.#settings.warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
+      const { clock, timeoutMs } = this.#settings
+      const stop = pollForChange(clock, timeoutMs() / 2, () => this.#sessions.count(), onProgress)
+      await this.#sessions.endAll({ reason: 'revoked' }).finally(stop)
+    })
+  }
+
+  /** Runs `work` once the sessions are open, and delivers its result by callback or promise. */
+  #runAndDeliver<T>(
+    callback: SecondArgument<T>,
+    work: (onProgress: () => void) => MaybePromise<T>,
+    options?: CallbackOptions,
+  ): Promise<T> {
+    const whenOpen = (onProgress: () => void) => andThen(this.#settings.source.get(), () => work(onProgress))
+    return this.#delivery.deliver(typeof callback === 'function' ? callback : undefined, whenOpen, options)
+  }
+}
+
+const noop = () => {}
+
+/** Converts a session of the previous store to the stored form. */
+const dataOf = (legacy: object): Data => snapshotOf(legacy as SessionData).data
+
+/** Returns true if the app has given the cookie a lifetime that is over, which ends the session. */
+const isExpired = (idleTimeoutMs: number | undefined): boolean => idleTimeoutMs !== undefined && idleTimeoutMs <= 0
+
+/** Returns true if the session object has a login or a logout that the app has not tried to save itself. */
+const hasUnsavedLoginChange = (session: object, { saver, settings, latestSaveData }: RequestRead): boolean => {
+  const base = saver.base.data
+  try {
+    // Most requests keep their user, and need no snapshot.
+    const isSameUser = settings.subject!(session) === settings.subject!(base)
+    if (isSameUser && !isReauthenticated(session as Data, base, settings, saver.live)) return false
+    if (saver.loginChangeTo(snapshotOf(session as SessionData).data) === 'none') return false
+  } catch {
+    // The app's function has thrown. This may be a logout, so the save must report that before the response.
+  }
+  return !sameValue(latestSaveData ?? base, snapshotOf(session as SessionData).data)
+}

@@ -1,0 +1,44 @@
+/**
+ * Runs a save under its request's lock (ADR 50). If the lock was lost in between, the save goes ahead only if it
+ * overwrites no field that another request has changed.
+ */
+import { type Data, type MaybePromise, sameValue } from '@sojourn/core/internal'
+import type { Saver, SaverContext } from '../saving/saver.js'
+import { fieldOf } from '../snapshots/snapshot.js'
+import { getSession, writesAllFields } from '../store/store-calls.js'
+import type { RequestLock } from './request-lock.js'
+
+export interface LockedWrite {
+  readonly context: SaverContext
+  readonly saver: Saver
+  /** The data to save. */
+  readonly next: Data
+  /** Returns the part of stored data that belongs to the app. Other fields cannot conflict. */
+  readonly appFieldsOf: (data: Data) => Data
+}
+
+/** Makes the write under the lock, unless that is the lock of another session. @throws LOCK_LOST, LOCK_TIMEOUT */
+export const writeUnderLock = (
+  lock: RequestLock,
+  { context, saver, next, appFieldsOf }: LockedWrite,
+  write: () => MaybePromise<void>,
+): MaybePromise<void> => {
+  const { live } = saver
+  if (live?.handle !== lock.handle) return write()
+  const hasConflict = async () => {
+    const sessions = await context.sessions()
+    const stored = await getSession(sessions, live.id)
+    if (stored === undefined) return false
+    const writesAll = writesAllFields(sessions, context.settings.atomic)
+    return overwritesAChange(appFieldsOf(saver.base.data), next, appFieldsOf(stored.data), writesAll)
+  }
+  return lock.write(hasConflict, write)
+}
+
+/** Returns true if another request has changed a top-level field that a save of `next` would write. */
+export const overwritesAChange = (base: Data, next: Data, stored: Data, writesAll: boolean): boolean =>
+  Object.keys({ ...base, ...next, ...stored }).some((key) => {
+    const baseValue = fieldOf(base, key)
+    const isWritten = writesAll || !sameValue(baseValue, fieldOf(next, key))
+    return isWritten && !sameValue(baseValue, fieldOf(stored, key))
+  })

@@ -1,0 +1,92 @@
+/**
+ * Runs the saves of one request in order, because each builds on the result of the previous one. It also ends the
+ * sessions that the request leaves behind at a logout or a login, and keeps an end that failed for the next save.
+ */
+import { types } from 'node:util'
+import { isSojournError, type MaybePromise } from '@sojourn/core/internal'
+import { endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
+import type { RequestSessionState } from './session-state.js'
+
+export interface SaveOrder {
+  /** Resolves when the latest save has settled. Undefined while no save is running. */
+  saving: Promise<void> | undefined
+}
+
+/** Runs a save after the earlier ones. It is synchronous if there are none, and the save itself is. */
+export const saveInOrder = <T>(order: SaveOrder, save: () => MaybePromise<T>): MaybePromise<T> => {
+  const saved = order.saving ? order.saving.then(save) : save()
+  if (!types.isPromise(saved)) return saved
+  const onSettled = () => {
+    if (order.saving === saving) order.saving = undefined
+  }
+  const saving = saved.then(onSettled, onSettled)
+  order.saving = saving
+  return saved
+}
+
+export interface SessionToEnd {
+  /** The state that the request had for the session. Only a `live` or an `away` one has anything to end. */
+  readonly state: RequestSessionState
+  readonly reason: 'logout' | 'rotated'
+  /** Set if another session depends on this one. It is called if a logout has ended this one first. */
+  readonly onLoggedOut?: (() => Promise<void>) | undefined
+}
+
+const NO_ENDS: readonly SessionToEnd[] = []
+
+export class SaveQueue implements SaveOrder {
+  saving: Promise<void> | undefined
+  readonly #sessions: OpenSessions
+  /** The sessions that could not be ended. There is at most one for each logout and login of the request. */
+  #failedEnds = NO_ENDS
+
+  constructor(sessions: OpenSessions) {
+    this.#sessions = sessions
+  }
+
+  /** True if no save is running, and no end has to be retried. */
+  get isIdle(): boolean {
+    return this.saving === undefined && this.#failedEnds.length === 0
+  }
+
+  /** Runs a step that reads or renews the session, after the earlier saves. */
+  run<T>(step: () => MaybePromise<T>): MaybePromise<T> {
+    return saveInOrder(this, step)
+  }
+
+  /** Runs a write after the earlier saves. Failed ends are retried first, so that no write outruns a logout. */
+  write(write: () => MaybePromise<void>): MaybePromise<void> {
+    return saveInOrder(this, () => (this.#failedEnds.length === 0 ? write() : this.endAll(NO_ENDS).then(write)))
+  }
+
+  /** Ends these sessions now, together with those that an earlier attempt has failed to end. */
+  async endAll(ends: readonly SessionToEnd[]): Promise<void> {
+    const allEnds = [...this.#failedEnds, ...ends]
+    this.#failedEnds = NO_ENDS
+    await Promise.all(allEnds.map((end) => this.end(end)))
+  }
+
+  /** Ends a session now. If that fails, the next write retries it. */
+  async end(end: SessionToEnd): Promise<void> {
+    try {
+      await this.#endInStore(end)
+    } catch (error) {
+      if (end.onLoggedOut && isSojournError(error, 'SESSION_NOT_FOUND')) return end.onLoggedOut()
+      this.#failedEnds = [...this.#failedEnds, end]
+      throw error
+    }
+  }
+
+  /** @throws SESSION_NOT_FOUND if another session depends on this one, and a logout has ended it */
+  async #endInStore({ state, reason, onLoggedOut }: SessionToEnd): Promise<void> {
+    const stored = state.name === 'live' ? state.stored : undefined
+    const found = state.name === 'away' ? await state.find() : stored
+    if (found === undefined) return
+    const sessions = await this.#sessions()
+    if (onLoggedOut) return endForSuccessor(sessions, found.id)
+    const wasLive = await endSession(sessions, found.id, reason)
+    // A step-up may have changed the id meanwhile. Only a user's logout follows it: a visitor must not end a login.
+    if (!wasLive && reason === 'logout' && stored?.subject !== undefined)
+      await sessions.endHandle(stored.handle, { reason })
+  }
+}
