@@ -138,9 +138,10 @@ const checkTakeover = function* (history: EventHistory): Iterable<Violation> {
     if (kind === 'created' || kind === 'ended' || !handlesWithState.has(handle))
       yield { rule: 'EVENT-4', what: `${region} has ${transitionOf(event)}, but no region delivered it` }
   }
-  // An `ended` event may be repeated even without faults, see [EVENT-3].
+  // Two kinds may be repeated even without faults: `ended`, see [EVENT-3], and `revived`, which comes from each region
+  // whose clock passed the deadline before a renewal arrived, see [EVENT-5].
   const repeats = [...groupBy(sharedEvents, ({ id }) => id).values()].filter(
-    ([first, second]) => second && first!.kind !== 'ended',
+    ([first, second]) => second && first!.kind !== 'ended' && first!.kind !== 'revived',
   )
   if (history.isCalm && repeats.length > 0)
     yield { rule: 'EVENT-4', what: `${transitionOf(repeats[0]![0]!)} came twice without a fault` }
