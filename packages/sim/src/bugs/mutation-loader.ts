@@ -3,8 +3,9 @@
  * names. It patches the bug's TypeScript files in memory, and lets mutation-hooks.ts load them in place of their
  * compiled files. Types are stripped, not checked, so a bug may leave a variable unused.
  */
-import { register } from 'node:module'
+import nodeModule from 'node:module'
 import { transformSync } from 'rolldown/utils'
+import { initialize, load } from './mutation-hooks.js'
 import { bugNamed, explainStaleBug, patchSources, REPOSITORY } from './mutations.js'
 
 /** The options of tsconfig.base.json that affect the JavaScript. */
@@ -25,5 +26,9 @@ if (name) {
   const { sources, problems } = patchSources(bug)
   if (problems.length > 0) throw new Error(explainStaleBug(bug, problems))
   const codeByUrl = new Map([...sources].map(([path, source]) => [compiledUrlOf(path), compile(path, source)]))
-  register('./mutation-hooks.js', import.meta.url, { data: codeByUrl })
+  // Node.js 26 deprecates `register`, and Node.js 20 lacks its successor.
+  const { registerHooks } = nodeModule as { registerHooks?: (hooks: object) => void }
+  initialize(codeByUrl)
+  if (registerHooks) registerHooks({ load })
+  else nodeModule.register('./mutation-hooks.js', import.meta.url, { data: codeByUrl })
 }
