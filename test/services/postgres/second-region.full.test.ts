@@ -18,6 +18,8 @@ import { until } from '#support/until.js'
 
 const PAGE = 'docs/second-region.md'
 const REGIONS = ['eu', 'us'] as const
+/** The test starts about twenty programs, which takes minutes on a busy machine. */
+const TIMEOUT_MS = 900_000
 type RegionName = (typeof REGIONS)[number]
 
 const codeOf = (heading: string, language: string): string =>
@@ -241,4 +243,5 @@ it.skipIf(!canRun)(
 
     expect(shop.printed).not.toContain('SOJOURN_UNSAFE')
   },
+  TIMEOUT_MS,
 )
