@@ -16,7 +16,6 @@ import type { Client } from '@sojourn/client'
 import {
   asUncertain,
   type Call,
-  type ErrorCode,
   isSojournError,
   type Member,
   pause,
@@ -31,6 +30,7 @@ import type { Shards } from '../shards/shards.js'
 import { idOfShard, markAsRetry, OpenWrites } from './open-writes.js'
 import { Patience } from './patience.js'
 import type { Processes } from './processes.js'
+import { chooseRetry, isOwnerGone } from './retry-choice.js'
 import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
 
 /**
@@ -66,19 +66,6 @@ interface RoutedCall {
 
 /** How often the watchdog looks for calls that hang on a silent database or owner. */
 const OUTAGE_POLL_MS = 100
-
-const OWNER_GONE_CODES: readonly ErrorCode[] = [
-  'SHARD_MOVED',
-  'CLIENT_CLOSED',
-  'CONNECTION_LOST',
-  'REPLICA_CLOSED',
-  'UNAVAILABLE',
-  'STORE_FENCED',
-]
-
-/** True if the error means that a process did not answer, or no longer runs a shard. */
-export const isOwnerGone = (error: unknown): error is SojournError =>
-  isSojournError(error) && OWNER_GONE_CODES.includes(error.code)
 
 export class Router {
   /** Counts the unanswered calls, so that `close` can wait for them. A call with several steps counts as a whole. */
@@ -395,25 +382,18 @@ export class Router {
   }
 
   /**
-   * Decides whether a failed attempt is repeated, and marks the call as a retry if the attempt may have been applied.
-   * @throws the error, unless a retry is both useful and safe
+   * Handles a failed attempt as `retry-choice.ts` says. It returns if the call is to be tried again.
+   * @throws the error otherwise
    */
   #prepareRetry(routed: RoutedCall, owner: CallTarget, error: unknown): void {
     if (!isSojournError(error) || typeof owner === 'function') throw error
     if (error.code === 'UNAVAILABLE') this.#processes.contacts?.doubt(this.#shards.otherOwner(routed.shard)?.id ?? '')
     if (error.code === 'QUORUM_UNMET') this.#confirmOwner(routed, owner)
-    if (!error.mayHaveApplied) {
-      if (isOwnerGone(error)) return
-      throw error
-    }
     const { declaration, context } = routed.call
-    const isIdempotent = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
-    // A write is retried only at the next owner, because an owner that stays may have applied later calls since. Unless
-    // the write is idempotent, it also needs a write id, by which the next owner recognizes it.
-    const mayRetry = isIdempotent
-      ? isOwnerGone(error) || !declaration.changes || owner !== this.#ownerOf(routed.shard)
-      : isOwnerGone(error) && context.writeId !== undefined && (owner instanceof OwnShard || owner?.isRouting)
-    if (!mayRetry) throw error
+    const storesWriteIds = owner instanceof OwnShard || owner?.isRouting === true
+    const choice = chooseRetry(error, declaration, storesWriteIds && context.writeId !== undefined)
+    if (choice === 'resend') return
+    if (choice === 'fail' || (choice === 'repeat elsewhere' && owner === this.#ownerOf(routed.shard))) throw error
     routed.mayHaveApplied = true
     routed.call = markAsRetry(routed.call)
   }

@@ -8,7 +8,7 @@
 import { Call, isSojournError, messageOf, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
 import { ExcessSessions, type Replica, type SessionEvent } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
-import { isOwnerGone } from './router.js'
+import { isOwnerGone } from './retry-choice.js'
 
 /** The pause after a failed check. */
 const RETRY_MS = 1_000
