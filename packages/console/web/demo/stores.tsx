@@ -106,7 +106,9 @@ const ClickButton = ({
 const Shop = ({ player, region }: Props & { readonly region: RegionName }) => {
   const { cart } = player.world.sojourn.shownIn(region)
   const isRunning = player.world.isRunning(region)
-  const [place, power, authAction] = [PLACES[region], isRunning ? 'Stop' : 'Start', cart ? 'logout' : 'login'] as const
+  const place = PLACES[region]
+  const power = isRunning ? 'Stop' : 'Start'
+  const authAction = cart ? 'logout' : 'login'
   return (
     <section class={`shop ${region} ${isRunning ? '' : 'stopped'}`} aria-label={`Shop in ${place}`}>
       <header>

@@ -38,7 +38,8 @@ interface Props {
 
 /** Scales values to the range 0 to 100. */
 const stretched = (values: readonly number[]): number[] => {
-  const [min, max] = [Math.min(...values), Math.max(...values)]
+  const min = Math.min(...values)
+  const max = Math.max(...values)
   return values.map((value) => (max - min < 1e-6 ? 50 : (100 * (value - min)) / (max - min)))
 }
 
