@@ -221,7 +221,10 @@ const openAll = async (storage: SharedStorage, numbers: readonly number[]) => {
   }
 }
 
-/** Deletes a shard's sessions, and compacts its files. @param throwIfCancelled throws to cancel the work */
+/**
+ * Deletes a shard's sessions, and compacts its files.
+ * @param throwIfCancelled throws to cancel the work
+ */
 export const eraseShard = async (storage: OpenedStorage, throwIfCancelled: () => void): Promise<void> => {
   await wipe(storage, throwIfCancelled)
   await storage.rows.compact?.()

@@ -96,7 +96,10 @@ const currentLocationIn = (history: readonly UsedLocation[], mayEraseOrigin: boo
   return { location, reservation, arrivedBy: isCleared ? undefined : arrivedBy, mustErase }
 }
 
-/** Returns the location to join. @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage */
+/**
+ * Returns the location to join.
+ * @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage
+ */
 export const locate = async (settings: RegionSettings): Promise<FoundLocation> => {
   const { location, movedFrom } = settings
   if (movedFrom) return locateMoving(settings)
@@ -150,7 +153,10 @@ const readTarget = async (settings: RegionSettings): Promise<{ history?: UsedLoc
   }
 }
 
-/** Records the origin's departure in the target, and returns the target. @throws INVALID_OPTION if it leads elsewhere */
+/**
+ * Records the origin's departure in the target, and returns the target.
+ * @throws INVALID_OPTION if it leads elsewhere
+ */
 const completeSwitch = async (settings: RegionSettings, departure: Departure): Promise<FoundLocation> => {
   const { location: target } = settings
   if (!(await target.exists()) || !(await completeArrival(settings, target, departure)))

@@ -66,7 +66,10 @@ const outcomeNoteName = (attempt: string): string => `outcome-${attempt}`
 
 export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
 
-/** Parses a note, which must have the string `field`. @throws STORE_CORRUPT */
+/**
+ * Parses a note, which must have the string `field`.
+ * @throws STORE_CORRUPT
+ */
 const parseNote = <T>(text: string | undefined, field: keyof T): T | undefined => {
   if (text === undefined) return undefined
   const value = tryParseJson(text) as T | undefined
@@ -87,7 +90,10 @@ export class MoveNotes {
     this.#notes = notes
   }
 
-  /** Writes a note unless it exists, and returns its text. @throws INVALID_OPTION if the engine cannot do this */
+  /**
+   * Writes a note unless it exists, and returns its text.
+   * @throws INVALID_OPTION if the engine cannot do this
+   */
   async put(name: string, value: string | Departure | Reservation = ''): Promise<string> {
     if (!this.#notes?.claim) return refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
     return this.#notes.claim(name, typeof value === 'string' ? value : JSON.stringify(value))

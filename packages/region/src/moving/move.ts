@@ -36,7 +36,10 @@ export interface MoveOptions extends MoveContext {
   readonly onSwitched: (next: Membership | SojournError, reserved: ReservedShards, departure: Departure) => void
 }
 
-/** Returns where the options ask the region to move. Undefined if it is already there. @throws INVALID_OPTION */
+/**
+ * Returns where the options ask the region to move. Undefined if it is already there.
+ * @throws INVALID_OPTION
+ */
 const desiredDestinationOf = ({ settings, current, host }: MoveOptions): MoveDestination | undefined => {
   const { location, target } = current.located
   const { count } = current.shards
@@ -108,7 +111,10 @@ export class Move {
     return this.#joinFailures.lastMessage ?? this.#stepFailures.lastMessage
   }
 
-  /** Joins the target at the start, so that a wrong location stops the first process. @throws INVALID_OPTION */
+  /**
+   * Joins the target at the start, so that a wrong location stops the first process.
+   * @throws INVALID_OPTION
+   */
   async prepare(): Promise<void> {
     if (this.#destination === undefined) return
     const { isLeaving } = await this.#options.current.notes.readAll()
@@ -271,7 +277,10 @@ export class Move {
       }
   }
 
-  /** Joins the location that the region has moved to. @throws STORE_MOVED if this process does not know it */
+  /**
+   * Joins the location that the region has moved to.
+   * @throws STORE_MOVED if this process does not know it
+   */
   async #joinDestination(departure: Departure): Promise<MoveTarget> {
     const { to, shards, isSplit } = departure
     if (this.#target?.id === to) return this.#target

@@ -105,7 +105,10 @@ export class OldLocation {
     }
   }
 
-  /** Returns the time of the release, or undefined after it. @throws STORE_CORRUPT if the new location lost data */
+  /**
+   * Returns the time of the release, or undefined after it.
+   * @throws STORE_CORRUPT if the new location lost data
+   */
   async #pendingReleaseTime(): Promise<number | undefined> {
     const { notes } = this.#membership
     if (this.#departure && (await notes.has(lossNoteName(this.#departure))))

@@ -59,7 +59,10 @@ const release = async (settings: RegionSettings, last: UsedLocation | undefined)
   await withStorage(settings, last.location, releaseOldLocation)
 }
 
-/** Returns the region to where it was before its last move or split. @param history that of the option `location` */
+/**
+ * Returns the region to where it was before its last move or split.
+ * @param history that of the option `location`
+ */
 const undo = async (settings: RegionSettings, history: readonly UsedLocation[]): Promise<void> => {
   const { oldLocation, departure } = await findLastStep(settings, history)
   await checkStopped(settings, history.at(-1))

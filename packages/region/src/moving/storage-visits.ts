@@ -1,7 +1,7 @@
 /**
- * Short connections to a location in which this process runs no shards. A move needs them to read and write the notes of
- * other locations, to reserve the new one, and to erase the old one. In a database, the visitor is listed in the roster
- * like any process, so it must renew its leases while it works.
+ * Short connections to a location in which this process runs no shards. A move needs them to read and write the notes
+ * of other locations, to reserve the new one, and to erase the old one. In a database, the visitor is listed in the
+ * roster like any process, so it must renew its leases while it works.
  */
 import { type Clock, type SharedStorage, Task } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'

@@ -127,7 +127,10 @@ export const joinTarget = async (context: MoveContext, destination: MoveDestinat
   return { destination, id: reservation.id, membership, storage, renewal: keepLeases(storage, context.settings.clock) }
 }
 
-/** True while the target has our reservation, which it loses if somebody empties it. @throws STORE_FAILED */
+/**
+ * True while the target has our reservation, which it loses if somebody empties it.
+ * @throws STORE_FAILED
+ */
 export const isReserved = async ({ membership, id }: MoveTarget) => (await membership.notes.reservation())?.id === id
 
 /**

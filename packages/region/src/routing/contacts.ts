@@ -341,7 +341,10 @@ export class Contacts {
     return this.#contacts.get(id)?.answer?.isListed === true
   }
 
-  /** Waits for the first greeting. @throws CONNECTION_LOST unless this process may then call the other one */
+  /**
+   * Waits for the first greeting.
+   * @throws CONNECTION_LOST unless this process may then call the other one
+   */
   async checkCallable({ id, address }: Member): Promise<void> {
     await this.#contacts.get(id)?.firstGreeting
     if (!this.mayCall(id))

@@ -154,7 +154,10 @@ export class Grants {
     })
   }
 
-  /** Resolves when all copies that exist now have expired. @param onExpired called just before */
+  /**
+   * Resolves when all copies that exist now have expired.
+   * @param onExpired called just before
+   */
   #waitForExpiry(onExpired: () => void): Promise<void> {
     const { promise: expired, resolve } = deferred()
     this.#untrackedExpiries.add(expired)

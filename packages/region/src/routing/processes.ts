@@ -99,7 +99,10 @@ export class Processes {
     this.silences = new Silences(options.clock)
   }
 
-  /** Serves this process's shards to the others, and returns its address. @throws INVALID_OPTION */
+  /**
+   * Serves this process's shards to the others, and returns its address.
+   * @throws INVALID_OPTION
+   */
   async listen(servedShards: ServedShards, grants: CacheGrantOptions): Promise<string> {
     const { sockets, host, processes, limits, clock, random, answer, acceptRelayed, failed } = this.#options
     if (sockets === undefined) return ''
@@ -220,7 +223,10 @@ export class Processes {
     return [...this.#clients.values()].reduce((sum, client) => sum + client.status().memory!.heldBytes, 0)
   }
 
-  /** Sends a request to another process, and yields its answer. @throws that process's error; CONNECTION_LOST */
+  /**
+   * Sends a request to another process, and yields its answer.
+   * @throws that process's error; CONNECTION_LOST
+   */
   async *ask(process: Member, request: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     if (this.contacts) await this.contacts.checkCallable(process)
     signal?.throwIfAborted()

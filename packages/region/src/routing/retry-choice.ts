@@ -2,7 +2,8 @@
  * Decides whether the router tries a call again after an attempt has failed.
  *
  * Retrying everything would apply some writes twice, and retrying nothing would fail requests whenever a process stops.
- * So the choice depends on two things: whether the attempt may have been applied, and whether applying it again is safe.
+ * So the choice depends on two things: whether the attempt may have been applied, and whether applying it again is
+ * safe.
  */
 import { type Call, type ErrorCode, isSojournError, type SojournError } from '@sojourn/core/internal'
 

@@ -2,7 +2,8 @@
  * Measures how long each other process has left this one's pings unanswered.
  *
  * The time since the last answer would be wrong after this process was blocked itself: everybody would look silent,
- * while their answers lie unread in its sockets. So a timer counts its own ticks, which pass only while this process runs.
+ * while their answers lie unread in its sockets. So a timer counts its own ticks, which pass only while this process
+ * runs.
  */
 import type { Client } from '@sojourn/client'
 import { type Clock, Task } from '@sojourn/core/internal'

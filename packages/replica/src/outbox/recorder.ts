@@ -119,7 +119,7 @@ export class Recorder {
     if (facts.length === 0) return false
     const sender = { feed: origin.feed, at: origin.sequence }
     for (const fact of facts) this.#writeFact(fact, after, sender)
-    // The repeated end must be delivered by the same region as the facts, or it could overtake them again.
+    // One region delivers both, so that the end follows even if the facts came from a third region.
     const endSender = origin.feed === end.feed ? { ...sender, at: Math.max(sender.at, end.sequence) } : undefined
     for (const fact of transitionFacts(key, after.record, tombstone)) this.#writeFact(fact, after, endSender)
     return true

@@ -95,7 +95,9 @@ export class Backlog {
     return this.feed === undefined ? undefined : (this.scan?.end ?? Math.max(this.acked, this.#keptAfter ?? 0))
   }
 
-  /** Estimates the bytes of the commits after a sequence. Where the journal lacks them, each counts as a whole record. */
+  /**
+   * Estimates the bytes of the commits after a sequence. Where the journal lacks them, each counts as a whole record.
+   */
   bytesAfter(after: number): number {
     const { feedLog, index, committed } = this.#context.store
     const { scan } = this
@@ -132,7 +134,10 @@ export class Backlogs {
     for (const region of context.settings.peers.keys()) this.of(region)
   }
 
-  /** Returns the backlog of a region. @param feed its current feed, if a link has just shown it */
+  /**
+   * Returns the backlog of a region.
+   * @param feed its current feed, if a link has just shown it
+   */
   of(region: string, feed?: FeedId): Backlog {
     const known = this.#byRegion.get(region)
     if (known && (feed === undefined || known.feed === feed)) return known

@@ -103,7 +103,10 @@ export class FormatGate {
     }
   }
 
-  /** Checks a completed handshake. @throws LINK_VERSION if the store has switched meanwhile and the peer is too old */
+  /**
+   * Checks a completed handshake.
+   * @throws LINK_VERSION if the store has switched meanwhile and the peer is too old
+   */
   checkAgreement({ capabilities }: Agreement): void {
     const { region } = this.#context.settings
     if (this.#hasNewestFormat && !capabilities.includes('format'))
@@ -120,7 +123,10 @@ export class FormatGate {
     else this.#switchIfAllowed()
   }
 
-  /** Adopts the later format of a peer. @throws LINK_VERSION if this region or another linked peer cannot read it */
+  /**
+   * Adopts the later format of a peer.
+   * @throws LINK_VERSION if this region or another linked peer cannot read it
+   */
   #followPeer(peerFormat: number): void {
     const { links } = this.#context
     const { region } = this.#context.settings

@@ -162,7 +162,10 @@ export class Handshake {
     return this.#expectedStep === 'hello' && this.#transcript!.listener.capabilities.includes('subjectKey')
   }
 
-  /** With different keys, a logout in one region would miss the logins of the other. @throws OPTIONS_DIFFER */
+  /**
+   * With different keys, a logout in one region would miss the logins of the other.
+   * @throws OPTIONS_DIFFER
+   */
   #checkSubjectKey(peerFingerprint: string): void {
     const { settings, subjectKeyFingerprint = peerFingerprint } = this.#options
     if (subjectKeyFingerprint === peerFingerprint) return

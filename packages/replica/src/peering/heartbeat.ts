@@ -79,7 +79,10 @@ export class LinkHeartbeat {
     }
   }
 
-  /** Handles the timing fields of the peer's heartbeat. @throws LINK_SKEW */
+  /**
+   * Handles the timing fields of the peer's heartbeat.
+   * @throws LINK_SKEW
+   */
   received({ sentAt, echo, echoAge, ...clockReport }: Heartbeat): void {
     const now = this.#context.clock.monotonic()
     // The peer wrote this heartbeat after it received the one that it echoes, which bounds its age.
@@ -105,8 +108,8 @@ export class LinkHeartbeat {
     const { maxClockSkewMs } = this.#context.settings
     clock.recordPeerClock(this.#region, peerReport, ageMs)
     const aheadMs = peerReport.clock - clock.wall()
-    // The true skew is between `aheadMs` and `aheadMs + ageMs`. A reading that has waited in one direction of a full link
-    // says less than an earlier, quicker one, so it counts only if it contradicts that.
+    // The true skew is between `aheadMs` and `aheadMs + ageMs`. A reading that has waited in one direction of a full
+    // link says less than an earlier, quicker one, so it counts only if it contradicts that.
     const isContradicted = this.#skew.ms < aheadMs - SKEW_STEP_MS || this.#skew.ms > aheadMs + ageMs + SKEW_STEP_MS
     if (ageMs <= this.#skew.ageMs || isContradicted) this.#skew = { ms: aheadMs + ageMs / 2, ageMs }
     if (aheadMs > maxClockSkewMs || aheadMs + ageMs < -maxClockSkewMs)

@@ -72,7 +72,10 @@ export class Inbound {
     this.#receivedThrough = Math.max(options.from, context.progress.scannedThrough(this.feed))
   }
 
-  /** Handles a segment. @throws FRAME_INVALID and other codes for malformed items; the link must then be closed */
+  /**
+   * Handles a segment.
+   * @throws FRAME_INVALID and other codes for malformed items; the link must then be closed
+   */
   received(segment: Segment): void {
     if (segment.through < segment.from) throw new SojournError('FRAME_INVALID', 'a segment ends before it begins')
     if (this.#isLoadingRecords) this.#queueSegment(segment)

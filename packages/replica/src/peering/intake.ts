@@ -86,7 +86,10 @@ export class Intake {
     return this.#context.store.load(keys, commitItems, received.arrival === 'scan' ? 'scan' : 'decision')
   }
 
-  /** Decides on all items, and then commits those that change a record. @param readings the record of each item */
+  /**
+   * Decides on all items, and then commits those that change a record.
+   * @param readings the record of each item
+   */
   #commitItems(
     { region, items: encoded, origin, arrival }: ReceivedItems,
     items: readonly Item[],

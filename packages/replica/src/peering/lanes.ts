@@ -122,7 +122,10 @@ export class Lanes implements WindowUser {
     this.#options.connection.send(encodeMessage({ type: 'mark', number: ++this.#lastMark }))
   }
 
-  /** Handles the answer to a mark, which also answers the earlier ones. @throws FRAME_INVALID */
+  /**
+   * Handles the answer to a mark, which also answers the earlier ones.
+   * @throws FRAME_INVALID
+   */
   reached(mark: number): void {
     if (mark > this.#lastMark) throw new SojournError('FRAME_INVALID', `mark ${mark} was answered but never sent`)
     const arrived = this.#flights.splice(0, this.#flights.length - (this.#lastMark - mark))

@@ -1,6 +1,6 @@
 /**
- * The interfaces through which a link uses the rest of its replica, and the other links. A *feed* is the numbered writes
- * of one run of a store.
+ * The interfaces through which a link uses the rest of its replica, and the other links. A *feed* is the numbered
+ * writes of one run of a store.
  */
 import type { FeedId } from '@sojourn/core/internal'
 import type { Digests } from '../agreement/digests.js'

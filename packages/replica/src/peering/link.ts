@@ -275,7 +275,10 @@ export class Link {
     return this.#isClosed || this.#connection.bufferedBytes <= this.#context.settings.limits.maxBufferedBytes
   }
 
-  /** Handles a frame. @throws an error after which the connection must be closed */
+  /**
+   * Handles a frame.
+   * @throws an error after which the connection must be closed
+   */
   received(frame: Uint8Array): void {
     this.heartbeat.frameReceived()
     this.#dispatch(decodeMessage(frame, this.#context.settings.limits.maxFrameBytes))
@@ -337,14 +340,20 @@ export class Link {
     return true
   }
 
-  /** Handles a frame that has come in parts. @param frame undefined while parts are missing */
+  /**
+   * Handles a frame that has come in parts.
+   * @param frame undefined while parts are missing
+   */
   #handleJoined(frame: Uint8Array | undefined): void {
     const message = frame && decodeMessage(frame, frame.length)
     if (message?.type === 'part') throw new SojournError('FRAME_UNEXPECTED', 'a part within a part')
     if (message) this.#dispatch(message)
   }
 
-  /** Stores commits that the peer has sent ahead of its backlog, and confirms them. @throws LINK_OVERLOADED */
+  /**
+   * Stores commits that the peer has sent ahead of its backlog, and confirms them.
+   * @throws LINK_OVERLOADED
+   */
   #handleAhead(message: AheadItems): void {
     const limit = this.#context.settings.limits.maxPendingFrames
     if (++this.#storingAhead > limit)

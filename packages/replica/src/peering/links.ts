@@ -178,7 +178,10 @@ export class Links implements LinkHost<Link> {
     return this.#isIsolated
   }
 
-  /** Starts accepting links. @throws INVALID_OPTION if it cannot listen on the address */
+  /**
+   * Starts accepting links.
+   * @throws INVALID_OPTION if it cannot listen on the address
+   */
   async listen(address: { host: string; port: number }): Promise<void> {
     this.#listener = await this.#context.settings.ports.transport.listen(
       address,
@@ -364,7 +367,10 @@ export class Links implements LinkHost<Link> {
     }
   }
 
-  /** Keeps out a second process that uses a peer's region name. @throws LINK_REGION_TAKEN, LINK_DUPLICATE */
+  /**
+   * Keeps out a second process that uses a peer's region name.
+   * @throws LINK_REGION_TAKEN, LINK_DUPLICATE
+   */
   #resolveDuplicate(region: string, feed: FeedId): void {
     const current = this.#links.get(region)
     const duplicateError = current && this.#duplicates.resolveDuplicate(current, feed)

@@ -141,7 +141,9 @@ export class Outbound {
     return Math.max(this.#context.store.committed - this.unacked, this.#settledThrough)
   }
 
-  /** True if commits go out as they are made. False while the feed is read from the storage, or the peer has paused it. */
+  /**
+   * True if commits go out as they are made. False while the feed is read from the storage, or the peer has paused it.
+   */
   get isLive(): boolean {
     return this.#isLive === true && this.#state.name !== 'closed'
   }
@@ -204,7 +206,9 @@ export class Outbound {
     this.#releaseSegments(through)
   }
 
-  /** Called when the peer has acknowledged our feed. It can be ahead of us, if another region has relayed our commits. */
+  /**
+   * Called when the peer has acknowledged our feed. It can be ahead of us, if another region has relayed our commits.
+   */
   handleAck(through: number): void {
     if (through > this.#position) this.#moveTo({ from: through, scanned: 0, isPaused: this.#state.name === 'paused' })
     else this.#releaseSegments(through)
@@ -330,7 +334,9 @@ export class Outbound {
     }
   }
 
-  /** True if the journal lacks the next commits, or if they have changed a few records so often that those are smaller. */
+  /**
+   * True if the journal lacks the next commits, or if they have changed a few records so often that those are smaller.
+   */
   get #needsScan(): boolean {
     const { feedLog, index } = this.#context.store
     const logged = feedLog.sizeAfter(this.#position)
@@ -367,8 +373,8 @@ export class Outbound {
   }
 
   /**
-   * Sends the records of a scan that follow the position. Each is sent in its current state, which may be later than the
-   * scan's end. The deltas that follow the scan then change nothing.
+   * Sends the records of a scan that follow the position. Each is sent in its current state, which may be later than
+   * the scan's end. The deltas that follow the scan then change nothing.
    */
   async #sendScan(reading: ReadingState, { records, end, vector }: Scan): Promise<void> {
     const { store, clock } = this.#context

@@ -271,7 +271,10 @@ export class Overtaking {
       : undefined
   }
 
-  /** Sends an `ahead` message. @param onStored called when the peer has confirmed it */
+  /**
+   * Sends an `ahead` message.
+   * @param onStored called when the peer has confirmed it
+   */
   #send(lane: Lane, items: Uint8Array[], versions: AheadItems['versions'], onStored: Unconfirmed['onStored']): void {
     const number = ++this.#lastNumber
     const through = this.#context.store.committed
@@ -282,7 +285,10 @@ export class Overtaking {
     this.#options.lanes.send(lane, frame)
   }
 
-  /** Handles the peer's confirmation. Call {@link pump} afterwards. @throws FRAME_INVALID */
+  /**
+   * Handles the peer's confirmation. Call {@link pump} afterwards.
+   * @throws FRAME_INVALID
+   */
   stored({ number, differing }: AheadReply): void {
     if (number > this.#lastNumber)
       throw new SojournError('FRAME_INVALID', `commits ${number} were confirmed but never sent ahead`)

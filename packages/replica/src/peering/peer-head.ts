@@ -1,6 +1,6 @@
 /**
- * Tracks how far this replica is behind one peer. Each heartbeat names the *head*, the last sequence of the peer's feed.
- * Once we have that, we have everything that the peer had when it sent the heartbeat.
+ * Tracks how far this replica is behind one peer. Each heartbeat names the *head*, the last sequence of the peer's
+ * feed. Once we have that, we have everything that the peer had when it sent the heartbeat.
  */
 import type { FeedId } from '@sojourn/core/internal'
 import type { BacklogReport } from '@sojourn/wire'

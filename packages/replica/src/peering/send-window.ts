@@ -3,8 +3,8 @@
  * logout can only overtake a backlog that is still in this process. The window therefore allows just enough bytes in
  * flight to fill the network. `WindowSize` works out how many that is.
  *
- * The links of all shards share one window, because they share the network. Whenever there is room, the *lane* (the kind
- * of data) that has sent the least goes next, and within a lane the links take turns.
+ * The links of all shards share one window, because they share the network. Whenever there is room, the *lane* (the
+ * kind of data) that has sent the least goes next, and within a lane the links take turns.
  */
 import type { Clock, Limits } from '@sojourn/core/internal'
 import { LANES, type Lane } from '@sojourn/wire'
@@ -17,7 +17,9 @@ const STUCK_MS = 1_000
 
 /** A link, as the window sees it. */
 export interface WindowUser {
-  /** Sends the next frame of a lane, and returns its bytes. It calls {@link SendWindow.request} again for any further. */
+  /**
+   * Sends the next frame of a lane, and returns its bytes. It calls {@link SendWindow.request} again for any further.
+   */
   sendNext(lane: Lane): number
 }
 

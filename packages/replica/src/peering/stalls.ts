@@ -81,8 +81,8 @@ export class StallDetector {
   }
 
   /**
-   * Clears the stall of a peer once we have everything that it has sent. A stall lasts at least `links.timeout`, so that
-   * the state of a slow peer does not flap.
+   * Clears the stall of a peer once we have everything that it has sent. A stall lasts at least `links.timeout`, so
+   * that the state of a slow peer does not flap.
    */
   onFullyReceived(link: Link): void {
     const stalledAt = this.#stalled.get(link)

@@ -278,7 +278,10 @@ export class Standings {
       )
   }
 
-  /** Refuses a call to a restored store until all peers have reported their ends. @throws UNAVAILABLE */
+  /**
+   * Refuses a call to a restored store until all peers have reported their ends.
+   * @throws UNAVAILABLE
+   */
   checkMayServe(): void {
     if (this.#lacksReports)
       throw new SojournError(

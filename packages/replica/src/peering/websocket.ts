@@ -66,8 +66,8 @@ const OPTION_TABLE = optionTable<WebSocketOptions>({
 /**
  * Creates a transport that uses the ws library.
  * @example
- * const ports = { transport: webSocketTransport(systemClock, { createServer: () => https.createServer({ cert, key }) }) }
- * await openReplica({ region: 'eu', location: './data/eu', listen: { port: 7101 }, peers, secret, ports })
+ * const ports = { transport: webSocketTransport(systemClock, { createServer: () => https.createServer({ cert, key }) })
+ * } await openReplica({ region: 'eu', location: './data/eu', listen: { port: 7101 }, peers, secret, ports })
  * @throws INVALID_OPTION
  */
 export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {}): Transport => {
@@ -116,7 +116,10 @@ const withRegionCheck = (connection: SocketConnection, hostOf: HostOf | undefine
         refusalOf: (region: string) => certificateRefusal(connection.certificate, region, hostOf),
       })
 
-/** Maps TLS failures to the error code LINK_TLS. @param ownCertificate the certificate that this side presents */
+/**
+ * Maps TLS failures to the error code LINK_TLS.
+ * @param ownCertificate the certificate that this side presents
+ */
 const withTlsErrorCode = (handler: ConnectionHandler, ownCertificate?: TlsFiles): ConnectionHandler => {
   let isOpen = false
   return {

@@ -1,14 +1,15 @@
 /**
- * Works out how many bytes a `SendWindow` may have in flight: enough to fill the network, and so few that they wait only
- * about `QUEUE_MS` in it (ADR 82).
+ * Works out how many bytes a `SendWindow` may have in flight: enough to fill the network, and so few that they wait
+ * only about `QUEUE_MS` in it (ADR 82).
  *
  * Each confirmed flight gives a rate: the bytes that were in flight with it, divided by its round trip. The window is
  * what that rate carries in an empty network's round trip and `QUEUE_MS`. So it grows while the queue is shorter than
  * that, and shrinks while it is longer. FAST TCP has the same rule.
  *
- * The round trip of the empty network is the shortest one lately. It must be measured again, because routes change, but a
- * sender cannot empty the network alone. It would take the queue of the other processes for distance, add its own, and
- * they would do the same, without end. So all senders pause at the same moments, which they take from the wall clock.
+ * The round trip of the empty network is the shortest one lately. It must be measured again, because routes change, but
+ * a sender cannot empty the network alone. It would take the queue of the other processes for distance, add its own,
+ * and they would do the same, without end. So all senders pause at the same moments, which they take from the wall
+ * clock.
  */
 import type { Clock } from '@sojourn/core/internal'
 

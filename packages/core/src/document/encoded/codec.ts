@@ -118,7 +118,10 @@ class EncodedNode extends MapNode {
   readonly #position: string | undefined
   #registers: Registers | undefined
 
-  /** Skips the map's fields, and remembers where they are. @param reader stands at the number of the fields */
+  /**
+   * Skips the map's fields, and remembers where they are.
+   * @param reader stands at the number of the fields
+   */
   constructor(
     reader: ByteReader,
     context: DecodeContext,
@@ -395,7 +398,7 @@ export const writeScalar = (out: ByteWriter, value: Scalar): void => {
   else out.u8(SCALAR.float).f64(value)
 }
 
-/** Reads a value other than a map. Each value has one valid encoding, so that equal documents have equal bytes. */
+/** Reads a value other than a map. It refuses what no write produces, such as an integer stored as a float. */
 const readScalar = (reader: ByteReader, type: number, { trusted, isDiscarded }: DecodeContext): Scalar => {
   switch (type) {
     case SCALAR.null:

@@ -324,7 +324,9 @@ const patchesOf = (
   return patches.length < 2 ? patches : patches.sort((a, b) => a.from - b.from)
 }
 
-/** Writes a counter's increments, with a new one, to `patchBytes`. Returns the offset of the old ones in the document. */
+/**
+ * Writes a counter's increments, with a new one, to `patchBytes`. Returns the offset of the old ones in the document.
+ */
 const patchIncrements = ({ increments, incrementsAt }: EncodedCounter, actorIndex: number, by: number): number => {
   increments.set(actorIndex, (increments.get(actorIndex) ?? 0) + by)
   patchBytes.uint(increments.size)

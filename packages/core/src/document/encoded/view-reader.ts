@@ -90,7 +90,10 @@ class ViewReader extends DocumentCursor {
     return this.#document
   }
 
-  /** Moves past the table of actors. @param ids receives the actors' ids, if given */
+  /**
+   * Moves past the table of actors.
+   * @param ids receives the actors' ids, if given
+   */
   #readActors(ids: ActorId[] | undefined): ActorId[] | undefined {
     this.at = 0
     for (let count = this.count(); count > 0; count--) {
