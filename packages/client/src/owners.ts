@@ -133,7 +133,8 @@ const IP_ADDRESS = /^([\d.]+|\[.*\])$/
  */
 export const mayDial = (url: string, mainUrl: string): boolean => {
   if (!isAddress(url, /^wss?:$/) || url === mainUrl) return false
-  const [owner, main] = [new URL(url), new URL(mainUrl)]
+  const owner = new URL(url)
+  const main = new URL(mainUrl)
   return (
     (owner.protocol === 'wss:' || main.protocol === 'ws:') &&
     (!isThisMachine(owner.hostname) || isThisMachine(main.hostname))
@@ -145,6 +146,7 @@ export const mayDial = (url: string, mainUrl: string): boolean => {
  * must match the main server's name instead, because the servers of a region often share a certificate.
  */
 export const tlsOptionsFor = (url: string, mainUrl: string, tls: TlsOptions): TlsOptions => {
-  const [owner, main] = [new URL(url).hostname, new URL(mainUrl).hostname]
+  const owner = new URL(url).hostname
+  const main = new URL(mainUrl).hostname
   return IP_ADDRESS.test(owner) && !IP_ADDRESS.test(main) ? { servername: main, ...tls } : tls
 }

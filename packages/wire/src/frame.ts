@@ -41,7 +41,9 @@ const unpackValidated = (unpacker: Packr, source: Uint8Array, start: number, end
 
 /** The MessagePack type byte of an array with up to 15 items, such as a message. Its low bits are the length. */
 const FIXARRAY = 0x90
-const [BIN_8, BIN_16, BIN_32] = [0xc4, 0xc5, 0xc6]
+const BIN_8 = 0xc4
+const BIN_16 = 0xc5
+const BIN_32 = 0xc6
 
 /** Appends a message to a frame, as an array of its slots followed by its tail of bytes (see shape.ts). */
 export const writeMessage = <T>(writer: ByteWriter, messages: Messages<T>, message: T): void => {

@@ -38,7 +38,8 @@ export const splitProofIn = (url = ''): string | undefined => /[?&]split=([0-9a-
  */
 export const parseLinkShard = (url = ''): LinkShard => {
   const query = new URLSearchParams(url.slice(url.indexOf('?') + 1))
-  const [shard, shards] = [query.get('shard') ?? '', query.get('shards') ?? '']
+  const shard = query.get('shard') ?? ''
+  const shards = query.get('shards') ?? ''
   return NUMBER.test(shard) && NUMBER.test(shards) ? { shard: Number(shard), shards: Number(shards) } : ONLY_SHARD
 }
 

@@ -76,7 +76,8 @@ export const openShared = <T extends Closable>(kind: string, options: PlaceOptio
   const place = placeOf(options ?? {})
   if (place === undefined || !adapterCall?.getStore()?.isRunning) return detached(open)
   if (isStopped) throw new SojournError('REPLICA_CLOSED', 'the process is stopping, and opens no more sessions')
-  const [name, settings] = [JSON.stringify([kind, options.region, place]), settingsOf(options)]
+  const name = JSON.stringify([kind, options.region, place])
+  const settings = settingsOf(options)
   const first = registered.get(name)
   const key = first && first.settings !== settings ? name + settings : name
   if (key !== name)

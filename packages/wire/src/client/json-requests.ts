@@ -84,6 +84,7 @@ const optionsFromJson = ({ base: json, within, lists, ...otherOptions }: Fields)
     ...(lists !== undefined && { lists: checkJson(LISTS, lists, 'FRAME_INVALID', 'lists') }),
   }
   const lineage = fromTwoCopies(base, identities)
+  // The lineage comes first, so that the client's `assigned` replaces its empty one.
   return { ...(lineage && addLineage({}, lineage)), ...otherOptions, ...(base && { base }) }
 }
 

@@ -1,9 +1,12 @@
 /**
  * The binary protocol between clients and servers, which the processes of a region also use among themselves. Each
  * message is declared once as `name: [tag, fields]`, with the shapes of shape.ts, which give its encoding, validation
- * and type. Some names are fixed by the protocol: `choices` are the options of a call, `who` is a session's login,
- * `turn` is a step of the session lock, `written` is a write position (it identifies the session's last write), and
- * `mark` is a version stamp (see stamp-layout.ts).
+ * and type. Some names are fixed by the protocol:
+ * - `choices` are the options and the context of a call. They follow from its row (choices.ts).
+ * - `who` is a session's login.
+ * - `turn` is a step of the session lock.
+ * - `written` is a write position, which identifies the session's last write.
+ * - `mark` is a version stamp (stamp-layout.ts).
  *
  * A frame contains one or more messages. Requests are numbered over the whole life of the client, across connections,
  * and each answer carries its request's number. So the server can tell a retried write from a new one: see `resumes`.

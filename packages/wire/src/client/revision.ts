@@ -37,7 +37,8 @@ export const revisionBetween = (before: Data, after: Data): RevisedData => {
   const editOf = (was: unknown, value: unknown): DataEdit => {
     if (isPlainObject(was) && isPlainObject(value) && isSameObject(was, value)) return fieldsEdit(was, value)
     if (!Array.isArray(was) || !Array.isArray(value) || !isSameObject(was, value)) return set(value)
-    const [oldIds, ids] = [elementIdsOf(was), elementIdsOf(value)]
+    const oldIds = elementIdsOf(was)
+    const ids = elementIdsOf(value)
     if (!oldIds || !ids) return set(value)
     const edit: ['items', boolean] = ['items', false]
     const indexOf = createIndexFinder(oldIds)
@@ -83,7 +84,8 @@ export const applyRevision = (data: Data, { edit: encoded, objects }: RevisedDat
   const identifyItems = (edit: DataEdit, array: unknown[], oldIds: readonly string[]): void => {
     const ids: string[] = []
     for (let at = FIRST_PART; at < edit.length; at += 3) {
-      const [from, item] = [edit[at] as number, edit[at + 2]]
+      const from = edit[at] as number
+      const item = edit[at + 2]
       if (typeof item === 'number') for (let index = 0; index < item; index++) ids.push(oldIds[from + index]!)
       else {
         ids.push(elementIdOf(objects[tokenAt++] ?? ''))
