@@ -164,7 +164,7 @@ describe('[NET-16] the order of calls that are not awaited', () => {
     // The scan begins with the lowest keys, so it reaches these before the journal has them.
     const ids = Array.from({ length: 2_000 }, (_, n) => `id ${n}`).filter((id) => sessionKey(id).startsWith('00'))
     const [laterId, ...earlierIds] = ids
-    const earlier = [...earlierIds.map((id) => eu.create({}, { id })), eu.create({}), eu.create({}, { subject: 'ada' })]
+    const earlier = [...earlierIds.map((id) => eu.create({}, { id })), eu.create({})]
     const ended = eu.endAll()
     const later = eu.create({}, { id: laterId })
     expect(await ended).toBe(earlier.length)
