@@ -1,10 +1,11 @@
-/** A logout that is answered while a step-up copies the session. */
+/** A step-up that copies the session, while a logout is answered or another save is running. */
 import { createServer } from 'node:http'
 import type { AnyData, SessionApi } from '@sojourn/core'
 import express from 'express'
 import expressSession from 'express-session'
 import { SojournStore } from 'sojourn'
 import { session } from 'sojourn/express'
+import { sessionHandler } from 'sojourn/fetch'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
@@ -83,4 +84,21 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] a step-up that copies the sessio
     const outcome = await stepUp((create) => create().finally(displacement))
     expect(outcome).toEqual({ status: 200, cookies: 1, acr: 'gold', devices: ['gold'], drops: [] })
   })
+})
+
+it('[WEB-15] a step-up gets an id of its own, although the login before it is still being saved', async () => {
+  const { sessions } = await regionOfTest()
+  const handle = sessionHandler(
+    { sessions, subject: (data) => data.user, auth: (data) => data.claims },
+    async (_request, session) => {
+      Object.assign(session, { user: 'ada', claims: { acr: 'silver' } })
+      const loginId = session.id
+      const login = session.save()
+      session.claims = { acr: 'gold' }
+      await Promise.all([login, session.save()])
+      return Response.json([loginId, session.id])
+    },
+  )
+  const [loginId, stepUpId] = (await (await handle(new Request('https://shop.example'))).json()) as [string, string]
+  expect([await sessions.get(loginId), (await sessions.get(stepUpId))?.auth?.acr]).toEqual([undefined, 'gold'])
 })

@@ -2,7 +2,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isUpgrade } from '@sojourn/middleware'
 
-/** Returns true for a handshake whose response is a stub, as Socket.IO and apps with `ws` pass. A stub cannot be held. */
+/**
+ * Returns true for a handshake whose response is a stub, as Socket.IO and apps with `ws` pass. A stub cannot be held.
+ */
 export const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   response.flushHeaders === undefined && request.headers.upgrade !== undefined
 
@@ -10,7 +12,9 @@ export const isHandshake = (request: IncomingMessage, response: Partial<ServerRe
 export const isSocket = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   isUpgrade(request) || isHandshake(request, response) || '_query' in request
 
-/** Returns a function that sends a cookie through Socket.IO's stub. It sends only one, as the stub would join several. */
+/**
+ * Returns a function that sends a cookie through Socket.IO's stub. It sends only one, as the stub would join several.
+ */
 export const sendByStub =
   (stub: Partial<ServerResponse>) =>
   (cookies: readonly string[]): void => {

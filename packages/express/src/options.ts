@@ -29,7 +29,10 @@ import { Warnings } from './store/warnings.js'
 export type { LockOptions, SojournStoreOptions } from './options.generated.js'
 
 const MIN_TIMEOUT_MS = 5_000
-/** The time by which a call's default timeout exceeds that of the region or client, so that their more precise error wins. */
+/**
+ * The time by which a call's default timeout exceeds that of the region or client, so that their more precise error
+ * wins.
+ */
 const MARGIN_MS = 1_000
 /** How long a call waits while the region or client is still being opened. */
 const OPENING_TIMEOUT_MS = 60_000

@@ -116,7 +116,8 @@ const createGetSession = (middleware: SessionMiddleware) => {
   return async (): Promise<AppSession> => {
     // @ts-expect-error: the app installs `next`, and this package does not.
     const [nextHeaders, nextCache] = await Promise.all([import('next/headers.js'), import('next/cache.js')])
-    const [cookies, headers] = [await nextHeaders.cookies(), await nextHeaders.headers()]
+    const cookies = await nextHeaders.cookies()
+    const headers = await nextHeaders.headers()
     // With `cacheComponents`, this keeps the session, and our use of the clock, out of prerendered and prefetched pages.
     await nextCache.io?.()
     const sessionPromise = sessionsByCookies.get(cookies) ?? open(cookies, headers)

@@ -62,7 +62,8 @@ const saveInBackground = (
   close: () => ReturnType<RequestSession['closeAhead']>,
   closeLate: () => unknown,
 ): void => {
-  let [body, isClosed] = [response._data, false]
+  let body = response._data
+  let isClosed = false
   const { end } = response
   const startSave = () => {
     if (isClosed) return
@@ -103,7 +104,8 @@ const isCached = ({ context, req }: RequestEvent, original: Request, cookieNames
 /** Defines `context.session`, which is an empty one in a cached handler. @returns a function that reads the real one */
 const defineSession = (event: RequestEvent, middleware: SessionMiddleware): (() => object | null) => {
   const original = event.req
-  let [real, empty]: (object | null | undefined)[] = []
+  let real: object | null | undefined
+  let empty: object | undefined
   const get = () => {
     if (!isCached(event, original, middleware.cookieNames)) return real
     warnCachedRoute()

@@ -36,7 +36,9 @@ class StoreOfMiddleware extends SojournStore {
     return this
   }
 
-  /** Builds the result of `load`. It refuses a real request, because the middleware would save that as a second login. */
+  /**
+   * Builds the result of `load`. It refuses a real request, because the middleware would save that as a second login.
+   */
   override createSession(...[request, data]: Parameters<SojournStore['createSession']>) {
     if ('headers' in request)
       throw new SojournError(

@@ -31,7 +31,10 @@ export interface CallbackOptions {
   readonly failed?: ((error: unknown) => void) | undefined
 }
 
-/** Calls a callback. Frameworks continue the request in it, so it may throw. It then gets that error, as in connect-redis. */
+/**
+ * Calls a callback. Frameworks continue the request in it, so it may throw. It then gets that error, as in
+ * connect-redis.
+ */
 const invokeCallback = <T>(callback: StoreCallback<T>, error: unknown, value?: T): void => {
   try {
     if (error === null) callback(null, value)

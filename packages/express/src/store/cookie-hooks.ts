@@ -1,9 +1,9 @@
 /**
  * The two ways in which `SojournStore` controls the cookie that express-session sends.
  *
- * express-session sends its cookie before its own save has finished, and does not ask the store. So it could replace the
- * browser's session with one that has ended, or that is never stored. The store can therefore hold the response until
- * the id is certain, and take the cookie of an ended session out of it.
+ * express-session sends its cookie before its own save has finished, and does not ask the store. So it could replace
+ * the browser's session with one that has ended, or that is never stored. The store can therefore hold the response
+ * until the id is certain, and take the cookie of an ended session out of it.
  */
 import type { ServerResponse } from 'node:http'
 import { andThen, type MaybePromise } from '@sojourn/core/internal'
@@ -52,8 +52,8 @@ const hookOf = (response: HookedResponse): HeaderHook => {
 }
 
 /**
- * Replaces a response's `writeHead`. It filters the cookies in `setHeader`, because express-session adds its cookie only
- * inside its own `writeHead`. All responses share this function, so that they keep a common V8 hidden class.
+ * Replaces a response's `writeHead`. It filters the cookies in `setHeader`, because express-session adds its cookie
+ * only inside its own `writeHead`. All responses share this function, so that they keep a common V8 hidden class.
  */
 function writeHead(this: HookedResponse, ...args: unknown[]): HookedResponse {
   const hook = this[HEADER_HOOK]!

@@ -11,7 +11,8 @@ type Fields = { readonly [name: string]: unknown }
 
 /**
  * The bounds of the jitter in a cookie's lifetime. express-session recomputes `originalMaxAge` on each request from two
- * clock readings, so a pause between them shrinks it. Shrinking by up to 5 %, within these bounds, is no change by the app.
+ * clock readings, so a pause between them shrinks it. Shrinking by up to 5 %, within these bounds, is no change by the
+ * app.
  */
 const JITTER_MS = { least: 10, most: 1_000 }
 

@@ -52,7 +52,7 @@ export const changeRequestId = (session: object): NewRequestId | undefined => {
   // This sets a new `sessionID`, and an empty session object that is not needed.
   req.sessionStore.generate!(req)
   const id = req.sessionID
-  // If another store wraps this one, it has made the object. Its id is then read-only, so the data moves to the new one.
+  // A store that wraps this one has made the object itself. Its id is then read-only, so the data moves to the new one.
   const isChanged = Reflect.defineProperty(session, 'id', { value: id })
   const changed = (isChanged ? session : Object.assign(req.session!, session)) as Session
   Object.assign(req, { session: changed })
@@ -85,7 +85,9 @@ export class PendingIds {
     return this.#outcomes.get(id)
   }
 
-  /** Returns the id under which a session is stored, once that is certain. It differs if the change of id has failed. */
+  /**
+   * Returns the id under which a session is stored, once that is certain. It differs if the change of id has failed.
+   */
   storedIdOf(id: string): MaybePromise<string> {
     return this.#outcomes.get(id) ?? id
   }

@@ -2,8 +2,8 @@
  * The session of one request in `SojournStore`: what `RequestSession` is to Sojourn's own middleware. It saves through
  * the same `Saver`, and so merges, logs in and logs out in the same way (ADR 90).
  *
- * The one difference is the id. Here, the middleware has chosen it and writes the cookie, so the saver is told with each
- * save which id the session must have.
+ * The one difference is the id. Here, the middleware has chosen it and writes the cookie, so the saver is told with
+ * each save which id the session must have.
  */
 import { callAsPromise, type Data, type MaybePromise, type Session, SojournError } from '@sojourn/core/internal'
 import { NO_DATA, type OpenSessions, SaveQueue, Saver, type SaverContext, VISITOR } from '@sojourn/middleware'

@@ -2,8 +2,8 @@
  * `SojournStore`, the session store for express-session and compatible middleware.
  *
  * Their API saves whole sessions, so the last writer would win. This class instead finds what the request has read
- * (`reads.ts`), and hands each save to the `Saver` of Sojourn's own middleware (`request-read.ts`), which writes only the
- * difference. The rest of this file translates between that API and the saver.
+ * (`reads.ts`), and hands each save to the `Saver` of Sojourn's own middleware (`request-read.ts`), which writes only
+ * the difference. The rest of this file translates between that API and the saver.
  */
 
 import { promisify } from 'node:util'
@@ -97,7 +97,9 @@ export class SojournStore extends session.Store {
     })
   }
 
-  /** Lets express-session give a request a new session, and prepares that as {@link createSession} does a stored one. */
+  /**
+   * Lets express-session give a request a new session, and prepares that as {@link createSession} does a stored one.
+   */
   #generateSession(request: Request, generate: GenerateSession): void {
     useDictionaryMode(request)
     // The middleware found no session for this id, but another region may have one.
@@ -160,7 +162,10 @@ export class SojournStore extends session.Store {
     return this.#locks.wrapMiddleware(middleware, options)
   }
 
-  /** Builds the result of `get`, and links it to a new read. @param data the data to show, if it is not the stored one */
+  /**
+   * Builds the result of `get`, and links it to a new read.
+   * @param data the data to show, if it is not the stored one
+   */
   #toSessionData(
     sid: string,
     found: StoredSession | undefined,
@@ -204,7 +209,9 @@ export class SojournStore extends session.Store {
     if (this.#settings.subject) holdUntilSettled(request as SessionRequest, () => this.#settleId(request))
   }
 
-  /** Makes sure that the response's cookie names a live session. A login or logout is saved now, as it changes the id. */
+  /**
+   * Makes sure that the response's cookie names a live session. A login or logout is saved now, as it changes the id.
+   */
   #settleId(request: Request): MaybePromise<void> {
     const { session } = request
     const read = session && this.#reads.find(session.id, session)
@@ -238,7 +245,7 @@ export class SojournStore extends session.Store {
     return { waits: () => corkForTick(data, clock), failed: createErrorReporter(sid, onSaveError) }
   }
 
-  /** Applies the cookie's lifetime, and queues the save. @param koaMaxAge the third argument of `set` */
+  /** Applies the cookie's lifetime, and queues the save. @param koaMaxAge the lifetime, if koa-session calls */
   #set(sid: string, data: SessionData, koaMaxAge: unknown, koaContext: object | undefined): MaybePromise<void> {
     const settings = this.#settings
     const read = this.#reads.findOrCreate(sid, data, koaContext)
@@ -291,6 +298,7 @@ export class SojournStore extends session.Store {
     )
   }
 
+  /** Renews a session that the request has not changed. A changed `cookie` object makes that a write. */
   #renew(read: RequestRead, data: SessionData, idleTimeout: number | undefined): MaybePromise<void> {
     const { base, live } = read.saver
     if (live === undefined) return

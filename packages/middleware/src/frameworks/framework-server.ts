@@ -36,7 +36,10 @@ export const closeAtEvent = (name: string): void => {
   if (isLongLived) node!.off(name, closeRegions).on(name, closeRegions)
 }
 
-/** The host and server of the latest request. They identify the framework's server among others, such as one for metrics. */
+/**
+ * The host and server of the latest request. They identify the framework's server among others, such as one for
+ * metrics.
+ */
 let latest: { readonly host: string | undefined; readonly server: Server } | undefined
 /** The framework's server, once a request has shown it. */
 let frameworkServer: Server | undefined
@@ -50,7 +53,9 @@ const rememberLatest = ({ request, server }: RequestStart): void => {
 /** The listeners that {@link watchRequests} has added. */
 const subscribed = new Set<unknown>()
 
-/** Calls a listener for each HTTP request of this process, before the framework sees it. Repeating this does nothing. */
+/**
+ * Calls a listener for each HTTP request of this process, before the framework sees it. Repeating this does nothing.
+ */
 export const watchRequests = (listener: (start: RequestStart) => void = rememberLatest): void => {
   if (!isLongLived || subscribed.has(listener)) return
   subscribed.add(listener)

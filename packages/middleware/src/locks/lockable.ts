@@ -21,7 +21,8 @@ export interface Lockable {
   /** Returns true if another request has ended the session, so the last save may have been dropped. */
   hasEnded(): MaybePromise<boolean>
   /**
-   * Applies the changes of other requests to the session object, and keeps its unsaved edits unless `dropsEdits` is set.
+   * Applies the changes of other requests to the session object, and keeps its unsaved edits unless `dropsEdits` is
+   * set.
    * @returns false if a field that the request has edited was changed by another one, too
    * @throws SESSION_NOT_FOUND
    */

@@ -1,6 +1,7 @@
 /**
  * The requests in this process that wait for the same session's lock. Only the first of them can get the lock next, so
- * only it long-polls. Over HTTP, a poll for each waiter would use up the connections that the request with the lock needs.
+ * only it long-polls. Over HTTP, a poll for each waiter would use up the connections that the request with the lock
+ * needs.
  */
 import { type Clock, type SessionKey, sleep } from '@sojourn/core/internal'
 

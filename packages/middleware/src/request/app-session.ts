@@ -41,8 +41,8 @@ export interface SessionMethods {
   regenerate(keep: readonly string[], callback?: Callback): Promise<void>
   regenerate(callback?: Callback): Promise<void>
   /**
-   * Keeps the session for this long after its last use, for example for "remember me". With `false`, the session has the
-   * default idle timeout, and its cookie ends with the browser.
+   * Keeps the session for this long after its last use, for example for "remember me". With `false`, the session has
+   * the default idle timeout, and its cookie ends with the browser.
    * @example session.remember(form.rememberMe ? '30 days' : false)
    */
   remember(duration: Duration | false): void

@@ -7,7 +7,9 @@ import { isPlainObject, type Random } from '@sojourn/core/internal'
 import { type Fields, ordinaryField } from '../snapshots/unread-fields.js'
 
 const FLASH_FIELD = '_flash'
-/** The length of the time in a message's key. The time is in base 36, and a random suffix follows, so keys sort by time. */
+/**
+ * The length of the time in a message's key. The time is in base 36, and a random suffix follows, so keys sort by time.
+ */
 const TIME_CHARS = 9
 const RANDOM_BYTES = 6
 

@@ -39,7 +39,9 @@ import { ReplacedSession } from './replaced-session.js'
 
 const CLOSED_TEXT = 'changes were dropped: a handler was still running when the sessions were closed'
 
-/** The most old session objects that a request keeps, as a WebSocket can gather many. Others still forward assignments. */
+/**
+ * The most old session objects that a request keeps, as a WebSocket can gather many. Others still forward assignments.
+ */
 const MAX_REPLACED = 8
 
 /** Attaches the session object to the request, and its successor after `destroy`. Without it, the object is reused. */
@@ -398,7 +400,9 @@ export class RequestSession implements SessionOwner, SaverContext {
     return saved
   }
 
-  /** Renews the session. If its cookie will be resent, confirms its id, as a stale one could overwrite a login's cookie. */
+  /**
+   * Renews the session. If its cookie will be resent, confirms its id, as a stale one could overwrite a login's cookie.
+   */
   #renewBeforeResponse(saver: Saver): MaybePromise<void> {
     return saver.renew(saver.live !== undefined && this.#browserCookies.needsUpdate(saver.live))
   }

@@ -1,6 +1,6 @@
 /**
- * Runs a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. Frameworks that
- * write to a Node.js response use `held-response.ts` instead.
+ * Runs a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. Frameworks
+ * that write to a Node.js response use `held-response.ts` instead.
  */
 import type { ServerResponse } from 'node:http'
 import { isSojournError, type MaybePromise, type SojournError, warnOnce } from '@sojourn/core/internal'
@@ -13,7 +13,9 @@ import { statusOf } from './error-status.js'
 import { addCookies } from './held-response.js'
 import { saveBeforeEnd, savingAtEnd } from './late-saves.js'
 
-/** Returns a response with the cookies. It is a copy, because the app may return the same response object to all users. */
+/**
+ * Returns a response with the cookies. It is a copy, because the app may return the same response object to all users.
+ */
 export const withCookies = (response: Response, cookies: readonly string[]): Response => {
   if (shouldSkipCookies(response.headers, cookies)) return response
   const copy = withBody(response, response.body)

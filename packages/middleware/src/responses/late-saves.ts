@@ -9,7 +9,9 @@ import { rejectOnThrow, sleep, systemClock, warnOnce } from '@sojourn/core/inter
 /** Saves the session if it has changed. */
 type Save = () => unknown
 
-/** The pauses between the saves after a stream has broken off. Its handler may go on, and gives no sign when it is done. */
+/**
+ * The pauses between the saves after a stream has broken off. Its handler may go on, and gives no sign when it is done.
+ */
 const PAUSES_AFTER_ABORT_MS = [1_000, 2_000, 4_000, 8_000, 15_000, 30_000]
 
 /** Saves at once, and then the changes of the next minute. No response is left to report a failure. */

@@ -295,7 +295,7 @@ export class Saver implements Tracked {
     if (isCurrent) reportDrop('ended', this.#context.settings.onDropped)
   }
 
-  /** Ends the session. This comes before the write of the remaining data, because a logout must hold if that fails. */
+  /** Ends the session. This comes before the write of the remaining data, so that it is logged out even if that fails. */
   #logOut(): Promise<void> {
     const { state } = this
     this.state = ENDED

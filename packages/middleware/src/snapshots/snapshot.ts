@@ -1,9 +1,10 @@
 /**
- * A snapshot is a request's session data at one moment. The request's *base* is the snapshot of what it has read or last
- * written, and a save writes the differences from it.
+ * A snapshot is a request's session data at one moment. The request's *base* is the snapshot of what it has read or
+ * last written, and a save writes the differences from it.
  *
  * Stored objects and array elements have identities, by which concurrent edits merge. An edit in place keeps the
- * identity, and an assignment replaces it. To tell the two apart, a snapshot knows the app's object for each of its own.
+ * identity, and an assignment replaces it. To tell the two apart, a snapshot knows the app's object for each of its
+ * own.
  */
 import {
   assignedBy,
@@ -24,7 +25,9 @@ import { type Fields, isUnread } from './unread-fields.js'
 export class Sources {
   /** The sources of an earlier snapshot, whose unchanged parts this one shares. */
   readonly shared: Sources | undefined
-  /** The entries that are not in the map yet, as a flat list. Most requests change no object, and never need the map. */
+  /**
+   * The entries that are not in the map yet, as a flat list. Most requests change no object, and never need the map.
+   */
   readonly #pairs: object[] = []
   #map: Map<object, object> | undefined
 

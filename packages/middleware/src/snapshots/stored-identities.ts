@@ -19,7 +19,9 @@ import {
 import { assignedBetween, fieldOf, type Snapshot, Sources } from './snapshot.js'
 import type { Fields } from './unread-fields.js'
 
-/** Returns a snapshot with the same values, whose objects and arrays have the identities under which they are stored. */
+/**
+ * Returns a snapshot with the same values, whose objects and arrays have the identities under which they are stored.
+ */
 export const asStored = (snapshot: Snapshot): Snapshot => {
   if (snapshot.write === undefined) return snapshot
   const { base, result } = snapshot.write

@@ -19,8 +19,8 @@ interface Origin {
 }
 
 /**
- * The property that links a session object to its origin. It is neither private nor a symbol, so that proxies and clones
- * have it, too. Its value is a function, because no deep copy enters one.
+ * The property that links a session object to its origin. It is neither private nor a symbol, so that proxies and
+ * clones have it, too. Its value is a function, because no deep copy enters one.
  */
 const ORIGIN = '\0sojourn'
 

@@ -44,12 +44,14 @@ export interface SessionsAccess<Default extends SessionApi = SessionApi> {
    */
   readonly sessions: <S extends SessionApi = Default>() => Promise<S>
   /**
-   * Begins the stop, as `Region.drain` does, unless another middleware in this process still serves. Requests are served until `close`.
+   * Begins the stop, as `Region.drain` does, unless another middleware in this process still serves. Requests are
+   * served until `close`.
    * @example process.once('SIGTERM', drain)
    */
   readonly drain: () => void
   /**
-   * Closes the region or client, unless another middleware in this process still uses it. Call it after the last request.
+   * Closes the region or client, unless another middleware in this process still uses it. Call it after the last
+   * request.
    * @example server.close(close)
    */
   readonly close: () => Promise<void>
@@ -82,7 +84,9 @@ const sources = new WeakMap<object, SessionsSource>()
 /** The sources that are neither open nor closed. The first request of any server in the process starts them. */
 const unopened = new Set<SessionsSource>()
 
-/** Starts those sources at any request. A standby may get only health checks, whose route comes before the middleware. */
+/**
+ * Starts those sources at any request. A standby may get only health checks, whose route comes before the middleware.
+ */
 const startUnopened = ({ request }: { readonly request: { readonly headers: object } }): void => {
   if (unopened.size > 0 && !(PRERENDER_HEADER in request.headers)) for (const source of unopened) source.start()
 }
@@ -216,8 +220,8 @@ export class SessionsSource {
   }
 
   /**
-   * Returns the functions for a framework's shutdown hooks. They stop only the result of the app's function, and only if
-   * no other app in this process still uses it.
+   * Returns the functions for a framework's shutdown hooks. They stop only the result of the app's function, and only
+   * if no other app in this process still uses it.
    * @param stopsAny false to stop only a region that the function has opened itself
    */
   shutdownHooks(stopsAny: boolean): ShutdownHooks {

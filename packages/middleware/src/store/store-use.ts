@@ -12,7 +12,9 @@ export interface StoppableStore {
 /** The stores that an app has asked to close, while another app still uses them. */
 const unclosed = new Set<StoppableStore>()
 
-/** Closes those stores when the process has nothing left to do, because an app may close only one of its middlewares. */
+/**
+ * Closes those stores when the process has nothing left to do, because an app may close only one of its middlewares.
+ */
 const closeAtExit = (): void => {
   for (const store of unclosed) store.close?.().catch(console.error)
   unclosed.clear()

@@ -34,7 +34,9 @@ const STALL_MARGIN_MS = 10_000
 /** The result for a session that was already counted, or that was created after the `endAll`. */
 const NOT_COUNTED = Promise.resolve(false)
 
-/** For each reason of a session's end, whether it also ends the successor that a step-up has just copied it to (ADR 90). */
+/**
+ * For each reason of a session's end, whether it also ends the successor that a step-up has just copied it to (ADR 90).
+ */
 const ENDS_SUCCESSOR: Record<EndReason, boolean> = {
   logout: true,
   revoked: true,
