@@ -6,12 +6,11 @@ import type { Replica } from '@sojourn/replica'
 import { levelEngine } from '@sojourn/store'
 import { expect, test } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
-import { EVERYTHING } from '#support/runs.js'
 import { StillWaiting, until } from '#support/until.js'
 
-/** `npm run test:all` makes enough writes that LevelDB keeps compacting its tables while they are read. */
-const WRITES = EVERYTHING ? 1_000_000 : 60_000
-const SESSIONS = EVERYTHING ? 50_000 : 3_000
+/** Enough writes that LevelDB keeps compacting its tables while they are read. */
+const WRITES = 1_000_000
+const SESSIONS = 50_000
 const WORKERS = 32
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
@@ -113,7 +112,7 @@ test(
       session: { idleTimeout: '1h', maxLifetime: '2h' },
       // Records are constantly written to the rows and read from them.
       limits: {
-        checkpointBytes: EVERYTHING ? 1024 * 1024 : 128 * 1024,
+        checkpointBytes: 1024 * 1024,
         maxCacheEntries: SESSIONS / 10,
         maxRecentCommits: 512,
       },
@@ -189,5 +188,5 @@ test(
       expect(await bytesIn(join(location, 'journal'))).toBeLessThan(64 * 1024)
     }
   },
-  (EVERYTHING ? 45 : 10) * MINUTE,
+  45 * MINUTE,
 )

@@ -9,7 +9,6 @@ import { createClient } from 'redis'
 import { expect, it, onTestFinished } from 'vitest'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { type Flags, type Server, startServer, TOKENS } from '#support/regions/servers.js'
-import { EVERYTHING } from '#support/runs.js'
 import { until } from '#support/until.js'
 
 const TEXT = 'Qz7#kW2!pV9^mX4&'
@@ -98,7 +97,7 @@ it('[MOVE-4] [MOVE-6] a shard split leaves no sessions in the old files, and wri
   }
 })
 
-it.each(EVERYTHING ? [1, 8] : [2])(
+it.each([1, 8])(
   '[MOVE-9] a backup of 4 shards can be restored into a different number of shards (%i)',
   async (shards) => {
     const root = await temporary()

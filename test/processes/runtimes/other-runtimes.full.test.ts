@@ -7,7 +7,6 @@ import { expectReadmeApp, linkedProject, QUIET } from '#support/pages/readme-app
 import { output } from '#support/processes/program.js'
 import { closeOpened } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
-import { EVERYTHING } from '#support/runs.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { ROOT } from '#support/sources.js'
 
@@ -39,8 +38,7 @@ inEach('[EDGE-4] the client over fetch runs in %s', async (runtime, ...args) => 
 })
 
 inEach("[RUN-1] the README's app runs in %s, with other processes and regions", async (runtime, ...args) => {
-  await using database =
-    (EVERYTHING || runtime === 'bun') && (await hasPostgres()) ? await PostgresServer.start() : undefined
+  await using database = (await hasPostgres()) ? await PostgresServer.start() : undefined
   await expectReadmeApp([join(installed!, 'node_modules/.bin', runtime), 'run', ...args], database?.url)
 })
 

@@ -12,7 +12,6 @@ import { startMember } from '#support/processes/region-member.js'
 import { ANYBODY } from '#support/regions/entry-point.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
-import { EVERYTHING } from '#support/runs.js'
 
 const CURRENT = { core, wire, clients, gateway, replicas }
 type Build = typeof CURRENT
@@ -29,7 +28,7 @@ const EARLIER_SYMBOLS = {
   unlessAfter: 'READ_AT',
 }
 
-describe.runIf(EVERYTHING)('the current build and an earlier one (commit b1812629)', () => {
+describe('the current build and an earlier one (commit b1812629)', () => {
   let urlOf: (name: string) => string
   let earlier: Build
   beforeAll(async () => {

@@ -10,10 +10,10 @@ import { startMember } from '#support/processes/region-member.js'
 import { ANYBODY } from '#support/regions/entry-point.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
-import { EVERYTHING, runs } from '#support/runs.js'
+import { runs } from '#support/runs.js'
 import { seeded } from '#support/seeded.js'
 
-describe.runIf(EVERYTHING)('the current build and an earlier one (commit 9d9f78a0)', () => {
+describe('the current build and an earlier one (commit 9d9f78a0)', () => {
   let urlOf: (name: string) => string
   beforeAll(async () => {
     urlOf = await buildOf('9d9f78a0')

@@ -8,7 +8,6 @@ import { type Address, openProxy } from '#support/regions/proxy.js'
 import { SECRET } from '#support/regions/region.js'
 import { closeOpened, open, temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
-import { EVERYTHING } from '#support/runs.js'
 import { until } from '#support/until.js'
 
 const EVERYWHERE = { write: 'all', timeout: '30s' }
@@ -146,7 +145,7 @@ it.each<[Build, Build]>([
   '[GUAR-2] [UPGRADE-1] no process returns an outdated session while the %s build hands a shard to the %s one',
   async (...builds) => {
     const kill = (member: MemberProcess) => member.close()
-    for (const end of EVERYTHING ? [kill, stop] : [kill]) {
+    for (const end of [kill, stop]) {
       const place = { region: 'eu', location: await temporary(), processes: { timeout: '60s' } } as const
       const enter = (build: Build) => start(build, build === 'current' ? { ...place, maxFormat: 4 } : place)
       const [owner, next] = [await enter(builds[0]), await enter(builds[1])]

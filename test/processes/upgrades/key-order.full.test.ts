@@ -9,13 +9,12 @@ import { BUILDING_MS, buildOf, loadEarlier } from '#support/processes/earlier-bu
 import { ANYBODY } from '#support/regions/entry-point.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
-import { EVERYTHING } from '#support/runs.js'
 import { seeded } from '#support/seeded.js'
 import { until } from '#support/until.js'
 
 const textOf = (session: { readonly data: object } | undefined) => JSON.stringify(session?.data)
 
-describe.runIf(EVERYTHING)('the current build and one that sorts keys (commit b1812629)', () => {
+describe('the current build and one that sorts keys (commit b1812629)', () => {
   let earlier: { readonly replica: typeof replicas; readonly client: typeof clients; readonly gateway: typeof gateway }
   beforeAll(async () => {
     const urlOf = await buildOf('b1812629')

@@ -6,7 +6,6 @@ import { BUILDING_MS, buildOf, loadEarlier } from '#support/processes/earlier-bu
 import { contents, SECRET } from '#support/regions/region.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
-import { EVERYTHING } from '#support/runs.js'
 import { until } from '#support/until.js'
 
 type Name = 'ap' | 'eu' | 'us'
@@ -14,7 +13,7 @@ type Build = 'earlier' | 'current'
 
 const NAMES: readonly Name[] = ['ap', 'eu', 'us']
 
-describe.runIf(EVERYTHING)('the current build and an earlier one (commit b1812629)', () => {
+describe('the current build and an earlier one (commit b1812629)', () => {
   const builds = { current: openReplica, earlier: openReplica }
   beforeAll(async () => {
     builds.earlier = loadEarlier((await buildOf('b1812629'))('replica')).openReplica

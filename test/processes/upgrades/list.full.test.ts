@@ -7,14 +7,14 @@ import { BUILDING_MS, buildOf, loadEarlier } from '#support/processes/earlier-bu
 import { SECRET } from '#support/regions/region.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
-import { EVERYTHING, runs } from '#support/runs.js'
+import { runs } from '#support/runs.js'
 import { seeded } from '#support/seeded.js'
 import { until } from '#support/until.js'
 
 const EVERYWHERE = { write: 'all', timeout: '60s' } as const
 const DECLARATIONS = [{}, {}, { merge: ['/cart'] }, { merge: [''] }]
 
-describe.runIf(EVERYTHING)('the current build and an earlier one (commit 224c603)', () => {
+describe('the current build and an earlier one (commit 224c603)', () => {
   let openEarlier: typeof openReplica
   beforeAll(async () => {
     openEarlier = loadEarlier((await buildOf('224c6030'))('replica')).openReplica

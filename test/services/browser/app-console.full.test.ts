@@ -6,12 +6,11 @@ import { hasChromium, useChromium } from '#support/pages/chromium.js'
 import { wholeLines } from '#support/processes/child-output.js'
 import { startSojourn } from '#support/processes/sojourn-process.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
-import { EVERYTHING } from '#support/runs.js'
 import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
-describe.runIf(EVERYTHING && hasChromium)('[CON-10] `sojourn console`', () => {
+describe.runIf(hasChromium)('[CON-10] `sojourn console`', () => {
   const open = useChromium()
 
   it("`sojourn console` signs in the first browser that opens its link, and shows the app's sessions and calls", async () => {

@@ -3,7 +3,6 @@ import { mongodbEngine } from '@sojourn/engines/mongodb'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { MongoClient } from 'mongodb'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { EVERYTHING } from '#support/runs.js'
 import {
   behindProxy,
   describeContracts,
@@ -55,7 +54,7 @@ describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
     })
   })
 
-  describe.runIf(EVERYTHING)('as a replica set', () => {
+  describe('as a replica set', () => {
     const set = useServer('mongod', '3')
     describeContracts(
       mongodbEngine,

@@ -1,7 +1,6 @@
 /** Regions and servers whose `location` is Redis, MongoDB or Ignite. */
 import { describe, expect, it } from 'vitest'
 import { stopAndKill } from '#support/processes/stop-and-kill.js'
-import { EVERYTHING } from '#support/runs.js'
 import { commandsAtDatabase } from '#support/services/commands-at-database.js'
 import { freshIn, hasSlowServer, oneShardOf, useServer } from '#support/services/engine-contract.js'
 import { restoreInto } from '#support/services/restore-into.js'
@@ -39,9 +38,8 @@ for (const [service, isInstalled, ...settings] of SERVERS)
     it('[BACKUP-3] a backup restores into the engine, and no client is admitted until the peers have reported ended sessions', () =>
       restoreInto(freshIn(server().url)))
 
-    it.runIf(EVERYTHING)("[CLI-11] the engine's URL works as the --location of CLI commands", () =>
-      commandsAtDatabase(freshIn(server().url)),
-    )
+    it("[CLI-11] the engine's URL works as the --location of CLI commands", () =>
+      commandsAtDatabase(freshIn(server().url)))
 
     it('[PROC-2] all users stay logged in while one of three servers on the engine stops and another is killed', () =>
       stopAndKill(4, ['--processes-host', '127.0.0.1', '--processes-timeout', '30s'], {

@@ -3,12 +3,11 @@ import { postgresEngine } from '@sojourn/engines/postgres'
 import { describeSharedEngine, type RefusedLocation, type SharedPlace } from '@sojourn/store/contract'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { openProxy, type TcpProxy } from '#support/regions/proxy.js'
-import { EVERYTHING } from '#support/runs.js'
 import { networkOf } from '#support/services/engine-contract.js'
 import { hasPatroni, hasPostgres, PostgresServer, startPatroni } from '#support/services/postgres.js'
 
 const isInstalled = await hasPostgres()
-const isPatroniInstalled = isInstalled && EVERYTHING && (await hasPatroni())
+const isPatroniInstalled = isInstalled && (await hasPatroni())
 
 const PATIENT = postgresEngine({ timeout: '60s' })
 const IMPATIENT = postgresEngine({ timeout: '2s', connectTimeout: '2s' })

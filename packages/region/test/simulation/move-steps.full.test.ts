@@ -3,14 +3,13 @@
  * takes minutes.
  */
 import { describe, expect, it } from 'vitest'
-import { EVERYTHING } from '#support/runs.js'
 import { FAULTS, MOVES, moveWithFault } from '#support/simulation/move-faults.js'
 
 const IS_WHOLE = process.env.SOJOURN_STEPS === 'all'
 const STRIDE = IS_WHOLE ? 1 : 7
 
 describe.each(Object.keys(MOVES) as (keyof typeof MOVES)[])('[MOVE-3] %s', (move) => {
-  it.runIf(EVERYTHING || IS_WHOLE).each(FAULTS)(
+  it.each(FAULTS)(
     'a move ends with all data in one location after the fault "%s" at any step',
     { timeout: 300_000 },
     async (fault) => {
