@@ -271,3 +271,25 @@ describe('[ARCH-7] type names', () => {
     expect([...shared]).toEqual(['LinkChange'])
   })
 })
+
+describe('[ARCH-8] declarations', () => {
+  /** An array pattern, perhaps with a type, that takes an array literal apart. A leading spread copies a collection. */
+  const PAIRED = /\b(?:const|let) \[(?:[^[\]]|\[[^[\]]*\])*\](?::[^=\n]*)? =\s*\[(?!\s*\.\.\.)/g
+
+  it('no statement declares several names by pairing them with a list of values', () => {
+    const strays = all.flatMap(({ path, code }) => (code.match(PAIRED) ?? []).map((text) => `${path}: ${text}`))
+    expect(strays).toEqual([])
+  })
+
+  it.each([
+    ['const [a, b] = [x, y]', true],
+    ['let [a, [b]] = [x, y]', true],
+    ['const [a, b]: [number[], string] = [[], y]', true],
+    ['const [a, b] = [x, y].map(parse)', true],
+    ['const [a, b] = await Promise.all([x, y])', false],
+    ['const [first] = [...set]', false],
+    ['for (const [key, value] of map) pairs[key] = [value]', false],
+  ])('the pattern of paired declarations judges `%s`', (code, isPaired) => {
+    expect(code.match(PAIRED) !== null).toBe(isPaired)
+  })
+})
