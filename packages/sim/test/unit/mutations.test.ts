@@ -11,7 +11,7 @@ describe('seeded bugs', () => {
     expect(new Set(SEEDED_BUGS.map(({ name }) => name)).size).toBe(SEEDED_BUGS.length)
   })
 
-  it('[SIM-4] [NEM-5] every seeded bug quotes text that exists in the compiled product', () => {
+  it('[SIM-4] [NEM-5] every seeded bug still applies to the source', () => {
     const stale = SEEDED_BUGS.flatMap((bug) => {
       const { sources, problems } = patchSources(bug)
       if (problems.length === 0 && [...sources].every(([path, text]) => text === readRepositoryFile(path)))
