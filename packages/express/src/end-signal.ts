@@ -4,9 +4,9 @@
  */
 import { refuseOption } from '@sojourn/core/internal'
 import { BaseSession, type RequestSession, signalOf, type Watchable } from '@sojourn/middleware'
-import { attachedRead } from './store/reads.js'
 import { requestOf } from './store/requests.js'
 import { SojournStore } from './store/sojourn-store.js'
+import { trackedSessionOf } from './store/tracker.js'
 
 /**
  * Returns a signal that aborts within a second after the session has ended or expired, in any process or region. It is
@@ -18,22 +18,29 @@ import { SojournStore } from './store/sojourn-store.js'
 export const endSignal = (session: object, socket?: object): AbortSignal =>
   signalOf(toWatchable(Object(session)), socket)
 
-/** Returns the store and the handle of a session object, or undefined if it is not stored. @throws INVALID_OPTION */
+/**
+ * Returns the store and the handle of a session object. For a session that is not stored, the result is undefined or
+ * has no handle, and `signalOf` treats both alike.
+ * @throws INVALID_OPTION if the object is not the session of a request
+ */
 const toWatchable = (session: object): Watchable | undefined => {
   const requestSession = BaseSession.ownerOf(session) as RequestSession | undefined
   if (requestSession) {
     const { sessions, settings, handle, request } = requestSession
     return { sessions, clock: settings.clock, handle, request }
   }
-  const sessionRead = attachedRead(session)
+  const tracked = trackedSessionOf(session)
   // Fastify's request wraps that of Node.js.
   const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)
-  if (sessionRead) {
-    const { sessions, settings, saver } = sessionRead
+  if (tracked) {
+    const { sessions, settings, saver } = tracked
     return { sessions, clock: settings.clock, handle: saver.live?.handle, request: request?.raw ?? request }
   }
-  // The session is not stored yet if its request uses our store, or, with koa-session, if it has `isNew`.
-  if (request ? request.sessionStore instanceof SojournStore : 'isNew' in session && session.isNew) return undefined
+  // Our store has neither read nor saved this object, so it is either a new session or not one of ours.
+  const isNewInOurStore = request?.sessionStore instanceof SojournStore
+  // The objects of koa-session do not show their request.
+  const isNewKoaSession = !request && 'isNew' in session && session.isNew
+  if (isNewInOurStore || isNewKoaSession) return undefined
   return refuseOption(
     'session',
     "is not a request's session. Give endSignal that of Sojourn's middleware, or of middleware with a SojournStore",

@@ -13,7 +13,8 @@ export const isSocket = (request: IncomingMessage, response: Partial<ServerRespo
   isUpgrade(request) || isHandshake(request, response) || '_query' in request
 
 /**
- * Returns a function that sends a cookie through Socket.IO's stub. It sends only one, as the stub would join several.
+ * Returns a function that sends a cookie through Socket.IO's stub. If there are several, it sends none, because the
+ * stub would join them into one header.
  */
 export const sendByStub =
   (stub: Partial<ServerResponse>) =>

@@ -59,7 +59,7 @@ export const STORE_OPTIONS = {
   timeout: optional(
     DURATION_RULE,
     'A call that takes longer fails with `TIMEOUT`',
-    `${MIN_TIMEOUT_MS / 1_000}s, or a second more than \`sessions.answersWithinMs\``,
+    `${MIN_TIMEOUT_MS / 1_000}s, or a second more than \`sessions.answersWithinMs\` if that is longer; ${OPENING_TIMEOUT_MS / 1_000}s while \`sessions\` opens`,
   ),
   clock: { ...MIDDLEWARE_OPTIONS.clock, about: 'Time and timers' },
 }
@@ -101,7 +101,9 @@ const rejectSessionsOption = (message: string): never => {
 export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
   if (typeof options !== 'object' || options === null || Array.isArray(options))
     return rejectSessionsOption(`SojournStore needs the option sessions: ${USAGE}`)
-  if (SESSIONS_RULE.takes(options, 'options', 'SojournStore'))
+  // A common mistake is `new SojournStore(region)`: the argument would be a valid value of the option `sessions`.
+  const isValueOfSessions = SESSIONS_RULE.takes(options, 'options', 'SojournStore')
+  if (isValueOfSessions)
     return rejectSessionsOption(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
   const { sessions, timeout, clock = systemClock, ...settings } = readStoreOptions(options)
   checkLogins(settings)

@@ -39,7 +39,7 @@ const COOKIE_NAME = Symbol.for('sojourn.cookie')
 const isOutage = (error: unknown): boolean =>
   isSojournError(error) && ['UNAVAILABLE', 'TIMEOUT', 'CONNECTION_LOST'].includes(error.code)
 
-/** Stands for a cookie that cannot be verified, because the region with its keys does not open. */
+/** Stands for a signed cookie that cannot be verified yet, because the region that has its keys is not open. */
 const UNVERIFIED: readonly CookieValue[] = [{ id: '' }]
 
 /** The part of a request that {@link SessionMiddleware.open} works on. */
@@ -72,7 +72,8 @@ export class SessionMiddleware {
 
   /**
    * @param Session the class of session objects, with any extra members that the framework's users expect
-   * @param hasLastingCookies true if the adapter cannot see a response leave, and so cannot safely renew a cookie
+   * @param hasLastingCookies true to give cookies the maximum lifetime of a session instead of renewing them. That is
+   * for an adapter that cannot see a response leave, and so cannot safely renew a cookie
    * @throws INVALID_OPTION
    */
   constructor(options: MiddlewareOptions, Session: SessionClass = BaseSession, { hasLastingCookies = false } = {}) {
@@ -159,8 +160,9 @@ export class SessionMiddleware {
     isExempt = false,
   ): MaybePromise<RequestSession> {
     const settings = this.#settingsFor(request)
-    const lacksKeys = this.#keylessCookie && headerOf(request.headers, 'cookie', '; ')?.includes(settings.cookie.name)
-    const cookies = lacksKeys ? UNVERIFIED : settings.cookie.readAll(request)
+    const lacksKeys = this.#keylessCookie !== undefined
+    const hasUnverifiableCookie = lacksKeys && headerOf(request.headers, 'cookie', '; ')?.includes(settings.cookie.name)
+    const cookies = hasUnverifiableCookie ? UNVERIFIED : settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
     const opening: Opening = { request, settings, cookies, formerId, expose, send }
     if (cookies.length === 0 && formerId === undefined) {
@@ -228,7 +230,10 @@ export class SessionMiddleware {
     return this.#requestSession(opening, { name: 'away', find: () => this.#findSession(opening) })
   }
 
-  /** Takes the lock, and reads the session again, because the request before this one may have changed or ended it. */
+  /**
+   * Takes the lock, and reads the session again, because the request before this one may have changed or ended it. If
+   * it has ended, the state is `displaced`: the handler runs, but its changes are dropped unless it logs a user in.
+   */
   async #readLocked(request: object, firstRead: Session): Promise<{ state: RequestSessionState; lock: RequestLock }> {
     const sessions = await this.sessions()
     const lock = new RequestLock(sessions, firstRead.handle, this.#settings, request)
@@ -250,7 +255,10 @@ export class SessionMiddleware {
     )
   }
 
-  /** Makes sure that a session is stored under the user in its data (ADR 77). */
+  /**
+   * Makes sure that a session is stored under the user in its data (ADR 77). Returns undefined if that user has been
+   * logged out since.
+   */
   readonly #boundToUser = (session: Session | undefined): MaybePromise<Session | undefined> =>
     andThen(this.sessions(), (sessions) => boundToUser(session, sessions, this.#settings))
 
@@ -265,19 +273,27 @@ export class SessionMiddleware {
     return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, auth, dataOf }))
   }
 
-  /** Reads the session of one cookie. With `follow`, it waits for the write whose position the cookie carries. */
+  /**
+   * Reads the session of one cookie. With `follow`, the cookie names the browser's last write (`after`), and the read
+   * waits until that write has arrived from the region that made it.
+   */
   #readSession({ id, after }: CookieValue, request: IncomingRequest): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isPositionToken(after))
         return getPresentedSession(sessions, id, () => isAborted(request as object))
       return sessions.get(id, { after }).catch(async (error: unknown) => {
         if (!isSojournError(error, 'QUORUM_UNMET')) throw error
-        // Without a link to the region that made the write, settle for this region's state, so that it can serve alone.
         const local = await sessions.get(id, { read: 'local' })
-        if (error.limit === undefined) return local
-        // A linked region that has not answered in time fails the request instead: its write is on the way. But if that
-        // is a login, this request may be the logout, which must not wait for it.
-        if (local || isRead(request) || !(await sessions.isLive(sessionKey(id)))) throw error
+        // The error has a time limit only if the read has waited for a linked region. Without a link to the region
+        // that made the write, settle for this region's state, so that it can serve alone.
+        const isWriterLinked = error.limit !== undefined
+        if (!isWriterLinked) return local
+        // The write is on its way, so the request fails, with one exception. If the session is live here but the
+        // cookie's id does not open it, the missing write is a login that changed the id. A request that writes may be
+        // the user's logout, and failing it would leave them logged in. So it goes on as a visitor's, whose logout
+        // still ends the session of its cookie.
+        const mayBeLogoutOfMissingLogin = !local && !isRead(request) && (await sessions.isLive(sessionKey(id)))
+        if (!mayBeLogoutOfMissingLogin) throw error
         return undefined
       })
     })

@@ -26,7 +26,7 @@ class Cookie {
   set maxAge(lifetime: unknown) {
     const ms = types.isDate(lifetime) ? lifetime.getTime() - this.#owner.settings.clock.now() : lifetime
     if (typeof ms === 'number' && ms < 1) answer(this.#owner.destroy(), undefined)
-    else this.#owner.remember(ms === null || ms === undefined || ms === false ? false : (ms as number))
+    else this.#owner.remember((ms ?? false) as number | false)
   }
 
   get originalMaxAge(): number | null {

@@ -22,16 +22,16 @@ interface SessionRequest extends IncomingMessage {
   sessionStore?: unknown
 }
 
-type StoreRequest = Parameters<SojournStore['createSession']>[0]
+type ExpressRequest = Parameters<SojournStore['createSession']>[0]
 
 /** `request.sessionStore`, with which apps read or end other sessions by their ids. */
 class StoreOfMiddleware extends SojournStore {
   constructor(options: SojournStoreOptions) {
     super(options)
-    Object.defineProperty(this, 'generate', { value: (request: StoreRequest) => void this.regenerate(request) })
+    Object.defineProperty(this, 'generate', { value: (request: ExpressRequest) => void this.regenerate(request) })
   }
 
-  override regenerate(request: StoreRequest, callback?: (error?: unknown) => void): this {
+  override regenerate(request: ExpressRequest, callback?: (error?: unknown) => void): this {
     request.session.regenerate(callback!)
     return this
   }

@@ -32,8 +32,8 @@ export interface CallbackOptions {
 }
 
 /**
- * Calls a callback. Frameworks continue the request in it, so it may throw. It then gets that error, as in
- * connect-redis.
+ * Calls a callback. Frameworks continue the request inside it, so it may throw. It is then called a second time, with
+ * that error, as connect-redis does.
  */
 const invokeCallback = <T>(callback: StoreCallback<T>, error: unknown, value?: T): void => {
   try {

@@ -30,7 +30,7 @@ export const holdUntilSettled = (request: SessionRequest, settle: () => MaybePro
   const response: HookedResponse | undefined = request.res
   // The stub of a socket library cannot be held.
   if (typeof response?.flushHeaders !== 'function' || response[HEADER_HOOK]?.isHeld) return
-  // This hook must lie below the hold, which replays its calls on the methods that it has found.
+  // Install the header hook before the hold, because the hold replays its calls on the methods that it finds now.
   hookOf(response).isHeld = true
   const onFailure = (error: unknown) => (request.next ? request.next(error) : answerFailure(response, error))
   holdResponse(response, (isLate) => andThen(isLate ? undefined : settle(), () => []), onFailure)
@@ -58,6 +58,7 @@ const hookOf = (response: HookedResponse): HeaderHook => {
 function writeHead(this: HookedResponse, ...args: unknown[]): HookedResponse {
   const hook = this[HEADER_HOOK]!
   const { setHeader } = this
+  // express-session's cookie has the value `s:<id>.<signature>`.
   const isLive = (line: unknown) =>
     !hook.endedIds.some((id) => `${line}`.includes(`=${encodeURIComponent(`s:${id}.`)}`))
   if (hook.endedIds.length > 0)

@@ -15,6 +15,8 @@ type Fields = { readonly [name: string]: unknown }
  * app.
  */
 const JITTER_MS = { least: 10, most: 1_000 }
+/** A lifetime divided by this is the 5 % of it that counts as jitter. */
+const JITTER_DIVISOR = 20
 
 /**
  * Returns the form of the cookie to store in the session's data. The session's own deadline decides when it expires, so
@@ -35,14 +37,15 @@ export const toStoredCookie = (cookie: unknown, previous: unknown): unknown => {
 }
 
 /**
- * Returns a copy of the stored cookie in the form that middleware expects. It expires with the session, unless it is a
- * browser-session cookie or has a fixed expiry time.
+ * Returns a copy of the stored cookie in the form that express-session expects. It expires with the session, unless it
+ * is a browser-session cookie or has a fixed expiry time.
  */
 export const fromStoredCookie = (stored: unknown, expiresAt: number, now: number): unknown => {
   const cookie = mutableCopy(stored)
   if (!isPlainObject(cookie)) return cookie
   cookie.originalMaxAge ??= null
-  // A renewal adds `touchGranularity`, which an app that writes `maxAge` back would add to the lifetime each time.
+  // `expiresAt` can be later than the cookie's lifetime, by `touchGranularity`. Cap it, or an app that writes `maxAge`
+  // back would lengthen the lifetime with each request.
   if (typeof cookie.originalMaxAge === 'number')
     cookie.expires = new Date(Math.min(expiresAt, now + cookie.originalMaxAge))
   else cookie.expires ??= null
@@ -81,7 +84,7 @@ export const requestedLifetimeMs = (cookie: unknown, now: number): number | unde
 export const withoutJitter = (requestedMs: number | undefined, previous: unknown): number | undefined => {
   const storedMs = isPlainObject(previous) ? previous.originalMaxAge : undefined
   if (requestedMs === undefined || !isNumber(storedMs)) return requestedMs
-  const toleranceMs = Math.max(JITTER_MS.least, Math.min(JITTER_MS.most, storedMs / 20))
+  const toleranceMs = Math.max(JITTER_MS.least, Math.min(JITTER_MS.most, storedMs / JITTER_DIVISOR))
   return requestedMs >= storedMs - toleranceMs && requestedMs <= storedMs + JITTER_MS.least ? storedMs : requestedMs
 }
 
@@ -128,7 +131,7 @@ const CAPPED_JSON: PropertyDescriptor = {
   },
 }
 
-/** Patches the middleware's cookie in place, so that the `expires` that it sends never exceeds `maxExpiry()`. */
+/** Patches a session's cookie object in place, so that the `expires` that is sent never exceeds `maxExpiry()`. */
 export const capCookie = (cookie: unknown, maxExpiry: MaxExpiryGetter): void => {
   if (typeof cookie !== 'object' || cookie === null || Object.hasOwn(cookie, 'toJSON') || !Object.isExtensible(cookie))
     return

@@ -2,8 +2,8 @@
  * Changes the id of an express-session request when its app logs a user in or out without calling `regenerate` or
  * `destroy`. That prevents session fixation.
  *
- * The middleware's `Saver` decides that a new id is needed, and stores the session under it. This file does only the
- * part that express-session forces on a store:
+ * `TrackedSession.save` asks its `Saver` whether the data needs a new id, and then calls `changeRequestId`. The saver
+ * stores the session under that id. This file does only the part that express-session forces on a store:
  * - The id must come from the app's `genid`.
  * - The request and its session object must show it at once, because express-session may send the cookie before the
  *   save has finished.

@@ -13,17 +13,20 @@ const knownLifetimes = ({ source }: StoreSettings): Lifetimes | undefined => {
 /**
  * Returns the idle timeout in milliseconds that the cookie or koa-session requests, capped at the maximum lifetime. 0
  * or less ends the session. If neither requests one, returns the default, which is unknown until the store is open.
+ * @param storedData the session's data as the request has read it, with the previous `cookie` object
  */
-export const idleTimeoutFor = (settings: StoreSettings, cookie: unknown, koaMaxAge?: unknown, base?: Data) => {
+export const idleTimeoutFor = (settings: StoreSettings, cookie: unknown, koaMaxAge?: unknown, storedData?: Data) => {
   const lifetimes = knownLifetimes(settings)
-  const cookieLifetimeMs = withoutJitter(requestedLifetimeMs(cookie, settings.clock.now()), base?.cookie)
+  // express-session recomputes the lifetime from the clock, so it can be a few milliseconds off. That is no change.
+  const cookieLifetimeMs = withoutJitter(requestedLifetimeMs(cookie, settings.clock.now()), storedData?.cookie)
   const requestedMs = cookieLifetimeMs ?? (typeof koaMaxAge === 'number' ? koaMaxAge : undefined)
   if (requestedMs === undefined) {
     warnOfDefaultTimeout(lifetimes)
     return lifetimes?.idleTimeoutMs
   }
-  if (lifetimes === undefined || requestedMs <= lifetimes.maxLifetimeMs)
-    return requestedMs <= 0 ? requestedMs : Math.ceil(requestedMs)
+  const isWithinKnownLimit = lifetimes === undefined || requestedMs <= lifetimes.maxLifetimeMs
+  // A timeout must be whole milliseconds. One that is over is not stored, and only tells the caller to end the session.
+  if (isWithinKnownLimit) return requestedMs <= 0 ? requestedMs : Math.ceil(requestedMs)
   settings.warnings.emitOnce('SOJOURN_COOKIE_CUT', requestedMs, lifetimes.maxLifetimeMs)
   return lifetimes.maxLifetimeMs
 }

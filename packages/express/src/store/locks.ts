@@ -2,7 +2,7 @@
  * Implements `store.lock` and `withLock` for `SojournStore`, so that a session's requests run one at a time (ADR 50).
  *
  * The lock must be taken before express-session reads the session, but the store's `get` is not told the request. So
- * `wrapMiddleware` leaves the request's read in `#pendingRead`, and the `get` that follows synchronously picks it up.
+ * `wrapMiddleware` leaves a function in `#pendingRead` that locks and reads, and the `get` that follows calls it.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
@@ -21,10 +21,10 @@ import {
 import { isSocket } from '../handshake.js'
 import { type LockOptions, readLockOptions, type StoreSettings } from '../options.js'
 import { omitCookie } from './cookie-hooks.js'
-import type { RequestReads } from './reads.js'
-import type { RequestRead } from './request-read.js'
 import { isFastifySession, requestOf } from './requests.js'
 import { withoutCookie } from './snapshot.js'
+import type { TrackedSession } from './tracked-session.js'
+import type { SessionTracker } from './tracker.js'
 
 type Next = (error?: unknown) => void
 
@@ -51,15 +51,15 @@ const locksByStore = new WeakMap<object, StoreLocks>()
 export class StoreLocks {
   readonly #settings: StoreSettings
   readonly #requestLocks = new WeakMap<object, RequestLock>()
-  readonly #reads: RequestReads
+  readonly #tracker: SessionTracker
   /** Reads the session of the request that is entering express-session at this moment, under its lock. */
   #pendingRead: ((find: Find) => Promise<LockedRead>) | undefined
   /** The timeout for `withLock`, which is that of the last `store.lock` call. */
   #lockTimeout = readLockOptions({}).timeout
 
-  constructor(store: object, reads: RequestReads, settings: StoreSettings) {
+  constructor(store: object, tracker: SessionTracker, settings: StoreSettings) {
     locksByStore.set(store, this)
-    this.#reads = reads
+    this.#tracker = tracker
     this.#settings = settings
   }
 
@@ -76,7 +76,7 @@ export class StoreLocks {
       }
       try {
         ;(middleware as typeof lockingMiddleware)(request, response, (error) => {
-          // Without a cookie, the middleware reads nothing and runs the handler synchronously.
+          // Without a cookie, express-session reads nothing and runs the handler synchronously.
           this.#pendingRead = undefined
           this.#allowMergeAfterStream(request, response)
           next(withStatus(error))
@@ -148,8 +148,8 @@ export class StoreLocks {
   }
 
   #lockable(request: object, currentSession: () => SessionObject | undefined): Lockable {
-    const findRead = (sessionObject: SessionObject | undefined) =>
-      sessionObject ? this.#reads.find(idOf(sessionObject), sessionObject) : undefined
+    const findTracked = (sessionObject: SessionObject | undefined) =>
+      sessionObject ? this.#tracker.find(idOf(sessionObject), sessionObject) : undefined
     const { source, clock, atomic, random } = this.#settings
     const settings = { clock, atomic, random, lockTimeout: this.#lockTimeout }
     return {
@@ -158,39 +158,46 @@ export class StoreLocks {
       settings,
       requestLock: this.#requestLocks.get(request),
       newLock: async () => {
-        await findRead(currentSession())?.queue.saving
-        const found = findRead(currentSession())?.saver.live
+        await findTracked(currentSession())?.queue.saving
+        const found = findTracked(currentSession())?.saver.live
         return found && new RequestLock(await source.get(), found.handle, settings, {})
       },
-      // Use the middleware's `save`, as it compares later changes with its last save. Skip a new, empty session.
+      // Use the object's own `save`, because express-session compares later changes with its last save. Skip a new
+      // session whose only key is `cookie`.
       save: async () => {
         const sessionObject = currentSession()
-        if (sessionObject && (findRead(sessionObject)?.saver.live || Object.keys(sessionObject).length > 1))
+        if (sessionObject && (findTracked(sessionObject)?.saver.live || Object.keys(sessionObject).length > 1))
           await promisify(sessionObject.save).call(sessionObject)
       },
       hasEnded: async () => {
-        const read = findRead(currentSession())
-        return read?.hasEnded || (read?.saver.live !== undefined && !(await this.#readAgain(request, read)))
+        const tracked = findTracked(currentSession())
+        return tracked?.hasEnded || (tracked?.saver.live !== undefined && !(await this.#readAgain(request, tracked)))
       },
       refresh: (dropsEdits) => {
         const sessionObject = currentSession()
-        const read = findRead(sessionObject)
-        if (!sessionObject || !read) throw sessionEnded()
-        return read.queue.run(() => this.#refresh(request, sessionObject, read, dropsEdits))
+        const tracked = findTracked(sessionObject)
+        if (!sessionObject || !tracked) throw sessionEnded()
+        return tracked.queue.run(() => this.#refresh(request, sessionObject, tracked, dropsEdits))
       },
     }
   }
 
   /** Implements {@link Lockable.refresh}. */
-  async #refresh(request: object, session: SessionObject, read: RequestRead, dropsEdits: boolean): Promise<boolean> {
-    const found = await this.#readAgain(request, read)
+  async #refresh(
+    request: object,
+    session: SessionObject,
+    tracked: TrackedSession,
+    dropsEdits: boolean,
+  ): Promise<boolean> {
+    const found = await this.#readAgain(request, tracked)
     if (found === undefined) throw sessionEnded()
-    // The request keeps its own cookie object, which the middleware created.
-    const { saver } = read
+    // The request keeps its own cookie object, which express-session created.
+    const { saver } = tracked
     const { cookie } = saver.base.data
     const withCookie = (data: Data) => ({ ...withoutCookie(data), ...(cookie ? { cookie } : {}) })
     const data = withCookie(found.data)
-    // Edits are dropped by taking them for the base, so that every difference looks like another request's change.
+    // To drop the edits, treat them as the data that was read. Every difference then looks like another request's
+    // change.
     const unsaved = dropsEdits ? snapshotOf(session) : undefined
     saver.stored(found)
     saver.base = refreshFields(session, unsaved ? { ...unsaved, data: withCookie(unsaved.data) } : saver.base, data)
@@ -198,7 +205,7 @@ export class StoreLocks {
   }
 
   /** Reads the stored session again. If it has ended, the response will not send its cookie. */
-  async #readAgain(request: object, { sid }: RequestRead): Promise<Session | undefined> {
+  async #readAgain(request: object, { sid }: TrackedSession): Promise<Session | undefined> {
     const found = await getSession(await this.#settings.source.get(), sid)
     if (found === undefined) omitCookie(request, sid)
     return found
@@ -210,10 +217,15 @@ export class StoreLocks {
   }
 
   /** Runs a save under the lock of the session's request, if it has one. */
-  saveUnderLock(session: object, read: RequestRead, next: Data, save: () => MaybePromise<void>): MaybePromise<void> {
+  saveUnderLock(
+    session: object,
+    tracked: TrackedSession,
+    next: Data,
+    save: () => MaybePromise<void>,
+  ): MaybePromise<void> {
     const request = requestOf(session)!
     const lock = sectionLockOf(request) ?? this.#requestLocks.get(request)
     if (lock === undefined) return save()
-    return writeUnderLock(lock, { context: read, saver: read.saver, next, appFieldsOf: withoutCookie }, save)
+    return writeUnderLock(lock, { context: tracked, saver: tracked.saver, next, appFieldsOf: withoutCookie }, save)
   }
 }

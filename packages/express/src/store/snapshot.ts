@@ -4,7 +4,7 @@ import { type Snapshot, snapshotOf as snapshotOmitting } from '@sojourn/middlewa
 import type { SessionData } from 'express-session'
 import { fromStoredCookie, toStoredCookie } from './cookie.js'
 
-/** Copies a session's data as its middleware would serialize it. */
+/** Copies a session's data as express-session would serialize it. */
 export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
   const { toJSON } = session as { toJSON?: unknown }
   const serialized = (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
@@ -18,7 +18,7 @@ export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
 /** Returns true for a session in which the app has stored nothing. */
 export const hasOnlyCookie = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')
 
-/** Fills a session object with a mutable copy of stored data, in the form that the middleware expects. */
+/** Fills a session object with a mutable copy of stored data, in the form that express-session expects. */
 export const fillSession = (
   data: Data,
   expiresAt: number,

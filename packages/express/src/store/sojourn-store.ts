@@ -1,9 +1,10 @@
 /**
- * `SojournStore`, the session store for express-session and compatible middleware.
+ * `SojournStore`, the session store for express-session, @fastify/session and koa-session. In this folder,
+ * "express-session" also stands for the other two wherever they do the same.
  *
  * Their API saves whole sessions, so the last writer would win. This class instead finds what the request has read
- * (`reads.ts`), and hands each save to the `Saver` of Sojourn's own middleware (`request-read.ts`), which writes only
- * the difference. The rest of this file translates between that API and the saver.
+ * (`tracker.ts`), and hands each save to the `Saver` of Sojourn's own middleware (`tracked-session.ts`), which writes
+ * only the difference. The rest of this file translates between that API and the saver.
  */
 
 import { promisify } from 'node:util'
@@ -40,12 +41,12 @@ import { holdUntilSettled, omitCookie } from './cookie-hooks.js'
 import { withChangeableId } from './id-changes.js'
 import { capCookieExpiry, idleTimeoutFor, isRenewed, maxExpiryOf } from './lifetimes.js'
 import { StoreLocks } from './locks.js'
-import { corkForTick } from './one-piece.js'
-import { newResultObject, RequestReads } from './reads.js'
-import { RequestRead } from './request-read.js'
 import { isFastifySession, type KoaCall, koaContextIn, requestOf, type SessionRequest } from './requests.js'
 import { createErrorReporter } from './save-failure.js'
 import { fillSession, hasOnlyCookie, snapshotOf } from './snapshot.js'
+import { corkForTick } from './socket-cork.js'
+import { TrackedSession } from './tracked-session.js'
+import { newResultObject, SessionTracker } from './tracker.js'
 import { warnIfCookieNotSent } from './warnings.js'
 
 /** The argument after the id or data: a callback, or koa-session's `maxAge` or options. */
@@ -67,7 +68,7 @@ type GenerateSession = (request: Request) => void
 export class SojournStore extends session.Store {
   readonly #settings: StoreSettings
   readonly #delivery: ResultDelivery
-  readonly #reads: RequestReads
+  readonly #tracker: SessionTracker
   readonly #locks: StoreLocks
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
@@ -81,8 +82,8 @@ export class SojournStore extends session.Store {
     super()
     this.#settings = checkOptions(options)
     const { timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
-    this.#reads = new RequestReads(this.#settings)
-    this.#locks = new StoreLocks(this, this.#reads, this.#settings)
+    this.#tracker = new SessionTracker(this.#settings)
+    this.#locks = new StoreLocks(this, this.#tracker, this.#settings)
     this.#delivery = new ResultDelivery(clock, timeoutMs)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)
     // express-session assigns `generate`, and calls it for each new session. That is the store's only chance to see
@@ -102,7 +103,7 @@ export class SojournStore extends session.Store {
    */
   #generateSession(request: Request, generate: GenerateSession): void {
     useDictionaryMode(request)
-    // The middleware found no session for this id, but another region may have one.
+    // express-session found no session for this id, but another region may have one.
     const unknownId = request.session ? undefined : request.sessionID
     generate(request)
     if (unknownId) this.#unknownIds.set(request.sessionID, unknownId)
@@ -135,7 +136,7 @@ export class SojournStore extends session.Store {
 
   /** Reads a session, or adopts it from the previous store. A new id that is still being saved is waited for. */
   #findOrAdopt(sid: string): MaybePromise<StoredSession | undefined> {
-    const saving = this.#reads.pendingIds.outcomeOf(sid)
+    const saving = this.#tracker.pendingIds.outcomeOf(sid)
     if (saving) return saving.then(() => this.#findOrAdopt(sid))
     const { clock, subject, auth } = this.#settings
     const adopt = () => this.adoption.take(sid, { clock, subject, auth, dataOf, sessions: this.#sessions })
@@ -163,7 +164,7 @@ export class SojournStore extends session.Store {
   }
 
   /**
-   * Builds the result of `get`, and links it to a new read.
+   * Builds the result of `get`, and starts to track it.
    * @param data the data to show, if it is not the stored one
    */
   #toSessionData(
@@ -177,14 +178,14 @@ export class SojournStore extends session.Store {
     if (koaContext) this.#renewAtRequestStart(found)
     const sources = new Sources()
     const sessionData = fillSession(data, found.expiresAt, now, newResultObject(), sources.add)
-    this.#reads.linkResult(sessionData, new RequestRead(this.#reads, sid, { data, sources }, found), koaContext)
+    this.#tracker.linkResult(sessionData, new TrackedSession(this.#tracker, sid, { data, sources }, found), koaContext)
     return sessionData
   }
 
   /** express-session calls this to build its session object from the result of `get`. */
   override createSession(request: Request, data: SessionData): Session & SessionData {
     useDictionaryMode(request)
-    // `transferRead` below passes the read on, so the prototype's `toJSON` is not needed.
+    // `transfer` below links the session object, so the prototype's linking `toJSON` is not needed.
     Object.setPrototypeOf(data, Object.prototype)
     data.cookie ??= createDefaultCookie(request, this.#generate)
     // A call from `load` or `reload` does not start a request.
@@ -195,10 +196,10 @@ export class SojournStore extends session.Store {
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
       Object.defineProperty(sessionObject, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
-    this.#reads.transferRead(data, sessionObject)
-    const found = this.#reads.find(sessionObject.id, sessionObject)?.saver.live
+    this.#tracker.transfer(data, sessionObject)
+    const found = this.#tracker.find(sessionObject.id, sessionObject)?.saver.live
     if (startsRequest) this.#renewAtRequestStart(found)
-    this.#reads.rememberFound(request, found)
+    this.#tracker.rememberFound(request, found)
     capCookieExpiry(this.#settings, sessionObject.cookie, found?.createdAt)
     this.#settleBeforeResponse(request)
     return sessionObject
@@ -214,21 +215,22 @@ export class SojournStore extends session.Store {
    */
   #settleId(request: Request): MaybePromise<void> {
     const { session } = request
-    const read = session && this.#reads.find(session.id, session)
-    const saving = read && this.#reads.pendingIds.outcomeOf(read.sid)
+    const tracked = session && this.#tracker.find(session.id, session)
+    const saving = tracked && this.#tracker.pendingIds.outcomeOf(tracked.sid)
     if (saving) return saving.then(() => this.#settleId(request))
-    if (!read?.data) return
-    if (hasUnsavedLoginChange(session, read))
+    if (!tracked?.data) return
+    if (hasUnsavedLoginChange(session, tracked))
       return promisify(session.save)
         .call(session)
         .then(noop, (error: unknown) => {
-          read.isAbandoned = true
+          tracked.isAbandoned = true
           throw error
         })
-    // A cookie with a lifetime may be sent again, and would overwrite that of a concurrent login.
+    // express-session may send a cookie with a lifetime again. If its session has ended meanwhile, it would overwrite
+    // the cookie of a concurrent login, so check that.
     if (!session.cookie?.expires) return
     const confirmed = rejectOnThrow(() =>
-      andThen(getSession(this.#sessions, read.sid), (found) => void (found || omitCookie(request, read.sid))),
+      andThen(getSession(this.#sessions, tracked.sid), (found) => void (found || omitCookie(request, tracked.sid))),
     )
     if (confirmed) return this.#runAndDeliver(undefined, () => confirmed).catch(noop)
   }
@@ -245,66 +247,75 @@ export class SojournStore extends session.Store {
     return { waits: () => corkForTick(data, clock), failed: createErrorReporter(sid, onSaveError) }
   }
 
-  /** Applies the cookie's lifetime, and queues the save. @param koaMaxAge the lifetime, if koa-session calls */
+  /**
+   * Applies the cookie's lifetime, and queues the save.
+   * @param koaMaxAge the third argument of `set`. Only koa-session passes a lifetime there, and the others a callback
+   */
   #set(sid: string, data: SessionData, koaMaxAge: unknown, koaContext: object | undefined): MaybePromise<void> {
     const settings = this.#settings
-    const read = this.#reads.findOrCreate(sid, data, koaContext)
-    if (read.isAbandoned) return
-    const { saver, queue } = read
-    const idleTimeoutMs = idleTimeoutFor(settings, data.cookie, koaMaxAge, read.data)
+    const tracked = this.#tracker.findOrCreate(sid, data, koaContext)
+    if (tracked.isAbandoned) return
+    const { saver, queue } = tracked
+    const idleTimeoutMs = idleTimeoutFor(settings, data.cookie, koaMaxAge, tracked.data)
     const createdAt = saver.live?.createdAt
     capCookieExpiry(settings, data.cookie, createdAt)
     if (koaContext) capKoaCookie(koaContext, maxExpiryOf(settings, createdAt) - settings.clock.now())
     if (isExpired(idleTimeoutMs)) return queue.write(() => this.#end(saver.live?.id ?? sid))
     const next = snapshotOf(data, saver.base)
-    const isNew = read.data === undefined
+    const isNew = tracked.data === undefined
     // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
-    if (isNew && settings.subject && isFastifySession(data) && queue.isIdle && hasOnlyCookie(next.data)) return
-    const saved = read.save(data, next.data, koaContext, (id) =>
-      this.#locks.saveUnderLock(data, read, next.data, () =>
-        andThen(this.#write(read, next, id, idleTimeoutMs), () => {
-          if (read.hasEnded) omitCookie(requestOf(data as object), id)
+    const mayPrecedeLogin = isNew && settings.subject && isFastifySession(data)
+    if (mayPrecedeLogin && queue.isIdle && hasOnlyCookie(next.data)) return
+    const saved = tracked.save(data, next.data, koaContext, (id) =>
+      this.#locks.saveUnderLock(data, tracked, next.data, () =>
+        andThen(this.#write(tracked, next, id, idleTimeoutMs), () => {
+          if (tracked.hasEnded) omitCookie(requestOf(data as object), id)
         }),
       ),
     )
-    if (isNew || read.sid !== sid) warnIfCookieNotSent(read.sid, data, settings.warnings)
+    if (isNew || tracked.sid !== sid) warnIfCookieNotSent(tracked.sid, data, settings.warnings)
     return saved
   }
 
   /** Has the request's saver write the data under this id. */
-  #write({ saver }: RequestRead, next: Snapshot, id: string, idleTimeoutMs: number | undefined): MaybePromise<void> {
+  #write({ saver }: TrackedSession, next: Snapshot, id: string, idleTimeoutMs: number | undefined): MaybePromise<void> {
     saver.idleTimeout = idleTimeoutMs
-    return andThen(saver.write(next, id, false), () => this.#restoreIdleTimeout(saver.live, next.data.cookie))
+    return andThen(saver.write(next, id, /* isLate */ false), () =>
+      this.#restoreIdleTimeout(saver.live, next.data.cookie),
+    )
   }
 
   /** Renews the session, and also writes its `cookie` object if the request has changed it. */
   override touch(sid: string, data: SessionData, callback?: SecondArgument<void>): Promise<void> {
     const touch = () => {
-      const read = this.#reads.find(sid, data)
-      const idleTimeoutMs = idleTimeoutFor(this.#settings, data.cookie, callback, read?.data)
+      const tracked = this.#tracker.find(sid, data)
+      const idleTimeoutMs = idleTimeoutFor(this.#settings, data.cookie, callback, tracked?.data)
       if (isExpired(idleTimeoutMs)) return this.#end(sid)
-      return andThen(read?.queue.saving, () =>
-        andThen(read?.data ? read : this.#readAnew(sid), (known) => known && this.#renew(known, data, idleTimeoutMs)),
+      return andThen(tracked?.queue.saving, () =>
+        andThen(
+          tracked?.data ? tracked : this.#readAnew(sid),
+          (known) => known && this.#renew(known, data, idleTimeoutMs),
+        ),
       )
     }
     return this.#runAndDeliver(callback, touch, this.#saveOptions(sid, data))
   }
 
   /** Reads a session for a `touch` whose object does not come from `get`. Returns undefined if there is none. */
-  #readAnew(sid: string): MaybePromise<RequestRead | undefined> {
+  #readAnew(sid: string): MaybePromise<TrackedSession | undefined> {
     return andThen(
       getSession(this.#sessions, sid),
-      (found) => found && new RequestRead(this.#reads, sid, { ...NO_DATA, data: found.data }, found),
+      (found) => found && new TrackedSession(this.#tracker, sid, { ...NO_DATA, data: found.data }, found),
     )
   }
 
   /** Renews a session that the request has not changed. A changed `cookie` object makes that a write. */
-  #renew(read: RequestRead, data: SessionData, idleTimeout: number | undefined): MaybePromise<void> {
-    const { base, live } = read.saver
+  #renew(tracked: TrackedSession, data: SessionData, idleTimeout: number | undefined): MaybePromise<void> {
+    const { base, live } = tracked.saver
     if (live === undefined) return
     const cookie = toStoredCookie(data.cookie, base.data.cookie)
     if (cookie !== undefined && !sameValue(cookie, base.data.cookie))
-      return this.#write(read, { ...base, data: { ...base.data, cookie } as Data }, live.id, idleTimeout)
+      return this.#write(tracked, { ...base, data: { ...base.data, cookie } as Data }, live.id, idleTimeout)
     if (isRenewed(live, idleTimeout)) return
     return andThen(touchSession(this.#sessions, live.id, { idleTimeout }), (renewed) =>
       this.#restoreIdleTimeout(renewed, cookie),
@@ -326,11 +337,11 @@ export class SojournStore extends session.Store {
   }
 
   override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {
-    const destroy = () => andThen(this.#reads.pendingIds.storedIdOf(sid), (id) => this.#end(id))
+    const destroy = () => andThen(this.#tracker.pendingIds.storedIdOf(sid), (id) => this.#end(id))
     return this.#runAndDeliver(callback, destroy)
   }
 
-  /** Ends a session, and also that of an unknown id which the browser had before it. */
+  /** Ends a session. If it replaced a cookie whose id this region did not know, that id is ended, too. */
   async #end(sid: string): Promise<void> {
     const unknownId = this.#unknownIds.take(sid)
     const ids = unknownId === undefined ? [sid] : [sid, unknownId]
@@ -384,7 +395,7 @@ const dataOf = (legacy: object): Data => snapshotOf(legacy as SessionData).data
 const isExpired = (idleTimeoutMs: number | undefined): boolean => idleTimeoutMs !== undefined && idleTimeoutMs <= 0
 
 /** Returns true if the session object has a login or a logout that the app has not tried to save itself. */
-const hasUnsavedLoginChange = (session: object, { saver, settings, latestSaveData }: RequestRead): boolean => {
+const hasUnsavedLoginChange = (session: object, { saver, settings, latestSaveData }: TrackedSession): boolean => {
   const base = saver.base.data
   try {
     // Most requests keep their user, and need no snapshot.

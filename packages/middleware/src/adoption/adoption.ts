@@ -102,12 +102,12 @@ export class Adoption {
     await endSession(sessions, sid, 'logout')
   }
 
-  /** Reads a session from the previous store, and stores it here unless somebody else has been quicker. */
+  /** Reads a session from the previous store, and stores it here unless another process or region already has. */
   async #adopt(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
     const key = formerKeyOf(sid)
     const stored = await this.#readLegacy(key, from, adopter.clock).catch((error: unknown) => this.#onReadError(error))
     const former = stored ? formerSessionOf(key, stored) : undefined
-    // The ids differ if a login has given the session a new cookie.
+    // The ids differ if a login under @fastify/session has given the session a new cookie (see `former-entry.ts`).
     if (former?.id !== sid) return undefined
     try {
       // Another region may have adopted or ended it a moment ago.
@@ -129,6 +129,7 @@ export class Adoption {
     const reason = reasonOf(cause)
     // express-session treats ENOENT as a missing session, and file-based stores rely on that.
     if (reason === 'ENOENT') return
+    // The entry is not valid JSON.
     if (reason === 'SyntaxError') return this.#skipSession(cause)
     this.failed++
     throw new SojournError(
@@ -166,7 +167,8 @@ export class Adoption {
         if (!types.isPromise(result)) return
         result.then((session) => {
           // An async `get` that takes a callback may resolve to undefined, and call back later.
-          if (session !== undefined || from.get.length === 1) onResult(null, session)
+          const takesCallback = from.get.length !== 1
+          if (session !== undefined || !takesCallback) onResult(null, session)
           else hasResolvedEmpty = true
         }, onResult)
       } catch (error) {

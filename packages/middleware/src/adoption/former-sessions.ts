@@ -69,7 +69,8 @@ class SignedSessions extends Adoption implements FormerSessions {
  */
 const completeMigration = async (found: Session, { sessions, clock }: Adopter): Promise<Session | undefined> => {
   const former = formerSessionOf(found.id, found.data)
-  // An earlier version has imported this session under its key, which is the id from before its login.
+  // An earlier version of Sojourn has imported this session under its key in the previous store. That is the id from
+  // before its login, which must not open it.
   if (former.id !== found.id) return undefined
   const { cookie, ...data } = found.data
   if (!isPlainObject(cookie) || !('originalMaxAge' in cookie)) return found

@@ -5,6 +5,9 @@
  * just replaced its id, or `SameSite` withheld the cookie. If such a request stores data, overwriting the main cookie
  * would log the user out. So its anonymous session goes into the spare cookie, which is read only if the main one names
  * no live session (ADR 36).
+ *
+ * A cookie's expiry is of one of three kinds. Usually, it is that of the session, and responses renew it. A *lasting*
+ * cookie has the maximum lifetime of a session instead. The third kind ends with the browser.
  */
 import { type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
 import { type CookieValue, standInMark } from '@sojourn/identity'
@@ -16,13 +19,18 @@ import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 /** The longest lifetime of a cookie. Browsers cap it at 400 days. */
 const MAX_COOKIE_MS = 34_560_000_000
 
-/** The time of issue that marks a cookie which lasts for the maximum lifetime. 0 means that the time is unknown. */
-const LASTING = 1
 /**
- * The time of issue that marks a cookie which ends with the browser. Such a cookie needs no renewal. It carries the
- * app's choice itself, so every region respects that when it gives the session a new cookie (ADR 86).
+ * A cookie's value has a time of issue, by which a request sees whether a renewal is due. That field can also hold one
+ * of three numbers that are too small to be real times. This one means that the time is not known.
  */
-const ENDS_WITH_BROWSER = 2
+const UNKNOWN_ISSUE_TIME = 0
+/** The mark of a lasting cookie. */
+const LASTING_MARK = 1
+/**
+ * The mark of a cookie that ends with the browser. The cookie carries the app's choice itself, so every region respects
+ * that when it gives the session a new cookie (ADR 86).
+ */
+const BROWSER_END_MARK = 2
 
 export const NO_COOKIES: readonly string[] = []
 
@@ -49,7 +57,7 @@ export interface SessionUse {
 export interface SentCookies {
   readonly request: IncomingRequest
   readonly values: readonly CookieValue[]
-  /** Set if cookies are not renewed, but last for the maximum lifetime of this store's sessions. */
+  /** Set for lasting cookies: the source of the store, whose maximum lifetime they get. */
   readonly lastingIn?: { readonly store: SessionApi | undefined } | undefined
 }
 
@@ -63,11 +71,17 @@ export class BrowserCookies {
   #spareId: string | undefined
   /** True if the browser may have another session, so an anonymous one must go into the spare cookie. */
   #needsSpare: boolean
-  /** A mark of the id that opened nothing when the spare cookie was issued. Undefined if no main cookie was sent. */
+  /**
+   * A short hash of the id in the main cookie, which opened nothing when the spare cookie was issued. If that id opens
+   * a session later, the session was only away. Undefined if no main cookie was sent.
+   */
   readonly #spareStandsInFor: string | undefined
   /** The session as the browser's cookie describes it: as the request read it, or as the cookie was last set. */
   #lastSent: CookieFields | undefined
-  /** The last use that the cookie's expiry reflects, in ms since the epoch. A WebSocket may have used it later. */
+  /**
+   * The cookie's time of issue: the last use that its expiry reflects, in ms since the epoch, or one of the marks. A
+   * WebSocket may have used the session later.
+   */
   #renewedAt: number
   /** With the option `follow`, the position of the last write, which the cookie carries to other regions. */
   #lastWritePosition: string | undefined
@@ -92,7 +106,7 @@ export class BrowserCookies {
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
     this.#lastWritePosition = settings.follow ? this.#lastSent?.written : undefined
     this.#endsWithBrowser = matchingCookie
-      ? this.#renewedAt === ENDS_WITH_BROWSER
+      ? this.#renewedAt === BROWSER_END_MARK
       : found !== undefined && settings.adoptFrom?.endsWithBrowser?.(found.id) === true
   }
 
@@ -122,21 +136,21 @@ export class BrowserCookies {
   issueBoth(newId: string, stored: CookieFields): readonly string[] {
     const { cookie, clock } = this.#settings
     const lifetimeMs = this.#lastingIn?.store?.lifetimes().maxLifetimeMs ?? stored.expiresAt - clock.now()
-    const serialize = (id: string, spare: boolean) =>
+    const serialize = (id: string, { spare }: { spare: boolean }) =>
       cookie.serializeAll(this.#withLifetime({ id }, lifetimeMs), { spare, ...this.#browserEndOptions })
     this.#hasMainCookie = true
     this.#spareId = stored.id
-    return [...serialize(newId, false), ...serialize(stored.id, true)]
+    return [...serialize(newId, { spare: false }), ...serialize(stored.id, { spare: true })]
   }
 
   /** The options that make a cookie end with the browser, if it must. */
   get #browserEndOptions() {
-    return this.#endsWithBrowser ? { endsWithBrowser: true, issuedAt: ENDS_WITH_BROWSER } : undefined
+    return this.#endsWithBrowser ? { endsWithBrowser: true, issuedAt: BROWSER_END_MARK } : undefined
   }
 
-  /** Describes a cookie whose expiry is not that of the stored session. */
+  /** Describes a cookie whose expiry is not that of the stored session. `lastUsedAt` becomes its time of issue. */
   #withLifetime({ id, written }: Pick<CookieFields, 'id' | 'written'>, lifetimeMs: number | undefined): CookieFields {
-    const lastUsedAt = this.#lastingIn ? LASTING : 0
+    const lastUsedAt = this.#lastingIn ? LASTING_MARK : UNKNOWN_ISSUE_TIME
     const livesForMs = Math.min(lifetimeMs || MAX_COOKIE_MS, MAX_COOKIE_MS)
     return { id, written, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt }
   }
@@ -153,7 +167,7 @@ export class BrowserCookies {
     if (id !== lastSent?.id || this.#hasStaleSpare) return true
     if (this.#endsWithBrowser) return false
     // A cookie that expires with its session, as from another framework, is replaced once.
-    if (this.#lastingIn) return this.#renewedAt !== LASTING
+    if (this.#lastingIn) return this.#renewedAt !== LASTING_MARK
     return expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt
   }
 
@@ -163,8 +177,8 @@ export class BrowserCookies {
   }
 
   /**
-   * Records a logout. The main cookie then has no session to protect, so the next session may use it. That session gets
-   * a lasting cookie again.
+   * Records a logout. The main cookie then has no session to protect, so the next session may use it. That session does
+   * not inherit a cookie that ends with the browser.
    * @param isRegenerated true to keep a choice that the app has made in this request
    */
   onLogout(isRegenerated: boolean): void {
@@ -193,8 +207,10 @@ export class BrowserCookies {
     if (!hasChanged && !this.needsUpdate(session)) return NO_COOKIES
     if (!hasChanged) this.#reportStaleSpare(session.id)
     const spare = this.#chooseSpare(isLogin)
+    const standIn = spare ? this.#spareStandsInFor : undefined
     const sessionCookies = cookie.serializeAll(session, {
-      after: spare && this.#spareStandsInFor ? this.#spareStandsInFor + (writePosition ?? '') : writePosition,
+      // The stand-in has no field in the cookie's value. It goes before the position, where earlier versions ignore it.
+      after: standIn ? standIn + (writePosition ?? '') : writePosition,
       issuedAt: Math.floor(session.lastUsedAt),
       spare,
       ...this.#browserEndOptions,

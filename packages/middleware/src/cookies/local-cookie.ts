@@ -6,7 +6,9 @@ import { headerOf, warnOnce } from '@sojourn/core/internal'
 import { isHttpLocalhost, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import type { IncomingRequest } from './other-sites.js'
 
-/** Returns the cookie for http://localhost. It vouches for no origin, because the app's port is not known. */
+/**
+ * Returns the cookie for http://localhost. It has no `origin` for the CSRF check to trust, as the port is not known.
+ */
 export const localCookie = (keys: SessionCookieOptions['keys']): SessionCookie => ({
   ...sessionCookie({ url: 'http://localhost', keys }),
   origin: undefined,

@@ -33,7 +33,7 @@ const directivesOf = (headers: ResponseHeaders, name: string): readonly string[]
 const proxyHeaders = (headers: ResponseHeaders): string[] =>
   [...headers.keys()].filter((name) => PROXY_HEADER.test(name))
 
-/** Returns true if these directives keep a response out of shared caches. */
+/** Returns true if these directives keep a response out of shared caches. `X-Accel-Expires` says so with a bare 0. */
 const forbidsSharing = (directives: readonly string[]): boolean =>
   directives.some(
     (directive) => PRIVATE_DIRECTIVE.test(directive) || NO_SHARED_AGE.test(directive) || directive === '0',
@@ -63,7 +63,10 @@ const isSetByApp = (headers: ResponseHeaders, cookies: readonly string[]): boole
   return appCookies.some((line) => cookies.some((cookie) => line.startsWith(`${cookie.split('=', 1)[0]}=`)))
 }
 
-/** Returns true if there are no cookies, or only a renewal that would undo the app's cookie or a public response. */
+/**
+ * Returns true if there is nothing to send, or only a renewal that can wait: it would overwrite a cookie that the app
+ * has set, or make a public response private.
+ */
 export const shouldSkipCookies = (headers: ResponseHeaders, cookies: readonly string[]): boolean => {
   if (!isRenewal(cookies)) return cookies.length === 0
   if (!isPublic(headers)) return isSetByApp(headers, cookies)

@@ -60,7 +60,7 @@ export const devices = (options: DevicesOptions) => {
     for await (const session of sessions.sessionsOf(current.subject)) allSessions.push(session)
     const wantsHtml = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
     if (request.method === 'POST') return logOut(sessions, { request, origin, current, allSessions, wantsHtml })
-    // A list that is too long keeps this device and the latest logins.
+    // `sessionsOf` lists the oldest login first. So a list that is too long keeps this device and the latest logins.
     const others = allSessions.filter(({ handle }) => handle !== current.handle)
     const omitted = new Set(others.slice(0, Math.max(0, allSessions.length - maxSessions)))
     const userSessions = allSessions.filter((session) => !omitted.has(session))

@@ -49,7 +49,7 @@ const formatTimeAgo = (time: number, now: number, language: string): string => {
 
 /** Renders a logout button. @param label its accessible name, by which a screen reader tells the buttons apart */
 const renderButton = (query: string, text: string, label = text): string =>
-  `<form method="post" action="?${query}"><button aria-label="${escapeHtml(label)}">${escapeHtml(text)}</button></form>`
+  `<form method="post" action="?${escapeHtml(query)}"><button aria-label="${escapeHtml(label)}">${escapeHtml(text)}</button></form>`
 
 const renderDevice = (session: SubjectSession, { current, now, language, texts }: PageOptions): string => {
   const { handle, device, lastUsedAt, region } = session

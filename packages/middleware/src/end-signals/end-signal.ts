@@ -50,6 +50,7 @@ export const signalOf = (session: Watchable | undefined, socket?: object): Abort
   const openedSessions = sessions()
   const watch = watches.get(openedSessions) ?? new EndWatch(sessions, clock)
   watches.set(openedSessions, watch)
+  // Fetch requests have no socket. Their callers share one signal, which is kept until the session ends.
   const connection = socket ?? (request as { readonly socket?: object } | undefined)?.socket
   if (!connection) return watch.sharedSignal(handle)
   // Socket.IO keeps the request after its connection closes, and `ws` keeps only the connection, so use both as keys.

@@ -26,7 +26,7 @@ const MAX_WAIT_FOR_SAVES_MS = 10_000
 /** How often a server is checked for the start of its closing, for which Node.js has no event. */
 const LISTENING_POLL_MS = 250
 
-/** Counts the saves that follow their responses, for which the closing waits. */
+/** Counts the saves that run after their responses. The regions are closed only when those are done. */
 export const pendingSaves = new WorkCounter()
 
 const closeRegions = () => closeShared().catch(console.error)

@@ -9,6 +9,7 @@ import { ignoring } from '../store/store-calls.js'
 import { currentTime, lifetimeFor, type ValueSession, type ValueSessionData, ValueSessions } from './value-sessions.js'
 
 const MAX_LISTED_KEYS = 10_000
+/** How often a counter's session can be ended within one time window before `increment` fails. */
 const MAX_COUNTER_RESTARTS = 32
 
 /** A map of numbers that a key can have instead of a value, such as the expiry time of each of a user's logins. */
@@ -35,13 +36,17 @@ export class KeyValues {
   readonly #settings
   readonly source: SessionsSource
 
-  /** @param base the default prefix of all keys @throws INVALID_OPTION */
-  constructor(options: KeyValueOptions, base: string) {
+  /**
+   * @param defaultBase the namespace of all keys, unless the option `base` names one
+   * @throws INVALID_OPTION
+   */
+  constructor(options: KeyValueOptions, defaultBase: string) {
     const settings = readKeyValueOptions(options)
-    this.#settings = { ...settings, base: settings.base ?? base }
+    this.#settings = { ...settings, base: settings.base ?? defaultBase }
     this.source = SessionsSource.of(this.#settings.sessions)
   }
 
+  /** Returns the subject (usually a user's id) under which a key's sessions are listed: the key in its namespace. */
   #subjectOf(key: string): string {
     return `${this.#settings.base}:${key}`
   }
@@ -60,7 +65,13 @@ export class KeyValues {
     return decodeValue(newest)
   }
 
-  /** Replaces the whole value. Only concurrent writes in different regions merge by field. @param ttl in seconds */
+  /**
+   * Replaces a key's whole value. Only concurrent writes in different regions merge by field.
+   *
+   * It writes nothing, and reports no error, while the key rejects new values after a {@link delete}, or if a
+   * concurrent call deletes the value. So a slow request cannot undo a logout.
+   * @param ttl in seconds
+   */
   async set(key: string, value: string, ttl = this.#settings.ttl): Promise<void> {
     const valueSessions = await this.#sessionsOf(key)
     const { values, isDeleted } = await valueSessions.read()
@@ -96,7 +107,10 @@ export class KeyValues {
     return (await (await this.#sessionsOf(key)).read()).isDeleted
   }
 
-  /** Returns a value and deletes it. Of several concurrent callers, only one gets it. */
+  /**
+   * Returns a value and deletes it. Of several concurrent callers in one region, only one gets it. Callers in different
+   * regions can each get it, until the deletion has been replicated.
+   */
   async take(key: string): Promise<string | null> {
     const valueSessions = await this.#sessionsOf(key)
     const { values, isDeleted } = await valueSessions.read()
@@ -142,14 +156,14 @@ export class KeyValues {
    */
   async increment(key: string, ttl: number): Promise<number> {
     const sessions = await this.source.get()
-    const window = `${this.#subjectOf(key)}:${Math.floor(currentTime(sessions) / (ttl * 1_000))}`
+    const windowId = `${this.#subjectOf(key)}:${Math.floor(currentTime(sessions) / (ttl * 1_000))}`
     const incrementCount = (id: string) =>
       sessions.increment<{ count: number }>(id, '/count', 1, { touch: false }).catch(ignoring('SESSION_NOT_FOUND'))
     const create = (id: string) =>
       sessions.create({}, { id, idleTimeout: lifetimeFor(sessions, ttl) }).catch(ignoring('SESSION_EXISTS'))
     // An ended id cannot be used again, so after `endAll` the window starts over under the next one.
     for (let restarts = 0; restarts <= MAX_COUNTER_RESTARTS; restarts++) {
-      const id = restarts === 0 ? window : `${window}#${restarts}`
+      const id = restarts === 0 ? windowId : `${windowId}#${restarts}`
       const counter = (await incrementCount(id)) ?? (await create(id).then(() => incrementCount(id)))
       if (counter) return counter.data.count
     }
@@ -157,13 +171,13 @@ export class KeyValues {
   }
 
   /** Lists keys by prefix. @throws INVALID_OPTION if key names are not stored, OVERLOADED if there are over 10,000 */
-  async keys(base = ''): Promise<string[]> {
+  async keys(prefix = ''): Promise<string[]> {
     if (!this.#settings.listed)
       throw new SojournError('INVALID_OPTION', 'listed: names of keys are not stored; set it to list them')
     const keys = new Set<string>()
     for await (const { data } of (await this.source.get()).sessions()) {
       const { key } = data as ValueSessionData
-      if (key?.startsWith(this.#subjectOf(base))) keys.add(key.slice(this.#subjectOf('').length))
+      if (key?.startsWith(this.#subjectOf(prefix))) keys.add(key.slice(this.#subjectOf('').length))
       if (keys.size > MAX_LISTED_KEYS)
         throw new SojournError('OVERLOADED', `there are more than ${MAX_LISTED_KEYS} keys; list those of a longer base`)
     }

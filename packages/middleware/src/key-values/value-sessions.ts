@@ -25,8 +25,9 @@ export interface ValueSessionData {
 export type ValueSession = Session<ValueSessionData>
 
 interface KeyState {
-  /** The sessions with a value, newest last. Every reader sees the same order. */
+  /** The sessions with a value, newest last. That is the order of `sessionsOf`, so every reader sees the same one. */
   readonly values: readonly ValueSession[]
+  /** True while the key rejects new values: one of its sessions has a `deletedUntil` in the future. */
   readonly isDeleted: boolean
 }
 
@@ -88,9 +89,11 @@ export class ValueSessions {
   }
 
   /**
-   * Writes a value to an existing session. Returns false if that session cannot live long enough for the value. A
-   * session that was deleted meanwhile stays deleted.
+   * Writes a value to an existing session.
    * @param ttl in seconds
+   * @returns false if the caller must store the value in a new session, because this one has expired or cannot live
+   * long enough. True if the value is written, and also if a concurrent call has deleted the session: that deletion
+   * wins
    */
   async replace(
     { id, createdAt, expiresAt }: ValueSession,
@@ -101,7 +104,10 @@ export class ValueSessions {
     const idleTimeout = this.#idleTimeoutMs(ttl)
     if (currentTime(sessions) + idleTimeout > createdAt + sessions.lifetimes().maxLifetimeMs) return false
     const written = await sessions.replace(id, value, { idleTimeout }).catch(ignoring('SESSION_NOT_FOUND'))
-    return written !== undefined || currentTime(sessions) < expiresAt
+    if (written !== undefined) return true
+    // A session that is gone before its deadline has not expired.
+    const wasDeleted = currentTime(sessions) < expiresAt
+    return wasDeleted
   }
 
   /** Removes all but these fields, without renewing the session. */
@@ -116,7 +122,10 @@ export class ValueSessions {
     for (const { id } of valueSessions) await this.sessions.end(id)
   }
 
-  /** Ends all but the newest session, or all of a deleted key. Of two racing writers, at least one sees both. */
+  /**
+   * Ends all sessions with a value but the newest, or all of them if the key is deleted. A writer calls it after
+   * creating its session, so of two racing writers, at least one sees both sessions and ends the older.
+   */
   async endSuperseded(): Promise<void> {
     const { values, isDeleted } = await this.read()
     await this.end(isDeleted ? values : values.slice(0, -1))

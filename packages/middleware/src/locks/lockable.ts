@@ -29,7 +29,10 @@ export interface Lockable {
   refresh(dropsEdits: boolean): MaybePromise<boolean>
 }
 
-/** The lock that `withLock` has taken for a request. Its saves run under that one, instead of under `requestLock`. */
+/**
+ * By request: the lock that `withLock` has taken for its critical section. The request's saves run under that one,
+ * instead of under `requestLock`.
+ */
 const sectionLocks = new WeakMap<object, RequestLock>()
 
 export const sectionLockOf = (request: object): RequestLock | undefined => sectionLocks.get(request)
@@ -113,16 +116,19 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
   let isLost = false
   try {
     // After a lost lock, the rejected changes are dropped, so that the call begins afresh.
-    const hasConflict = !(await session.refresh(lastLock?.wasWriteRejected === true))
+    const dropsEdits = lastLock?.wasWriteRejected === true
+    const hasConflict = !(await session.refresh(dropsEdits))
     requestLock?.forgetRejection()
     sectionLocks.delete(request)
+    // A request that was to run under the lock has lost it, so its edits must not overwrite another request's.
     if (hasConflict && !usesRequestLock) requestLock?.rejectConflict()
     if (!usesRequestLock) sectionLocks.set(request, lock)
     // The request's earlier edits merge as usual. They may contain a login, which can lead to another session.
     await session.save()
     const isSameSession = (await session.newLock())?.handle === lock.handle
     if (isSameSession) {
-      if (hasConflict) await session.refresh(false)
+      // The save has merged the conflicting fields, and `work` must see the result.
+      if (hasConflict) await session.refresh(/* dropsEdits */ false)
       const result = await runAndSave(session, work)
       if (await session.hasEnded()) throw sessionEnded()
       return result

@@ -17,7 +17,11 @@ export interface LockedWrite {
   readonly appFieldsOf: (data: Data) => Data
 }
 
-/** Makes the write under the lock, unless that is the lock of another session. @throws LOCK_LOST, LOCK_TIMEOUT */
+/**
+ * Makes the write under the lock. If the lock is not that of the saver's session, as after a login or logout has
+ * replaced the session, the write is made without a lock.
+ * @throws LOCK_LOST, LOCK_TIMEOUT
+ */
 export const writeUnderLock = (
   lock: RequestLock,
   { context, saver, next, appFieldsOf }: LockedWrite,
@@ -35,7 +39,11 @@ export const writeUnderLock = (
   return lock.write(hasConflict, write)
 }
 
-/** Returns true if another request has changed a top-level field that a save of `next` would write. */
+/**
+ * Returns true if another request has changed a top-level field that a save of `next` would write.
+ * @param base the data that this request has read
+ * @param writesAll true if the save also writes the fields that it has not changed
+ */
 export const overwritesAChange = (base: Data, next: Data, stored: Data, writesAll: boolean): boolean =>
   Object.keys({ ...base, ...next, ...stored }).some((key) => {
     const baseValue = fieldOf(base, key)

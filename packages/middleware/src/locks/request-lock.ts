@@ -76,7 +76,7 @@ export class RequestLock {
   /** True once writes bypass the lock and merge with those of other requests. */
   #mergesWrites = false
   #wasWriteRejected = false
-  /** True if this request, or an earlier owner of the lock, has logged the session out. */
+  /** True if this request, or an earlier holder of the lock, has logged the session out. */
   #isDestroyed = false
 
   /**
@@ -136,24 +136,24 @@ export class RequestLock {
     const deadline = waitingSince + lockTimeout
     const maxPollMs = Math.min(RENEW_MS, (this.#sessions.answersWithinMs ?? Number.POSITIVE_INFINITY) / 2)
     const waiter: Waiter = {}
-    const localQueue = WaitingLine.join(this.#sessions, this.handle, waiter)
+    const line = WaitingLine.join(this.#sessions, this.handle, waiter)
     try {
       for (;;) {
         const sentAt = clock.monotonic()
         if (sentAt >= deadline) throw lockTimeoutError(lockTimeout)
         // Only this process's first waiter long-polls. A first call returns at once, so the waiter learns its position.
-        const pollMs = localQueue.first === waiter ? Math.ceil(Math.min(maxPollMs, deadline - sentAt)) : 0
+        const pollMs = line.first === waiter ? Math.ceil(Math.min(maxPollMs, deadline - sentAt)) : 0
         const position = await this.#callOwner({ step: 'take', ticket, place: waiter.position, pollMs })
         if (shouldGiveUp()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
         if (position === GRANTED) return this.#onAcquired(ticket, sentAt)
         waiter.position = position
-        if (localQueue.first !== waiter) await localQueue.sleepUntilFirst(waiter, clock, RENEW_MS)
+        if (line.first !== waiter) await line.sleepUntilFirst(waiter, clock, RENEW_MS)
       }
     } catch (error) {
       void this.#returnTicket(ticket)
       throw error
     } finally {
-      localQueue.leave(waiter)
+      line.leave(waiter)
     }
   }
 
@@ -183,13 +183,17 @@ export class RequestLock {
     renewals.every(RENEW_MS, () => {
       const isStillNeeded = this.#withLockCalls.isBusy || (!isAborted(this.#request) && !this.#hasSentHeaders())
       const isInTime = this.#settings.clock.monotonic() < renewsUntil
-      if (!this.#writes.isBusy && !(isStillNeeded && isInTime)) renewals.cancel()
+      const mustRenew = this.#writes.isBusy || (isStillNeeded && isInTime)
+      if (!mustRenew) renewals.cancel()
       // A failure is ignored here. The next renewal, or the write, finds out whether the lock was lost.
       else if (!renewals.isBusy) renewals.track(this.#confirm(acquisition)).catch(() => {})
     })
   }
 
-  /** Renews the ticket with the shard's owner, and records it if the lock was lost. */
+  /**
+   * Renews the ticket with the shard's owner, and records it if the lock was lost. Sending `REASSERTED` as the `place`
+   * only tells the owner that we understand that reply.
+   */
   async #confirm(acquisition: Acquisition): Promise<void> {
     const { clock } = this.#settings
     const sentAt = clock.monotonic()
@@ -197,7 +201,8 @@ export class RequestLock {
     if (acquisition !== this.#acquisition) return
     if (reply === DESTROYED) this.#isDestroyed = true
     else if (reply !== GRANTED && reply !== REASSERTED) return this.#dropAcquisition(acquisition)
-    // A new owner has accepted this ticket unchecked. The previous one may have let it expire, and passed the lock on.
+    // The shard has moved, and its new owner has accepted this ticket unchecked. The previous owner may have let it
+    // expire, and passed the lock on.
     if (reply === REASSERTED && clock.monotonic() - acquisition.confirmedAt >= LOCK_TICKET_TTL_MS)
       this.#wasInterrupted = true
     acquisition.confirmedAt = Math.max(acquisition.confirmedAt, sentAt)
@@ -247,7 +252,7 @@ export class RequestLock {
     this.#wasWriteRejected = false
   }
 
-  /** Returns true if this request still owns the lock. It confirms that if necessary, and resumes the renewals. */
+  /** Returns true if this request still holds the lock. It confirms that if necessary, and resumes the renewals. */
   async isOwned(): Promise<boolean> {
     const acquisition = this.#acquisition
     if (acquisition && !acquisition.renewals.timer) this.#startRenewals(acquisition)

@@ -5,12 +5,13 @@
  */
 import { type Clock, type SessionKey, sleep } from '@sojourn/core/internal'
 
-/** The queues by region or client, and then by session. */
+/** The waiting lines by region or client, and then by session. */
 const lines = new WeakMap<object, Map<SessionKey, WaitingLine>>()
 
 export interface Waiter {
   /** The waiter's last known position in the lock's real queue, which the shard's owner keeps. */
   position?: number
+  /** Ends the waiter's sleep in `sleepUntilFirst`. */
   wake?: () => void
 }
 
@@ -39,7 +40,10 @@ export class WaitingLine {
     return first
   }
 
-  /** Sleeps for `ms`, or until the waiter is first. One timer wakes all, so that a client batches their calls. */
+  /**
+   * Sleeps for at most `ms`, and wakes early if another waiter's leaving makes this one first. All sleepers share one
+   * timer, so that a client batches their next calls. A caller that finds it running sleeps only for the time left.
+   */
   sleepUntilFirst(waiter: Waiter, clock: Clock, ms: number): Promise<void> {
     this.#sharedSleep ??= sleep(clock, ms).then(() => {
       this.#sharedSleep = undefined

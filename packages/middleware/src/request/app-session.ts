@@ -72,7 +72,10 @@ export interface SessionOwner {
   readonly idleTimeoutMs: number | undefined
   /** True if the browser deletes the session's cookie when it closes. */
   readonly endsWithBrowser: boolean
-  /** Returns the id that the browser will have after this request, and reserves a new one if necessary. */
+  /**
+   * Returns the id that the browser will have after this request. If that must be a new one, it is *reserved*: chosen
+   * now, and stored by the next save.
+   */
   lastingId(): string
   /** True if the value is the session's id. If the last read of the id has reserved it, that is undone. */
   takeBackId(value: unknown): boolean
@@ -86,9 +89,12 @@ export interface SessionOwner {
   remember(duration: Duration | 'default' | false): void
 }
 
-/** Reports an outcome by callback, or else by promise. An ignored rejection is left to the request's final save. */
+/**
+ * Reports the outcome of a session's method by callback, or else by promise. A rejection that the app ignores does not
+ * count as unhandled, because the request's final save tries again and reports the failure.
+ */
 export const answer = (operation: Promise<void>, callback: Callback | undefined): Promise<void> => {
-  // This handler comes first, and changes the error in place.
+  // This handler runs before the app's, and adds the HTTP status to the error in place.
   operation.catch(withOutageStatus)
   if (typeof callback === 'function') return operation.then(() => callback(), callback)
   return operation
@@ -124,7 +130,10 @@ export class BaseSession {
     return false
   }
 
-  /** True if the value came from the getter `key`, as when a logger restores a member that it has hidden. */
+  /**
+   * Returns true if an assigned value came from the getter `key`, as when a logger restores a member that it has
+   * hidden. Such a value is not data. For `id`, this also undoes the reservation that reading it has caused.
+   */
   static takeBack(owner: SessionOwner, key: string, value: unknown): boolean {
     if (key === 'id') return owner.takeBackId(value)
     if (key === 'handle') return value !== undefined && value === owner.handle
@@ -196,7 +205,8 @@ const createFlashMember = (session: object, stored: FlashMessages | undefined): 
       for (const [targetKind, messages] of Object.entries(stored))
         if (messages.length > 0) addMessages(targetKind, [messages])
     }
-    if (kind !== undefined) return (args[0] ?? null) === null ? takeFlash(current, kind) : addMessages(kind, args)
+    const hasMessage = args[0] !== undefined && args[0] !== null
+    if (kind !== undefined) return hasMessage ? addMessages(kind, args) : takeFlash(current, kind)
     const messagesByKind = flashKinds(current).map((name) => [name, takeFlash(current, name)] as const)
     return Object.fromEntries(messagesByKind.filter(([, messages]) => messages.length > 0))
   }
@@ -231,8 +241,9 @@ const warnOfField = (session: object, key: string, field: unknown): void => {
 }
 
 /**
- * Returns the setter of a member. Another value becomes a field that hides the member, until the member gets its own
- * value back. Loggers do both to redact a field, and must neither store the secret id as data, nor cause a warning.
+ * Returns the setter of a member, such as `id`. An assigned value becomes a field that hides the member, until the
+ * member's own value is assigned again. Loggers do both to redact a field, and must neither store the secret id as
+ * data, nor cause a warning. So the warning waits for a microtask.
  * @param method the member's value, unless that comes from a getter
  */
 const memberSetter = (Base: SessionClass, key: string, method: unknown) =>
@@ -297,6 +308,7 @@ export const createAppSession = (
   const session = (reused ?? new Session(owner)) as Fields
   if (reused) for (const key of Object.keys(reused)) delete session[key]
   if (onCopy) setOrigin({ session, stored: data as Data, onCopy })
+  // A slot is a top-level field that may not be decoded yet. Objects stay that way until the app reads them.
   const slots = slotsOf(data)
   for (const key of Object.keys(slots)) {
     const slot = slots[key]

@@ -81,7 +81,7 @@ export class ReplacedSession {
     return snapshotOf({ [key]: this.#fields.get(key) }).data
   }
 
-  /** Sets a field in the old object and in the new session. */
+  /** Sets a field in the old object, and in the new session. After a logout there is none, which counts as a drop. */
   #set(key: string, value: unknown): true {
     const session = this.#next.session()
     if (session) session[key] = value

@@ -40,7 +40,8 @@ import { ReplacedSession } from './replaced-session.js'
 const CLOSED_TEXT = 'changes were dropped: a handler was still running when the sessions were closed'
 
 /**
- * The most old session objects that a request keeps, as a WebSocket can gather many. Others still forward assignments.
+ * How many replaced session objects a request checks for changes, as a WebSocket can gather many. Older ones still
+ * forward assignments, but not deletions or changes inside an object.
  */
 const MAX_REPLACED = 8
 
@@ -84,8 +85,8 @@ export class RequestSession implements SessionOwner, SaverContext {
   #lastIdRead: { readonly id: string; readonly hasReserved: boolean } | undefined
   /** True if a save reserves the session's id before it starts, so that {@link closeAhead} can put it in the cookie. */
   #assignsIdsEarly = false
-  /** True once the response's cookies are final. */
-  #isClosed = false
+  /** True once no further cookie can reach the browser. A save after that is *late*, and cannot change the id. */
+  #areCookiesFinal = false
 
   constructor(options: RequestSessionOptions) {
     const { sessions, settings, request, state, expose } = options
@@ -114,7 +115,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     return createAppSession(Session, this, data, reused, sources.add)
   }
 
-  /** Gives the app a new session object, with the listed fields of the previous one. */
+  /**
+   * Gives the app a session object with only the listed fields of the previous one. Without `expose`, the app could not
+   * get a new object, so the previous one is emptied and reused.
+   */
   #replaceSessionObject(keep: readonly string[]): void {
     const { Session, expose } = this.#options
     const previous = this.#session
@@ -220,26 +224,29 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Renews the session in the background, if that is due. */
   touch(): void {
-    const renewal = rejectOnThrow(() => this.queue.run(() => this.#saver.renew(false)))
+    const renewal = rejectOnThrow(() => this.queue.run(() => this.#saver.renew(/* mustConfirm */ false)))
     if (types.isPromise(renewal)) renewal.catch(() => {})
   }
 
   /** Marks the request as the handshake of a socket. No cookie can follow it, so a stored session must keep its id. */
   withoutResponse(): void {
-    this.#isClosed = this.found !== undefined
+    this.#areCookiesFinal = this.found !== undefined
   }
 
-  /** Waits for the running saves, such as the first renewal, where a framework may never call {@link close}. */
+  /**
+   * Waits for the renewal that began with the request, and for any other running save. It starts none itself. An
+   * adapter calls it where its framework may never call {@link close}.
+   */
   async renew(): Promise<void> {
     await this.queue.saving
   }
 
   /** Implements `session.save()`. */
   async save(): Promise<void> {
-    // After the headers, an unchanged session would not be renewed.
-    if (this.#isClosed) this.touch()
+    // After the headers, `#save` does not renew an unchanged session, but a socket that calls `save` needs that.
+    if (this.#areCookiesFinal) this.touch()
     try {
-      await this.#save(this.#session, this.#isClosed)
+      await this.#save(this.#session, this.#areCookiesFinal)
     } catch (error) {
       this.#options.send?.(this.failureCookies())
       throw error
@@ -285,7 +292,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       },
       save: async () => {
         const { id } = this
-        await this.#save(this.#session, this.#isClosed)
+        await this.#save(this.#session, this.#areCookiesFinal)
         // Send cookies only for a new id: a Next.js server component may refresh a token, but cannot set a cookie.
         if (id !== this.id) send?.(this.#responseCookies())
       },
@@ -333,15 +340,18 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /**
-   * Returns the sessions of the request's other cookies, which a logout ends, too. Otherwise, one of them could open a
-   * session afterwards: if this one has hidden it, or if it only looked expired to a wrong clock.
+   * Returns the sessions of the request's other cookies, which a logout ends, too. Otherwise, such a cookie could open
+   * its session afterwards: the current session may have hidden it, or a wrong clock may have made it look expired.
    */
   #otherCookies(isRegenerated: boolean): SessionToEnd[] {
     const { values } = this.#options
     const foundAt = values.findIndex(({ id }) => id === this.found?.id)
-    // Passport logs out with `regenerate`. It discards the cookies that opened nothing, whose sessions may be elsewhere.
+    // Passport logs out with `regenerate`, so that ends the cookies before the one that was found. They opened nothing
+    // here, but their sessions may live in another region.
     const discarded = isRegenerated && foundAt >= 0 ? values.slice(0, foundAt) : values
+    // An empty id stands for a cookie that could not be verified.
     const others = discarded.filter(({ id }) => id !== '' && id !== this.found?.id)
+    // The state `away` makes the queue end a session that the request knows only by its id.
     return others.map(({ id }) => ({ state: { name: 'away', find: () => ({ id }) }, reason: 'logout' }))
   }
 
@@ -380,15 +390,15 @@ export class RequestSession implements SessionOwner, SaverContext {
   #saveAndUnlock(sessionObject: object | null, isLate = false): MaybePromise<void> {
     if (isLate) this.#options.lock?.allowLateMerge()
     const saved = rejectOnThrow(() => (sessionObject === null ? this.destroy() : this.#save(sessionObject, isLate)))
-    const onFinished = (isClosed: boolean) => {
-      this.#isClosed = isClosed
+    const onFinished = (areCookiesFinal: boolean) => {
+      this.#areCookiesFinal = areCookiesFinal
       void this.leave()
     }
-    this.#isClosed = true
+    this.#areCookiesFinal = true
     // After a failure, the cookies are not final yet, because an error handler may save again.
     if (types.isPromise(saved))
       saved.then(
-        () => onFinished(true),
+        () => onFinished(/* areCookiesFinal */ true),
         (error: unknown) => {
           // The server closes without waiting for the handler of an aborted request, whose error nobody sees.
           if (isSojournError(error, 'REPLICA_CLOSED') && this.hasChanges)
@@ -396,12 +406,13 @@ export class RequestSession implements SessionOwner, SaverContext {
           onFinished(isLate)
         },
       )
-    else onFinished(true)
+    else onFinished(/* areCookiesFinal */ true)
     return saved
   }
 
   /**
-   * Renews the session. If its cookie will be resent, confirms its id, as a stale one could overwrite a login's cookie.
+   * Renews the session if that is due. If the response will send its cookie, this also confirms that the id is still
+   * live: the cookie of an ended id could overwrite that of a concurrent login.
    */
   #renewBeforeResponse(saver: Saver): MaybePromise<void> {
     return saver.renew(saver.live !== undefined && this.#browserCookies.needsUpdate(saver.live))
@@ -432,12 +443,14 @@ export class RequestSession implements SessionOwner, SaverContext {
   #responseCookies(): readonly string[] {
     const { state, live, base, hasWritten } = this.#saver
     const { inDoubt } = this.#saver.ids
+    // A login got no answer, so either id may be the one that opens the session.
     if (live && live.id === inDoubt?.id) return this.#browserCookies.issueBoth(inDoubt.nextId, live)
     // A shortcut for most responses, which set no cookie.
     if (live && !hasWritten && !this.#browserCookies.needsUpdate(live)) return NO_COOKIES
     return this.#browserCookies.headersFor(state, this.#sessionUseFor(base.data))
   }
 
+  /** Describes the request for the choice of its cookie. Any session with a user counts as a login there. */
   #sessionUseFor(data: Data): SessionUse {
     const saver = this.#saver
     return { isLogin: this.#isRegenerated || saver.userIn(data) !== undefined, hasWritten: saver.hasWritten }

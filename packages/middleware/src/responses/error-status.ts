@@ -12,6 +12,8 @@ export const withStatus = (error: unknown, httpStatus?: number): unknown => {
   return Object.defineProperties(error, { status, statusCode: status, expose: { ...status, value: false } })
 }
 
-/** Adds the status only during an outage. Any other error that the app does not catch is its own fault. */
+/**
+ * Adds the status only for an outage (a status above 500). Any other error that the app does not catch is its fault.
+ */
 export const withOutageStatus = (error: unknown): unknown =>
   error instanceof SojournError && statusOf(error) > 500 ? withStatus(error) : error

@@ -41,7 +41,10 @@ export interface FrameworkBinding {
   readonly isExempt?: boolean | undefined
   /** @deprecated Has no effect, because every body is followed to its end. */
   readonly mayStream?: boolean
-  /** The server's bindings. If they have its Node.js response, the body needs no wrapper, which is much faster. */
+  /**
+   * The object that the server passes with each request, such as Hono's `env`. If it has the Node.js response, the body
+   * needs no wrapper, which is much faster.
+   */
   readonly server?: unknown
   /** Returns true for something that the app throws in order to answer, such as a redirect. */
   isAnswer?(thrown: unknown): boolean
@@ -101,19 +104,20 @@ const runAndSave = async (
     response = await handler(opened.session)
   } catch (thrown) {
     if (isAnswer?.(thrown)) {
-      const replacement = sendCookies!(await close(false), thrown)
+      const replacement = sendCookies!(await close(/* isLate */ false), thrown)
       if (replacement) return replacement
     } else {
       // The app may not have awaited its `save`, which can give the session a new id.
       await opened.renew()
-      if (opened.hasChanges || (finalSession && finalSession() !== opened.session)) reportUnsaved(opened.settings)
+      const isReplaced = () => finalSession && finalSession() !== opened.session
+      if (opened.hasChanges || isReplaced()) reportUnsaved(opened.settings)
     }
     throw thrown
   }
-  const cookies = await close(false)
+  const cookies = await close(/* isLate */ false)
   // After a WebSocket upgrade, Deno returns a response that cannot be copied, and Bun returns none.
   if (!response?.headers || response.status < 200) return sendCookies?.(cookies) ?? response
-  const saveLate = () => close(true)
+  const saveLate = () => close(/* isLate */ true)
   const nodeResponse = nodeResponseOf(server)
   if (nodeResponse) saveBeforeEnd(nodeResponse, saveLate)
   else if (response.body?.locked === false) response = withBody(response, savingAtEnd(response.body, saveLate))

@@ -84,8 +84,8 @@ const simulateHeadersSent = (response: HeldResponse, flush: Send): (() => void) 
 }
 
 /**
- * Delays the destruction of a response's socket. Express destroys it if a handler throws after it has responded. A held
- * response must leave first, because it may have the only cookie of a new id.
+ * Delays the destruction of a response's socket, unless that is for an error. Express destroys it if a handler throws
+ * after it has responded. A held response must leave first, because it may have the only cookie of a new id.
  * @returns a function that ends the delay
  */
 const delayDestroy = ({ socket, req }: ServerResponse): (() => void) | undefined => {
@@ -173,12 +173,14 @@ class ResponseHold {
       case 'released':
         return this.#callOriginal(name, args)
       case 'open': {
-        const nextState = this.#failure || (name === 'end' && !state.saved) ? RELEASED : STREAMING
-        return this.#callAfterSave(state.saved ?? this.#save(false), nextState, name, args)
+        // A second save is needed if the app can change the session after the first: in a stream, or after `saveEarly`.
+        const isLastSave = name === 'end' && !state.saved
+        const nextState = this.#failure || isLastSave ? RELEASED : STREAMING
+        return this.#callAfterSave(state.saved ?? this.#save(/* isLate */ false), nextState, name, args)
       }
       case 'streaming':
         return name === 'end'
-          ? this.#callAfterSave(this.#save(true), RELEASED, name, args)
+          ? this.#callAfterSave(this.#save(/* isLate */ true), RELEASED, name, args)
           : this.#callOriginal(name, args)
       case 'held':
         return this.#queueCall(state, name, args)
@@ -243,9 +245,9 @@ class ResponseHold {
     return this.intercept(name, remainingArgs)
   }
 
-  /** Saves when a stream fails or its client leaves. It may then never call `end`, or call it too early. */
+  /** Saves when a stream fails or its client leaves, because the app may then never call `end`. */
   #saveIfAborted(): void {
-    const save = () => this.#failure ?? this.#save(true)
+    const save = () => this.#failure ?? this.#save(/* isLate */ true)
     const onClose = () => this.#state === STREAMING && void saveAfterAbort(save, this.#options.report)
     if (this.#response.destroyed) onClose()
     else this.#response.on('close', onClose)
@@ -310,7 +312,7 @@ class ResponseHold {
   /** Saves before the app has sent anything, so that a framework can handle a failure itself. */
   saveEarly(): MaybePromise<void> {
     if (this.#state !== OPEN || this.#response.headersSent) return
-    const saved = this.#save(false)
+    const saved = this.#save(/* isLate */ false)
     this.#state = { name: 'open', saved }
     if (!types.isPromise(saved)) return
     return saved.then(

@@ -6,7 +6,10 @@ import type { Data, Session } from '@sojourn/core/internal'
 import { NO_DATA } from '../snapshots/snapshot.js'
 import { isReauthenticated, type LoginOptions, subjectIn } from './subject.js'
 
-/** What a save does to the session's user. Everything but `none` needs a new id. */
+/**
+ * What a save does to the session's user. Everything but `none` calls for a new id. Where the session cannot get one,
+ * `write-choice.ts` decides whether the save keeps the id, is dropped, or fails.
+ */
 export type LoginChange =
   | 'none'
   /** A visitor logs in. */
@@ -17,11 +20,14 @@ export type LoginChange =
   | 'switch'
   | 'logout'
 
-/** Returns the user in the data. A session that is not stored yet has none, and the app's function is not asked. */
+/** Returns the user in the data. `NO_DATA`, the base of an unstored session, has none, so `subject` is not called. */
 export const userIn = (data: Data, { subject }: LoginOptions): string | undefined =>
   data === NO_DATA.data ? undefined : subjectIn(data, subject)
 
-/** @param stored the stored session, whose login may have claims that `before` lacks */
+/**
+ * Returns what a change of the data from `before` to `after` does to the session's user.
+ * @param stored the stored session, whose login may have claims that `before` lacks
+ */
 export const loginChangeBetween = (before: Data, after: Data, options: LoginOptions, stored?: Session): LoginChange => {
   const user = userIn(after, options)
   const previousUser = userIn(before, options)

@@ -1,11 +1,17 @@
 /**
- * Chooses the new ids of a request's session. This is the one place where a login gets its id (ADR 90).
+ * Chooses the new ids of a request's session, or records those that other middleware has chosen (ADR 90).
  *
- * The request chooses, and not the store, for two reasons. It can then repeat a login whose answer was lost, and
- * recognize its own session. And it can give out an id before that is stored: to an app that reads `session.id`, or to
- * a cookie that cannot wait for the save. Such an id is *reserved*, and the next save must use it.
+ * A login's id is usually chosen here, and not by the region, for two reasons. The request can then repeat a login
+ * whose answer was lost, and recognize its own session. And it can give out an id before that is stored: to an app that
+ * reads `session.id`, or to a cookie that cannot wait for the save. Such an id is *reserved*, and the next save must
+ * use it.
  *
- * With `SojournStore`, express-session's `genid` makes the id, and the store hands it to {@link NewIds.reserve}.
+ * An id has two parts. The first names the session, and decides its public *handle*. The second is a secret.
+ *
+ * These ids come from elsewhere:
+ * - With `SojournStore`, express-session's `genid` makes the id, and the store hands it to {@link NewIds.reserve}.
+ * - The region chooses the id of a visitor's session, unless one is reserved.
+ * - The region chooses the id at a login to an adopted session (see {@link NewIds.forElevation}).
  */
 import { type Data, newSessionId, type Random, resolveId, withNewSecret } from '@sojourn/core/internal'
 import type { Snapshot } from '../snapshots/snapshot.js'
@@ -31,7 +37,7 @@ export class NewIds {
   readonly #session: SavedSession
   readonly #settings: IdSettings
   #reserved: ReservedId | undefined
-  /** Set after an `elevate` whose answer never came. One of the two ids opens the session. */
+  /** Set after a login (`elevate`) whose answer never came. One of the two ids opens the session. */
   inDoubt: { readonly id: string; readonly nextId: string } | undefined
 
   constructor(session: SavedSession, settings: IdSettings) {
@@ -56,6 +62,7 @@ export class NewIds {
     return this.#knownIdFor(data) === undefined
   }
 
+  /** Returns the session's id or the reserved one, whichever a save of this data can use. Undefined if neither. */
   #knownIdFor(data: Data): string | undefined {
     const reserved = this.#reserved
     if (reserved?.takenFor === undefined) return this.#keptIdFor(data) ?? reserved?.id
@@ -71,7 +78,7 @@ export class NewIds {
       return change === 'none' ? state.stored.id : undefined
     }
     if (state.name !== 'displaced') return undefined
-    // A step-up of an ended session is dropped, so it needs no id either.
+    // The session has ended. A step-up (the same user logs in again) is then dropped, so it needs no id either.
     const change = loginChangeBetween(base.data, data, this.#settings)
     return change === 'none' || change === 'step-up' ? state.id : undefined
   }

@@ -7,6 +7,7 @@ import { isSojournError, type MaybePromise } from '@sojourn/core/internal'
 import { endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
 import type { RequestSessionState } from './session-state.js'
 
+/** The state of a sequence of saves, for {@link saveInOrder}. */
 export interface SaveOrder {
   /** Resolves when the latest save has settled. Undefined while no save is running. */
   saving: Promise<void> | undefined
@@ -28,7 +29,10 @@ export interface SessionToEnd {
   /** The state that the request had for the session. Only a `live` or an `away` one has anything to end. */
   readonly state: RequestSessionState
   readonly reason: 'logout' | 'rotated'
-  /** Set if another session depends on this one. It is called if a logout has ended this one first. */
+  /**
+   * Set if a step-up has copied this session, so that the copy must not outlive a logout of it. It is called if a
+   * logout has ended this session first.
+   */
   readonly onLoggedOut?: (() => Promise<void>) | undefined
 }
 
@@ -85,7 +89,8 @@ export class SaveQueue implements SaveOrder {
     const sessions = await this.#sessions()
     if (onLoggedOut) return endForSuccessor(sessions, found.id)
     const wasLive = await endSession(sessions, found.id, reason)
-    // A step-up may have changed the id meanwhile. Only a user's logout follows it: a visitor must not end a login.
+    // If the id opened nothing, a concurrent step-up may have replaced it, so a user's logout also ends the session by
+    // its handle. A visitor's does not: their session may have become somebody's login since.
     if (!wasLive && reason === 'logout' && stored?.subject !== undefined)
       await sessions.endHandle(stored.handle, { reason })
   }

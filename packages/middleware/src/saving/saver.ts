@@ -1,7 +1,7 @@
 /**
  * Saves one request's data to its session, and follows that session through logins and logouts (ADR 37, ADR 90).
  *
- * The middleware and `SojournStore` both save through this class, so a login is decided and carried out only here:
+ * Sojourn's middleware and `SojournStore` both save through this class, so a login is carried out only here:
  * 1. `login-change.ts` tells whether the data has a new user.
  * 2. `write-choice.ts` picks the write.
  * 3. `new-ids.ts` chooses the id.
@@ -45,7 +45,7 @@ const JUST_RENEWED_MS = 1_000
 
 const LOCAL_READ = { read: 'local' } as const
 
-/** The options that the middleware and `SojournStore` have in common. */
+/** The options that Sojourn's middleware and `SojournStore` have in common. */
 export interface SaverSettings extends LoginOptions {
   readonly counters: readonly string[]
   readonly atomic: readonly string[]
@@ -113,7 +113,10 @@ export class Saver implements Tracked {
     return loginChangeBetween(this.base.data, data, this.#context.settings, this.#previous)
   }
 
-  /** Renews the session if that is due. @param mustConfirm true to confirm that it is live even if no renewal is due */
+  /**
+   * Renews the session if that is due. If it turns out to have ended, the state becomes `displaced`.
+   * @param mustConfirm true to confirm that it is live even if no renewal is due
+   */
   renew(mustConfirm: boolean): MaybePromise<void> {
     const { live: stored, idleTimeout } = this
     if (stored === undefined) return
@@ -173,8 +176,9 @@ export class Saver implements Tracked {
     if (isLate) return 'too late'
     // `elevate` keeps the first half of the present id, so it cannot give the session an id that is already chosen.
     if (id !== undefined) return id === idIn(this.state) ? 'same id' : 'new session'
+    // No new id is needed, and all columns of the table but 'too late' agree on the write.
     if (change === 'none') return 'new secret'
-    // A session can still be stored under a user whom its data no longer names. That handle is not for another one.
+    // A session can still be stored under a user whom its data no longer names. Another user must not get its handle.
     const storedUser = change === 'login' ? this.live?.subject : undefined
     const isOtherUsersHandle = storedUser !== undefined && storedUser !== this.userIn(data)
     return isSmall(data) && !isOtherUsersHandle ? 'new secret' : 'new session'
@@ -190,7 +194,10 @@ export class Saver implements Tracked {
     })
   }
 
-  /** Stores a new session. @param first its first state, which may include the changes of other requests */
+  /**
+   * Stores a new session.
+   * @param first the data to create it with, which may include the changes of other requests
+   */
   async #create(next: Snapshot, chosenId: string | undefined, first = ownSuccessor(next)): Promise<void> {
     const login = this.#loginOptionsFor(next)
     // The store chooses a visitor's id, in a shard that is near. A lost answer leaves only an unused session behind.
@@ -210,6 +217,7 @@ export class Saver implements Tracked {
       if (!isLive) throw error
       await writeTracked(this, first.written, () => sessions.replace(id, first.data, this.#replaceOptions(sessions)))
     }
+    // The fields that this request and another one have both changed were left out, and are merged now.
     if (first.written !== next && this.live) await this.#change(this.live.id, next)
   }
 
@@ -234,7 +242,8 @@ export class Saver implements Tracked {
     try {
       await this.#change(elevated.id, next)
     } catch (error) {
-      // The store's limits are unusually small. Undo the login: the visitor keeps the old data, under a new id.
+      // `isSmall` has accepted the data, but the region's limits are lower. Undo the login: the visitor keeps the old
+      // data, under a new id.
       if (isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA'))
         await this.#copy(this.base, undefined, this.userIn(this.base.data) !== undefined)
       throw error
@@ -264,7 +273,8 @@ export class Saver implements Tracked {
 
   /**
    * Logs in to a new session, the successor, and only then ends the previous one. So a login that fails loses nothing.
-   * @param isDependent true for a step-up. It rests on the earlier login, so a logout of that ends the successor, too
+   * @param isDependent true for a step-up, in which the same user logs in again. It rests on the earlier login, so a
+   * logout of that ends the successor, too
    */
   async #copy(next: Snapshot, id: string | undefined, isDependent: boolean): Promise<void> {
     const { sessions, settings, queue } = this.#context
@@ -340,7 +350,7 @@ export class Saver implements Tracked {
 
 const isEmpty = (data: Data): boolean => Object.keys(data).length === 0
 
-/** Only `SojournStore` can meet this error, because its middleware decides the id. */
+/** Only `SojournStore` can meet this error, because there, express-session or its like decides the id. */
 const loginWithoutNewId = (): SojournError =>
   new SojournError(
     'INVALID_DATA',

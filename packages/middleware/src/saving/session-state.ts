@@ -8,7 +8,10 @@ export type RequestSessionState =
   | { readonly name: 'guest' }
   /** The session exists. `stored` is the last state that the store reported. */
   | { readonly name: 'live'; readonly stored: Session }
-  /** A logout, a login or expiry has ended the id since it was read. `last` has the data that the app may still see. */
+  /**
+   * Another request's logout or login, or expiry, has ended the id since it was read. Only a login is still saved.
+   * `last` has the data that the app may still see.
+   */
   | { readonly name: 'displaced'; readonly id: string; readonly last?: Session }
   /** The store was unreachable (option `guestsWhenAway`). A logout or login must `find` the session to end it. */
   | { readonly name: 'away'; readonly find: () => MaybePromise<Pick<Session, 'id'> | undefined> }

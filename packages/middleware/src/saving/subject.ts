@@ -70,14 +70,18 @@ export const checkLogins = ({ subject, auth }: LoginOptions): void => {
   if (auth && !subject) refuseOption('auth', 'describes the login of a user. Give `subject`, too')
 }
 
-/** The lowest `iat` that can be the time of a login, in seconds. It is in 1973. */
+/** The lowest `iat` that is taken for the time of a login, in seconds since the epoch. This one is in 1973. */
 const MIN_ISSUED_AT = 1e8
 
 /** Returns a claim as text, or undefined if it is empty or of another type. */
 const labelOf = (claim: unknown): string | undefined =>
   (typeof claim === 'string' && claim !== '') || typeof claim === 'number' ? String(claim) : undefined
 
-/** Reads claims as the store would keep them. One that it would refuse counts as missing. @throws INVALID_OPTION */
+/**
+ * Reads the claims as the store would keep them. A claim that it would refuse counts as missing. `sid` identifies the
+ * session at the provider, `acr` and `amr` are the level and the methods of the login, and `iat` is its time.
+ * @throws INVALID_OPTION
+ */
 const claimsIn = (data: Data, authOf: AuthOf) => {
   const claims = authOf(data) ?? {}
   if (typeof claims !== 'object' || isThenable(claims))
@@ -113,7 +117,8 @@ export const loginIn = (
   const { sid, acr, amr, iat } = claimsIn(data, auth)
   const earlier =
     previous && subjectIn(fieldsOf(previous), subjectOf) === subject ? claimsIn(fieldsOf(previous), auth) : undefined
-  // With the time of a new ID token, the store refuses a login that the provider's logout has overtaken.
+  // A new ID token gives the login its time. The store then refuses the login if the provider has logged the user out
+  // since, and that logout arrived first.
   const isNewToken = typeof iat === 'number' && iat >= MIN_ISSUED_AT && iat !== earlier?.iat
   const time = isNewToken && iat * 1_000 <= clock.now() ? Math.floor(iat * 1_000) : undefined
   return { subject, auth: { sid: sid ?? (earlier && (earlier.sid ?? storedSidOf(previous))), acr, amr, time } }
@@ -165,6 +170,7 @@ export const boundToUser = (
     const now = (options.clock ?? systemClock).now()
     const isPaused = Math.abs(now - (refusedAt.get(sessions) ?? Number.NEGATIVE_INFINITY)) < REBIND_PAUSE_MS
     if (isUserBound && isPaused) return stored
+    // `rebind` corrects the stored login without a new id.
     const { auth } = loginIn(fieldsOf(stored), options)!
     return sessions.elevate<Data>(stored.id, { subject: user, auth, rebind: true, write: 'local' }).catch((error) => {
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return undefined

@@ -18,7 +18,7 @@ export interface FirstState {
   readonly written: Snapshot
 }
 
-/** Returns a first state with only the request's own data. */
+/** Returns a first state with only the request's own data, for any new session that takes nothing from another. */
 export const ownSuccessor = (next: Snapshot): FirstState => ({ data: next.data, written: next })
 
 /**

@@ -59,6 +59,7 @@ export const createTracked = async (
   let hasFailedBefore = false
   const create = () =>
     sessions.create(data, options).catch(async (error: unknown) => {
+      // If the retry finds the id in use, the first attempt has probably created the session.
       const mayBeOwnSession = hasFailedBefore && isSojournError(error, 'SESSION_EXISTS') && options.id !== undefined
       hasFailedBefore = true
       const ownSession = mayBeOwnSession && (await sessions.get<Data>(options.id!))
@@ -100,7 +101,10 @@ export const changeTracked = (
   })
 }
 
-/** Wraps `isAssigned`, so that nothing at or below the JSON pointer counts as assigned. */
+/**
+ * Wraps `isAssigned`, the test for objects that the app has replaced rather than edited in place, so that nothing at or
+ * below the JSON pointer counts as assigned.
+ */
 const ignoringPointer = (isAssigned: IsAssigned, pointer: string): IsAssigned =>
   Object.assign(
     (current: object, previous: object, path: string) =>

@@ -1,8 +1,9 @@
 /**
  * Decides which write saves a request's data: a change, a new session, a login or a logout (ADR 37, ADR 90).
  *
- * The decision is one pure table, for the middleware and for `SojournStore`. `Saver` collects the three facts that
- * select a cell, and carries out the write in it.
+ * The decision is one pure table, for Sojourn's middleware and for `SojournStore`. Three facts select a cell: the
+ * session's state and the change of its user select the row, and the possible change of id selects the column. `Saver`
+ * collects them, and carries out the write.
  */
 import type { LoginChange } from './login-change.js'
 import type { RequestSessionState } from './session-state.js'
@@ -53,7 +54,7 @@ const IN_LIVE_SESSION: Record<LoginChange, Row> = {
 
 /** Without a session, any data starts one. */
 const FIRST_WRITE: Row = ['create', 'create', 'drop late', 'create']
-/** A login needs nothing of the session that has ended. */
+/** The session has ended since it was read, but a login can start a new one. */
 const LOGIN_AFTER_END: Row = ['create', 'create', 'drop late', 'refuse']
 /** The browser's session could not be read, but a login must still end it. */
 const LOGIN_WHILE_AWAY: Row = ['copy', 'copy', 'drop late', 'refuse']

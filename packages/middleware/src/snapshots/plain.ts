@@ -16,7 +16,9 @@ export interface PreviousCopy {
   readonly value: unknown
   /** Gives the original of each object and array in that copy. */
   readonly sources: { get(copy: object): object | undefined }
-  /** For the top level: the slot of a field that need not be copied, because the app has not read it. */
+  /**
+   * For the top level: returns the stored, undecoded form of a field that the app has not read, and so needs no copy.
+   */
   readonly unreadSlotOf?: (key: string) => unknown
 }
 

@@ -3,7 +3,8 @@
  * lock. The object keeps its unsaved edits. Fields that have not changed keep their objects, because the app may have
  * references to them.
  *
- * Each field has three values here: the one that was `read`, the app's `own`, and the one that is `stored` now.
+ * Each field has three values here: the one that was `read`, the app's `own`, and the one that is `stored` now. The
+ * *base* (the data that the next save is compared with) and its *sources* are explained in `snapshot.ts`.
  */
 import {
   copyIdentity,
@@ -73,7 +74,9 @@ const refreshField = (sources: SourcesPair, object: Fields, key: string, read: u
   }
   // Both have edited the same object in place, so compare its fields.
   const areObjects = isPlainObject(read) && isPlainObject(stored)
-  if (areObjects && sources.before.get(read) === own && tokenFor(read) === tokenFor(stored)) {
+  const isEditedInPlace = areObjects && sources.before.get(read) === own
+  const isSameStoredObject = isEditedInPlace && tokenFor(read) === tokenFor(stored)
+  if (isSameStoredObject) {
     const base = refreshObject(sources, own as Fields, read, stored)
     sources.after.add(own as object, base)
     return base
@@ -84,13 +87,13 @@ const refreshField = (sources: SourcesPair, object: Fields, key: string, read: u
 }
 
 /**
- * Gives the app's array the stored items. It stays the same array, and so do its unchanged items. Objects are replaced
- * instead, because apps compare their old tokens with the new ones.
+ * Gives the app's array the stored items. It stays the same array, and so do its unchanged items. A changed object is
+ * replaced instead, because an app may keep its old one, such as its OAuth tokens, to compare it with the new one.
  * @returns undefined if the value is no array, or cannot be changed
  */
 const refillArray = (sources: SourcesPair, own: unknown, read: unknown, stored: unknown): unknown[] | undefined => {
   if (!Array.isArray(own) || !Array.isArray(read) || !Array.isArray(stored) || Object.isFrozen(own)) return undefined
-  const items = matchElements(read, stored, [], false).map((from, index) => {
+  const items = matchElements(read, stored, [], /* byIds */ false).map((from, index) => {
     if (from === NEW || !sameInOrder(read[from], stored[index])) return mutableCopy(stored[index], sources.after.add)
     sources.after.inherit(stored[index], read[from], sources.before)
     return own[from]

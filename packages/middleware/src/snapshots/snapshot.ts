@@ -74,10 +74,12 @@ export const NO_DATA: Snapshot = { data: {}, sources: new Sources() }
  * @param base the previous snapshot, whose unchanged parts are shared
  */
 export const snapshotOf = (session: object, omittedKey?: string, base?: Snapshot): Snapshot => {
-  // Share for one generation only. Otherwise, the snapshots of a long-lived WebSocket would form a chain.
+  // Share only with a base that shares nothing itself. Otherwise, the snapshots of a long-lived WebSocket would form a
+  // chain.
   const previous = base && !base.sources.shared ? { value: base.data, sources: base.sources } : undefined
   const sources = new Sources(previous?.sources)
-  // So only a request's first save can leave fields unread. The next one reads them, while it can find their sources.
+  // A field that the app has not read stays undecoded, but only in a snapshot that shares. Any other reads all fields,
+  // so that it has their sources.
   const unreadSlotOf = (key: string) => (isUnread(session, key, base!.data) ? slotsOf(base!.data)[key] : undefined)
   const onCopy: OnCopy = (copy, original) => sources.add(original, copy)
   const slots = plainFields(session, onCopy, [], omittedKey, previous && { ...previous, unreadSlotOf })

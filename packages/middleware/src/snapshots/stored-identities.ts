@@ -73,14 +73,15 @@ const identifyFields = (matching: Matching, written: Fields, read: unknown, stor
 
 /** An item that was read keeps its id, even if another request has changed or removed it. Others are found by value. */
 const identifyItems = (matching: Matching, written: unknown[], read: unknown[], stored: unknown[]): unknown[] => {
+  // The ids that were read are valid only if the stored array is still the same one, which its token shows.
   const readIds = tokenFor(read) === tokenFor(stored) ? idsOf(read) : []
   const storedIds = idsOf(stored)
   const storedIndexById = new Map(storedIds.map((id, index) => [id, index]))
   // For each written item, these lists have its index in the other array: first by reference, and then also by value.
   const knownInRead = matching.isAssigned.originsOf!(written, read, '') ?? []
   const knownInStored = knownInRead.map((index) => storedIndexById.get(readIds[index]!)!)
-  const inRead = matchElements(read, written, knownInRead, false)
-  const inStored = matchElements(stored, written, knownInStored, false)
+  const inRead = matchElements(read, written, knownInRead, /* byIds */ false)
+  const inStored = matchElements(stored, written, knownInStored, /* byIds */ false)
   const ids = written.map((_, at) => readIds[knownInRead[at]!] ?? storedIds[inStored[at]!] ?? readIds[inRead[at]!])
   const items = written.map((item, at) => identify(matching, item, read[inRead[at]!], stored[inStored[at]!]))
   // Without distinct ids, the store matches the items by value.

@@ -90,9 +90,11 @@ const read = (receiver: object, key: string, getter: unknown): unknown => {
  * @param object a session object, or the data of a snapshot, which leaves unread fields undecoded
  */
 export const isUnread = (object: object, key: string, base: Data): boolean => {
+  // A slot is a top-level field's value, or the means to decode it. Comparing slots decodes nothing.
   const slot = slotsOf(base)[key]
   if (typeof slot !== 'object' || slot === null) return false
   const origin = originOf(object)
+  // Without an origin, the object is a snapshot's data. That has separate slots only if a field is undecoded.
   if (origin === undefined) return slotsOf(object) !== object && slot === slotsOf(object)[key]
   return slot === slotsOf(origin.stored)[key] && !origin.copies?.has(key) && getters.has(getterOf(object, key)!)
 }

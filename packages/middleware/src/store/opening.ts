@@ -85,7 +85,8 @@ const sources = new WeakMap<object, SessionsSource>()
 const unopened = new Set<SessionsSource>()
 
 /**
- * Starts those sources at any request. A standby may get only health checks, whose route comes before the middleware.
+ * Starts those sources at any request. A standby region may get only health checks, whose route comes before the
+ * middleware, and it must still open in order to replicate.
  */
 const startUnopened = ({ request }: { readonly request: { readonly headers: object } }): void => {
   if (unopened.size > 0 && !(PRERENDER_HEADER in request.headers)) for (const source of unopened) source.start()
@@ -130,7 +131,7 @@ export class SessionsSource {
     sources.set(this.get, this)
     if (isThenable(option)) this.#openInBackground()
     else if (typeof option !== 'function') this.#store = option
-    // Elsewhere, a process may have many apps that it never serves, as a test run has.
+    // Only in production does any request open the store. A test run, for example, has many apps that it never serves.
     else if (isLongLived && isProduction()) {
       unopened.add(this)
       watchRequests(startUnopened)
@@ -195,7 +196,7 @@ export class SessionsSource {
     })
   }
 
-  /** Counts this app among those that use the store, from the time when that is open. */
+  /** Counts this app among those that use the store, now or as soon as the store is open. */
   #countUse(): void {
     if (this.#isBorrowed) return
     this.#stopsStore = true
@@ -211,6 +212,7 @@ export class SessionsSource {
 
   readonly close = (): Promise<void> => this.#release(() => true)
 
+  /** Ends this app's use of the store. @param closes returns true if the store is to be closed after its last use */
   async #release(closes: (store: OpenStore) => boolean): Promise<void> {
     this.#isClosed = true
     unopened.delete(this)
@@ -252,6 +254,7 @@ const lastOpenBySource = new Map<string, { readonly store: WeakRef<object>; read
 
 /** Warns if the same function keeps opening new clients or regions, as when an app makes a middleware per request. */
 const warnIfReopened = (open: () => unknown, store: object): void => {
+  // A shared region is opened once, however often the function runs. Edge runtimes must open a client per request.
   if (isShared(store) || !isLongLived) return
   const last = lastOpenBySource.get(String(open))
   const repeats = last ? last.repeats + Number(last.store.deref() !== store) : 0

@@ -49,7 +49,8 @@ export const getSession = (
   sessions.getNow ? sessions.getNow<Data>(id, options, isAborted) : sessions.get<Data>(id, options)
 
 /**
- * Reads the session of a request's cookie. If it is not here, the region asks its peers before the user is a guest.
+ * Reads the session of an id that a browser has presented. If this region lacks it, the other regions are asked,
+ * because it may not have arrived yet, and its user would be taken for a visitor.
  * @param isAborted lets a region stop waiting for another process once the request has gone
  */
 export const getPresentedSession = (
@@ -95,7 +96,7 @@ export const endSession = (sessions: ResilientSessions, id: string, reason: EndR
   retryIfResponseLost(() => sessions.end(id, { reason }))
 
 /**
- * Ends the predecessor of a step-up, and retries if the response is lost.
+ * Ends a session that has been copied because its user logged in again, and retries if the response is lost.
  * @throws SESSION_NOT_FOUND if a logout has ended it first
  */
 export const endForSuccessor = async (sessions: ResilientSessions, id: string): Promise<void> => {

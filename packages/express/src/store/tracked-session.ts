@@ -1,9 +1,10 @@
 /**
- * The session of one request in `SojournStore`: what `RequestSession` is to Sojourn's own middleware. It saves through
- * the same `Saver`, and so merges, logs in and logs out in the same way (ADR 90).
+ * The session of one request in `SojournStore`: it remembers what the request has read, and queues its saves. It is
+ * what `RequestSession` is to Sojourn's own middleware. It saves through the same `Saver`, and so merges, logs in and
+ * logs out in the same way (ADR 90).
  *
- * The one difference is the id. Here, the middleware has chosen it and writes the cookie, so the saver is told with
- * each save which id the session must have.
+ * The one difference is the id. Here, express-session or its like chooses it and writes the cookie, so the saver is
+ * told with each save which id the session must have.
  */
 import { callAsPromise, type Data, type MaybePromise, type Session, SojournError } from '@sojourn/core/internal'
 import { NO_DATA, type OpenSessions, SaveQueue, Saver, type SaverContext, VISITOR } from '@sojourn/middleware'
@@ -12,18 +13,18 @@ import { omitCookie } from './cookie-hooks.js'
 import { changeRequestId, type NewRequestId, type PendingIds } from './id-changes.js'
 import { requestOf, userAgentOf } from './requests.js'
 
-/** The store that a read belongs to. An app may save one session object in several stores. */
-export interface ReadOwner {
+/** The store's `SessionTracker`, to which a tracked session belongs. An app may save one object in several stores. */
+export interface Tracker {
   readonly settings: StoreSettings
   readonly pendingIds: PendingIds
-  /** Links an object to a read, on which its next save will build. */
-  link(object: object, read: RequestRead): void
+  /** Links an object to a tracked session, on which its next save will build. */
+  link(object: object, tracked: TrackedSession): void
   /** Returns the session that the request of this session object came with, if that is known. */
   foundSessionOf(session: object): Session | undefined
 }
 
-export class RequestRead implements SaverContext {
-  readonly owner: ReadOwner
+export class TrackedSession implements SaverContext {
+  readonly owner: Tracker
   readonly settings: StoreSettings
   readonly sessions: OpenSessions
   readonly queue: SaveQueue
@@ -31,7 +32,7 @@ export class RequestRead implements SaverContext {
   /** The id that the request shows. A login changes it before the saver has stored it. */
   sid: string
   found: Session | undefined
-  /** True once a failed login has failed the response. Saving it again would send a new id. */
+  /** True once the request has failed because its login could not be saved. Another save would send a new id. */
   isAbandoned = false
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
@@ -40,7 +41,7 @@ export class RequestRead implements SaverContext {
   #device: string | undefined
 
   /** @param stored the session that the request has read, if any, with its data in `base` */
-  constructor(owner: ReadOwner, sid: string, base = NO_DATA, stored?: Session) {
+  constructor(owner: Tracker, sid: string, base = NO_DATA, stored?: Session) {
     this.owner = owner
     this.settings = owner.settings
     this.sessions = owner.settings.source.get
@@ -50,7 +51,7 @@ export class RequestRead implements SaverContext {
     this.sid = sid
   }
 
-  /** The middleware builds a new `cookie` object for each request, which must not count as an assignment. */
+  /** express-session builds a new `cookie` object for each request, which must not count as an assignment. */
   get rebuiltPointer(): string {
     return '/cookie'
   }
@@ -104,14 +105,17 @@ export class RequestRead implements SaverContext {
     return saved
   }
 
-  /** Provides the id for a session that must be created. Without one, the saver refuses a login. */
+  /**
+   * Gives the saver the id for a new session, a login or a logout. If the request's id cannot change, none is reserved,
+   * and the saver refuses a login.
+   */
   #reserveId(session: object, data: Data, koaContext: object | undefined): void {
     const { ids, state } = this.saver
     if (this.settings.subject) {
       this.#device = userAgentOf(session, koaContext)
       this.found = this.owner.foundSessionOf(session)
     }
-    // The middleware has just made the id of a new session, so it needs no other.
+    // A new session's id has just been made, and nobody else can know it, so a login needs no other.
     const isUnusedId = state.name === 'guest' && !ids.hasReserved
     if (!isUnusedId) {
       const newId = changeRequestId(session)

@@ -1,4 +1,4 @@
-/** Corks the socket of an Express response while its session is saved, so that the response goes out in one packet. */
+/** Briefly corks the socket of an Express response at its save, so that the response usually goes out in one packet. */
 import type { Clock } from '@sojourn/core/internal'
 import type { SessionWithRequest } from './requests.js'
 

@@ -1,0 +1,175 @@
+/**
+ * Finds the data that a request has read, so that `SojournStore` can save only the difference.
+ *
+ * The store's `set` receives just an id and an object, which is often the copy that express-session or its like has
+ * made of the result of `get`. So this file links each result, and its copies, to the `TrackedSession` of that `get`.
+ */
+
+import { ReturnedObject, type Session } from '@sojourn/core/internal'
+import type { Snapshot } from '@sojourn/middleware'
+import type { StoreSettings } from '../options.js'
+import { PendingIds } from './id-changes.js'
+import { requestOf } from './requests.js'
+import { TrackedSession, type Tracker } from './tracked-session.js'
+
+/**
+ * Attaches a tracked session to any object, as a private field. A WeakMap would keep requests in memory for longer (ADR
+ * 80).
+ */
+class TrackedField extends ReturnedObject {
+  #tracked: TrackedSession
+
+  private constructor(object: object, tracked: TrackedSession) {
+    super(object)
+    this.#tracked = tracked
+  }
+
+  static trackedOf(object: object): TrackedSession | undefined {
+    return #tracked in object ? object.#tracked : undefined
+  }
+
+  static attach(object: object, tracked: TrackedSession): void {
+    if (#tracked in object) object.#tracked = tracked
+    else new TrackedField(object, tracked)
+  }
+}
+
+/** Returns the tracked session that is attached to a session object, whichever store made it. */
+export const trackedSessionOf = (session: object): TrackedSession | undefined => TrackedField.trackedOf(session)
+
+/**
+ * The prototype of the objects that `get` returns. @fastify/session and koa-session copy a session together with its
+ * inherited enumerable keys, and immediately call the copy's `toJSON` to detect later changes. So the copy inherits
+ * this `toJSON`, which links it to the tracked session and then removes itself.
+ */
+const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
+  toJSON: {
+    enumerable: true,
+    get(this: object) {
+      const tracked = TrackedField.trackedOf(this)
+      return tracked && createLinkingToJson(this, tracked)
+    },
+    set(this: object, value: unknown) {
+      Object.defineProperty(this, 'toJSON', { value, configurable: true, enumerable: true, writable: true })
+    },
+  },
+})
+
+/** Returns the temporary `toJSON` that links a copy of `result` to the tracked session at its first call. */
+const createLinkingToJson = (result: object, tracked: TrackedSession) =>
+  function toJSON(this: { toJSON?: () => object }): object {
+    if (this === result) return this
+    Reflect.deleteProperty(this, 'toJSON')
+    tracked.owner.link(this, tracked)
+    const classToJson = this.toJSON
+    if (classToJson === undefined) return this
+    // koa-session saves this result instead of the session.
+    const value = () => {
+      const json = classToJson.call(this)
+      tracked.owner.link(json, tracked)
+      return json
+    }
+    Object.defineProperty(this, 'toJSON', { value, configurable: true, writable: true })
+    return value()
+  }
+
+/** Returns an empty object for the store to fill and return. */
+export const newResultObject = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
+
+/**
+ * One store's tracked sessions. It finds that of a save by the saved object, by the context of a koa-session request,
+ * or by the session's cookie object (which a shallow copy shares). The id must match too, because a regenerated session
+ * may carry objects of the previous one.
+ */
+export class SessionTracker implements Tracker {
+  readonly settings: StoreSettings
+  readonly pendingIds = new PendingIds()
+  /** The fallback for objects that already carry another store's tracked session, or are not extensible. */
+  readonly #byObject = new WeakMap<object, TrackedSession>()
+  readonly #byKoaContext = new WeakMap<object, Map<string, TrackedSession>>()
+  readonly #foundByRequest = new WeakMap<object, Session | undefined>()
+
+  constructor(settings: StoreSettings) {
+    this.settings = settings
+  }
+
+  /**
+   * Remembers the session that a request came with. A login after `regenerate` may need its `sid` claim, which
+   * identifies the user's session at the identity provider.
+   */
+  rememberFound(request: object, found: Session | undefined): void {
+    if (this.settings.auth) this.#foundByRequest.set(request, found)
+  }
+
+  foundSessionOf(session: object): Session | undefined {
+    return this.#foundByRequest.get(requestOf(session)!)
+  }
+
+  /**
+   * Links a result of `get`, or a session object, to its tracked session. Copies and proxies are found by its cookie.
+   */
+  linkResult(data: object, tracked: TrackedSession, koaContext?: object): void {
+    this.#linkWithContext(data, tracked, koaContext)
+    const { cookie } = data as { cookie?: unknown }
+    if (typeof cookie === 'object' && cookie !== null) this.link(cookie, tracked)
+  }
+
+  /** Returns the request's tracked session, or starts an empty one if the request has not read the session. */
+  findOrCreate(sid: string, data: object, koaContext?: object): TrackedSession {
+    const existing = this.find(sid, data, koaContext)
+    if (existing) return existing
+    const created = new TrackedSession(this, sid)
+    this.#linkWithContext(data, created, koaContext)
+    return created
+  }
+
+  /** Returns the tracked session that a save of this object builds on, if there is one. */
+  find(sid: string, data: object, koaContext?: object): TrackedSession | undefined {
+    const attached = this.#trackedOf(data)
+    if (attached?.sid === sid) return attached
+    const byContext = koaContext && this.#byKoaContext.get(koaContext)?.get(sid)
+    if (byContext) return byContext
+    const { cookie } = data as { cookie?: unknown }
+    const byCookie = typeof cookie === 'object' && cookie !== null ? this.#trackedOf(cookie) : undefined
+    return byCookie?.sid === sid ? byCookie : undefined
+  }
+
+  /**
+   * Tracks the session object that express-session has built from a result of `get`. Keys that it has left out are
+   * removed from the base (the data that a save is compared with), so that the next save does not delete them.
+   */
+  transfer(result: object, sessionObject: object): void {
+    const tracked = this.#trackedOf(result)
+    if (!tracked) return
+    const own = new TrackedSession(this, tracked.sid, restrictTo(tracked.saver.base, sessionObject), tracked.saver.live)
+    this.linkResult(sessionObject, own)
+  }
+
+  link(object: object, tracked: TrackedSession): void {
+    const attached = TrackedField.trackedOf(object)
+    const canAttach = attached ? attached.owner === this : Object.isExtensible(object)
+    if (canAttach) TrackedField.attach(object, tracked)
+    else this.#byObject.set(object, tracked)
+  }
+
+  #trackedOf(object: object): TrackedSession | undefined {
+    const attached = TrackedField.trackedOf(object)
+    return attached?.owner === this ? attached : this.#byObject.get(object)
+  }
+
+  #linkWithContext(data: object, tracked: TrackedSession, koaContext?: object): void {
+    this.link(data, tracked)
+    if (koaContext === undefined) return
+    const byId = this.#byKoaContext.get(koaContext) ?? new Map<string, TrackedSession>()
+    this.#byKoaContext.set(koaContext, byId.set(tracked.sid, tracked))
+  }
+}
+
+/** Restricts a base to the keys that the object has. Returns the base itself if none is missing. */
+const restrictTo = (base: Snapshot, sessionObject: object): Snapshot =>
+  Object.keys(base.data).every((key) => Object.hasOwn(sessionObject, key))
+    ? base
+    : {
+        ...base,
+        data: Object.fromEntries(Object.entries(base.data).filter(([key]) => Object.hasOwn(sessionObject, key))),
+      }
