@@ -29,7 +29,7 @@ const ERRORS = {
   TOKEN_INVALID: [401, 'The JWT is invalid, or its session has ended; see `reason`. Ask for a new login.'],
   CSRF_REFUSED: [403, 'The request comes from another site, or has no valid CSRF token. Refuse it.'],
   STORE_LOCKED: [500, 'Another process has the data directory open. Use `openRegion` in both, which share it.'],
-  STORE_FOREIGN: [500, 'The data directory belongs to another region. Use an empty one.'],
+  STORE_FOREIGN: [500, 'The directory or database belongs to another region. Correct `region`, or use an empty one.'],
   STORE_CORRUPT: [500, 'Stored data is damaged, and no peer had a good copy. With peers, move the directory away: they fill it again. Otherwise, restore a backup.'],
   STORE_FAILED: [500, 'The disk is full or broken, or the database does not answer. `cause` has the error.'],
   STORE_FENCED: [500, 'Another process has taken the shard over, and a region goes on by itself. With `openReplica`, stop one of them, and restart the other.'],

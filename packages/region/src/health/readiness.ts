@@ -182,7 +182,10 @@ export const awaitedRefusal = ({ links, isCaughtUp }: ShardProgress, region: str
   const { state, lastError, isAwaited = isCaughtUp === false } = links[region] ?? {}
   if (!isAwaited || state !== 'down' || lastError === undefined) return undefined
   const { code, why } = lastError
-  const proxyCause = `its address answers, but not with a WebSocket (${why}). Check the address. A proxy must pass on the headers Upgrade and Connection`
+  const remedy = /response: 40[13]/.test(why)
+    ? "A proxy or firewall must allow this region's address"
+    : 'A proxy must pass on the headers Upgrade and Connection'
+  const proxyCause = `its address answers, but not with a WebSocket (${why}). Check the address. ${remedy}`
   if (isWrongAnswer(links[region]?.lastError)) return { code, why: proxyCause, cause: proxyCause }
   return isRefusal(lastError) ? { code, why, cause: `the link is refused: ${code}` } : undefined
 }

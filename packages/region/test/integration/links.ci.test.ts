@@ -168,6 +168,7 @@ describe('processes that listen on the same port', () => {
 
 it.each([
   [426, /answers, but not with a WebSocket.*Upgrade/],
+  [403, /answers, but not with a WebSocket.*must allow this region's address/],
   [502, /"isHealthy":true/],
 ])(
   '[HEALTH-2] an empty region takes its peer for absent only if a proxy says so: status %i',

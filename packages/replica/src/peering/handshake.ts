@@ -188,7 +188,12 @@ export class Handshake {
   #checkRegion(region: string): void {
     const { connection, settings } = this.#options
     this.#peerRegion = region
-    if (region === settings.region || !settings.peers.has(region))
+    if (region === settings.region)
+      throw new SojournError(
+        'LINK_REGION',
+        `both ends of the link are called ${quoted(region)}. Give each region its own \`region\`, and check the addresses in \`peers\``,
+      )
+    if (!settings.peers.has(region))
       throw new SojournError(
         'LINK_REGION',
         `${quoted(region)} is not a peer of ${quoted(settings.region)}. Add it to its \`peers\``,
