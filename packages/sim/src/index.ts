@@ -27,10 +27,10 @@ export type {
   IncarnationRecord,
   Loss,
   Observation,
+  ObservedSession,
   Operation,
   SessionData,
   StateSample,
-  TrackedSession,
   Violation,
 } from './world/history.js'
 export {

@@ -1,6 +1,6 @@
 /** The users of a nemesis run: real clients that make seeded random calls, and record them for the checkers. */
 import { type Client, connect, type Level } from '@sojourn/client'
-import { type CallTarget, type OperationStep, type Prng, type TrackedSession, Users } from '@sojourn/sim'
+import { type CallTarget, type ObservedSession, type OperationStep, type Prng, Users } from '@sojourn/sim'
 import { pause } from './pause.js'
 import type { Region } from './region.js'
 import { REGIONS, type RegionName, USERS, type UserPlan } from './schedule.js'
@@ -125,7 +125,7 @@ export class Crowd {
   }
 
   /** Reads a session of this round. Resolves when the call has ended. */
-  async look(session: TrackedSession, region: RegionName, read: Level): Promise<void> {
+  async look(session: ObservedSession, region: RegionName, read: Level): Promise<void> {
     const door = this.#settledDoor(region, await this.client(region))
     const n = ++this.#n
     await this.#users.read(

@@ -9,8 +9,8 @@ import type {
   Checker,
   History,
   ListElement,
+  ObservedSession,
   Operation,
-  TrackedSession,
   Violation,
 } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
@@ -49,7 +49,7 @@ const isEdit = ({ kind, array }: Operation): boolean => kind === 'array' && arra
  * Returns true if all edits of a session's array must merge. The old storage format and old clients write an array as
  * one value, which overwrites concurrent edits. Such writes must have reached every region before any other edit began.
  */
-const alwaysMerges = (history: History, session: TrackedSession): boolean => {
+const alwaysMerges = (history: History, session: ObservedSession): boolean => {
   if (history.clients?.hasOldProtocol) return false
   const edits = sessionLogOf(history, session).writes.filter((op) => isEdit(op) && op.outcome !== 'absent')
   const isReplicatedBefore = (wholeWrite: Operation, edit: Operation) =>

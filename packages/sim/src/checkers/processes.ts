@@ -10,7 +10,7 @@ import {
   sessionLogOf,
   violation,
 } from '../world/expectations.js'
-import type { Checker, History, Observation, Operation, ShardOpening, TrackedSession } from '../world/history.js'
+import type { Checker, History, Observation, ObservedSession, Operation, ShardOpening } from '../world/history.js'
 
 export const checkProcesses: Checker = function* (history) {
   if (history.openings === undefined) return
@@ -46,7 +46,7 @@ interface Answer {
 }
 
 /** Reports two updates in one region that both replaced the same value: the later one did not see the earlier one. */
-const findLostUpdates = function* (history: History, session: TrackedSession) {
+const findLostUpdates = function* (history: History, session: ObservedSession) {
   const updateByReadValue = new Map<string, Operation>()
   for (const op of sessionLogOf(history, session).writes) {
     if (op.kind !== 'set' || !isApplied(op) || op.found === undefined) continue
@@ -62,7 +62,7 @@ const findLostUpdates = function* (history: History, session: TrackedSession) {
 }
 
 /** Reports calls that lack data which an earlier answer of the same region had already shown. */
-const findStaleAnswers = function* (history: History, session: TrackedSession, answers: readonly Answer[]) {
+const findStaleAnswers = function* (history: History, session: ObservedSession, answers: readonly Answer[]) {
   const log = sessionLogOf(history, session)
   for (const op of log.calls) {
     if (op.returnedAt === undefined || (op.seen === undefined && op.outcome !== 'absent')) continue

@@ -12,12 +12,12 @@ import {
   possibleWrites,
   sessionLogOf,
 } from '../world/expectations.js'
-import type { History, Operation, SessionData, TrackedSession } from '../world/history.js'
+import type { History, ObservedSession, Operation, SessionData } from '../world/history.js'
 
 export interface ObservedData {
   /** Names the session, region and time, for the message of a violation. */
   readonly where: string
-  readonly session: TrackedSession
+  readonly session: ObservedSession
   readonly data: SessionData
   /** Writes that the data must include, unless later ones replaced them. */
   readonly requiredWrites: readonly Operation[]

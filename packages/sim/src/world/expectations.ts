@@ -7,7 +7,7 @@
  * The model uses only the calls of users, their answers, and the *losses*: data that the simulator's own faults
  * destroyed. It knows nothing of the product's internals, and assumes only that an overwritten value never returns.
  */
-import type { History, Loss, Observation, Operation, SessionData, TrackedSession, Violation } from './history.js'
+import type { History, Loss, Observation, ObservedSession, Operation, SessionData, Violation } from './history.js'
 import { formatData, keyOf } from './users.js'
 
 /** Returns true if the call was applied in its own region, whether or not it reached its quorum. */
@@ -129,13 +129,13 @@ export const mayBePurged = (history: History, op: Operation, wall: number): bool
 
 /** All calls on one session, with the queries that checkers make about them. */
 class SessionLog {
-  readonly session: TrackedSession
+  readonly session: ObservedSession
   readonly calls: readonly Operation[]
   readonly writes: readonly Operation[]
   /** The call that wrote each field value. Values are unique within a run. */
   readonly #writeByValue: ReadonlyMap<string, Operation>
 
-  constructor(session: TrackedSession, calls: readonly Operation[]) {
+  constructor(session: ObservedSession, calls: readonly Operation[]) {
     this.session = session
     this.calls = calls
     this.writes = calls.filter(isWrite)
@@ -191,19 +191,19 @@ class SessionLog {
 }
 
 /** Caches the log of each session, because every checker asks for it. */
-const logsByHistory = new WeakMap<History, ReadonlyMap<TrackedSession, SessionLog>>()
+const logsByHistory = new WeakMap<History, ReadonlyMap<ObservedSession, SessionLog>>()
 
-const sessionLogsOf = (history: History): ReadonlyMap<TrackedSession, SessionLog> => {
+const sessionLogsOf = (history: History): ReadonlyMap<ObservedSession, SessionLog> => {
   const cached = logsByHistory.get(history)
   if (cached) return cached
-  const bySession = new Map<TrackedSession, Operation[]>(history.sessions.map((session) => [session, []]))
+  const bySession = new Map<ObservedSession, Operation[]>(history.sessions.map((session) => [session, []]))
   for (const op of history.operations) bySession.get(op.session)!.push(op)
   const logs = new Map([...bySession].map(([session, calls]) => [session, new SessionLog(session, calls)]))
   logsByHistory.set(history, logs)
   return logs
 }
 
-export const sessionLogOf = (history: History, session: TrackedSession): SessionLog =>
+export const sessionLogOf = (history: History, session: ObservedSession): SessionLog =>
   sessionLogsOf(history).get(session)!
 
 /** The registers: the fields of session data that hold a single value. */

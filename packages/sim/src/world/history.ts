@@ -12,7 +12,7 @@ import type { ArrayEdit, OperationKind } from './plan.js'
  * A session as its users know it. Rotating an id that a client chose creates another session; otherwise the session
  * gets another id.
  */
-export interface TrackedSession {
+export interface ObservedSession {
   /** The session's label in transcripts, such as `s1`. */
   readonly name: string
   /** The latest id. Known after the creation has returned, or from the start if the client chose it. */
@@ -97,7 +97,7 @@ export interface Operation {
   foundElsewhere?: boolean | undefined
   /** The time by which the client must finish the call. Pauses of its process extend it. */
   dueAt?: number | undefined
-  readonly session: TrackedSession
+  readonly session: ObservedSession
   /** The id that the call used. Undefined for a creation with a generated id. */
   readonly usedId: string | undefined
   readonly level: Level
@@ -136,7 +136,7 @@ export interface Operation {
   /** For `end`: true if the session was live. */
   wasAlive: boolean | undefined
   /** For `rotate`: the new session, if the id was chosen by a client. */
-  successor: TrackedSession | undefined
+  successor: ObservedSession | undefined
   /** For `create` and `rotate`: the new id. */
   madeId: string | undefined
 }
@@ -359,7 +359,7 @@ export interface AdminHistory {
 /** Everything that checkers may use. */
 export interface History {
   readonly operations: readonly Operation[]
-  readonly sessions: readonly TrackedSession[]
+  readonly sessions: readonly ObservedSession[]
   readonly losses: readonly Loss[]
   readonly faultWindows: readonly FaultWindow[]
   readonly incarnations: readonly IncarnationRecord[]

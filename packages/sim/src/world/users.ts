@@ -21,7 +21,7 @@ import {
   rotateSession,
   timeoutOf,
 } from './calls.js'
-import type { ListElement, Observation, Operation, SessionData, TrackedSession } from './history.js'
+import type { ListElement, Observation, ObservedSession, Operation, SessionData } from './history.js'
 import type { OperationStep } from './plan.js'
 
 export interface UsersOptions {
@@ -60,13 +60,13 @@ export const keyOf = (id: string): string =>
 export class Users {
   readonly #options: UsersOptions
   /** The session that was last created in each slot, and the time at which it was put there. */
-  readonly #slots = new Map<number, { session: TrackedSession; madeAt: number }>()
+  readonly #slots = new Map<number, { session: ObservedSession; madeAt: number }>()
   readonly #pending = new Map<Operation, PendingCall>()
   /** The last call that returned a session's data to a user, keyed by `user session`. */
   readonly #lastRead = new Map<string, Operation>()
-  readonly #sessionsWithArray = new Set<TrackedSession>()
+  readonly #sessionsWithArray = new Set<ObservedSession>()
   readonly operations: Operation[] = []
-  readonly sessions: TrackedSession[] = []
+  readonly sessions: ObservedSession[] = []
 
   constructor(options: UsersOptions) {
     this.#options = options
@@ -133,14 +133,14 @@ export class Users {
   }
 
   /** Reads a session under its current id. */
-  read(session: TrackedSession, step: OperationStep, target: CallTarget): Promise<void> | undefined {
+  read(session: ObservedSession, step: OperationStep, target: CallTarget): Promise<void> | undefined {
     if (session.id === undefined) return undefined
     const op = this.#startOperation(step, target, session)
     return this.#recordResult(op, target, readOrEditSession(target.api, op, step, session.id, undefined), () => {})
   }
 
-  #trackNewSession(id: string | undefined): TrackedSession {
-    const session: TrackedSession = {
+  #trackNewSession(id: string | undefined): ObservedSession {
+    const session: ObservedSession = {
       name: `s${this.sessions.length + 1}`,
       id,
       ownId: id?.startsWith('own-') ?? false,
@@ -150,7 +150,7 @@ export class Users {
     return session
   }
 
-  #startOperation(step: OperationStep, target: CallTarget, session: TrackedSession): Operation {
+  #startOperation(step: OperationStep, target: CallTarget, session: ObservedSession): Operation {
     const lastRead = this.#lastRead.get(`${step.client} ${session.name}`)
     // A user who has not read the session has nothing to save, and reads it instead.
     const kind = step.do === 'save' && !lastRead ? 'get' : step.do
