@@ -212,7 +212,10 @@ export class SessionsSource {
 
   readonly close = (): Promise<void> => this.#release(() => true)
 
-  /** Ends this app's use of the store. @param closes returns true if the store is to be closed after its last use */
+  /**
+   * Ends this app's use of the store.
+   * @param closes returns true if the store is to be closed after its last use
+   */
   async #release(closes: (store: OpenStore) => boolean): Promise<void> {
     this.#isClosed = true
     unopened.delete(this)

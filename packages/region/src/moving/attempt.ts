@@ -71,7 +71,10 @@ export class SwitchAttempt {
     return this.#state === 'over'
   }
 
-  /** Brings the copies up to date, pauses the shards, copies the rest, and freezes them. Returns their numbers. */
+  /**
+   * Brings the copies up to date, pauses the shards, copies the last changes, and freezes the shards. Returns their
+   * numbers.
+   */
   async #freeze(copies: readonly Copy[]): Promise<number[]> {
     const { target, context } = this.#copies
     const { settings, current, host } = context
@@ -100,7 +103,7 @@ export class SwitchAttempt {
     }).finally(() => quorumWait.timer.cancel())
     const mustLinger = target.destination.shards > current.shards.count && copies.some(({ copier }) => copier.hasPeers)
     await forEachCopy(({ copier }) =>
-      Promise.all([copier.drain(), mustLinger && sleep(settings.clock, LINGER_MS, true)]),
+      Promise.all([copier.drain(), mustLinger && sleep(settings.clock, LINGER_MS, /* keepsAlive */ true)]),
     )
     await forEachCopy(({ copier }) => copier.freeze(this.id))
     this.#state = 'frozen'

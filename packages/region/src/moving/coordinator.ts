@@ -76,7 +76,7 @@ export class Coordinator {
     // our links, so the catch-up cannot end before the switch.
     if (!hasSplitPeer && progress.some(({ isStarting }) => isStarting)) reasons.push('the region is catching up')
     const isReady = reasons.length === 0 && readyShards.size === shards.count
-    // Links join only equal numbers of shards, so linked regions split together (ADR 53).
+    // Two regions can link only if they have the same number of shards, so linked regions split together (ADR 53).
     if (target.destination.shards > shards.count) {
       const { split } = firstShard.replica.runtime.links
       split.announce(target.destination.shards, isReady)
@@ -112,7 +112,8 @@ export class Coordinator {
       const votes = owners.map((owner) => this.#ask(owner, { move: 'seal', attempt }, ATTEMPT_MS) as Promise<number[]>)
       const frozen = new Set((await Promise.all(votes)).flat())
       if (frozen.size < current.shards.count) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
-      // Only a database can lose the switch in a failover. A directory is synced, and has no standby.
+      // The old location is kept for a while only if the new one is a database (which has leases), because that can
+      // lose the switch in a failover. A directory is synced, and has no standby.
       const keptUntil = storage.leaseMs === undefined ? undefined : Math.ceil(settings.clock.now() + settings.keepMs)
       const { location, shards, isSplit } = destination
       const proposal = { attempt, to, placeName: location.placeName, shards, isSplit, keptUntil }
@@ -159,8 +160,10 @@ const reasonsToWaitFor = ({ id }: Member, report: ProgressReport | undefined, ta
 }
 
 /**
- * Reads from the roster which processes want the region to move, and where they disagree. Each process publishes its
- * options there, so they disagree for as long as a deployment has restarted only some of them.
+ * Reads from the roster (the list of the region's processes) which of them want the region to move, and where they
+ * disagree. Each publishes its options there, so they disagree for as long as a deployment has restarted only some.
+ *
+ * A process is either an *app*, which can run shards, or a *command* such as `sojourn status`, which cannot.
  */
 export const readMoveIntents = ({ nonOwners: { processes }, shards: { count } }: MoveContext['current']) => {
   const shardsOf = ({ layout }: ListedProcess) => Math.max(count, layout?.shards ?? count)

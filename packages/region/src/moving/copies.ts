@@ -99,7 +99,9 @@ export class Copies {
     let pauseMs = CAUGHT_UP_PAUSE_MS
     for (const source of this.context.current.shards.all)
       try {
-        if (!this.#task.isClosed && !source.isLeaving && !(await this.#advanceCopy(source))) pauseMs = 0
+        if (this.#task.isClosed || source.isLeaving) continue
+        const hasMoreToCopy = !(await this.#advanceCopy(source))
+        if (hasMoreToCopy) pauseMs = 0
       } catch (error) {
         const copy = this.#copies.get(source)
         if (copy) await this.#drop(copy)
@@ -136,8 +138,9 @@ export class Copies {
     const successors = await openAll(storage, numbers)
     if (successors === undefined) return undefined
     try {
-      // Returns the index of a key's successor. Cutoffs and providers' sessions are stored outside the range of their
-      // hash, so the modulo is needed to keep them among this shard's successors.
+      // Returns the index of a key's successor. Usually the key's hash names one of them. But the records of a user's
+      // logout everywhere, and of an identity provider's session, are stored whatever their hash, so the modulo is
+      // needed to keep them among this shard's successors.
       const placeOf = (key: string) => shardOf(key, destination.shards) % numbers.length
       const check = cancellationCheck(this.#task, source)
       const options = { storages: [...successors.values()], placeOf, encryption: replicaOptions().encryption, check }

@@ -92,6 +92,7 @@ export const isOriginUnerased = (history: readonly UsedLocation[]): boolean =>
 const currentLocationIn = (history: readonly UsedLocation[], mayEraseOrigin: boolean): FoundLocation => {
   const { location, reservation, arrivedBy, isCleared, departure } = history.at(-1)!
   if (departure) throw movedAwayError(departure)
+  // The first entry has come from the origin, and each later one from the entry before it, by a split.
   const mustErase = history.some((entry, index) => entry.arrivedBy && !entry.isCleared && (index > 0 || mayEraseOrigin))
   return { location, reservation, arrivedBy: isCleared ? undefined : arrivedBy, mustErase }
 }
@@ -117,14 +118,15 @@ const locateMoving = async (settings: RegionSettings): Promise<FoundLocation> =>
   const { history: targetHistory, error: targetError } = await readTarget(settings)
   const targetState = targetStateOf(targetHistory)
   if (targetState === 'arrived') await checkOrigin(settings, targetHistory![0]!)
-  if (targetState === 'arrived' || targetState === 'departed') return currentLocationIn(targetHistory!, true)
+  if (targetState === 'arrived' || targetState === 'departed')
+    return currentLocationIn(targetHistory!, /* mayEraseOrigin */ true)
 
   const origin = await settings.movedFrom!()
   const originHistory = (await origin.exists().catch(rethrowForMovedFrom)) ? await readHistory(settings, origin) : []
   switch (chooseLocation(originStateOf(originHistory), targetState)) {
     case 'join origin':
       await checkDistinct(settings, originHistory[0]!, targetHistory?.[0])
-      return { ...currentLocationIn(originHistory, false), target: settings.location }
+      return { ...currentLocationIn(originHistory, /* mayEraseOrigin */ false), target: settings.location }
     case 'complete switch':
       return completeSwitch(settings, originHistory.at(-1)!.departure!)
     case 'target unreachable':
@@ -164,7 +166,7 @@ const completeSwitch = async (settings: RegionSettings, departure: Departure): P
       'movedFrom',
       `the region has left it for ${departure.placeName}, which is not this location, or has lost its data. If you have restored a backup into location, remove movedFrom. ${UNDO_ADVICE}`,
     )
-  return currentLocationIn(await readHistory(settings, target), true)
+  return currentLocationIn(await readHistory(settings, target), /* mayEraseOrigin */ true)
 }
 
 /** @throws INVALID_OPTION if `movedFrom` and `location` are two spellings of one location */
@@ -186,8 +188,8 @@ const isSameLocation = (settings: RegionSettings, first: StorageLocation, second
   })
 
 /**
- * Checks that the region in the target has really come from the origin. After a rehearsal of the move with a copy of
- * the origin, the target has all the right notes, but the present sessions are still in the origin.
+ * Checks that the region in the target has really come from the origin. An operator may have *rehearsed* the move with
+ * a copy of the origin. The target then has all the right notes, but the present sessions are still in the origin.
  *
  * The origin may be shut down after a move. So it need not answer, provided that the target was filled from its
  * address.

@@ -155,7 +155,8 @@ export class MoveNotes {
    * Returns false if the location is no longer kept.
    */
   async undo(departure: Departure): Promise<boolean> {
-    // Earlier versions erase without calling `decideFate`.
+    // Earlier versions erase without calling `decideFate`. The note of the first erased shard shows that they have
+    // begun.
     if (departure.keptUntil === undefined || (await this.has('erased-0'))) return false
     if (!(await this.decideFate(departure, 'undone'))) return false
     // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.

@@ -224,8 +224,8 @@ export class Move {
   }
 
   /**
-   * True if an announced departure is this region's. In a rehearsal, the roster of a fresh copy of the database still
-   * lists this process, so the copy's coordinator announces its move to us, too.
+   * True if an announced departure is this region's. An operator may rehearse a move on a copy of the database. That
+   * copy still lists this process, so its coordinator announces its move to us, too.
    */
   async #isOwnDeparture(departure: Departure): Promise<boolean> {
     return departure.to === this.#target?.id || this.#options.current.notes.hasDecided(departure)
@@ -313,12 +313,9 @@ export class Move {
   async #sweepCopies(): Promise<void> {
     for (const ownShard of this.#options.current.shards.all) {
       if (this.#sweepTask.isClosed) return
-      if (
-        ownShard.isLeaving ||
-        this.#sweptShards.has(ownShard) ||
-        readMoveIntents(this.#options.current).isAnyoneMoving
-      )
-        continue
+      if (ownShard.isLeaving || this.#sweptShards.has(ownShard)) continue
+      // During a split, the copy is not abandoned, but still being filled.
+      if (readMoveIntents(this.#options.current).isAnyoneMoving) continue
       try {
         await eraseAbandonedSplit(this.#options, this.#task, ownShard)
         this.#sweptShards.add(ownShard)

@@ -77,7 +77,7 @@ export class OldLocation {
    */
   async checkFilled(marker: MoveMarker | undefined): Promise<void> {
     const departure = this.#departure
-    // Once the old location is gone, an emptied database is just an empty region, which its peers refill.
+    // A shard without a marker is empty. Once the old location is gone, that is no loss: the region's peers refill it.
     const mayBeEmpty = departure?.keptUntil === undefined || (!this.#isPending && this.#keptUntil === undefined)
     const isFromThisSwitch = !departure || !marker?.filledFor || marker.filledFor === departure.attempt
     const isIntact = marker ? marker.stateRow && isFromThisSwitch : mayBeEmpty
@@ -123,8 +123,9 @@ export class OldLocation {
     // Write the note of the switch again, because a failover may have lost that note and nothing else.
     if (this.#departure) await notes.put(NOTE.arrivedBy, this.#departure)
     // After a split inside `movedFrom`, the region is still there, so only that split is cleaned up.
-    if (located.target) return eraseSources({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), signal)
-    return eraseSources(settings, settings.location, signal)
+    if (located.target)
+      return eraseEarlierLocations({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), signal)
+    return eraseEarlierLocations(settings, settings.location, signal)
   }
 }
 
@@ -149,7 +150,7 @@ const eraseShards = async (storage: SharedStorage, signal: AbortSignal): Promise
 }
 
 /** Returns the locations from which the region came to `history[index]`. Empty if this process cannot see them. */
-const sourcesOf = async (settings: RegionSettings, history: readonly UsedLocation[], index: number) => {
+const earlierLocationsOf = async (settings: RegionSettings, history: readonly UsedLocation[], index: number) => {
   if (index > 0) return [history[index - 1]!]
   const origin = await settings.movedFrom?.()
   return origin && (await origin.exists()) ? readHistory(settings, origin) : []
@@ -171,12 +172,12 @@ const commitToErasure = async (notes: MoveNotes, departure: Departure): Promise<
  * @returns false if the erasure must be retried
  * @throws the errors of the storage
  */
-const eraseSources = async (settings: RegionSettings, root: StorageLocation, signal: AbortSignal) => {
+const eraseEarlierLocations = async (settings: RegionSettings, root: StorageLocation, signal: AbortSignal) => {
   const history = await readHistory(settings, root)
   // The reason why the origin could not be erased, if there is one. It continues a sentence about `movedFrom`.
   let problem = root === settings.location && !settings.movedFrom && 'was removed before the move was done'
   for (const [index, { location, reservation, arrivedBy, isCleared }] of history.entries()) {
-    const sources = arrivedBy && !isCleared ? await sourcesOf(settings, history, index) : []
+    const sources = arrivedBy && !isCleared ? await earlierLocationsOf(settings, history, index) : []
     const isCopy =
       sources.length > 0 && !!reservation?.source && reservation.source !== sources.at(-1)!.location.identity()
     if (isCopy) problem = 'is a copy of the old location, or has another address'

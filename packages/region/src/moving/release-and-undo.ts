@@ -1,6 +1,7 @@
 /**
- * Implements two commands for the time after a move, while the old location is still kept (`old-location.ts`). `sojourn
- * move release` lets the processes erase it early. `sojourn move undo` returns the region to it.
+ * Implements two commands for the time after a move, while the old location is still kept (`old-location.ts`):
+ * - `sojourn move release` lets the processes erase it early.
+ * - `sojourn move undo` returns the region to it.
  *
  * Both work on the notes in the storage alone, because the region may be unable to start.
  */

@@ -43,7 +43,7 @@ const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promis
   const notes = new MoveNotes(storage)
   if (await notes.has(RESTORED_NOTE)) return true
   const deadline = clock.monotonic() + CHECK_TIMEOUT_MS
-  for (; !(await notes.reservation()); await sleep(clock, RETRY_MS, true)) {
+  for (; !(await notes.reservation()); await sleep(clock, RETRY_MS, /* keepsAlive */ true)) {
     const firstShard = await storage.open(0)
     const hasRun = firstShard ? firstShard.journal.head > 0 : clock.monotonic() > deadline
     await firstShard?.close()

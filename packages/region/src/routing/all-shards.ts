@@ -83,6 +83,7 @@ export class AllShards {
     if (subject === undefined || !(this.#refusingLimit || this.#loginQueues.has(subject)))
       return this.#router.perform(shard, call)
     const prepared = Promise.resolve(this.#loginQueues.get(subject)).then(async () => {
+      // A `rebind` only corrects the stored user of a session that is already logged in, so the limit is not checked.
       if (!call.options?.rebind) await this.#refusingLimit?.check(call)
       return call
     })
@@ -211,6 +212,7 @@ const mergeReceipts = (receipts: readonly EndReceipt[]): EndReceipt => {
   return { ended: sumOf(receipts.map(({ ended }) => ended)), regions: Object.fromEntries(regions) }
 }
 
+/** True for a list that is not empty. As `isPartial`, it says that some shard has applied the write. */
 const hasAny = (results: readonly unknown[]): boolean => results.length > 0
 const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, number) => sum + number, 0)
 const loginTimeOf = ({ loggedInAt, createdAt }: SubjectSession): number => loggedInAt ?? createdAt

@@ -26,7 +26,7 @@ import type { Roles } from '../shards/non-owners.js'
 
 /** A request that asks another process whether its roster lists the sender. */
 export interface Greeting {
-  /** The id of the sender. */
+  /** The id of the sender. The name asks: does your roster list this id? */
   readonly lists: string
   /** Asks for a full {@link GreetingAnswer}. Earlier versions omit it, and answer only whether they list the sender. */
   readonly greets?: boolean
@@ -209,17 +209,17 @@ export class Contacts {
    * The processes that will take the free shards because they are ready and this one is not. A new contact counts, too,
    * until its first answer says otherwise.
    */
-  get #successors(): Contact[] {
+  get #nextOwners(): Contact[] {
     if (this.#isReady) return []
     return this.#eligible.flatMap(({ id }) => {
       const contact = this.#contacts.get(id)
-      const isSuccessor = contact?.firstGreeting ? this.#isNew(contact) : this.isReached(id) && contact!.answer?.isReady
-      return isSuccessor ? contact! : []
+      const isNextOwner = contact?.firstGreeting ? this.#isNew(contact) : this.isReached(id) && contact!.answer?.isReady
+      return isNextOwner ? contact! : []
     })
   }
 
   /**
-   * The owners with which this process cannot work. If no shard has an owner, their successors stand in for them.
+   * The owners with which this process cannot work. If no shard has an owner, {@link #nextOwners} stand in for them.
    *
    * For a process with shards, only a long failure counts, because yielding is expensive. A process without shards has
    * nothing to lose, so it needs a good answer from every owner.
@@ -227,7 +227,7 @@ export class Contacts {
   get #separatedOwners(): Contact[] {
     const owners = this.#owners
     if (this.#hasShards) return owners.filter((contact) => this.#leasesApart(contact) >= CUT_OFF_LEASES)
-    return (owners.length > 0 ? owners : this.#successors).filter(({ answer }) => !(answer?.isListed && answer.reaches))
+    return (owners.length > 0 ? owners : this.#nextOwners).filter(({ answer }) => !(answer?.isListed && answer.reaches))
   }
 
   /** True if a process still runs shards although it has been apart from us for {@link DEADLOCK_LEASES}. */

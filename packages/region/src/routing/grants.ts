@@ -65,8 +65,8 @@ export class Grants {
   }
 
   /**
-   * Returns a session's state before a write, if another process follows that session. {@link #deliverResult} then
-   * pushes the difference to that process, which saves it a round trip at the user's next request.
+   * Returns a session's state before a write, if another process has asked to be sent its changes. {@link
+   * #deliverResult} then pushes the difference to that process, which saves it a round trip at the user's next request.
    */
   #stateIfSubscribed(shard: ShardReplica, call: Call): HeldState | undefined {
     const { changes, returns } = call.declaration
@@ -97,6 +97,7 @@ export class Grants {
   #whenConsistent(shard: ShardReplica, call: Call, value: unknown): Promise<unknown> | undefined {
     const { watches, versionStamps: stamps } = this
     const { revocations } = watches
+    // The usual case in a region of one process: no other process has a copy of any session.
     if (watches.count === 0 && revocations.size === 0 && this.#untrackedExpiries.size === 0 && !stamps.hasGrants)
       return undefined
     if (call.declaration.about === 'many') return this.#stampFailure?.then(() => revocations.all()) ?? revocations.all()
@@ -108,7 +109,10 @@ export class Grants {
     return journalWrite ? this.#whenWrittenAndRevoked(journalWrite, key) : this.#whenRevoked(key)
   }
 
-  /** A method of its own, so that only the calls that must wait pay for its closure. */
+  /**
+   * Waits for a journal write, and then for {@link #whenRevoked}. It is a separate method, so that only the calls that
+   * must wait pay for its closure.
+   */
   #whenWrittenAndRevoked(journalWrite: Promise<void>, key: SessionKey): Promise<unknown> {
     const whenRevoked = () => this.#whenRevoked(key)
     return journalWrite.then(whenRevoked, whenRevoked)
@@ -135,7 +139,7 @@ export class Grants {
    */
   onShardOpened(shardNumber: number, shard: ShardReplica, hasCopies: boolean): void {
     if (!hasCopies) {
-      this.versionStamps.settle(shardNumber, true)
+      this.versionStamps.settle(shardNumber, /* isSettled */ true)
       return
     }
     const createdKeys = new Set<SessionKey>()
@@ -150,7 +154,7 @@ export class Grants {
     shard.on('committed', onCommitted).on('created', onCreated)
     const expired = this.#waitForExpiry(() => {
       shard.off('committed', onCommitted).off('created', onCreated)
-      this.versionStamps.settle(shardNumber, true)
+      this.versionStamps.settle(shardNumber, /* isSettled */ true)
     })
   }
 
@@ -187,7 +191,7 @@ export class Grants {
   async revokeForHandover(shardNumber: number): Promise<void> {
     this.invalidateAll()
     await this.allRevoked()
-    this.versionStamps.settle(shardNumber, false)
+    this.versionStamps.settle(shardNumber, /* isSettled */ false)
   }
 }
 

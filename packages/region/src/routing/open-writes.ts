@@ -45,11 +45,14 @@ export class OpenWrites {
   /** Adds a write id to a call that must not be applied twice. Pass the result to {@link markAnswered} at the end. */
   assignWriteId(call: Call): Call {
     const { name, declaration, options, context } = call
-    if (declaration.repeat !== 'same server' || declaration.about === 'many' || context.writeId) return call
+    // 'same server' marks the calls that may be repeated only where their write id is known, such as an increment.
+    const needsWriteId = declaration.repeat === 'same server' && declaration.about !== 'many'
+    if (!needsWriteId || context.writeId) return call
     const number = ++this.#lastNumber
     // The owner may forget all ids below our lowest unanswered number. `settled` is its name on the wire.
     const [settled = number] = this.#unanswered
-    // The caller chooses any new session id. No store keeps ids, so none could tell it after a lost answer.
+    // If the call gives its session a new id, we choose that here. No store keeps ids, so after a lost answer, the
+    // owner could not tell us the one that it had chosen.
     const changesId = name !== 'create' && declaration.returns === 'new session' && !options?.rebind
     const newId = changesId ? this.#newId(context.nextId) : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }

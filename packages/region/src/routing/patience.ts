@@ -40,7 +40,9 @@ export class Patience {
   /** True if there is a reason to expect an answer: the storage works, and the shard has an owner or can get one. */
   #expectsOwner(shard: number): boolean {
     const shards = this.#shards
-    if (shards.hasExpiringLeases ? this.#isDatabaseSilent : shards.storageError) return false
+    // Only a region in a database has leases that expire, and `contacts`. The other kind is in a directory.
+    const isStorageDown = shards.hasExpiringLeases ? this.#isDatabaseSilent : shards.storageError
+    if (isStorageDown) return false
     const owner = shards.otherOwner(shard)
     const { contacts, silences } = this.#processes
     if (owner) return !(contacts && (contacts.isOutOfReach(owner.id) || silences.isOutOfReach(owner.id)))

@@ -30,7 +30,10 @@ export type RetryChoice =
   /** Repeats the call if the shard has another owner by now, and otherwise fails. */
   | 'repeat elsewhere'
 
-/** @param isRecognizable true if the call has a write id, and the failed owner stores such ids for the next one */
+/**
+ * Returns what to do after an attempt has failed with this error.
+ * @param isRecognizable true if the call has a write id, and the failed owner stores such ids for the next one
+ */
 export const chooseRetry = (
   error: SojournError,
   { repeat, changes }: Pick<Call['declaration'], 'repeat' | 'changes'>,

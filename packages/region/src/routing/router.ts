@@ -117,6 +117,7 @@ export class Router {
     if (owner === undefined || typeof owner === 'function' || !this.#orderByShard[shard]!.canSendNow(owner, call))
       return this.#route(toOrderedCall(shard, call))
     if (!(owner instanceof OwnShard)) {
+      // `kept` returns this process's copy of the session, if it has a valid one.
       const cachedSession = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
       return cachedSession ?? this.#route(toOrderedCall(shard, call))
     }
@@ -312,11 +313,13 @@ export class Router {
             const result = await (attempt ??
               (isProbe ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count)) : this.#send(routed, owner!)))
             this.#confirmOwner(routed, owner)
+            if (isProbe) continue
             // The owner may have refused an earlier write and then taken this call. Unless this call has changed
             // something, it is repeated after that write, so that its answer reflects the write.
-            if (isProbe || (position && order.hasOvertaken(position) && !(position.call.declaration.changes && result)))
-              continue
-            return result
+            const hasOvertaken = position !== undefined && order.hasOvertaken(position)
+            const mustRepeat = hasOvertaken && !(position.call.declaration.changes && result)
+            if (!mustRepeat) return result
+            continue
           }
         } catch (error) {
           this.#prepareRetry(routed, owner, error)

@@ -114,11 +114,10 @@ export class ShardOrder {
     if (owner !== this.#confirmedOwner) this.expectRetries()
     const { hasConfirmedOwner } = this
     // A new call skips the queues only if the owner is confirmed and no earlier call can delay it.
-    if (
-      position.rank === undefined &&
-      !(hasConfirmedOwner && this.#waiting.size === 0 && !this.#waitsForSubjectEnd(position))
-    )
-      this.reserve(position)
+    if (position.rank === undefined) {
+      const skipsQueues = hasConfirmedOwner && this.#waiting.size === 0 && !this.#waitsForSubjectEnd(position)
+      if (!skipsQueues) this.reserve(position)
+    }
     if (position.rank !== undefined && !this.#isNextInLine(position)) return false
     position.mustRetry = false
     if (hasConfirmedOwner) {
@@ -148,6 +147,7 @@ export class ShardOrder {
    */
   #waitsForSubjectEnd({ call }: CallPosition): boolean {
     if (this.#sentSubjectEnds.size === 0 || call.subject === undefined || isBarrier(call)) return false
+    // An end that names no subject, such as `endOthers`, may concern any.
     return [...this.#sentSubjectEnds].some((end) => (end.call.subject ?? call.subject) === call.subject)
   }
 

@@ -68,7 +68,10 @@ export class Silences {
     if (this.isSilent(id)) this.#byProcess.get(id)!.calledUsAtMs ??= this.#msOf(id)
   }
 
-  /** True if a process runs, and still does not answer. The network is then at fault, and its lease will not expire. */
+  /**
+   * True if a process has called us, and still does not answer our pings. The network is then at fault, and waiting for
+   * its lease to expire would be in vain.
+   */
   isOutOfReach(id: string): boolean {
     const calledUsAtMs = this.#byProcess.get(id)?.calledUsAtMs
     return calledUsAtMs !== undefined && this.isSilent(id, calledUsAtMs + MIN_SILENCE_MS)

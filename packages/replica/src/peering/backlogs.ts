@@ -1,9 +1,9 @@
 /**
  * Tracks each peer's *backlog*: the part of this replica's *feed* (its numbered writes) that the peer lacks.
  *
- * A link could keep that itself, but it would forget it just when it matters, in a cut. So the backlog outlives single
- * links. The journal keeps the commits for a peer that is cut off, the status shows how much it lacks, and a new link
- * continues the work of the last one.
+ * A link could keep that itself, but it would forget it just when it matters: when the connection is lost. So the
+ * backlog outlives single links. The journal keeps the commits for a peer that is cut off, the status shows how much it
+ * lacks, and a new link continues the work of the last one.
  */
 import type { FeedId, VectorEntry } from '@sojourn/core/internal'
 import type { FeedSnapshot } from '@sojourn/store'
@@ -42,7 +42,10 @@ export class Backlog {
    * region, which brings it to a position that we do not know yet. So the journal must keep all that it had.
    */
   #keptAfter: number | undefined
-  /** The peer has stored all ends up to this sequence, which may be far beyond its acknowledgement. */
+  /**
+   * The peer has stored all ends of sessions up to this sequence. They are sent ahead (`overtaking.ts`), so this may be
+   * far beyond its acknowledgement.
+   */
   endsStoredThrough = 0
   /** The monotonic time of the oldest commit that the peer lacks, as far as it is known. */
   #oldestAt: number

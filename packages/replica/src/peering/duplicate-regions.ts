@@ -53,7 +53,8 @@ export class DuplicateRegionDetector {
       'LINK_REGION_TAKEN',
       `another process runs as region ${JSON.stringify(region)} and was linked first. Stop one of them, or rename it`,
     )
-    if (feeds.indexOf(feed) > feeds.indexOf(existing.peer.feed)) throw error
+    const isNewConnectionSecond = feeds.indexOf(feed) > feeds.indexOf(existing.peer.feed)
+    if (isNewConnectionSecond) throw error
     return error
   }
 

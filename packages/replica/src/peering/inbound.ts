@@ -4,8 +4,8 @@
  * Quorums rely on acknowledgements (acks), so a sequence is acknowledged only when everything up to it is on disk here.
  * Each segment queues a pending ack, which completes after the earlier ones and when three conditions hold:
  * 1. The segment's items are in the journal.
- * 2. Its `needs` are met. For example, `us` leaves out a write from `ap` because we are linked with `ap` ourselves, and
- *    says instead that we need the feed of `ap` through sequence 17.
+ * 2. Its `needs` are met. For example, peer A leaves out a write from peer B because we are linked with B ourselves,
+ *    and says instead that we need the feed of B through sequence 17.
  * 3. For each delta of a record that we lacked, the peer has supplied the whole record.
  */
 import type { FeedId, SessionKey, VectorEntry } from '@sojourn/core/internal'
@@ -30,8 +30,8 @@ interface PendingAck {
   /** True if the sender waits for the ack, which must then not be delayed for batching. */
   isUrgent: boolean
   /**
-   * False in the middle of a scan. The records that the scan has not reached may have earlier commits, too, so only its
-   * end can be acknowledged.
+   * False in the middle of a *scan*, in which the peer sends whole records instead of its commits. The records that the
+   * scan has not reached may have earlier commits, too, so only its end can be acknowledged.
    */
   coversWholeFeed: boolean
 }
@@ -168,6 +168,7 @@ export class Inbound {
 
   /** Queues an ack for the end of a segment. For a live segment, it also queues one before each left-out entry. */
   #queueAcks(segment: Segment, missingKeys: readonly SessionKey[]): PendingAck[] {
+    // A `prompt` segment is a live one for which a write waits. `catchup` is a part of a scan, and `caughtup` its last.
     const isLive = segment.mode === 'live' || segment.mode === 'prompt'
     const segmentAck = pendingAckOf(segment.through, segment, {
       needs: raiseVector(new Map(), segment.needs),
@@ -178,7 +179,9 @@ export class Inbound {
     const lastAck = this.#pendingAcks.at(-1)
     const halfOfLimit = this.#context.settings.limits.maxPendingFrames / 2
     // Long scans and unmet needs could overflow the queue, so merge into the last ack once the queue is half full.
-    if (this.#pendingAcks.length > halfOfLimit && lastAck && (segmentAck.coversWholeFeed || !lastAck.coversWholeFeed)) {
+    // A part of a scan is not merged into a complete ack, which could then no longer be sent.
+    const canMerge = lastAck !== undefined && (segmentAck.coversWholeFeed || !lastAck.coversWholeFeed)
+    if (this.#pendingAcks.length > halfOfLimit && canMerge) {
       mergeAcks(lastAck, segmentAck)
       this.#checkMissingRecords(lastAck)
       return [lastAck]
@@ -353,7 +356,7 @@ const findUnmetNeed = (
 /**
  * Completes all possible acks on all links together.
  *
- * Links cannot be settled one by one: `us` may leave out a write from `ap` while `ap` leaves out one from `us`, so each
+ * Links cannot be settled one by one: peer A may leave out a write from peer B while B leaves out one from A, so each
  * ack needs the other. Together they are complete, because every left-out entry was in the named feed earlier, and that
  * chain ends at a peer that did send it. So the loop assumes that all written acks complete, drops those whose needs
  * are unmet even then, and repeats until nothing changes. It does not assume an ack's `holds`, which derive from the

@@ -151,9 +151,11 @@ export class Intake {
   ): Promise<void> | undefined {
     const { store, actors, conflicts } = this.#context
     const { next } = decision
-    // A record that was missing here may return without some of our changes, so our actor in it must not write again.
+    // A record that was missing here may return without some of our changes. So our actor (writer id) in it must not
+    // write again, or it could give two different changes the same number.
     if (reading.state !== 'held' && next?.kind === 'live') actors.retireActorIn(key, frontierOf(next).seen.keys())
     const before = recordOf(reading)
+    // `restoreIdleTimeout` changes nothing. It returns a deadline if the merge has overwritten a timeout of our app.
     if (before?.kind === 'live' && next?.kind === 'live' && restoreIdleTimeout(before.idle, next.idle, store.actor))
       this.#overwrittenDeadlines.set(key, before.idle)
     const committed = store.commitDecision(key, reading, decision, options)

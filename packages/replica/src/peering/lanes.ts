@@ -2,8 +2,9 @@
  * The queues between a link and its socket, for all messages that can be large or many (ADR 82).
  *
  * Written straight to the socket, a backlog would delay every logout behind it. So each kind of data has its own queue,
- * a *lane*: ends, awaited writes, answers, and bulk data. The `SendWindow` decides which lane may send its next frame,
- * and when. Small messages, such as questions, acknowledgements and heartbeats, use no lane, and so pass them all.
+ * a *lane*: ends of sessions, writes that wait for their quorum, answers to the peer's questions, and bulk data. The
+ * `SendWindow` decides which lane may send its next frame, and when. Small messages, such as questions,
+ * acknowledgements and heartbeats, use no lane, and so pass them all.
  *
  * To learn what is still in the network, the sender follows its data with a numbered *mark*, which the peer answers on
  * arrival. The bytes between two marks are a *flight*.

@@ -6,7 +6,7 @@
  * This file connects the parts that do the work, passes each message to its part, and sends the heartbeats:
  *
  *     Outbound      our feed, in order            ─┐
- *     Overtaking    ends and awaited writes        ├─▶ Lanes ─▶ the peer
+ *     Overtaking    logouts and quorum writes      ├─▶ Lanes ─▶ the peer
  *     RecordSupply  whole records, on request     ─┘
  *
  *     the peer ─┬─▶ Inbound        its feed, and our acknowledgements of it
@@ -380,23 +380,24 @@ export class Link {
   onFeedAdvanced(feed: FeedId): void {
     if (feed !== this.peer.feed) {
       this.#outbound.onFeedAdvanced(feed)
-      if (!this.peer.directFeeds.has(feed)) this.#acks.scheduleReport(false)
+      if (!this.peer.directFeeds.has(feed)) this.#acks.scheduleReport(/* isUrgent */ false)
     }
   }
 
   /** Called when another link has reported progress, which may have to be relayed to this peer. */
   relayProgress(): void {
-    this.#acks.scheduleReport(false)
+    this.#acks.scheduleReport(/* isUrgent */ false)
   }
 
   /**
    * Called when another link has opened, closed or stalled, which changes the feeds that we receive directly.
-   * @param mayHaveLostEntries true if this peer left out entries that were due over a link that is gone or stalled
+   * @param mustResend true to ask this peer for its feed again from our last acknowledgement. It may have left out
+   * entries that were due over a link that is now gone, stalled or paused
    */
-  linksChanged(mayHaveLostEntries: boolean): void {
+  linksChanged({ mustResend }: { readonly mustResend: boolean }): void {
     // This peer must relay our acks to the regions that we cannot reach directly.
-    this.#acks.scheduleReport(false)
-    if (mayHaveLostEntries) this.inbound.restart()
+    this.#acks.scheduleReport(/* isUrgent */ false)
+    if (mustResend) this.inbound.restart()
     else this.sendHeartbeat()
   }
 
@@ -404,7 +405,10 @@ export class Link {
     this.peer.directFeeds = new Set([this.peer.feed, ...linkedFeeds])
   }
 
-  /** Runs once in each heartbeat interval. It closes a link that is silent or no longer ours, and otherwise reports. */
+  /**
+   * Runs once in each heartbeat interval. It closes the link if the peer is silent, or if this process may have lost
+   * its shard. Otherwise, it sends a heartbeat.
+   */
   #heartbeatTick(): void {
     const { heartbeatMs, linkTimeoutMs, isOwner } = this.#context.settings
     if (this.#isClosed) return

@@ -103,7 +103,7 @@ export class Links implements LinkHost<Link> {
     for (const link of changed) link.inbound.setPaused(paused.has(link))
     // The other peers may have left out entries that were due over a link that is now paused.
     const hasNewPause = changed.some((link) => paused.has(link))
-    for (const link of links) link.linksChanged(hasNewPause || changed.includes(link))
+    for (const link of links) link.linksChanged({ mustResend: hasNewPause || changed.includes(link) })
   }
 
   onFullyReceived(link: Link): void {
@@ -259,7 +259,7 @@ export class Links implements LinkHost<Link> {
       if (laterCommits < 0 && store.pendingCommits > 0) return false
       return [...this].every((link) => !link.isLive || link.status.unacked <= Math.max(0, laterCommits))
     }
-    while (!isFlushed() && clock.monotonic() < deadline) await sleep(clock, FLUSH_POLL_MS, true)
+    while (!isFlushed() && clock.monotonic() < deadline) await sleep(clock, FLUSH_POLL_MS, /* keepsAlive */ true)
   }
 
   async close(): Promise<void> {
@@ -335,6 +335,7 @@ export class Links implements LinkHost<Link> {
     // Not a failure: both sides dialed at once, or the process behind an existing link is still being probed.
     if (code === 'LINK_DUPLICATE') return
     const failureCode = code ?? (isDialed ? 'LINK_UNREACHABLE' : undefined)
+    // An incoming connection that merely closes, such as a port scan, is no failure of a link.
     if (failureCode === undefined || (failureCode === 'LINK_CLOSED' && !isDialed)) return
     // Emit a fault for differing options only once, because every further dial fails in the same way.
     const isRepeated = this.#history.of(region).lastError?.code === failureCode
@@ -412,7 +413,7 @@ export class Links implements LinkHost<Link> {
     }
     this.#chooseSources()
     const hasFeedChanged = current !== undefined && current.peer.feed !== link.peer.feed
-    for (const other of this.#links.values()) if (other !== link) other.linksChanged(hasFeedChanged)
+    for (const other of this.#links.values()) if (other !== link) other.linksChanged({ mustResend: hasFeedChanged })
     return link
   }
 
@@ -424,12 +425,13 @@ export class Links implements LinkHost<Link> {
     if (this.#links.get(region) !== link) return
     this.#links.delete(region)
     this.#chooseSources()
-    for (const other of this.#links.values()) other.linksChanged(true)
+    for (const other of this.#links.values()) other.linksChanged({ mustResend: true })
     const { reason } = this.#recordFailure({ region, code, fault, why })
     this.standings.onLinkLost(link)
     this.#onChange({ region, state: 'down', ...(code && { code }), reason, why })
     // Keep the backoff for a link that fails at once, for example because of a full disk, or it would be redialed in a
     // tight loop.
-    this.#dialers.onLinkLost(region, link.heartbeat.ageMs >= STEADY_LINK_MS && code !== 'LINK_VERSION')
+    const wasSteady = link.heartbeat.ageMs >= STEADY_LINK_MS && code !== 'LINK_VERSION'
+    this.#dialers.onLinkLost(region, wasSteady)
   }
 }

@@ -40,7 +40,9 @@ export interface OutboundOptions {
   readonly backlog: Backlog
   /** Where the peer's hello asks us to begin. */
   readonly start: FeedRequest
-  /** Returns true while other bulk data goes first: the ends of the backlog, or records that the peer waits for. */
+  /**
+   * Returns true while other bulk data goes first: the backlog's ends of sessions, or records that the peer waits for.
+   */
   readonly mustYield: () => boolean
   /** Called when {@link Outbound.isLive} has changed, and when it is first known. */
   readonly onStateChange: () => void
@@ -335,14 +337,15 @@ export class Outbound {
   }
 
   /**
-   * True if the journal lacks the next commits, or if they have changed a few records so often that those are smaller.
+   * True if the feed must be sent as a scan: one is unfinished, the peer has nothing yet, or the journal lacks the next
+   * commits. Also true if the commits have changed a few records so often that those records are smaller.
    */
   get #needsScan(): boolean {
     const { feedLog, index } = this.#context.store
     const logged = feedLog.sizeAfter(this.#position)
     if (this.#isInScan || this.#position === 0 || logged === undefined) return true
     if (logged.bytes <= SMALL_BACKLOG_BYTES) return false
-    // The size of records is a rough average, so a scan must win clearly.
+    // The size of records is a rough average, so a scan is chosen only if it seems less than half as large.
     return 2 * index.snapshotFeed(this.#position).length * feedLog.recordBytes < logged.bytes
   }
 
@@ -428,6 +431,8 @@ export class Outbound {
 
   /**
    * Sends the collected items as the segment that ends at the position.
+   * @param mode `live` for deltas, or `prompt` if a write waits for the ack. `catchup` for a part of a scan, and
+   * `caughtup` for its last part
    * @param vectorAtPosition our progress on other feeds when the position was the end of the feed, if it was saved
    */
   #sendSegment(mode: Segment['mode'], vectorAtPosition: readonly VectorEntry[] = []): void {

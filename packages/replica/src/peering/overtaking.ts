@@ -1,9 +1,11 @@
 /**
- * Sends ends and awaited writes *ahead* of a link's backlog (ADR 82).
+ * Sends two kinds of commits *ahead* of a link's backlog (ADR 82): the *ends* of sessions, such as logouts, and
+ * *awaited writes*, whose callers wait for the peer's confirmation.
  *
- * The feed travels in order, so on a link that is a minute behind, a logout or a write at `majority` would take a
- * minute. Sent ahead, it takes a round trip. That needs no new rule, because records merge in any order and any number
- * of times. The commits still follow in their segments, and only those are acknowledged in the vector.
+ * The feed (this replica's numbered writes) travels in order, so on a link that is a minute behind, a logout or a write
+ * at `majority` would take a minute. Sent ahead, it takes a round trip. That needs no new rule, because records merge
+ * in any order and any number of times. The commits still follow in their order, and only then does the peer count them
+ * as a part of the feed that it has.
  *
  * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting.
  */
@@ -120,7 +122,7 @@ export class Overtaking {
     this.#earlierEnds = new EndRange(after)
     // A backlog that fits into the first window arrives as fast as its ends would, so they stay in their order.
     const isSmall = store.tail.covers(from) && backlog.bytesAfter(from) < MIN_WINDOW_BYTES
-    if (!isSmall) this.#earlierEnds.list(store, 0)
+    if (!isSmall) this.#earlierEnds.list(store, /* acked */ 0)
     this.#headAtOpening = this.#earlierEnds.listedThrough
     this.#freshEnds = new EndRange(this.#headAtOpening)
   }

@@ -179,7 +179,10 @@ export class ReplicationProgress {
     return this.#holders.get(feed)?.region
   }
 
-  /** Returns the sequence through which a peer has a feed. */
+  /**
+   * Returns the sequence through which a peer has a feed.
+   * @param holder the peer, identified by its own feed
+   */
   ackedBy(holder: FeedId, feed: FeedId): number {
     return this.#holders.get(holder)?.vector.get(feed) ?? 0
   }
@@ -209,6 +212,8 @@ export class ReplicationProgress {
 
 /** The longest delay of an acknowledgement that no write is waiting for. */
 const ACK_DELAY_MS = 20
+/** Bounds the sent reports that are remembered, for each feed that a vector may have. Forgetting only repeats some. */
+const REPORTS_PER_FEED = 8
 
 interface AckContext extends ReplicaContext {
   readonly progress: ReplicationProgress
@@ -246,7 +251,7 @@ export class AckReporter {
       this.#reported.set(reportKey, entry.through)
       holdings.push(entry)
     }
-    if (this.#reported.size > 8 * settings.limits.maxVectorFeeds) this.#reported.clear()
+    if (this.#reported.size > REPORTS_PER_FEED * settings.limits.maxVectorFeeds) this.#reported.clear()
     if (holdings.length > 0) this.#link.send({ type: 'acks', holdings })
   }
 

@@ -76,7 +76,7 @@ export class SideMessages {
           .catch(onError)
         break
       case 'want':
-        supply.add(message.keys, true)
+        supply.add(message.keys, /* isRequested */ true)
         break
       case 'records':
         this.#mergeRecords(message).catch(onError)
@@ -136,7 +136,7 @@ export class SideMessages {
     totals.repaired.digest += keys.length
     for (let start = 0; start < keys.length; start += keysPerFrame)
       link.send({ type: 'want', keys: keys.slice(start, start + keysPerFrame) }, 'bulk')
-    supply.add(keys, false)
+    supply.add(keys, /* isRequested */ false)
   }
 
   /** Merges whole records from the peer, and then releases the acknowledgements that waited for them. */

@@ -1,10 +1,14 @@
 /**
- * Decides from which peers a replica copies the past. Every peer has all sessions, so a new region that took each feed
- * from its beginning would get every session from each of them.
+ * Decides from which peers a replica copies the past. Each peer sends its *feed* (its numbered writes), which includes
+ * the writes that it got from others. So a new region that took each feed from its beginning would get every session
+ * from each peer.
  *
- * So a link is *paused* if we have nothing of its feed, and another linked peer, its *source*, has a part of it. The
- * paused peer counts as unlinked, which makes the source relay its writes, and report how far they reach (`holds`). The
- * link then continues from there, with deltas. Its ends, answers and awaited writes arrive in the meantime, too.
+ * Therefore a link is *paused* if we have nothing of its feed, and another linked peer, its *source*, has a part of it.
+ * We tell the source that we have no link to the paused peer. The source then relays that peer's writes, and says up to
+ * which sequence of its feed they reach. The paused link continues from that sequence, with deltas.
+ *
+ * A pause stops only the feed. The paused peer still answers our questions, and sends its logouts and the writes that
+ * wait for our confirmation (`overtaking.ts`).
  */
 import type { FeedId } from '@sojourn/core/internal'
 import type { ReplicationProgress } from './replication-progress.js'
@@ -29,7 +33,9 @@ export const linksToPause = <Link extends SourceCandidate>(
   const sources: Link[] = []
   const paused: Link[] = []
   for (const link of links.toSorted((a, b) => progress.scannedThrough(b.feed) - progress.scannedThrough(a.feed))) {
-    const hasSource = sources.some((source) => !source.isStalled && progress.ackedBy(source.feed, link.feed) > 0)
+    // A peer is identified by its own feed, so this asks how much of the link's feed the source has.
+    const hasPartOfFeed = (source: Link) => progress.ackedBy(/* holder */ source.feed, link.feed) > 0
+    const hasSource = sources.some((source) => !source.isStalled && hasPartOfFeed(source))
     if (link.canPause && hasSource && progress.through(link.feed) === 0) paused.push(link)
     else sources.push(link)
   }

@@ -1,9 +1,9 @@
 /**
  * Detects a hanging peer before its link times out, so that it does not block the quorums of other regions.
  *
- * For example, `us` leaves out the writes of `ap`, because we get them directly. If `ap` hangs, we cannot acknowledge
- * the later writes of `us`, even for a quorum that does not need `ap`. So we mark `ap` as *stalled* and announce it as
- * unlinked, which makes `us` send those writes itself.
+ * For example, peer A does not relay the writes of peer B, because we get them from B directly. If B hangs, we cannot
+ * acknowledge the later writes of A, even for a quorum that does not need B. So we mark B as *stalled* and announce it
+ * as unlinked, which makes A send those writes itself.
  */
 import type { Timer } from '@sojourn/core/internal'
 import type { ReplicaContext } from '../context.js'
@@ -77,7 +77,7 @@ export class StallDetector {
     if (blockedAcks.length === 0) return
     for (const { blocker } of blockedAcks) this.#stalled.set(blocker, clock.monotonic())
     const blockedLinks = new Set(blockedAcks.map(({ link }) => link))
-    for (const link of links) link.linksChanged(blockedLinks.has(link))
+    for (const link of links) link.linksChanged({ mustResend: blockedLinks.has(link) })
   }
 
   /**
@@ -89,7 +89,7 @@ export class StallDetector {
     const { clock, settings, links } = this.#context
     if (stalledAt === undefined || clock.monotonic() - stalledAt < settings.linkTimeoutMs) return
     this.#stalled.delete(link)
-    for (const other of links) if (other !== link) other.linksChanged(false)
+    for (const other of links) if (other !== link) other.linksChanged({ mustResend: false })
   }
 
   forget(link: Link): void {

@@ -1,9 +1,9 @@
 /**
  * Knows whether this replica is behind its peers (ADR 9).
  *
- * A replica answers from its own store. After a start or a cut, that store may lack logouts, and an open link alone
- * does not say when they have arrived. But waiting for every peer would let one region's failure stop all others. So
- * the replica has one of three *standings* with each peer:
+ * A replica answers from its own store. After a start or a *cut* (the loss of a link), that store may lack logouts, and
+ * an open link alone does not say when they have arrived. But waiting for every peer would let one region's failure
+ * stop all others. So the replica has one of three *standings* with each peer:
  *
  * - `level`: it has what the peer announced when their link opened.
  * - `behind`: after a start, a pause of the process or a gap in the link, until it is level again.
@@ -69,7 +69,7 @@ interface PeerState {
   unlinkedSince: number
   /** True once the replica has been level with the peer, since the start. */
   wasLevel: boolean
-  /** Until then: the head that the peer has last announced. It is kept when its link is lost. */
+  /** Until then: the head (the last sequence of its feed) that the peer has announced. It outlives the link. */
   announcement: Link['peerHead'] | undefined
   /** The number of our commits when the first link opened. Undefined until then. */
   ownHeadAtFirstLink: number | undefined
@@ -99,7 +99,7 @@ export class Standings {
   linksOpened = 0
   /** Wakes the calls that wait for a link. */
   readonly #waiters = new Set<() => void>()
-  /** Caches {@link isSettled}, which only a new link or a pause can end. */
+  /** Caches {@link isSettled}. Once that is true, only a new link, a pause or a failure of the storage can end it. */
   #isSettled = false
   /** True once the start is over. See {@link isCaughtUp}. */
   #hasCaughtUp = false
@@ -379,10 +379,11 @@ export class Standings {
   }
 
   /**
-   * True while this replica has never been filled, and must wait for this peer's sessions. If neither of two regions
-   * has been filled, only the one with fewer commits waits, or each would wait for the other.
+   * True while this replica has never been *filled* (has never received the sessions of any peer), and must wait for
+   * this peer's. If neither of two regions has been filled, only the one with fewer commits waits, or each would wait
+   * for the other.
    */
-  #isFilledBy(peer: PeerState): boolean {
+  #awaitsFillingBy(peer: PeerState): boolean {
     if (this.#context.settings.wasFilling?.())
       return [...this.#peers.values()].every((each) => !this.#review(each).wasLevel)
     this.#hasBeenFilled ||= this.#hasSource
@@ -391,7 +392,7 @@ export class Standings {
 
   /** True while this replica has never been filled, and knows that a peer has more. */
   get isFilling(): boolean {
-    return [...this.#peers.values()].some((peer) => this.#isFilledBy(peer))
+    return [...this.#peers.values()].some((peer) => this.#awaitsFillingBy(peer))
   }
 
   /**
@@ -399,7 +400,7 @@ export class Standings {
    * and is not level yet, or evidently runs but refuses the link.
    */
   #isAwaited(region: string, peer: PeerState): boolean {
-    if (this.#isFilledBy(peer)) return true
+    if (this.#awaitsFillingBy(peer)) return true
     if (this.#hasCaughtUp || this.#review(peer).wasLevel) return false
     if (peer.ownHeadAtFirstLink !== undefined && this.#standingOf(peer) === 'behind') return true
     // Only the sessions of another peer can stand in for those of one that refuses us.

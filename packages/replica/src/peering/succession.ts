@@ -1,6 +1,6 @@
 /**
  * Decides whether this *incarnation* (one run of a store) directly follows the last one that wrote. Only then may it
- * reuse that incarnation's actors (see `Actors`).
+ * reuse that incarnation's actors, the ids under which it wrote to records (see `Actors`).
  *
  * A disk that was rolled back to a snapshot knows nothing of later incarnations, but the peers do. Each incarnation has
  * its own *feed* of writes, and a peer's hello lists the feeds that it has (its *vector*). A peer drops a feed from

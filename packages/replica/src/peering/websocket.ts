@@ -66,8 +66,9 @@ const OPTION_TABLE = optionTable<WebSocketOptions>({
 /**
  * Creates a transport that uses the ws library.
  * @example
- * const ports = { transport: webSocketTransport(systemClock, { createServer: () => https.createServer({ cert, key }) })
- * } await openReplica({ region: 'eu', location: './data/eu', listen: { port: 7101 }, peers, secret, ports })
+ * const transport = webSocketTransport(systemClock, { createServer: () => https.createServer({ cert, key }) })
+ * const ports = { transport }
+ * await openReplica({ region: 'eu', location: './data/eu', listen: { port: 7101 }, peers, secret, ports })
  * @throws INVALID_OPTION
  */
 export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {}): Transport => {

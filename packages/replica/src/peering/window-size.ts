@@ -7,9 +7,9 @@
  * that, and shrinks while it is longer. FAST TCP has the same rule.
  *
  * The round trip of the empty network is the shortest one lately. It must be measured again, because routes change, but
- * a sender cannot empty the network alone. It would take the queue of the other processes for distance, add its own,
- * and they would do the same, without end. So all senders pause at the same moments, which they take from the wall
- * clock.
+ * a sender cannot empty the network alone. It would mistake the queue of the other processes for a longer route, and
+ * add its own queue to it. They would do the same, without end. So all senders pause at the same moments, which they
+ * take from the wall clock.
  */
 import type { Clock } from '@sojourn/core/internal'
 

@@ -17,7 +17,10 @@ import { formatOpId, isInitialOp, isMap, liveOp, MapNode, NOTHING_OVERWRITTEN } 
 import { internSegment, segmentFault } from '../pointer.js'
 import { scalarFault } from '../value.js'
 import { DocumentCursor } from './cursor.js'
-import { HASH_BYTES, SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
+import { HASH_BYTES, SCALAR_HASH_BYTES, TIME_PREFIX, TYPE_CODE } from './layout.js'
+
+/** The largest time, before or after the epoch, that a `Date` can have. */
+const MAX_DATE_MS = 8.64e15
 
 /** Decodes a document that was validated before. Its nested maps are decoded on first access. */
 export const decodeDocument = (bytes: Uint8Array): FoldedDocument =>
@@ -82,7 +85,10 @@ const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: Act
 /** The index of each actor in the table. */
 type ActorIndexes = ReadonlyMap<ActorId, number>
 
-/** Reads a document, and validates it unless `trusted` is given: a cursor on the same, already validated bytes. */
+/**
+ * Reads a document, and validates it unless `trusted` is given.
+ * @param trusted a cursor on the same bytes, if they were validated before
+ */
 export const readDocument = (reader: ByteReader, maxKeyBytes: number, trusted?: DocumentCursor): FoldedDocument => {
   const { actors, seen, heads } = readFrontier(reader)
   const context: DecodeContext = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
@@ -140,8 +146,9 @@ class EncodedNode extends MapNode {
     cursor.latestTime = 0
     let fields = cursor.uint()
     let position: string | undefined
-    // Every read of a list sorts its elements, so the position is decoded now if this looks like an element.
-    if (fields === 2 && cursor.isAtSingleOpField(POSITION) && cursor.skipToValue() === SCALAR.text) {
+    // Every read of a list sorts its elements, so the position is decoded now if this map looks like an element: it has
+    // exactly two fields, the position and then the value.
+    if (fields === 2 && cursor.isAtSingleOpField(POSITION) && cursor.skipToValue() === TYPE_CODE.text) {
       reader.skip(cursor.at - reader.offset)
       position = reader.text(reader.left)
       cursor.at = reader.offset
@@ -309,7 +316,7 @@ export const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes,
  * @param laterOps the number of operations that follow the map's own in the change that created it
  */
 export const writeMapHeader = (out: ByteWriter, isFresh: boolean, laterOps: number, overwritten: SummaryMap): void =>
-  writeInitialValues(out.u8(SCALAR.map).u8(Number(isFresh)).uint(laterOps), overwritten)
+  writeInitialValues(out.u8(TYPE_CODE.map).u8(Number(isFresh)).uint(laterOps), overwritten)
 
 /**
  * Reads an operation with its value.
@@ -324,6 +331,7 @@ const readOp = (reader: ByteReader, context: DecodeContext, enclosing: Enclosing
   if (counter <= enclosing.counter) reader.fail('an operation is not later than the map that it is in')
   if (counter > maxOp) reader.fail('an operation is ahead of its actor')
   let type = reader.u8()
+  // An operation without a time of its own has the map's time if it came with the map, and otherwise none (0).
   let time = actor === enclosing.actor && counter <= enclosing.end ? enclosing.time : 0
   if (type === TIME_PREFIX) {
     const impliedTime = time
@@ -331,7 +339,7 @@ const readOp = (reader: ByteReader, context: DecodeContext, enclosing: Enclosing
     if (time === impliedTime) reader.fail('a time is not in its own form')
     type = reader.u8()
   }
-  if (type === SCALAR.map) {
+  if (type === TYPE_CODE.map) {
     // If adding the id does not grow the set, the map has occurred before.
     if (context.maps && context.maps.size === context.maps.add(formatOpId({ counter, actor })).size)
       reader.fail('a map appears twice')
@@ -389,37 +397,37 @@ const readInitialValues = (reader: ByteReader, context: DecodeContext, depth: nu
 }
 
 export const writeScalar = (out: ByteWriter, value: Scalar): void => {
-  if (value === null) out.u8(SCALAR.null)
-  else if (typeof value === 'boolean') out.u8(value ? SCALAR.true : SCALAR.false)
-  else if (typeof value === 'string') out.u8(SCALAR.text).text(value)
-  else if (value instanceof Date) out.u8(SCALAR.date).int(value.getTime())
-  else if (value instanceof Uint8Array) out.u8(SCALAR.bytes).bytes(value)
-  else if (isInteger(value)) out.u8(SCALAR.integer).int(value)
-  else out.u8(SCALAR.float).f64(value)
+  if (value === null) out.u8(TYPE_CODE.null)
+  else if (typeof value === 'boolean') out.u8(value ? TYPE_CODE.true : TYPE_CODE.false)
+  else if (typeof value === 'string') out.u8(TYPE_CODE.text).text(value)
+  else if (value instanceof Date) out.u8(TYPE_CODE.date).int(value.getTime())
+  else if (value instanceof Uint8Array) out.u8(TYPE_CODE.bytes).bytes(value)
+  else if (isInteger(value)) out.u8(TYPE_CODE.integer).int(value)
+  else out.u8(TYPE_CODE.float).f64(value)
 }
 
 /** Reads a value other than a map. It refuses what no write produces, such as an integer stored as a float. */
 const readScalar = (reader: ByteReader, type: number, { trusted, isDiscarded }: DecodeContext): Scalar => {
   switch (type) {
-    case SCALAR.null:
+    case TYPE_CODE.null:
       return null
-    case SCALAR.false:
+    case TYPE_CODE.false:
       return false
-    case SCALAR.true:
+    case TYPE_CODE.true:
       return true
-    case SCALAR.text:
+    case TYPE_CODE.text:
       return isDiscarded ? reader.skipText() : reader.text(reader.left)
-    case SCALAR.integer:
+    case TYPE_CODE.integer:
       return reader.int()
-    case SCALAR.float: {
+    case TYPE_CODE.float: {
       const value = reader.f64()
       return Number.isFinite(value) && !isInteger(value) ? value : reader.fail('a number is not in its own form')
     }
-    case SCALAR.date: {
+    case TYPE_CODE.date: {
       const ms = reader.int()
-      return Math.abs(ms) <= 8.64e15 ? new Date(ms) : reader.fail('a date is out of range')
+      return Math.abs(ms) <= MAX_DATE_MS ? new Date(ms) : reader.fail('a date is out of range')
     }
-    case SCALAR.bytes: {
+    case TYPE_CODE.bytes: {
       const view = reader.bytes(reader.left)
       const bytes = isDiscarded ? view : new Uint8Array(view)
       const fault = trusted ? undefined : scalarFault(bytes)

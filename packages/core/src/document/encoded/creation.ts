@@ -81,7 +81,7 @@ const writeFields = (map: ContentMap, previousCounter: number, end: number, time
     writer.text(key).u8(1).u8(0).uint(++counter)
     if (time) writer.u8(TIME_PREFIX).uint(time)
     if (isContentMap(value)) {
-      writeMapHeader(writer, true, end - counter, NOTHING_OVERWRITTEN)
+      writeMapHeader(writer, /* isFresh */ true, end - counter, NOTHING_OVERWRITTEN)
       counter = writeFields(value, counter, end)
     } else {
       writeScalar(writer, value)

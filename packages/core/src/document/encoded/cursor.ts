@@ -7,7 +7,7 @@
  */
 
 import { hexAt } from '../../encoding/hex.js'
-import { SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
+import { SCALAR_HASH_BYTES, TIME_PREFIX, TYPE_CODE } from './layout.js'
 
 /**
  * Thrown inside a fast path when it meets a case that it does not handle. The fast path's entry catches it, and the
@@ -110,6 +110,7 @@ export class DocumentCursor {
   /** True if the next field has this one-letter key and exactly one operation. */
   isAtSingleOpField(key: string): boolean {
     const { bytes, at } = this
+    // The three bytes are the key's length, the key, and the count of operations.
     return bytes[at] === 1 && bytes[at + 1] === key.charCodeAt(0) && bytes[at + 2] === 1
   }
 
@@ -136,7 +137,7 @@ export class DocumentCursor {
 
   /** Skips the value that follows a type. */
   skipValue(type: number): void {
-    if (type === SCALAR.map) this.enterMap()
+    if (type === TYPE_CODE.map) this.enterMap()
     this.skipContent(type)
   }
 
@@ -151,11 +152,11 @@ export class DocumentCursor {
 
   /** Skips a scalar, or the fields of a map. */
   skipContent(type: number): void {
-    if (type === SCALAR.text || type === SCALAR.bytes) this.skipBytes()
-    else if (type === SCALAR.map) this.skipFields()
-    else if (type === SCALAR.date) this.#skipInt()
-    else if (type === SCALAR.float) this.at += FLOAT_BYTES
-    else if (type === SCALAR.integer) {
+    if (type === TYPE_CODE.text || type === TYPE_CODE.bytes) this.skipBytes()
+    else if (type === TYPE_CODE.map) this.skipFields()
+    else if (type === TYPE_CODE.date) this.#skipInt()
+    else if (type === TYPE_CODE.float) this.at += FLOAT_BYTES
+    else if (type === TYPE_CODE.integer) {
       // The value, then an actor and a sum for each writer that has incremented it.
       this.#skipInt()
       for (let count = this.count(); count > 0; count--) {

@@ -22,7 +22,7 @@ import { type Content, type Data, isContentMap, type Value } from '../value.js'
 import { valueIn } from '../view.js'
 import { decodeMapAt, writeInitialValues, writeOp } from './codec.js'
 import { NOT_IN_PLACE, orGiveUp } from './cursor.js'
-import { SCALAR } from './layout.js'
+import { TYPE_CODE } from './layout.js'
 import { maxOpOf, type Patch, type Preamble, patchBytes, readPreamble, type SplicedEdits, spliceOps } from './splice.js'
 import { isAscii, isOnPath, keyEquals, targetOf, walkTargets } from './targets.js'
 
@@ -54,7 +54,7 @@ class EncodedMap {
 
   constructor(preamble: Preamble, map: EncodedOp) {
     const { cursor } = preamble
-    orGiveUp(map.type === SCALAR.map)
+    orGiveUp(map.type === TYPE_CODE.map)
     this.id = { counter: map.counter, actor: map.actor }
     this.#map = map
     this.#preamble = preamble
@@ -117,8 +117,8 @@ const readOp = ({ cursor, actors }: Preamble): EncodedOp => {
   const counter = cursor.uint()
   const type = cursor.type()
   // In a map's value, the overwritten initial values follow the flag `isFresh` and one number.
-  const overwrittenAt = type === SCALAR.map ? afterUint(cursor.bytes, cursor.at + 1) : 0
-  const end = type === SCALAR.map ? counter + cursor.enterMap() : counter
+  const overwrittenAt = type === TYPE_CODE.map ? afterUint(cursor.bytes, cursor.at + 1) : 0
+  const end = type === TYPE_CODE.map ? counter + cursor.enterMap() : counter
   return { actor, counter, at, type, contentAt: cursor.at, end, overwrittenAt }
 }
 
@@ -135,10 +135,11 @@ const findList = (preamble: Preamble, { within }: ListEdit, path: readonly strin
   orGiveUp(!map || (map.hasNoRivals && (within?.({ counter: map.counter, actor: actors[map.actor]!.id }) ?? true)))
   cursor.at = opsAt
   const first = readOp(preamble)
-  // A converted array keeps its operation, before that of its list.
+  // An array that was converted to a list (ADR 46) has two operations: the array's own, and then the list's.
   if (count > 1) cursor.skipContent(first.type)
   const list = count === 1 ? first : readOp(preamble)
-  return orGiveUp((count === 1 || (count === 2 && isConversion(list) && !isConversion(first))) && list)
+  const isConvertedArray = count === 2 && isConversion(list) && !isConversion(first)
+  return orGiveUp((count === 1 || isConvertedArray) && list)
 }
 
 /**
@@ -161,6 +162,7 @@ const itemsOf = ({ elements, path, isDeclared }: ListEdit, oldCount: number) => 
     next++
     const [edit, other] = element.edits
     if (edit === undefined) continue
+    // The only edit of an element that is handled here assigns it as a whole, and has no part that merges.
     const isReplaced = edit.kind === 'set' && !edit.joins && !other && !isDeclared && edit.path === `${path}/${index}`
     written.set(index, orGiveUp(isReplaced && edit).value)
   }
@@ -210,7 +212,7 @@ class ListChange {
     this.ops.push({ action: 'make', obj, key, pred })
     const registers = new Map<string, LiveOp[]>()
     for (const [name, value] of content) registers.set(name, [this.put(id, name, value)])
-    this.#nodes.push(new MapNode(registers, old === undefined, 0))
+    this.#nodes.push(new MapNode(registers, /* isFresh */ old === undefined, /* end, see `patches` */ 0))
     return liveOp(id.counter, id.actor, this.#nodes.at(-1)!, undefined, this.time)
   }
 
@@ -252,10 +254,13 @@ export const spliceList = (
 ): SplicedEdits | undefined => {
   const path = keysOf(edit.path)
   const was = path.reduce((value: unknown, key) => (value as Data | undefined)?.[key], data)
+  // The view must still have the very array that the caller has read, and that must be a list with ids for its
+  // elements.
   if (was !== edit.was || !Array.isArray(was) || elementIdsOf(was) === undefined) return undefined
   try {
     const preamble = readPreamble(document)
     const actorIds = preamble.actors.map(({ id }) => id)
+    // From this limit on, a new array inside an element must be written as a list, which only the general path does.
     orGiveUp(!hasMaxConversions(actorIds))
     const items = itemsOf(edit, was.length)
     const listOp = findList(preamble, edit, path)
@@ -317,7 +322,7 @@ const editItems = (
       if (from === undefined) return undefined
       if (!added.includes(index - 1) && !added.includes(index + 1)) return ''
       const position = elementAt(index).opOf(POSITION)
-      return contentOf(orGiveUp(position.type === SCALAR.text && position)).text(MAX_COUNTER)
+      return contentOf(orGiveUp(position.type === TYPE_CODE.text && position)).text(MAX_COUNTER)
     })
     const seed = seedOf(newIds, () => tokenOf(change.nextId))
     const positions = fillPositions(old, seed)

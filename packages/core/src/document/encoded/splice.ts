@@ -1,5 +1,7 @@
 /**
- * The fast path for common changes: sets a scalar or increments a counter directly in an encoded document (layout.ts).
+ * The fast path for common changes: sets a scalar or increments an integer directly in an encoded document (layout.ts).
+ *
+ * A *scalar* is any value other than a map. So an array is one, too, as long as it is stored as one value.
  *
  * Most writes change one or two small fields. The general path (mutate.ts, fold.ts) would decode the document, apply
  * the change in memory, and encode it again. A *splice* does this instead:
@@ -27,11 +29,11 @@ import { DocumentCursor } from './cursor.js'
 import { HASH_BYTES, TIME_PREFIX } from './layout.js'
 import {
   countAfter,
-  counterAt,
-  type EncodedCounter,
+  type EncodedInteger,
   type FieldTarget,
   findTargets,
   type InPlaceOp,
+  integerAt,
   isAscii,
   isOnPath,
   pathOf,
@@ -103,7 +105,7 @@ export const maxOpOf = (actors: readonly ActorRow[]): number => {
   return maxOp
 }
 
-/** Returns the new visible value of each field, or undefined if the change needs the general path. */
+/** Returns the new visible value of each field. Undefined if a sum may be inexact, which needs the general path. */
 const newFieldValues = (
   { cursor }: Preamble,
   targets: readonly FieldTarget[],
@@ -113,7 +115,7 @@ const newFieldValues = (
   for (let index = 0; index < targets.length; index++) {
     const { found, fields, key } = targets[index]!
     const { action, value } = ops[index]!
-    const newValue = action === 'set' ? value : countAfter(counterAt(cursor, found!), value)
+    const newValue = action === 'set' ? value : countAfter(integerAt(cursor, found!), value)
     if (newValue === undefined) return undefined
     const { map } = fields!
     sets[index] = { path: map ? [...pathOf(cursor.bytes, map), key] : [key], value: newValue }
@@ -150,7 +152,10 @@ export const spliceEdits = (
     const path = keysOf(edit.path)
     if (!isInPlaceEdit || !path.every(isAscii)) return undefined
     const isArray = edit.kind === 'set' && isArrayScalar(edit.value)
-    if (isArray && timeAfter && hasMaxConversions(actors.map(({ id }) => id))) return undefined
+    // A document that has converted many arrays to lists gets new arrays as lists at once, which only the general path
+    // can write. Lists need document format 2, and `timeAfter` is given only in that format.
+    const mustBeList = isArray && timeAfter !== undefined && hasMaxConversions(actors.map(({ id }) => id))
+    if (mustBeList) return undefined
     const action = edit.kind === 'set' ? 'set' : 'inc'
     targets[index] = targetOf(action, path[path.length - 1]!, (map) => isOnPath(cursor.bytes, map, path))
   }
@@ -251,7 +256,11 @@ const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: C
  * Receives the new documents. Its blocks are large, so that even a session with tokens needs no allocation of its own.
  */
 const documentWriter = new ByteWriter(8 * BLOCK_BYTES)
-/** Collects the new bytes of the current splice. Splices are synchronous, so all can share it. */
+/**
+ * Scratch space for the new bytes of the current splice, shared so that a write allocates no buffer. That is safe
+ * because a splice is synchronous, and clears it first. Write to it only inside a {@link PatchesFor} callback, as
+ * `list-splice.ts` does.
+ */
 export const patchBytes = new ByteWriter(256)
 
 /** Replaces the document's bytes `from`..`to` with the bytes `start`..`end` of `patchBytes`. */
@@ -304,7 +313,7 @@ const patchesOf = (
     const { countAt, firstAt, count, endAt } = fields!
     let start = patchBytes.length
     let from = found?.opsAt ?? endAt
-    if (action === 'inc') from = patchIncrements(counterAt(cursor, found!), actorIndex, value)
+    if (action === 'inc') from = patchIncrements(integerAt(cursor, found!), actorIndex, value)
     else {
       if (!found) {
         // A new field: raise the map's field count, and append the key with one operation at the end of the map.
@@ -325,9 +334,9 @@ const patchesOf = (
 }
 
 /**
- * Writes a counter's increments, with a new one, to `patchBytes`. Returns the offset of the old ones in the document.
+ * Writes an integer's increments, with a new one, to `patchBytes`. Returns the offset of the old ones in the document.
  */
-const patchIncrements = ({ increments, incrementsAt }: EncodedCounter, actorIndex: number, by: number): number => {
+const patchIncrements = ({ increments, incrementsAt }: EncodedInteger, actorIndex: number, by: number): number => {
   increments.set(actorIndex, (increments.get(actorIndex) ?? 0) + by)
   patchBytes.uint(increments.size)
   for (const [actor, sum] of increments) patchBytes.uint(actor).int(sum)

@@ -8,7 +8,7 @@
 import type { Op } from '../automerge/op.js'
 import { TAG_LIST, TAG_WHOLE } from '../value.js'
 import type { DocumentCursor } from './cursor.js'
-import { SCALAR } from './layout.js'
+import { TYPE_CODE } from './layout.js'
 
 /** A map on the path to a field. `counter` and `actor` name the operation that created it. */
 interface MapPosition {
@@ -100,11 +100,11 @@ const walkField = (cursor: DocumentCursor, targets: readonly FieldTarget[], map:
     actor = cursor.uint()
     counter = cursor.uint()
     type = cursor.type()
-    if (type === SCALAR.bytes) {
+    if (type === TYPE_CODE.bytes) {
       const tag = cursor.skipTagged()
       if (tag === TAG_WHOLE) return false
       if (tag === TAG_LIST && map) map.isList = true
-    } else if (type === SCALAR.map && !map?.isList) {
+    } else if (type === TYPE_CODE.map && !map?.isList) {
       const end = counter + cursor.enterMap()
       const hasNoRivals = count === 1 && map?.hasNoRivals !== false
       const depth = (map?.depth ?? 0) + 1
@@ -143,13 +143,12 @@ const canChangeInPlace = ({ action, found, fields }: FieldTarget): boolean => {
   if (map && !map.hasNoRivals) return false
   for (let ancestor = map; ancestor; ancestor = ancestor.parent) if (ancestor.isList) return false
   if (found === undefined) return action === 'set'
-  if (found.count !== 1 || found.type === SCALAR.map) return false
-  if (action === 'inc') return found.type === SCALAR.integer
+  if (found.count !== 1 || found.type === TYPE_CODE.map) return false
+  if (action === 'inc') return found.type === TYPE_CODE.integer
   const isInitialOp = map && map.actor === found.actor && found.counter > map.counter && found.counter <= map.end
   return !isInitialOp
 }
 
-/** True if all targets are different fields. That is so in every valid change, but a peer's is not checked yet. */
 /** True if all targets are different fields. Two patches of one field would overlap. */
 const areDistinct = (targets: readonly FieldTarget[]): boolean =>
   targets.every(({ key, fields }, index) =>
@@ -157,7 +156,7 @@ const areDistinct = (targets: readonly FieldTarget[]): boolean =>
   )
 
 /** An integer in an encoded document. */
-export interface EncodedCounter {
+export interface EncodedInteger {
   /** The value that was set. */
   readonly value: number
   /** The offset of the increments. */
@@ -167,7 +166,7 @@ export interface EncodedCounter {
 }
 
 /** Reads the integer in a field, with its increments. */
-export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): EncodedCounter => {
+export const integerAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): EncodedInteger => {
   cursor.at = opsAt
   cursor.enterOp()
   const value = cursor.int()
@@ -177,8 +176,8 @@ export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): Enc
   return { value, incrementsAt, increments }
 }
 
-/** Returns the value of a counter after an increment, or undefined if an intermediate sum may be inexact. */
-export const countAfter = ({ value, increments }: EncodedCounter, by: number): number | undefined => {
+/** Returns the value of an integer after an increment, or undefined if an intermediate sum may be inexact. */
+export const countAfter = ({ value, increments }: EncodedInteger, by: number): number | undefined => {
   let count = value + by
   let magnitude = Math.abs(value) + Math.abs(by)
   for (const sum of increments.values()) {

@@ -17,7 +17,6 @@ import { ACTOR_BYTES, type ActorId, type OpId } from '../automerge/op.js'
 import { DeferredValue, dataOfSlots } from '../deferred.js'
 import type { FoldedDocument } from '../fold.js'
 import { identifyElements, setIdentity } from '../identity.js'
-import { TAG_KEY } from '../live.js'
 import { type KeyOrder, keyOrderOf, SORTED } from '../order/key-order.js'
 import { inOrder } from '../order/shown-order.js'
 import { segmentFault } from '../pointer.js'
@@ -25,7 +24,7 @@ import { type Data, fromScalar, TAG_CONVERTED, TAG_LIST, type Value } from '../v
 import { materialize, View, valueIn } from '../view.js'
 import { readDocument } from './codec.js'
 import { DocumentCursor, NOT_IN_PLACE, orGiveUp } from './cursor.js'
-import { HASH_BYTES, SCALAR } from './layout.js'
+import { HASH_BYTES, TYPE_CODE } from './layout.js'
 import { keyEquals } from './targets.js'
 
 /**
@@ -149,7 +148,7 @@ class ViewReader extends DocumentCursor {
     const { bytes } = this
     const length = this.skipBytes()
     const at = this.at - length
-    orGiveUp(length > TAG_KEY.length)
+    orGiveUp(length > 0)
     let hash = length
     for (let index = Math.min(length, MAX_RECENT_KEY_BYTES); index-- > 0; ) hash = (hash * 31 + bytes[at + index]!) | 0
     hash &= recentKeys.length - 1
@@ -161,12 +160,12 @@ class ViewReader extends DocumentCursor {
     return key
   }
 
-  /** Reads a top-level scalar, and skips anything else. */
+  /** Reads a top-level field with one operation and a simple value. Skips a map, bytes, and concurrent values. */
   #scalarOrSkip(): Value | undefined {
     const { at } = this
     if (this.uint() === 1) {
       const type = this.enterOp()
-      if (type !== SCALAR.map && type !== SCALAR.bytes) return this.#scalar(type)
+      if (type !== TYPE_CODE.map && type !== TYPE_CODE.bytes) return this.#scalar(type)
     }
     this.at = at
     this.skipOps()
@@ -194,11 +193,11 @@ class ViewReader extends DocumentCursor {
     const count = this.uint()
     const id = this.#opId()
     const type = this.type()
-    if (count === 1 && type === SCALAR.map) return this.#map(id, order)
-    if (count === 1) return type === SCALAR.bytes ? this.#tagged(id, order) : this.#scalar(type)
-    orGiveUp(count === 2 && type === SCALAR.bytes && this.skipTagged() === TAG_CONVERTED)
+    if (count === 1 && type === TYPE_CODE.map) return this.#map(id, order)
+    if (count === 1) return type === TYPE_CODE.bytes ? this.#tagged(id, order) : this.#scalar(type)
+    orGiveUp(count === 2 && type === TYPE_CODE.bytes && this.skipTagged() === TAG_CONVERTED)
     const list = this.#opId()
-    orGiveUp(isConversion(list) && list.counter === id.counter + 1 && this.type() === SCALAR.map)
+    orGiveUp(isConversion(list) && list.counter === id.counter + 1 && this.type() === TYPE_CODE.map)
     const array = this.#map(id, order)
     return orGiveUp(Array.isArray(array) && array)
   }
@@ -212,7 +211,8 @@ class ViewReader extends DocumentCursor {
   #map(id: OpId, order: KeyOrder): Value {
     this.enterMap()
     const count = this.count()
-    const isList = count > 0 && this.bytes[this.at] === TAG_KEY.length
+    // A field begins with the length of its key, and only the tag of a list has the empty key (`TAG_KEY`).
+    const isList = count > 0 && this.bytes[this.at] === 0
     // `common` is the order of keys that all values of this map share. Without one, a value's order depends on its
     // place in the map, which is known only after all keys or positions are read. The order is then applied afterwards.
     const { common } = order
@@ -224,14 +224,17 @@ class ViewReader extends DocumentCursor {
 
   /** Reads the tag and the `count` elements of a list (arrays/list.ts), and sorts them by their positions. */
   #list(count: number, inner: KeyOrder): Value[] {
-    orGiveUp(this.bytes[this.at + 1] === 1 && this.skipToValue() === SCALAR.bytes && this.skipTagged() === TAG_LIST)
+    // The tag's key is empty, so its count of operations directly follows the key's length.
+    const tagOpCount = this.bytes[this.at + 1]
+    orGiveUp(tagOpCount === 1 && this.skipToValue() === TYPE_CODE.bytes && this.skipTagged() === TAG_LIST)
     const elements = new Array<{ id: string; position: string; value: Value }>(count)
     let isSorted = true
     for (let index = 0; index < count; index++) {
+      // An element's key is its id. It has one operation: a map of two fields, the position and then the value.
       const id = orGiveUp(this.#text() || undefined)
-      orGiveUp(this.uint() === 1 && this.enterOp() === SCALAR.map)
+      orGiveUp(this.uint() === 1 && this.enterOp() === TYPE_CODE.map)
       this.enterMap()
-      orGiveUp(this.uint() === 2 && this.isAtSingleOpField(POSITION) && this.skipToValue() === SCALAR.text)
+      orGiveUp(this.uint() === 2 && this.isAtSingleOpField(POSITION) && this.skipToValue() === TYPE_CODE.text)
       const position = this.#text()
       orGiveUp(this.#key() === VALUE)
       elements[index] = { id, position, value: this.#register(inner) }
@@ -259,18 +262,18 @@ class ViewReader extends DocumentCursor {
 
   #scalar(type: number): Value {
     switch (type) {
-      case SCALAR.text:
+      case TYPE_CODE.text:
         return this.#text()
-      case SCALAR.integer:
-        return this.#counter()
-      case SCALAR.null:
+      case TYPE_CODE.integer:
+        return this.#integer()
+      case TYPE_CODE.null:
         return null
-      case SCALAR.false:
-      case SCALAR.true:
-        return type === SCALAR.true
-      case SCALAR.date:
+      case TYPE_CODE.false:
+      case TYPE_CODE.true:
+        return type === TYPE_CODE.true
+      case TYPE_CODE.date:
         return new Date(this.int())
-      case SCALAR.float:
+      case TYPE_CODE.float:
         this.skipContent(type)
         return this.#buffer.readDoubleLE(this.at - Float64Array.BYTES_PER_ELEMENT)
       default:
@@ -279,7 +282,7 @@ class ViewReader extends DocumentCursor {
   }
 
   /** Reads an integer, and adds all actors' increments to it. */
-  #counter(): number {
+  #integer(): number {
     let sum = this.int()
     for (let increments = this.count(); increments > 0; increments--) {
       this.uint()
