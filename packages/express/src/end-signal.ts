@@ -6,7 +6,7 @@ import { refuseOption } from '@sojourn/core/internal'
 import { BaseSession, type RequestSession, signalOf, type Watchable } from '@sojourn/middleware'
 import { requestOf } from './store/requests.js'
 import { SojournStore } from './store/sojourn-store.js'
-import { trackedSessionOf } from './store/tracker.js'
+import { trackedRequestOf } from './store/tracker.js'
 
 /**
  * Returns a signal that aborts within a second after the session has ended or expired, in any process or region. It is
@@ -29,7 +29,7 @@ const toWatchable = (session: object): Watchable | undefined => {
     const { sessions, settings, handle, request } = requestSession
     return { sessions, clock: settings.clock, handle, request }
   }
-  const tracked = trackedSessionOf(session)
+  const tracked = trackedRequestOf(session)
   // Fastify's request wraps that of Node.js.
   const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)
   if (tracked) {

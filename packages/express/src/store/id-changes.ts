@@ -2,7 +2,7 @@
  * Changes the id of an express-session request when its app logs a user in or out without calling `regenerate` or
  * `destroy`. That prevents session fixation.
  *
- * `TrackedSession.save` asks its `Saver` whether the data needs a new id, and then calls `changeRequestId`. The saver
+ * `TrackedRequest.save` asks its `Saver` whether the data needs a new id, and then calls `changeRequestId`. The saver
  * stores the session under that id. This file does only the part that express-session forces on a store:
  * - The id must come from the app's `genid`.
  * - The request and its session object must show it at once, because express-session may send the cookie before the

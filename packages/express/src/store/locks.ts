@@ -23,8 +23,8 @@ import { type LockOptions, readLockOptions, type StoreSettings } from '../option
 import { omitCookie } from './cookie-hooks.js'
 import { isFastifySession, requestOf } from './requests.js'
 import { withoutCookie } from './snapshot.js'
-import type { TrackedSession } from './tracked-session.js'
-import type { SessionTracker } from './tracker.js'
+import type { TrackedRequest } from './tracked-request.js'
+import type { RequestTracker } from './tracker.js'
 
 type Next = (error?: unknown) => void
 
@@ -51,13 +51,13 @@ const locksByStore = new WeakMap<object, StoreLocks>()
 export class StoreLocks {
   readonly #settings: StoreSettings
   readonly #requestLocks = new WeakMap<object, RequestLock>()
-  readonly #tracker: SessionTracker
+  readonly #tracker: RequestTracker
   /** Reads the session of the request that is entering express-session at this moment, under its lock. */
   #pendingRead: ((find: Find) => Promise<LockedRead>) | undefined
   /** The timeout for `withLock`, which is that of the last `store.lock` call. */
   #lockTimeout = readLockOptions({}).timeout
 
-  constructor(store: object, tracker: SessionTracker, settings: StoreSettings) {
+  constructor(store: object, tracker: RequestTracker, settings: StoreSettings) {
     locksByStore.set(store, this)
     this.#tracker = tracker
     this.#settings = settings
@@ -186,7 +186,7 @@ export class StoreLocks {
   async #refresh(
     request: object,
     session: SessionObject,
-    tracked: TrackedSession,
+    tracked: TrackedRequest,
     dropsEdits: boolean,
   ): Promise<boolean> {
     const found = await this.#readAgain(request, tracked)
@@ -205,7 +205,7 @@ export class StoreLocks {
   }
 
   /** Reads the stored session again. If it has ended, the response will not send its cookie. */
-  async #readAgain(request: object, { sid }: TrackedSession): Promise<Session | undefined> {
+  async #readAgain(request: object, { sid }: TrackedRequest): Promise<Session | undefined> {
     const found = await getSession(await this.#settings.source.get(), sid)
     if (found === undefined) omitCookie(request, sid)
     return found
@@ -219,7 +219,7 @@ export class StoreLocks {
   /** Runs a save under the lock of the session's request, if it has one. */
   saveUnderLock(
     session: object,
-    tracked: TrackedSession,
+    tracked: TrackedRequest,
     next: Data,
     save: () => MaybePromise<void>,
   ): MaybePromise<void> {

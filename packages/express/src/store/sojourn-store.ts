@@ -3,7 +3,7 @@
  * "express-session" also stands for the other two wherever they do the same.
  *
  * Their API saves whole sessions, so the last writer would win. This class instead finds what the request has read
- * (`tracker.ts`), and hands each save to the `Saver` of Sojourn's own middleware (`tracked-session.ts`), which writes
+ * (`tracker.ts`), and hands each save to the `Saver` of Sojourn's own middleware (`tracked-request.ts`), which writes
  * only the difference. The rest of this file translates between that API and the saver.
  */
 
@@ -45,8 +45,8 @@ import { isFastifySession, type KoaCall, koaContextIn, requestOf, type SessionRe
 import { createErrorReporter } from './save-failure.js'
 import { fillSession, hasOnlyCookie, snapshotOf } from './snapshot.js'
 import { corkForTick } from './socket-cork.js'
-import { TrackedSession } from './tracked-session.js'
-import { newResultObject, SessionTracker } from './tracker.js'
+import { TrackedRequest } from './tracked-request.js'
+import { newResultObject, RequestTracker } from './tracker.js'
 import { warnIfCookieNotSent } from './warnings.js'
 
 /** The argument after the id or data: a callback, or koa-session's `maxAge` or options. */
@@ -68,7 +68,7 @@ type GenerateSession = (request: Request) => void
 export class SojournStore extends session.Store {
   readonly #settings: StoreSettings
   readonly #delivery: ResultDelivery
-  readonly #tracker: SessionTracker
+  readonly #tracker: RequestTracker
   readonly #locks: StoreLocks
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
@@ -82,7 +82,7 @@ export class SojournStore extends session.Store {
     super()
     this.#settings = checkOptions(options)
     const { timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
-    this.#tracker = new SessionTracker(this.#settings)
+    this.#tracker = new RequestTracker(this.#settings)
     this.#locks = new StoreLocks(this, this.#tracker, this.#settings)
     this.#delivery = new ResultDelivery(clock, timeoutMs)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)
@@ -178,7 +178,7 @@ export class SojournStore extends session.Store {
     if (koaContext) this.#renewAtRequestStart(found)
     const sources = new Sources()
     const sessionData = fillSession(data, found.expiresAt, now, newResultObject(), sources.add)
-    this.#tracker.linkResult(sessionData, new TrackedSession(this.#tracker, sid, { data, sources }, found), koaContext)
+    this.#tracker.linkResult(sessionData, new TrackedRequest(this.#tracker, sid, { data, sources }, found), koaContext)
     return sessionData
   }
 
@@ -278,7 +278,7 @@ export class SojournStore extends session.Store {
   }
 
   /** Has the request's saver write the data under this id. */
-  #write({ saver }: TrackedSession, next: Snapshot, id: string, idleTimeoutMs: number | undefined): MaybePromise<void> {
+  #write({ saver }: TrackedRequest, next: Snapshot, id: string, idleTimeoutMs: number | undefined): MaybePromise<void> {
     saver.idleTimeout = idleTimeoutMs
     return andThen(saver.write(next, id, /* isLate */ false), () =>
       this.#restoreIdleTimeout(saver.live, next.data.cookie),
@@ -302,15 +302,15 @@ export class SojournStore extends session.Store {
   }
 
   /** Reads a session for a `touch` whose object does not come from `get`. Returns undefined if there is none. */
-  #readAnew(sid: string): MaybePromise<TrackedSession | undefined> {
+  #readAnew(sid: string): MaybePromise<TrackedRequest | undefined> {
     return andThen(
       getSession(this.#sessions, sid),
-      (found) => found && new TrackedSession(this.#tracker, sid, { ...NO_DATA, data: found.data }, found),
+      (found) => found && new TrackedRequest(this.#tracker, sid, { ...NO_DATA, data: found.data }, found),
     )
   }
 
   /** Renews a session that the request has not changed. A changed `cookie` object makes that a write. */
-  #renew(tracked: TrackedSession, data: SessionData, idleTimeout: number | undefined): MaybePromise<void> {
+  #renew(tracked: TrackedRequest, data: SessionData, idleTimeout: number | undefined): MaybePromise<void> {
     const { base, live } = tracked.saver
     if (live === undefined) return
     const cookie = toStoredCookie(data.cookie, base.data.cookie)
@@ -395,7 +395,7 @@ const dataOf = (legacy: object): Data => snapshotOf(legacy as SessionData).data
 const isExpired = (idleTimeoutMs: number | undefined): boolean => idleTimeoutMs !== undefined && idleTimeoutMs <= 0
 
 /** Returns true if the session object has a login or a logout that the app has not tried to save itself. */
-const hasUnsavedLoginChange = (session: object, { saver, settings, latestSaveData }: TrackedSession): boolean => {
+const hasUnsavedLoginChange = (session: object, { saver, settings, latestSaveData }: TrackedRequest): boolean => {
   const base = saver.base.data
   try {
     // Most requests keep their user, and need no snapshot.

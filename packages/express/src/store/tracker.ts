@@ -2,7 +2,7 @@
  * Finds the data that a request has read, so that `SojournStore` can save only the difference.
  *
  * The store's `set` receives just an id and an object, which is often the copy that express-session or its like has
- * made of the result of `get`. So this file links each result, and its copies, to the `TrackedSession` of that `get`.
+ * made of the result of `get`. So this file links each result, and its copies, to the `TrackedRequest` of that `get`.
  */
 
 import { ReturnedObject, type Session } from '@sojourn/core/internal'
@@ -10,37 +10,37 @@ import type { Snapshot } from '@sojourn/middleware'
 import type { StoreSettings } from '../options.js'
 import { PendingIds } from './id-changes.js'
 import { requestOf } from './requests.js'
-import { TrackedSession, type Tracker } from './tracked-session.js'
+import { TrackedRequest, type Tracker } from './tracked-request.js'
 
 /**
- * Attaches a tracked session to any object, as a private field. A WeakMap would keep requests in memory for longer (ADR
+ * Attaches a tracked request to any object, as a private field. A WeakMap would keep requests in memory for longer (ADR
  * 80).
  */
 class TrackedField extends ReturnedObject {
-  #tracked: TrackedSession
+  #tracked: TrackedRequest
 
-  private constructor(object: object, tracked: TrackedSession) {
+  private constructor(object: object, tracked: TrackedRequest) {
     super(object)
     this.#tracked = tracked
   }
 
-  static trackedOf(object: object): TrackedSession | undefined {
+  static trackedOf(object: object): TrackedRequest | undefined {
     return #tracked in object ? object.#tracked : undefined
   }
 
-  static attach(object: object, tracked: TrackedSession): void {
+  static attach(object: object, tracked: TrackedRequest): void {
     if (#tracked in object) object.#tracked = tracked
     else new TrackedField(object, tracked)
   }
 }
 
-/** Returns the tracked session that is attached to a session object, whichever store made it. */
-export const trackedSessionOf = (session: object): TrackedSession | undefined => TrackedField.trackedOf(session)
+/** Returns the tracked request that is attached to a session object, whichever store made it. */
+export const trackedRequestOf = (session: object): TrackedRequest | undefined => TrackedField.trackedOf(session)
 
 /**
  * The prototype of the objects that `get` returns. @fastify/session and koa-session copy a session together with its
  * inherited enumerable keys, and immediately call the copy's `toJSON` to detect later changes. So the copy inherits
- * this `toJSON`, which links it to the tracked session and then removes itself.
+ * this `toJSON`, which links it to the tracked request and then removes itself.
  */
 const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
   toJSON: {
@@ -55,8 +55,8 @@ const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
   },
 })
 
-/** Returns the temporary `toJSON` that links a copy of `result` to the tracked session at its first call. */
-const createLinkingToJson = (result: object, tracked: TrackedSession) =>
+/** Returns the temporary `toJSON` that links a copy of `result` to the tracked request at its first call. */
+const createLinkingToJson = (result: object, tracked: TrackedRequest) =>
   function toJSON(this: { toJSON?: () => object }): object {
     if (this === result) return this
     Reflect.deleteProperty(this, 'toJSON')
@@ -77,16 +77,16 @@ const createLinkingToJson = (result: object, tracked: TrackedSession) =>
 export const newResultObject = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
 
 /**
- * One store's tracked sessions. It finds that of a save by the saved object, by the context of a koa-session request,
+ * One store's tracked requests. It finds that of a save by the saved object, by the context of a koa-session request,
  * or by the session's cookie object (which a shallow copy shares). The id must match too, because a regenerated session
  * may carry objects of the previous one.
  */
-export class SessionTracker implements Tracker {
+export class RequestTracker implements Tracker {
   readonly settings: StoreSettings
   readonly pendingIds = new PendingIds()
-  /** The fallback for objects that already carry another store's tracked session, or are not extensible. */
-  readonly #byObject = new WeakMap<object, TrackedSession>()
-  readonly #byKoaContext = new WeakMap<object, Map<string, TrackedSession>>()
+  /** The fallback for objects that already carry another store's tracked request, or are not extensible. */
+  readonly #byObject = new WeakMap<object, TrackedRequest>()
+  readonly #byKoaContext = new WeakMap<object, Map<string, TrackedRequest>>()
   readonly #foundByRequest = new WeakMap<object, Session | undefined>()
 
   constructor(settings: StoreSettings) {
@@ -106,25 +106,25 @@ export class SessionTracker implements Tracker {
   }
 
   /**
-   * Links a result of `get`, or a session object, to its tracked session. Copies and proxies are found by its cookie.
+   * Links a result of `get`, or a session object, to its tracked request. Copies and proxies are found by its cookie.
    */
-  linkResult(data: object, tracked: TrackedSession, koaContext?: object): void {
+  linkResult(data: object, tracked: TrackedRequest, koaContext?: object): void {
     this.#linkWithContext(data, tracked, koaContext)
     const { cookie } = data as { cookie?: unknown }
     if (typeof cookie === 'object' && cookie !== null) this.link(cookie, tracked)
   }
 
-  /** Returns the request's tracked session, or starts an empty one if the request has not read the session. */
-  findOrCreate(sid: string, data: object, koaContext?: object): TrackedSession {
+  /** Like {@link find}, but starts an empty tracked request if the session has not been read. */
+  findOrCreate(sid: string, data: object, koaContext?: object): TrackedRequest {
     const existing = this.find(sid, data, koaContext)
     if (existing) return existing
-    const created = new TrackedSession(this, sid)
+    const created = new TrackedRequest(this, sid)
     this.#linkWithContext(data, created, koaContext)
     return created
   }
 
-  /** Returns the tracked session that a save of this object builds on, if there is one. */
-  find(sid: string, data: object, koaContext?: object): TrackedSession | undefined {
+  /** Returns the tracked request that a save of this object builds on, if there is one. */
+  find(sid: string, data: object, koaContext?: object): TrackedRequest | undefined {
     const attached = this.#trackedOf(data)
     if (attached?.sid === sid) return attached
     const byContext = koaContext && this.#byKoaContext.get(koaContext)?.get(sid)
@@ -141,26 +141,26 @@ export class SessionTracker implements Tracker {
   transfer(result: object, sessionObject: object): void {
     const tracked = this.#trackedOf(result)
     if (!tracked) return
-    const own = new TrackedSession(this, tracked.sid, restrictTo(tracked.saver.base, sessionObject), tracked.saver.live)
+    const own = new TrackedRequest(this, tracked.sid, restrictTo(tracked.saver.base, sessionObject), tracked.saver.live)
     this.linkResult(sessionObject, own)
   }
 
-  link(object: object, tracked: TrackedSession): void {
+  link(object: object, tracked: TrackedRequest): void {
     const attached = TrackedField.trackedOf(object)
     const canAttach = attached ? attached.owner === this : Object.isExtensible(object)
     if (canAttach) TrackedField.attach(object, tracked)
     else this.#byObject.set(object, tracked)
   }
 
-  #trackedOf(object: object): TrackedSession | undefined {
+  #trackedOf(object: object): TrackedRequest | undefined {
     const attached = TrackedField.trackedOf(object)
     return attached?.owner === this ? attached : this.#byObject.get(object)
   }
 
-  #linkWithContext(data: object, tracked: TrackedSession, koaContext?: object): void {
+  #linkWithContext(data: object, tracked: TrackedRequest, koaContext?: object): void {
     this.link(data, tracked)
     if (koaContext === undefined) return
-    const byId = this.#byKoaContext.get(koaContext) ?? new Map<string, TrackedSession>()
+    const byId = this.#byKoaContext.get(koaContext) ?? new Map<string, TrackedRequest>()
     this.#byKoaContext.set(koaContext, byId.set(tracked.sid, tracked))
   }
 }

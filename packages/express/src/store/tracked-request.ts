@@ -13,17 +13,17 @@ import { omitCookie } from './cookie-hooks.js'
 import { changeRequestId, type NewRequestId, type PendingIds } from './id-changes.js'
 import { requestOf, userAgentOf } from './requests.js'
 
-/** The store's `SessionTracker`, to which a tracked session belongs. An app may save one object in several stores. */
+/** The store's `RequestTracker`, to which a tracked request belongs. An app may save one object in several stores. */
 export interface Tracker {
   readonly settings: StoreSettings
   readonly pendingIds: PendingIds
-  /** Links an object to a tracked session, on which its next save will build. */
-  link(object: object, tracked: TrackedSession): void
+  /** Links an object to a tracked request, on which its next save will build. */
+  link(object: object, tracked: TrackedRequest): void
   /** Returns the session that the request of this session object came with, if that is known. */
   foundSessionOf(session: object): Session | undefined
 }
 
-export class TrackedSession implements SaverContext {
+export class TrackedRequest implements SaverContext {
   readonly owner: Tracker
   readonly settings: StoreSettings
   readonly sessions: OpenSessions
