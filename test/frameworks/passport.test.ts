@@ -1,4 +1,5 @@
 /** Logins by Passport, with the sessions of Express, Fastify and Koa. */
+import { promisify } from 'node:util'
 import fastifyPassport from '@fastify/passport'
 import express from 'express'
 import { fastify } from 'fastify'
@@ -11,6 +12,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import type { StartApp } from '#support/adapters/contract.js'
+import { sessionApp } from '#support/adapters/session-app.js'
 import { openRegions } from '#support/regions/region.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: these packages have no types.
@@ -117,5 +119,42 @@ describe.each(Object.entries(APPS))('Passport under %s', (_name, start) => {
     await get('/logout')
     expect(await get('/', user)).toEqual({})
     expect(await get('/')).toEqual({})
+  })
+})
+
+describe('[WEB-13] a request that goes on after keepSessionInfo', () => {
+  const login = (req: AnyRequest, user: string, options = {}) => promisify(req.login).call(req, user, options)
+  const logout = (req: AnyRequest, options = {}) => promisify(req.logout).call(req, options)
+
+  /** Returns the data after a request on the session of Ada, who has a cart. */
+  const dataAfter = async (handler: (req: AnyRequest) => Promise<void>) => {
+    const withPassport = (route: typeof handler) => (req: AnyRequest, res: unknown) =>
+      promisify(passport.initialize())(req, res).then(() => route(req))
+    const start = async (req: AnyRequest) => {
+      await login(req, 'ada')
+      req.session.cart = ['tea']
+    }
+    const routes = { '/start': withPassport(start), '/route': withPassport(handler) }
+    const { url } = await sessionApp(routes, { subject: (data: AnyRequest) => data.passport?.user })
+    const browser = new Browser()
+    for (const path of ['/start', '/route']) await browser.json('GET', url + path)
+    return browser.json('GET', url)
+  }
+
+  it('regenerate ends a login that has kept the previous data', async () => {
+    const data = await dataAfter(async (req) => {
+      await login(req, 'bob', KEEPING)
+      await req.session.regenerate()
+    })
+    expect(data).toEqual({})
+  })
+
+  it("the next user does not get an object that the previous user's logout has kept", async () => {
+    const data = await dataAfter(async (req) => {
+      await logout(req, KEEPING)
+      req.session.cart.push('jam')
+      await login(req, 'bob')
+    })
+    expect(data).toEqual({ passport: { user: 'bob' } })
   })
 })

@@ -162,6 +162,45 @@ describe('[WEB-13] session objects that the app keeps', () => {
     },
   )
 
+  /** The steps of a request after its first `regenerate`. */
+  const STEPS: Record<string, Change> = {
+    copy,
+    'copy shallowly': (held, req) => set({ order: { ...held.order } })(req.session),
+    rename: (held, req) => set({ draft: held.order })(req.session),
+    'copy a part': (held, req) => set({ draft: { items: held.order.items } })(req.session),
+    edit: (_, { session }) => (session.draft ?? session.order).items.push('jam'),
+    'edit the old': (held) => held.order.items.push('jam'),
+    delete: (_, { session }) => delete session.order && delete session.draft,
+    save: (_, { session }) => session.save(),
+    regenerate: (_, { session }) => session.regenerate(),
+    destroy: (_, { session }) => session.destroy(),
+    'assign to the old': set({ a: 1 }),
+    'delete in the old': (held) => delete held.a,
+  }
+  const EDITED = { items: ['tea', 'jam'] }
+
+  it.each<[string, object, string[]]>([
+    ['copy, edit', { order: EDITED }, []],
+    ['copy, edit, regenerate', {}, []],
+    ['copy, save, edit, destroy', {}, []],
+    ['copy, edit, delete', {}, []],
+    ['copy, save, edit, delete', {}, []],
+    ['rename, edit', { draft: EDITED }, []],
+    ['rename, edit, delete', {}, []],
+    ['copy shallowly, edit, delete', {}, ['ended']],
+    ['copy a part, edit', { draft: EDITED }, ['ended']],
+    ['edit the old, save, edit, regenerate', {}, []],
+    ['regenerate, edit the old', {}, ['ended']],
+    ['destroy, regenerate, edit the old', {}, ['ended']],
+    ['regenerate, assign to the old', { a: 1 }, []],
+    ['regenerate, assign to the old, delete in the old', {}, []],
+  ])('a change inside an old field brings back no data that the app has discarded: %s', async (steps, ...outcome) => {
+    const route = upon('regenerate', async (held, req) => {
+      for (const step of steps.split(', ')) await STEPS[step]!(held, req)
+    })
+    expect((await outcomeOf({ order: { items: ['tea'] } }, route)).slice(0, 2)).toEqual(outcome)
+  })
+
   it('a change inside the user object of a replaced session does not revive the login', async () => {
     const { sessions } = await regionOfTest()
     const { id } = await sessions.create(ADA)
@@ -219,6 +258,30 @@ describe('[WEB-11] cookie renewals', () => {
       counts.push(warned.mock.calls.filter(([message]) => /all responses were public/.test(String(message))).length)
     }
     expect(counts).toEqual([0, 1, 1])
+  })
+})
+
+describe('[WEB-5] the status of a refused save', () => {
+  const region = { session: { maxPerSubject: 1, atLimit: 'refuse' } } as const
+  const REFUSED: [string, object, number][] = [
+    ['SUBJECT_LIMIT', { user: 'ada' }, 409],
+    ['SESSION_TOO_LARGE', { large: TOO_LARGE }, 413],
+  ]
+
+  it.each(REFUSED)('a call of save() that fails with %s gives Express its status', async (_, fields, status) => {
+    const { url, sessions } = await sessionApp({ '/save': ({ session }) => set(fields)(session).save() }, { region })
+    await sessions.create({}, { subject: 'ada' })
+    expect((await new Browser().request('GET', `${url}/save`)).status).toBe(status)
+  })
+
+  it.each(REFUSED)('a Fetch handler rejects with %s and its status', async (code, fields, status) => {
+    const { sessions } = await regionOfTest(region)
+    await sessions.create({}, { subject: 'ada' })
+    const handler = sessionHandler({ sessions, ...CONTRACT_OPTIONS }, (_, session) => {
+      set(fields)(session)
+      return new Response()
+    })
+    await expect(handler(new Request('http://localhost'))).rejects.toMatchObject({ code, status })
   })
 })
 

@@ -4,6 +4,10 @@
  *
  *     await session.regenerate()
  *     session.user = 'ann' // `session` is the old object, but the user is stored in the new session
+ *
+ * A change inside an object is harder to attribute, because both sessions may refer to that object. If the app has
+ * copied it to the new session, as Passport's `keepSessionInfo` does, the change was meant for the new session.
+ * Forwarding it would bring back data that the app has discarded since.
  */
 import { types } from 'node:util'
 import { type Data, mutableCopy, sameValue } from '@sojourn/core/internal'
@@ -20,15 +24,48 @@ export interface NextSession {
   onDropped(): void
 }
 
+/**
+ * Returns a map that collects the first value of each field of a session, even if the app deletes the field again. New
+ * fields are caught by a proxy in the prototype chain.
+ */
+const recordFirstValues = (session: Fields): ReadonlyMap<PropertyKey, unknown> => {
+  const firstValues = new Map<PropertyKey, unknown>(Object.entries(session))
+  const set = (prototype: object, key: PropertyKey, value: unknown, receiver: object) => {
+    if (!firstValues.has(key)) firstValues.set(key, value)
+    return Reflect.set(prototype, key, value, receiver)
+  }
+  Object.setPrototypeOf(session, new Proxy(Object.create(Object.getPrototypeOf(session)), { set }))
+  return firstValues
+}
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
+
+/** Returns the objects among these values, and all objects inside them. */
+const objectsIn = (values: readonly unknown[]): ReadonlySet<unknown> => {
+  const objects = new Set(values.filter(isObject))
+  // The loop also visits the objects that it adds.
+  for (const object of objects) {
+    if (ArrayBuffer.isView(object)) continue
+    for (const inner of Object.values(object).filter(isObject)) objects.add(inner)
+  }
+  return objects
+}
+
 export class ReplacedSession {
   readonly #oldSession: Fields
+  /** The session that directly followed the old one. After another `regenerate`, it is no longer the current one. */
+  readonly #successor: Fields
+  /** Every field that the successor has had, with its first value. */
+  readonly #successorFields: ReadonlyMap<PropertyKey, unknown>
   readonly #next: NextSession
   readonly #fields: Map<string, unknown>
   /** Copies of the objects that the app has read since the replacement, to detect changes inside them. */
   readonly #snapshots = new Map<string, Data>()
 
-  constructor(object: Fields, next: NextSession) {
+  constructor(object: Fields, successor: Fields, next: NextSession) {
     this.#oldSession = object
+    this.#successor = successor
+    this.#successorFields = recordFirstValues(successor)
     this.#next = next
     this.#fields = new Map(Object.entries(object))
     // Existing fields get setters, because comparing values would miss a login under the same user name.
@@ -98,14 +135,31 @@ export class ReplacedSession {
       if (!Object.hasOwn(this.#oldSession, key)) {
         this.#fields.delete(key)
         if (session && session[key] === value) delete session[key]
-      } else if (this.#snapshots.has(key) && session?.[key] !== value) {
+      } else if (this.#snapshots.has(key) && session?.[key] === value) {
+        // The new session has the same object, and so every change inside it.
+        this.#snapshots.delete(key)
+      } else if (this.#snapshots.has(key)) {
         const copy = this.#snapshotField(key)
         if (sameValue(copy, this.#snapshots.get(key))) continue
         this.#snapshots.set(key, copy)
-        // The app changed a nested value. Forward it only if that overwrites nothing, and restores no login.
-        if (session && !Object.hasOwn(session, key) && this.#next.isSafeToForward(copy)) session[key] = value
-        else this.#next.onDropped()
+        this.#forwardChangedObject(key, value, copy)
       }
     }
+  }
+
+  /**
+   * Forwards a field whose object has changed in place. Only the direct successor gets it, and only if that has never
+   * had the field or a part of its object, and no login comes back.
+   */
+  #forwardChangedObject(key: string, value: unknown, copy: Data): void {
+    const successor = this.#successor
+    const takenOver = objectsIn([...this.#successorFields.values(), ...Object.values(successor)])
+    // The change has reached the successor by itself, so nothing is lost.
+    if (takenOver.has(value)) return
+    const hadField = this.#successorFields.has(key) || Object.hasOwn(successor, key)
+    const hadPart = [...objectsIn([value])].some((part) => takenOver.has(part))
+    const isCurrent = this.#next.session() === successor
+    if (isCurrent && !hadField && !hadPart && this.#next.isSafeToForward(copy)) successor[key] = value
+    else this.#next.onDropped()
   }
 }

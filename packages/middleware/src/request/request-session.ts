@@ -26,6 +26,7 @@ import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js
 import { writeUnderLock } from '../locks/locked-write.js'
 import { RequestLock } from '../locks/request-lock.js'
 import type { MiddlewareSettings } from '../options.js'
+import { withStatus } from '../responses/error-status.js'
 import { reportDrop } from '../saving/drops.js'
 import { SaveQueue, type SessionToEnd } from '../saving/save-queue.js'
 import { Saver, type SaverContext } from '../saving/saver.js'
@@ -130,7 +131,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (!expose || !isChangeable) return
     const saver = this.#saver
     const user = saver.userIn(saver.base.data)
-    const replaced = new ReplacedSession(previous, {
+    const replaced = new ReplacedSession(previous, this.#session, {
       session: () => (this.#isRegenerated ? this.#session : undefined),
       isSafeToForward: (fields) => this.settings.subject !== undefined && (!user || saver.userIn(fields) !== user),
       onDropped: () => reportDrop('ended', this.settings.onDropped),
@@ -249,7 +250,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       await this.#save(this.#session, this.#areCookiesFinal)
     } catch (error) {
       this.#options.send?.(this.failureCookies())
-      throw error
+      throw withStatus(error)
     }
     this.#options.lock?.pass()
     this.#options.send?.(this.#responseCookies())
@@ -400,6 +401,8 @@ export class RequestSession implements SessionOwner, SaverContext {
       saved.then(
         () => onFinished(/* areCookiesFinal */ true),
         (error: unknown) => {
+          // This handler comes first, and changes the error in place.
+          withStatus(error)
           // The server closes without waiting for the handler of an aborted request, whose error nobody sees.
           if (isSojournError(error, 'REPLICA_CLOSED') && this.hasChanges)
             warnOnce('SOJOURN_DROPPED_CLOSED', CLOSED_TEXT)

@@ -13,7 +13,8 @@ export const withStatus = (error: unknown, httpStatus?: number): unknown => {
 }
 
 /**
- * Adds the status only for an outage (a status above 500). Any other error that the app does not catch is its fault.
+ * Adds the status only for an outage (a status above 500). Any other error that the app does not catch is its fault,
+ * except for that of a save, which already has its status.
  */
 export const withOutageStatus = (error: unknown): unknown =>
   error instanceof SojournError && statusOf(error) > 500 ? withStatus(error) : error
