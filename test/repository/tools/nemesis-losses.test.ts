@@ -1,8 +1,8 @@
 /** What the history checkers require of a write whose region later lost its directory. */
-import { CHECKERS, type History, type Loss, type Operation, type TrackedSession } from '@sojourn/sim'
+import { CHECKERS, type History, type Loss, type ObservedSession, type Operation } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 
-const SESSION: TrackedSession = { name: 's1', id: 'an id', ownId: false, base: undefined }
+const SESSION: ObservedSession = { name: 's1', id: 'an id', ownId: false, base: undefined }
 const SEEN = { data: { f0: 'v1', cart: { i1: 1 } }, createdAt: 0, expiresAt: 1_000_000 }
 
 const operation = (more: Partial<Operation>): Operation => ({
