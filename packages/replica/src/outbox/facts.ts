@@ -114,6 +114,13 @@ export const stateOf = (key: SessionKey, record: SessionRecord, now: number): Fa
   return factOf('state', key, `${version} expired`, record, expiresAt(record), causeOfExpiry(record))
 }
 
+/**
+ * Describes a live record, to correct an earlier event of `region`. Its id is specific to that region: a consumer may
+ * have had this state from another one before the event that it corrects, and would drop it as a duplicate.
+ */
+export const laterStateOf = (key: SessionKey, record: LiveRecord, now: number, region: string): Fact =>
+  factOf('state', key, `${recordVersion(record)} ${region}`, record, now)
+
 /** Creates the fact of an update. Its id reuses the change's hash, because hashing again would cost 5% of an update. */
 const updateFact = (key: SessionKey, record: LiveRecord, head: string): Fact => {
   const fact = newFact('updated', key, key.slice(0, 2 * ID_BYTES - head.length) + head)

@@ -7,25 +7,29 @@ import type { EndedRecord, EventKind, FeedId, Item, LiveRecord, SessionKey } fro
 import { applyItem, dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
 import type { Commit, Entry, Origin, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
+import { AnnouncedSessions } from './announced.js'
 import { writeFact } from './fact-codec.js'
-import { expiryFact, type Fact, factOf, type Sender, stateOf, transitionFacts } from './facts.js'
+import { expiryFact, type Fact, factOf, laterStateOf, type Sender, stateOf, transitionFacts } from './facts.js'
 import { OvertakenSessions } from './overtaken.js'
 import { acceptsKind, type Selection, select, selectionOf } from './selection.js'
 
 /** The reuse of an old secret is recorded once per session in this period, so that a thief cannot fill the journal. */
 const REUSE_PERIOD_MS = 1_000
+/** A new store remembers this many expired sessions, which should outlast its first copy. */
+const MAX_EXPIRED_KEYS = 10_000
 
 export class Recorder {
   readonly #context: ReplicaContext
   readonly #selections: ReadonlyMap<EventKind, Selection | undefined>
   readonly #ownFeeds: ReadonlySet<FeedId>
-  /** The store had no sessions before this time. 0 if it is unknown. */
-  readonly #storeCreatedAt: number
+  /** All sessions that have ever expired in this store. Undefined after a restart, or once they are too many. */
+  #expiredKeys: Set<SessionKey> | undefined
+  readonly #announced: AnnouncedSessions
   readonly #overtaken: OvertakenSessions
   #recentReuses = { period: 0, keys: new Set<SessionKey>() }
 
   constructor(context: ReplicaContext) {
-    const { store, clock, settings } = context
+    const { store, settings } = context
     // Data that no reader's filter allows is not recorded.
     const filters = [settings.events, ...settings.events.sinks.filter(({ records }) => !records)]
     this.#context = context
@@ -34,7 +38,8 @@ export class Recorder {
     )
     this.#ownFeeds = new Set([store.actor, ...store.lineage.map(({ feed }) => feed)])
     this.#overtaken = new OvertakenSessions(settings.limits.maxRecentBytes)
-    this.#storeCreatedAt = store.lineage.length === 0 ? clock.now() : 0
+    this.#announced = new AnnouncedSessions(context)
+    this.#expiredKeys = store.lineage.length === 0 && store.committed === 0 ? new Set() : undefined
   }
 
   /** Records the facts of a commit. The store calls it with the previous state, before it writes the journal entry. */
@@ -43,13 +48,15 @@ export class Recorder {
     // Fast path: most commits are renewals, which cause no event.
     if (entry === undefined || (isLocal && event === undefined && !this.#isExpiryProcessed(reading))) return
     const before = reading.state === 'held' ? reading : undefined
-    const { origin } = options
+    const { origin, source } = options
     // The peer from which a commit came delivers its events, unless ours have details that the peer lacked.
     const sender =
       origin && !knowsMoreThanSender(before, entry) ? { feed: origin.feed, at: origin.sequence } : undefined
+    const isAnnouncementStale = before && source !== undefined && this.#announced.mayHaveMissed(key, source)
     if (before && (!isLocal || this.#isExpiryProcessed(before))) this.#recordRevival(key, before, entry)
-    for (const fact of transitionFacts(key, before?.record, entry.record))
-      this.#writeFact(fact, fact.kind === 'ended' ? before : entry, sender)
+    const facts = transitionFacts(key, before?.record, entry.record)
+    for (const fact of facts) this.#writeFact(fact, fact.kind === 'ended' ? before : entry, sender)
+    if (isAnnouncementStale && facts.length > 0) this.#recordLaterState(key, entry)
     if (!before && !isLocal) this.#recordArrival(key, entry, options.isCatchUp ? sender : undefined)
     // The reaper (the task that reports expiries) has already passed this deadline. After a crash, it would assume that
     // the expiry was recorded.
@@ -71,7 +78,7 @@ export class Recorder {
     const now = this.#context.clock.now()
     const deadline = expiresAt(before.record)
     if ((deadline <= now || this.#isExpiryProcessed(before)) && isVisible(after.record, Math.max(deadline, now)))
-      this.#writeFact(factOf('revived', key, deadline, after.record), after, undefined)
+      this.#announce(factOf('revived', key, deadline, after.record), after)
   }
 
   /**
@@ -80,13 +87,34 @@ export class Recorder {
    * @param catchUpSender the sender, if the session came in a catch-up
    */
   #recordArrival(key: SessionKey, entry: Entry, catchUpSender: Sender | undefined): void {
-    const { clock, settings } = this.#context
     const { record } = entry
-    const now = clock.now()
+    const now = this.#context.clock.now()
     if (!isVisible(record, now)) return
-    const mayBeRevived = Math.max(record.limit.createdAt, this.#storeCreatedAt) + settings.purgeGraceMs <= now
-    if (mayBeRevived || catchUpSender)
-      this.#writeFact(stateOf(key, record, now), entry, mayBeRevived ? undefined : catchUpSender)
+    if (this.#mayHaveExpiredHere(key, record, now)) this.#announce(stateOf(key, record, now), entry)
+    else if (catchUpSender) this.#writeFact(stateOf(key, record, now), entry, catchUpSender)
+  }
+
+  /**
+   * Returns true if a live session that is absent here may have expired and been purged. A new store knows that exactly.
+   * Otherwise, it takes a session that is older than `purgeGrace`, and whose first deadline was replaced.
+   */
+  #mayHaveExpiredHere(key: SessionKey, { idle: { stamp }, limit: { createdAt } }: LiveRecord, now: number): boolean {
+    if (this.#expiredKeys) return this.#expiredKeys.has(key)
+    const isRenewed = stamp.time !== createdAt || stamp.count > 0
+    return isRenewed && createdAt + this.#context.settings.purgeGraceMs <= now
+  }
+
+  /** Records the state of an announced session after a later commit of the same backlog. See `announced.ts`. */
+  #recordLaterState(key: SessionKey, entry: Entry): void {
+    const { clock, settings } = this.#context
+    const now = clock.now()
+    if (isVisible(entry.record, now)) this.#announce(laterStateOf(key, entry.record, now, settings.region), entry)
+  }
+
+  /** Records a fact which says that a session is live. This region delivers it. */
+  #announce(fact: Fact, entry: Entry): void {
+    this.#announced.add(fact.key)
+    this.#writeFact(fact, entry, undefined)
   }
 
   /** Remembers a session whose end is about to be committed before its earlier writes. See `overtaken.ts`. */
@@ -130,6 +158,7 @@ export class Recorder {
     const record = entry.record as LiveRecord
     const { actor: feed } = record.idle.stamp
     const at = expiresAt(record)
+    if (this.#expiredKeys && this.#expiredKeys.add(key).size > MAX_EXPIRED_KEYS) this.#expiredKeys = undefined
     this.#writeFact(expiryFact(key, record), entry, this.#ownFeeds.has(feed) ? undefined : { feed, at })
   }
 

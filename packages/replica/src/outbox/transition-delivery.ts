@@ -35,9 +35,11 @@ export class TransitionDelivery extends Delivery {
   /**
    * The journal's last entry when the shard was opened. The previous owner may have stopped in the middle of a takeover,
    * after a late fact and before the end that had to follow it. Nothing records that, and the peer may have confirmed
-   * the fact since. So every end that we read through this entry is sent again, whichever region made it.
+   * the fact since. So the ends that we read through this entry are sent again, whichever region made them.
    */
   readonly #repeatEndsThrough: number
+  /** The sessions with an expiry among the entries through {@link #repeatEndsThrough}, while those are being read. */
+  readonly #expiredBeforeStart = new Set<SessionKey>()
   /** Set if the sink missed facts after this position, and still needs the state of the sessions changed since. */
   #gap: JournalPosition | undefined
 
@@ -89,6 +91,7 @@ export class TransitionDelivery extends Delivery {
       if (reached.entry < end.entry) await this.yieldOrStop()
     }
     await this.#send(events, end)
+    this.#expiredBeforeStart.clear()
   }
 
   /** Adds the events of an entry to `events`, and returns the position after the entry. */
@@ -99,9 +102,12 @@ export class TransitionDelivery extends Delivery {
       return { ...before, entry: number }
     }
     const facts = decodeFacts(notes.bytes)
+    const expired = this.#expiredBeforeStart
     let position: string | undefined
     for (let index = 0; index < facts.length; index++) {
       const fact = facts[index]!
+      if (fact.kind === 'expired' && number <= this.#repeatEndsThrough && expired.size < MAX_RESENT_SESSIONS)
+        expired.add(fact.key)
       if (!acceptsKind(courier.sink, fact.kind) || !this.#shouldSend(fact, before, notes.time)) continue
       position ??= envelopes.positionPrefix(number, notes.time)
       events.push(envelopes.toEvent(fact, this.selection, notes.time, position + index))
@@ -110,9 +116,19 @@ export class TransitionDelivery extends Delivery {
     return { entry: number, sequence, expiredThrough: before.expiredThrough, time: notes.time || before.time }
   }
 
+  /**
+   * Returns true if this region may have sent another event of a session after its end. A peer's end without details
+   * means that the session was absent here. So it has no earlier facts, unless it had expired and been purged. A region
+   * that joins gets all old logouts in this form, and their `-partial` ids would be new to a consumer.
+   */
+  #mayNeedRepeating({ key, sender, lifetime }: Fact): boolean {
+    const expired = this.#expiredBeforeStart
+    return sender === undefined || lifetime !== undefined || expired.has(key) || expired.size >= MAX_RESENT_SESSIONS
+  }
+
   /** Decides whether to send a fact. On a reread after a takeover, our own facts have already been sent. */
   #shouldSend(fact: Fact, before: JournalPosition, recordedAt: number): boolean {
-    if (fact.kind === 'ended' && before.entry < this.#repeatEndsThrough) return true
+    if (fact.kind === 'ended' && before.entry < this.#repeatEndsThrough && this.#mayNeedRepeating(fact)) return true
     const isReread = before.entry < this.delivered.entry
     if (isReread && (this.#sessionsToResend.has(fact.key) || this.#sessionsToResend.size >= MAX_RESENT_SESSIONS))
       return true
@@ -144,7 +160,7 @@ export class TransitionDelivery extends Delivery {
     events.push(gapEvent)
     courier.totals.gaps++
     courier.warn(
-      `has missed events since ${gapEvent.data.since}, which the journal does not have (events.retainBytes, events.retainFor)`,
+      `has missed events since ${gapEvent.data.since}, which the journal does not have (events.retainBytes, events.retainFor, or a rekey)`,
     )
   }
 

@@ -1,15 +1,16 @@
 /** Tests in virtual time which events the sinks receive, and when. */
-import { decodeRecord, NO_RECORD_LIMITS } from '@sojourn/core/internal'
+import { decodeRecord, type EventSink, NO_RECORD_LIMITS } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { expect, it, onTestFinished } from 'vitest'
 import { memorySink } from '#support/services/memory-sink.js'
 import { calmPlan } from '#support/simulation/calm-plan.js'
+import { waysBetween } from '../../../sim/src/machine/network.js'
 
 type Options = Partial<ReplicaOptions>
 
-const open = async (each: { readonly eu: Options; readonly us?: Options }) => {
-  const world = new RegionWorld({ ...calmPlan(Object.keys(each), {}), options: each })
+const open = async (each: { readonly eu: Options; readonly us?: Options }, wire = {}) => {
+  const world = new RegionWorld({ ...calmPlan(Object.keys(each), {}, wire), options: each })
   onTestFinished(() => world.kill())
   world.start()
   const pass = (ms: number) => world.time.advance(ms)
@@ -24,7 +25,9 @@ const open = async (each: { readonly eu: Options; readonly us?: Options }) => {
     await pass(2_000)
   }
   const run = <T>(work: Promise<T>) => world.runUntilDone(work)
-  return { world, pass, run, restart, eu, us, status: () => eu().status().events!.sinks.memory! }
+  const cut = () => world.network.cut(waysBetween(['eu'], ['us']), true)
+  const heal = () => world.network.unblockAll()
+  return { world, pass, run, restart, cut, heal, eu, us, status: () => eu().status().events!.sinks.memory! }
 }
 
 it('[EVENT-1] [EVENT-7] a sink gets each session event in order, with the login and only the allowed data', async () => {
@@ -223,6 +226,103 @@ it('[EVENT-5] a session that expires while its region is down is reported with i
   expect(sink.events).toMatchObject([
     { time: new Date(expiresAt).toISOString(), data: { subject: 'ada', reason: 'idle' } },
   ])
+})
+
+/** A region that purges and reconnects soon, and whose sink gets the data. */
+const hastyWith = (sink: EventSink): Options => ({
+  purgeGrace: '5s',
+  links: { maxReconnectDelay: 500 },
+  events: { sinks: [{ ...sink, data: 'all' }], takeoverAfter: '10m' },
+})
+
+it.each([
+  { first: 'revived', purgeGrace: '5m', restarts: false },
+  { first: 'state', purgeGrace: '5s', restarts: false },
+  { first: 'state', purgeGrace: '5s', restarts: true },
+] as const)(
+  '[EVENT-5] [EVENT-13] after a $first event from a backlog, the last event has the latest data (restart: $restarts)',
+  async ({ first, purgeGrace, restarts }) => {
+    const [here, there] = [memorySink(), memorySink()]
+    const options = { ...hastyWith(here), purgeGrace }
+    const { us, run, pass, restart, cut, heal } = await open({ eu: options, us: hastyWith(there) })
+    const created = await run(us().create({ n: 0 }, { idleTimeout: '10s' }))
+    await pass(2_000)
+    cut()
+    await pass(5_000)
+    await run(us().touch(created.id, { idleTimeout: '1h' }))
+    // A rotation travels as the whole record, so the backlog brings back a purged session with its first data.
+    const { id } = await run(us().rotate(created.id))
+    await pass(70_000)
+    if (restarts) await restart(options)
+    for (const n of [1, 2]) await run(us().update(id, { n }))
+    heal()
+    await pass(30_000)
+    expect(here.kinds()[0]).toBe(first)
+    expect(here.events[0]!.data.session).toEqual({ n: 0 })
+    expect(here.events.at(-1)!.data).toMatchObject({ state: 'live', session: { n: 2 } })
+
+    const count = here.events.length
+    await run(us().update(id, { n: 3 }))
+    await pass(2_000)
+    expect(here.events).toHaveLength(count)
+  },
+)
+
+it.each([false, true])(
+  '[EVENT-14] a region sends nothing for a session that its peer created during a long partition (restart: %s)',
+  async (restarts) => {
+    const [here, there] = [memorySink(), memorySink()]
+    const { eu, us, run, pass, restart, cut, heal } = await open({ eu: hastyWith(here), us: hastyWith(there) })
+    if (restarts) await restart(hastyWith(here))
+    cut()
+    await pass(20_000)
+    const { id } = await run(us().create({ n: 0 }))
+    for (const n of [1, 2]) await pass(1_000).then(() => run(us().update(id, { n })))
+    await pass(20_000)
+    heal()
+    await pass(20_000)
+    expect((await run(eu().get(id)))?.data).toEqual({ n: 2 })
+    expect([here.kinds(), there.kinds()]).toEqual([[], ['created', 'updated', 'updated']])
+  },
+)
+
+/** Lets `eu` join with an empty disk and over a thin link, when `us` has 5 old logouts and 25 renewed sessions. */
+const join = async (sink: EventSink) => {
+  const regions = await open({ eu: {}, us: hastyWith(memorySink()) }, { bytesPerMs: 5 })
+  const { world, us, run, pass } = regions
+  const joiner = world.regions.get('eu')!
+  joiner.kill(false)
+  const sessions = await run(Promise.all(Array.from({ length: 30 }, () => us().create({ token: 'x'.repeat(4_000) }))))
+  await run(Promise.all(sessions.slice(0, 5).map(({ id }) => us().end(id))))
+  await pass(10_000)
+  await run(Promise.all(sessions.slice(5).map(({ id }) => us().touch(id, { idleTimeout: '1h' }))))
+  joiner.options = hastyWith(sink)
+  joiner.machine.disk.wipe()
+  joiner.start()
+  return { ...regions, joiner }
+}
+
+it('[EVENT-14] a first copy that outlasts `purgeGrace` sends no events', async () => {
+  const sink = memorySink()
+  const { world, eu, pass } = await join(sink)
+  await pass(10_000)
+  expect(eu().runtime.store.index.size).toBeLessThan(30)
+  expect(await world.waitForAgreement(60)).toBeDefined()
+  await pass(2_000)
+  expect(sink.kinds()).toEqual([])
+})
+
+it('[EVENT-14] a region that crashes during its first copy does not repeat old logouts', async () => {
+  const sink = memorySink()
+  const { world, eu, pass, joiner } = await join(sink)
+  for (let step = 0; step < 200 && (joiner.replica?.runtime.store.index.size ?? 0) < 5; step++) await pass(50)
+  await pass(20)
+  expect(eu().runtime.store.index.size).toBeLessThan(30)
+  joiner.kill()
+  joiner.start()
+  expect(await world.waitForAgreement(60)).toBeDefined()
+  await pass(2_000)
+  expect(sink.kinds()).not.toContain('ended')
 })
 
 it('[EVENT-1] a sink with `records` gets all existing records first, and then each change', async () => {
