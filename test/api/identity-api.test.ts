@@ -1,5 +1,5 @@
 /** Handles, logins, id rotation and the sessions of a subject, through the session API. */
-import { type EndReason, systemClock, withContext } from '@sojourn/core/internal'
+import { type EndReason, type SessionHandles, systemClock, withContext } from '@sojourn/core/internal'
 import { type Replica, type SessionApi, type SubjectSession, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { isSharded } from '#support/regions/entry-point.js'
@@ -66,6 +66,39 @@ describe('handles and ids', () => {
     const revoked = await eu.create({}, { subject: 'ada' })
     await eu.endSubject('ada')
     await refuses(eu.end(revoked.id, forSuccessor), 'SESSION_NOT_FOUND')
+  })
+
+  it.each(['endOldest', 'refuse'] as const)(
+    '[SUBJ-2] with %s, a session and its copy are one device',
+    async (atLimit) => {
+      const [eu, clock] = await openStepped({ subjectKey, session: { maxPerSubject: 2, atLimit } })
+      const logIn = (subject: string, firstHandle?: string) => {
+        clock.advance(1)
+        return eu.create({}, withContext({ subject }, { firstHandle }))
+      }
+      const phone = await logIn('ada')
+      const laptop = await logIn('ada')
+      const copy = await logIn('ada', laptop.handle)
+      // The limit is checked in the background, in the order of the logins. So wait until it has acted for another user.
+      const oldest = await logIn('bob')
+      await logIn('bob')
+      if (atLimit === 'refuse') await refuses(logIn('ada'), 'SUBJECT_LIMIT')
+      else await logIn('bob').then(() => until(async () => !(await eu.isLive(oldest.handle)), 'the displacement'))
+      await eu.end(laptop.id, { reason: 'rotated' })
+      expect((await listed(eu, 'ada')).map(({ handle, firstHandle }) => [handle, firstHandle])).toEqual([
+        [phone.handle, undefined],
+        [copy.handle, laptop.handle],
+      ])
+      const states: SessionHandles[] = [copy, (await eu.get(copy.id))!, await eu.update(copy.id, { n: 1 })]
+      for (const { firstHandle } of states) expect(firstHandle).toBe(laptop.handle)
+    },
+  )
+
+  it('[WEB-3] a step-up that moves an adopted session names it as the first of its device', async () => {
+    const eu = await open({ subjectKey })
+    const adopted = await eu.create({}, { id: 'an id of express-session', subject: 'ada' })
+    const { handle } = await eu.elevate(adopted.id, { subject: 'ada' })
+    expect(await listed(eu, 'ada')).toMatchObject([{ handle, firstHandle: adopted.handle }])
   })
 
   it('[API-1] an id with the right locator and a wrong secret does not open the session in any call', async () => {

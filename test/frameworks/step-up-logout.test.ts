@@ -10,7 +10,6 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
-import { until } from '#support/until.js'
 
 const MOUNTS = {
   'the middleware': (options: AnyData) => session({ ...options, cookie: { url: 'http://localhost' } }),
@@ -80,7 +79,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] a step-up that copies the sessio
 
   it('stays logged in if its new session has displaced the previous one', async () => {
     const { sessions, handle, stepUp } = await loggedIn(1)
-    const displacement = () => until(async () => !(await sessions.isLive(handle)), 'the displacement')
+    const displacement = () => sessions.endHandle(handle, { reason: 'displaced' })
     const outcome = await stepUp((create) => create().finally(displacement))
     expect(outcome).toEqual({ status: 200, cookies: 1, acr: 'gold', devices: ['gold'], drops: [] })
   })

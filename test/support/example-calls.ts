@@ -63,6 +63,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   nextId: `${'a'.repeat(22)}.${'b'.repeat(22)}`,
   writeId: { caller: '1'.repeat(16), number: 2, settled: 1, isRepeated: true, newId: 'a new id' },
   hasSuccessor: true,
+  firstHandle: HANDLE,
   batch: 'a batch',
   shard: 3,
   ifKnown: true,

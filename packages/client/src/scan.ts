@@ -58,7 +58,7 @@ export async function* scanAll(link: ScanLink) {
 export async function* scanSubject(link: ScanLink, subject: string) {
   const entries = scan<SubjectPageAnswer>(link, { type: 'sessionsOf', number: UNNUMBERED, subject }, 'stepOf', 'pageOf')
   for await (const { handle, createdAt, lastUsedAt, expiresAt, more } of entries) {
-    const { device, auth, region, loggedInAt } = more
+    const { device, auth, region, loggedInAt, firstHandle } = more
     yield {
       handle,
       ...(device !== undefined && { device }),
@@ -68,6 +68,7 @@ export async function* scanSubject(link: ScanLink, subject: string) {
       ...(auth && { auth: authOf(auth) }),
       ...(loggedInAt !== undefined && { loggedInAt }),
       ...(region !== undefined && { region }),
+      ...(firstHandle !== undefined && { firstHandle }),
     }
   }
 }

@@ -63,8 +63,8 @@ export class SessionSnapshot {
   /** Applies a *revision*, the server's difference from this state. @throws FRAME_INVALID if it does not fit */
   withRevision(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
     const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark, size } = revision
-    const { subject, device, auth, sid } = this.metadata ?? {}
-    const who = { lastUsedAt, written, subject, device, auth, sid, opensUntil, idleTimeoutMs, now, mark }
+    const { subject, device, auth, sid, firstHandle } = this.metadata ?? {}
+    const who = { lastUsedAt, written, subject, device, auth, sid, firstHandle, opensUntil, idleTimeoutMs, now, mark }
     const { createdAt } = this
     const revised = new SessionSnapshot({ data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who }, size)
     revised.#decoded = new View(applyRevision(this.#view.fields, revision))
@@ -172,8 +172,8 @@ class SnapshotSession implements SessionSource {
   }
 
   identity(): LoginInfo {
-    const { subject, device, auth, sid } = this.#snapshot.metadata!
-    return { subject, device, auth: auth && authOf(auth), sid }
+    const { subject, device, auth, sid, firstHandle } = this.#snapshot.metadata!
+    return { subject, device, auth: auth && authOf(auth), sid, firstHandle }
   }
 
   written(): string | undefined {

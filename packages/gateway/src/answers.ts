@@ -16,10 +16,13 @@ import {
 } from '@sojourn/wire'
 
 /** The capabilities that add to a session in an answer, the latest first. Each includes the earlier ones. */
-export const SESSION_DETAILS = ['documents', 'storedLogins', 'timeouts', 'identity'] as const
+export const SESSION_DETAILS = ['firstHandles', 'documents', 'storedLogins', 'timeouts', 'identity'] as const
 
 /** The latest of those that a client understands. */
 export type SessionDetail = (typeof SESSION_DETAILS)[number] | false
+
+/** Returns true if a client reads stored documents. */
+export const hasDocuments = (detail: SessionDetail): boolean => detail === 'firstHandles' || detail === 'documents'
 
 export interface AnswerOptions {
   readonly detail: SessionDetail
@@ -56,7 +59,7 @@ const NO_OBJECTS: readonly string[] = []
  * edited. Prefers the stored document, which has the ids in it.
  */
 const encodedDataOf = (session: Session<object>, detail: SessionDetail) => {
-  const document = detail === 'documents' && session instanceof LazySession ? session.document : undefined
+  const document = hasDocuments(detail) && session instanceof LazySession ? session.document : undefined
   if (document && isDocument(document)) return { data: document, objects: NO_OBJECTS }
   const data = fieldsOf(session) as Data
   return { data: encodeData(data), objects: tokensOf(data) }
@@ -82,7 +85,8 @@ const toWireLogin = (session: Session<object>, detail: SessionDetail, versionSta
     now: livesForMs === undefined ? undefined : session.expiresAt - livesForMs,
     // The protocol calls a version stamp `mark`.
     mark: versionStamp,
-    sid: detail === 'documents' || detail === 'storedLogins' ? lazySession?.sid : undefined,
+    sid: hasDocuments(detail) || detail === 'storedLogins' ? lazySession?.sid : undefined,
+    firstHandle: detail === 'firstHandles' ? lazySession?.firstHandle : undefined,
   }
 }
 

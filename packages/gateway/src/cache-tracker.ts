@@ -17,7 +17,7 @@ import {
   STAMP_FILE_LENGTH,
   VERSION_STAMPS,
 } from '@sojourn/wire'
-import { answerOf, revisionOf, SESSION_DETAILS, type SessionDetail } from './answers.js'
+import { answerOf, hasDocuments, revisionOf, SESSION_DETAILS, type SessionDetail } from './answers.js'
 import type { ConnectionHost } from './connection-host.js'
 import { ReadLease } from './read-lease.js'
 import type { StampReader } from './version-stamps.js'
@@ -83,7 +83,7 @@ export class CacheTracker {
     if (shouldCache && request.type === 'get' && !this.#stampReader) return this.#readAndWatch(request, call)
     // An edit names the version that the client has. If that was the latest one, the answer can be just a difference.
     // A client without `documents` would share the dates and bytes of revised data between its callers.
-    const baseVersion = request.type === 'edits' && this.sessionDetail === 'documents' ? request.at : undefined
+    const baseVersion = request.type === 'edits' && hasDocuments(this.sessionDetail) ? request.at : undefined
     const before = baseVersion === undefined ? undefined : this.#host.latestStateOf(call.key!)
     const result = await call.on(this.#sessions)
     const latest = shouldCache || before ? this.#stateOfResult(call, result as Session | undefined) : undefined

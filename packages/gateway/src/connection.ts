@@ -174,7 +174,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#token = token
     const sessions = this.#host.sessionsFor(principal)
     this.#cacheTracker = new CacheTracker(this.#host, sessions, this)
-    this.#scans = new Scans(sessions, this.#quota, this.can('loginTimes'))
+    this.#scans = new Scans(sessions, this.#quota, (capability) => this.can(capability))
     this.#quota.assignToToken(principal.name)
     const { replies, isKnown } = replyCache.connect(client, principal.name)
     this.#replies = replies

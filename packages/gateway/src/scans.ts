@@ -30,10 +30,15 @@ async function* allRows(sessions: SessionApi): AsyncGenerator<Row> {
     yield { key, createdAt, expiresAt, data: encodeData(data) }
 }
 
-async function* subjectRows(sessions: SessionApi, subject: string, hasLoginTimes: boolean): AsyncGenerator<SubjectRow> {
+/** Returns true if the client has a capability that adds to the list of a subject's sessions. */
+type Can = (capability: 'loginTimes' | 'firstHandles') => boolean
+
+async function* subjectRows(sessions: SessionApi, subject: string, can: Can): AsyncGenerator<SubjectRow> {
   for await (const { handle, createdAt, lastUsedAt, expiresAt, ...rest } of sessions.sessionsOf(subject)) {
-    const { device, auth, region, loggedInAt } = rest
-    const more = { device, auth: auth && toWireAuth(auth), region, loggedInAt: hasLoginTimes ? loggedInAt : undefined }
+    const { device, auth, region } = rest
+    const loggedInAt = can('loginTimes') ? rest.loggedInAt : undefined
+    const firstHandle = can('firstHandles') ? rest.firstHandle : undefined
+    const more = { device, auth: auth && toWireAuth(auth), region, loggedInAt, firstHandle }
     yield { handle, createdAt, lastUsedAt, expiresAt, more }
   }
 }
@@ -42,13 +47,12 @@ async function* subjectRows(sessions: SessionApi, subject: string, hasLoginTimes
 export class Scans {
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
-  readonly #hasLoginTimes: boolean
+  readonly #can: Can
   readonly #scans = new Map<number, Scan>()
 
-  /** @param hasLoginTimes true if the client has the capability `loginTimes` */
-  constructor(sessions: SessionApi, quota: ConnectionQuota, hasLoginTimes: boolean) {
+  constructor(sessions: SessionApi, quota: ConnectionQuota, can: Can) {
     this.#sessions = sessions
-    this.#hasLoginTimes = hasLoginTimes
+    this.#can = can
     this.#quota = quota
   }
 
@@ -59,7 +63,7 @@ export class Scans {
       case 'scan':
         return this.#startScan(number, 'step', allRows(this.#sessions))
       case 'sessionsOf':
-        return this.#startScan(number, 'stepOf', subjectRows(this.#sessions, request.subject, this.#hasLoginTimes))
+        return this.#startScan(number, 'stepOf', subjectRows(this.#sessions, request.subject, this.#can))
       default:
         return this.#readPage(request.scan, type, number)
     }

@@ -90,6 +90,7 @@ export {
 export { RecentIds } from './store/recent-ids.js'
 export type { OpenSessions, ResilientSessions as Sessions } from './store/store-calls.js'
 export {
+  type DeviceLogin,
   endSession as endTracked,
   getPresentedSession,
   getSession,

@@ -17,7 +17,7 @@ const sessionOf = (id: string, json: JsonSession, now: ServerClock = () => undef
       identifyAll(data, json.objects ?? [], 'json')
       return data
     },
-    identity: () => ({ subject, device, auth, sid: json.sid }),
+    identity: () => ({ subject, device, auth, sid: json.sid, firstHandle: json.firstHandle }),
     written: () => json.written,
     now,
     opensUntil: () => json.opensUntil,

@@ -19,6 +19,8 @@ export interface SentContext {
    * such a logout, here or in a linked region, the call fails with SESSION_NOT_FOUND (ADR 90).
    */
   readonly hasSuccessor?: boolean | undefined
+  /** For `create`: the session is a step-up's copy, on the device that this handle identifies (first-handle.ts). */
+  readonly firstHandle?: string | undefined
   /** Between the processes of a region: lets the next owner of a shard recognize a retried write. */
   readonly writeId?: WriteId | undefined
   /**

@@ -162,6 +162,8 @@ const ROWS = {
       writeId: WRITE_ID_FIELD,
       merge: MERGE_OPTION,
       batch: BATCH_FIELD,
+      // An older server counts the copy as another device. From this version on, answers have first handles, too.
+      firstHandle: sentContext('hex', HANDLE_RULE, omittedBefore(15, 'firstHandles')),
     },
   },
 

@@ -12,6 +12,7 @@ export interface LoginInfo {
   readonly device: string | undefined
   readonly auth: Authenticated | undefined
   readonly sid?: string | undefined
+  readonly firstHandle?: SessionKey | undefined
 }
 
 /** Supplies a session's values: the cheap ones directly, and the expensive ones through functions. */
@@ -108,6 +109,11 @@ export class LazySession<T extends object> implements Session<T> {
   /** @internal The login's session at its identity provider; undefined if an earlier version stored or sent it. */
   get sid(): string | undefined {
     return this.#source.isNamed ? this.#login.sid : undefined
+  }
+
+  /** @internal If a step-up has copied the session: the handle of its device's first one (first-handle.ts). */
+  get firstHandle(): SessionKey | undefined {
+    return this.#source.isNamed ? this.#login.firstHandle : undefined
   }
 
   /** @internal The idle timeout in milliseconds; undefined if it is not known. */

@@ -72,6 +72,8 @@ export interface SubjectSession {
   readonly loggedInAt?: number
   /** The region of the login. */
   readonly region?: string
+  /** If a step-up has copied the session: the handle of the session with which this device logged in. */
+  readonly firstHandle?: SessionKey
 }
 
 /** The result of ending other sessions. */

@@ -13,6 +13,7 @@ import { joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse }
 import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from '../record/record.js'
 import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
+import { withFirstHandle } from './first-handle.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
 import { providerSessionOf, withProviderLink } from './provider-session.js'
 
@@ -146,5 +147,6 @@ export const createSuccessorSession = (
     },
     others: current.others,
   })
-  return { next: withProviderLink(next, login?.identity.providerLink), item: undefined, event: { name: 'created' } }
+  const linked = withFirstHandle(withProviderLink(next, login?.identity.providerLink), login?.identity.firstHandle)
+  return { next: linked, item: undefined, event: { name: 'created' } }
 }

@@ -3,7 +3,7 @@
  * credentials). This file encodes, compares and merges it. The subject is stored only hashed and encrypted.
  */
 
-import { KEY_BYTES, type SecretHash } from '../api/session-id.js'
+import { KEY_BYTES, type SecretHash, type SessionKey } from '../api/session-id.js'
 import type { ActorId } from '../document/automerge/op.js'
 import { afterUint, ByteReader, ByteWriter, uintAt } from '../encoding/bytes.js'
 import { isFarAhead } from '../record/lifetime.js'
@@ -191,6 +191,8 @@ export interface NewIdentity {
   /** Undefined if there is no login and no device. */
   readonly authentication: Authentication | undefined
   readonly providerLink?: ProviderLink | undefined
+  /** For a new session that a step-up has copied: see `first-handle.ts`. */
+  readonly firstHandle?: SessionKey | undefined
 }
 
 /**

@@ -16,6 +16,7 @@ import { type KeyOrder, SORTED } from '../document/order/key-order.js'
 import type { Data } from '../document/value.js'
 import type { FieldAssignment } from '../document/view.js'
 import { SojournError, sessionNotFound } from '../errors/errors.js'
+import { withFirstHandle } from '../logins/first-handle.js'
 import { type NewIdentity, newIdentity } from '../logins/identity.js'
 import { withProviderLink } from '../logins/provider-session.js'
 import { encodeRecord } from './codec.js'
@@ -116,7 +117,8 @@ export const createSession = (
     identity: identity && newIdentity(identity, undefined, now, stamps),
     others: order === SORTED ? undefined : partsOfCreation(order),
   })
-  return { next: withProviderLink(next, identity?.providerLink), item: undefined, event: { name: 'created' } }
+  const linked = withFirstHandle(withProviderLink(next, identity?.providerLink), identity?.firstHandle)
+  return { next: linked, item: undefined, event: { name: 'created' } }
 }
 
 /** Changes a session's data, for `update`, `replace` and `increment`. Also renews it, unless `touch` is false. */

@@ -22,6 +22,7 @@ import {
 import {
   Adoption,
   boundToUser,
+  type DeviceLogin,
   getPresentedSession,
   getSession,
   isReauthenticated,
@@ -74,6 +75,8 @@ export class SojournStore extends session.Store {
   readonly adoption: Adoption
   /** By the id of a new session: the unknown id in the cookie that it replaces. A logout ends both. */
   readonly #unknownIds = new RecentIds<string>()
+  /** With `auth`, by id: the logins that requests have read. `destroy` gets only an id, which a step-up may replace. */
+  readonly #readLogins = new RecentIds<DeviceLogin>()
   /** express-session's function that gives a request a new session, as wrapped by this store. */
   #generate: GenerateSession | undefined
 
@@ -200,9 +203,16 @@ export class SojournStore extends session.Store {
     const found = this.#tracker.find(sessionObject.id, sessionObject)?.saver.live
     if (startsRequest) this.#renewAtRequestStart(found)
     this.#tracker.rememberFound(request, found)
+    if (found && this.#settings.auth) this.#rememberLogin(found)
     capCookieExpiry(this.#settings, sessionObject.cookie, found?.createdAt)
     this.#settleBeforeResponse(request)
     return sessionObject
+  }
+
+  /** Keeps what a logout needs to follow this session through a step-up, but not the session with its data. */
+  #rememberLogin(found: StoredSession): void {
+    const { subject, handle, firstHandle }: DeviceLogin = found
+    if (subject !== undefined) this.#readLogins.set(found.id, { subject, handle, firstHandle })
   }
 
   /** Makes the response wait for {@link #settleId}. Without `subject`, no save changes an id, so there is no need. */
@@ -344,8 +354,10 @@ export class SojournStore extends session.Store {
   /** Ends a session. If it replaced a cookie whose id this region did not know, that id is ended, too. */
   async #end(sid: string): Promise<void> {
     const unknownId = this.#unknownIds.take(sid)
-    const ids = unknownId === undefined ? [sid] : [sid, unknownId]
-    await Promise.all(ids.map((id) => this.adoption.end(id, this.#sessions)))
+    await Promise.all([
+      this.adoption.end(sid, this.#sessions, this.#readLogins.get(sid)),
+      unknownId !== undefined && this.adoption.end(unknownId, this.#sessions),
+    ])
   }
 
   /** Returns the data of all live sessions, without ids, which the store does not keep. */

@@ -15,7 +15,7 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { type LoginOptions, loginIn } from '../saving/subject.js'
-import { endSession, ignoring } from '../store/store-calls.js'
+import { type DeviceLogin, endDevice, endSession, ignoring } from '../store/store-calls.js'
 import { type FormerSession, formerKeyOf, formerSessionOf } from './former-entry.js'
 import { warnOfDefaultTimeout } from './shorter-timeout.js'
 
@@ -88,9 +88,11 @@ export class Adoption {
   /**
    * Ends a session even if it has not been adopted yet, so that no later request or import can revive it. Sojourn only
    * records the end of a session that it has, so an empty session is created with the id first.
+   * @param login the session as a request has read it. The logout then follows it through a step-up
    */
-  async end(sid: string, sessions: SessionApi): Promise<void> {
-    await endSession(sessions, sid, 'logout')
+  async end(sid: string, sessions: SessionApi, login?: DeviceLogin): Promise<void> {
+    const wasLive = await endSession(sessions, sid, 'logout')
+    if (!wasLive && login) await endDevice(sessions, login)
     if (!this.from) return
     try {
       await sessions.create({}, { id: sid, write: 'local' })

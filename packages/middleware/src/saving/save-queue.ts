@@ -4,7 +4,7 @@
  */
 import { types } from 'node:util'
 import { isSojournError, type MaybePromise } from '@sojourn/core/internal'
-import { endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
+import { endDevice, endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
 import type { RequestSessionState } from './session-state.js'
 
 /** The state of a sequence of saves, for {@link saveInOrder}. */
@@ -89,9 +89,8 @@ export class SaveQueue implements SaveOrder {
     const sessions = await this.#sessions()
     if (onLoggedOut) return endForSuccessor(sessions, found.id)
     const wasLive = await endSession(sessions, found.id, reason)
-    // If the id opened nothing, a concurrent step-up may have replaced it, so a user's logout also ends the session by
-    // its handle. A visitor's does not: their session may have become somebody's login since.
-    if (!wasLive && reason === 'logout' && stored?.subject !== undefined)
-      await sessions.endHandle(stored.handle, { reason })
+    // If the id opened nothing, a concurrent step-up may have replaced it, so a user's logout follows the session to its
+    // new id. A visitor's does not: their session may have become somebody's login since.
+    if (!wasLive && reason === 'logout' && stored?.subject !== undefined) await endDevice(sessions, stored)
   }
 }

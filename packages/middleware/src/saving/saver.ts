@@ -9,9 +9,11 @@
  */
 import { types } from 'node:util'
 import {
+  addContext,
   andThen,
   type Clock,
   type Data,
+  deviceHandleOf,
   isSojournError,
   LazySession,
   type MaybePromise,
@@ -197,8 +199,14 @@ export class Saver implements Tracked {
   /**
    * Stores a new session.
    * @param first the data to create it with, which may include the changes of other requests
+   * @param predecessor the session that it is a copy of, if any
    */
-  async #create(next: Snapshot, chosenId: string | undefined, first = ownSuccessor(next)): Promise<void> {
+  async #create(
+    next: Snapshot,
+    chosenId: string | undefined,
+    first = ownSuccessor(next),
+    predecessor?: Session,
+  ): Promise<void> {
     const login = this.#loginOptionsFor(next)
     // The store chooses a visitor's id, in a shard that is near. A lost answer leaves only an unused session behind.
     const id = chosenId ?? (login && this.ids.forNewSession())
@@ -206,8 +214,12 @@ export class Saver implements Tracked {
     const opening = this.#context.sessions()
     const sessions = types.isPromise(opening) ? await opening : opening
     const { idleTimeout, atomic } = this.#replaceOptions(sessions)
+    const options = { idleTimeout, atomic, ...login, id }
+    // A copy of the same user's session names its device, so that it counts once toward the limit, and logouts find it.
+    if (login && predecessor?.subject === login.subject)
+      addContext(options, { firstHandle: deviceHandleOf(predecessor) })
     try {
-      await createTracked(sessions, this, first, { idleTimeout, atomic, ...login, id })
+      await createTracked(sessions, this, first, options)
     } catch (error) {
       if (id === undefined || !isSojournError(error, 'SESSION_EXISTS')) throw error
       // Usually, an earlier save of this request has created the session, but timed out.
@@ -287,7 +299,7 @@ export class Saver implements Tracked {
     const keepsTimeout = isDependent || this.userIn(this.base.data) === undefined
     if (keepsTimeout && predecessor instanceof LazySession) this.idleTimeout ??= predecessor.idleTimeoutMs
     try {
-      await this.#create(next, id, first)
+      await this.#create(next, id, first, predecessor)
     } finally {
       // End the predecessor once the successor exists, even if too few regions have confirmed that.
       const successorState = this.state

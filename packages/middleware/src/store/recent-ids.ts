@@ -10,6 +10,8 @@ export class RecentIds<T> {
   readonly #values = new Map<string, T>()
 
   set(id: string, value: T): void {
+    // Delete it first, so that an id which is set again counts as the latest.
+    this.#values.delete(id)
     this.#values.set(id, value)
     if (this.#values.size > MAX_IDS) this.#values.delete(this.#values.keys().next().value!)
   }

@@ -5,7 +5,15 @@
  * After each login in one of this process's shards, the user's sessions are listed in all shards, and the excess ones
  * are ended. With `atLimit: 'refuse'`, {@link SubjectLimit.check} also counts them before the login.
  */
-import { Call, isSojournError, messageOf, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
+import {
+  Call,
+  countOtherDevices,
+  isSojournError,
+  messageOf,
+  SojournError,
+  type SubjectSession,
+  Task,
+} from '@sojourn/core/internal'
 import { ExcessSessions, type Replica, type SessionEvent } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
 import { isOwnerGone } from './retry-choice.js'
@@ -63,12 +71,14 @@ export class SubjectLimit {
    * Counts a subject's sessions before a login.
    * @throws SUBJECT_LIMIT if the login would exceed the limit
    */
-  async check({ subject, key }: Call): Promise<void> {
-    const others = (await this.#sessionsOf(subject!)).filter(({ handle }) => handle !== key)
-    if (others.length >= this.#maxSessions)
+  async check({ subject, key, context }: Call): Promise<void> {
+    // A new session whose id the store will choose has no handle yet.
+    const login = { handle: key ?? '', firstHandle: context.firstHandle }
+    const otherDevices = countOtherDevices(await this.#sessionsOf(subject!), login)
+    if (otherDevices >= this.#maxSessions)
       throw new SojournError(
         'SUBJECT_LIMIT',
-        `the subject has ${others.length} sessions, and session.atLimit refuses more. End one of them first`,
+        `the subject has ${otherDevices} sessions, and session.atLimit refuses more. End one of them first`,
         { limit: this.#maxSessions },
       )
   }

@@ -41,7 +41,7 @@ const ENDS_SUCCESSOR: Record<EndReason, boolean> = {
   logout: true,
   revoked: true,
   reused: true,
-  // Under `maxPerSubject`, the successor itself displaces the session.
+  // Under `maxPerSubject`, the successor itself displaces the session if the step-up is slow.
   displaced: false,
   // This may be the first attempt of the same step-up, whose answer was lost.
   rotated: false,
@@ -61,14 +61,18 @@ export class Ends {
     if (!contextOf(options).hasSuccessor || this.#runtime.settings.peers.size === 0)
       return this.#endInOrder(id, reason, options)
     // Ask before this call takes its place in the order. Otherwise, a logout would wait behind it, and find nothing.
-    return this.#fetchLogout(id.key, options).then(() => this.#endInOrder(id, reason, options))
+    return this.#fetchLogout(id.key).then(() => this.#endInOrder(id, reason, options))
   }
 
-  /** Fetches a logout that a linked region has answered, and that is still on its way here. */
-  async #fetchLogout(key: SessionKey, options: WriteOptions): Promise<void> {
-    const { reads, settings } = this.#runtime
+  /**
+   * Fetches a logout that a linked region has answered, and that is still on its way here. A region that has missed
+   * a question is not asked, so that its failure does not delay every step-up.
+   */
+  async #fetchLogout(key: SessionKey): Promise<void> {
+    const { catchUp } = this.#commits
+    const links = [...this.#runtime.links].filter(catchUp.isResponsive)
     try {
-      await reads.askRegions(key, 'linked', settings.timeoutMs, contextOf(options).caller)
+      await Promise.all(links.map((link) => catchUp.ask(link, key)))
     } catch (error) {
       // With too many open questions, the local state decides, as it does for a region that does not answer.
       if (!isSojournError(error, 'OVERLOADED')) throw error

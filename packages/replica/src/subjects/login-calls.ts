@@ -15,17 +15,20 @@ import type {
   RotateOptions,
   SecretHash,
   Session,
+  SessionHandles,
   SessionKey,
   SubjectHash,
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
   contextOf,
+  countOtherDevices,
   createDocument,
   createSession,
   createSuccessorSession,
   cutoffKey,
   elevateSession,
+  firstHandleOf,
   isFarAhead,
   isVisible,
   notFound,
@@ -72,7 +75,7 @@ export class LoginCalls {
    * The sessions with a login in progress, by subject, which concurrent logins must count toward the limit. Each
    * belongs to a pending call, which bounds their number.
    */
-  readonly #loginsInProgress = new Map<SubjectHash, Set<SessionKey>>()
+  readonly #loginsInProgress = new Map<SubjectHash, Set<SessionHandles>>()
 
   constructor(runtime: Runtime, commits: Commits, changes: Changes) {
     this.#runtime = runtime
@@ -97,9 +100,11 @@ export class LoginCalls {
     // A later login may extend the absolute lifetime, so reserve time for that.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
     const onCreated = this.#commits.order.protectNewSession()
+    const { firstHandle } = contextOf(options)
     const commitSession = (writeOptions: WriteOptions) => {
       // Stamp the login only now, so that it is later than the logouts that this call has waited for.
-      const identity = logins.createIdentity(secret, options, clock.now())
+      const login = logins.createIdentity(secret, options, clock.now())
+      const identity = firstHandle === undefined ? login : { ...login, firstHandle }
       const request = { document, order, idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps: store.actor }
       return this.#commits.write(
         resolved,
@@ -120,7 +125,9 @@ export class LoginCalls {
     const [subject] = scopes
     if (subject === undefined) return this.#commits.order.runInOrder(key, () => commitSession(options))
     return this.#orderLogin(scopes, key, options, async (orderedOptions) =>
-      this.#withinSubjectLimit(subject, key, orderedOptions, () => commitSession(orderedOptions)),
+      this.#withinSubjectLimit(subject, { handle: key, firstHandle }, orderedOptions, () =>
+        commitSession(orderedOptions),
+      ),
     )
   }
 
@@ -196,10 +203,12 @@ export class LoginCalls {
     const hasSuccessor = this.#commits.wasApplied(options)
       ? entry?.record.kind !== 'live'
       : needsSuccessor(resolved, entry, subject, clock.now(), lifetimeMs)
-    return this.#withinSubjectLimit(subject, key, options, () => {
+    const isSameSubject = current?.identity?.authentication?.subject === subject
+    const firstHandle = isSameSubject ? (firstHandleOf(current) ?? key) : undefined
+    return this.#withinSubjectLimit(subject, { handle: key, firstHandle }, options, () => {
       if (hasSuccessor)
         return this.#moveToSuccessor<T>(id, options, onCreated, (newSecret) => ({
-          identity: newIdentity(newSecret),
+          identity: { ...newIdentity(newSecret), firstHandle },
           lifetimeMs,
           prolongedMs: settings.maxLifetimeMs,
           idleTimeoutMs,
@@ -277,33 +286,32 @@ export class LoginCalls {
   /** Runs a login unless the subject is at its session limit, counting logins in progress. @throws SUBJECT_LIMIT */
   #withinSubjectLimit<T>(
     subject: SubjectHash,
-    key: SessionKey,
+    session: SessionHandles,
     options: WriteOptions,
     login: () => MaybePromise<T>,
   ): MaybePromise<T> {
     const { maxPerSubject, atLimit } = this.#runtime.settings
     if (maxPerSubject === undefined || atLimit !== 'refuse' || this.#commits.wasApplied(options)) return login()
-    return this.#loginIfBelowLimit(subject, key, maxPerSubject, login)
+    return this.#loginIfBelowLimit(subject, session, maxPerSubject, login)
   }
 
   async #loginIfBelowLimit<T>(
     subject: SubjectHash,
-    key: SessionKey,
+    session: SessionHandles,
     limit: number,
     login: () => MaybePromise<T>,
   ): Promise<T> {
     const loginsInProgress = this.#loginsInProgress.get(subject) ?? new Set()
     const earlierLogins = [...loginsInProgress]
-    this.#loginsInProgress.set(subject, loginsInProgress.add(key))
+    this.#loginsInProgress.set(subject, loginsInProgress.add(session))
     try {
       const liveSessions = await this.#runtime.subjects.liveSessionsOf(subject)
-      const countedKeys = new Set([...earlierLogins, ...liveSessions.map((session) => session.key)])
-      countedKeys.delete(key)
-      if (countedKeys.size < limit) return await login()
+      const counted = [...liveSessions.map(({ key, firstHandle }) => ({ handle: key, firstHandle })), ...earlierLogins]
+      if (countOtherDevices(counted, session) < limit) return await login()
       const message = `the subject has ${limit} sessions, and session.atLimit refuses more. End one of them first`
       throw new SojournError('SUBJECT_LIMIT', message, { limit })
     } finally {
-      loginsInProgress.delete(key)
+      loginsInProgress.delete(session)
       if (loginsInProgress.size === 0) this.#loginsInProgress.delete(subject)
     }
   }

@@ -23,6 +23,7 @@ import {
   encodeDetails,
   everyProviderSession,
   expiresAt,
+  firstHandleOf,
   isFarAhead,
   KEY_SUBJECT,
   MAX_AMR,
@@ -204,7 +205,8 @@ export class Logins {
     const cached = this.#decodedLogins.get(details)
     if (cached) return cached
     const encryptedSid = record.others && providerLinkOf(record)?.encryptedSid
-    const decoded = { ...this.decodeLogin(authentication), sid: encryptedSid && this.keys?.decrypt(encryptedSid) }
+    const sid = encryptedSid && this.keys?.decrypt(encryptedSid)
+    const decoded = { ...this.decodeLogin(authentication), sid, firstHandle: firstHandleOf(record) }
     this.#decodedLogins.set(details, decoded)
     return decoded
   }
@@ -226,7 +228,7 @@ export class Logins {
 
   /** Converts a session to the form that `sessionsOf` returns. */
   toSubjectSession(session: SubjectEntry): SubjectSession {
-    const { key: handle, idle, limit, authentication } = session
+    const { key: handle, idle, limit, authentication, firstHandle } = session
     const { device, auth } = this.decodeLogin(authentication)
     return {
       handle,
@@ -237,6 +239,7 @@ export class Logins {
       ...(auth && { auth }),
       loggedInAt: authentication.stamp.time,
       region: decodeDetails(authentication.details).region,
+      ...(firstHandle !== undefined && { firstHandle }),
     }
   }
 }

@@ -28,6 +28,7 @@ import {
   endByCutoff,
   entryThatEnds,
   everyProviderSession,
+  firstHandleOf,
   idEndThatEnds,
   isFarAhead,
   isVisible,
@@ -58,6 +59,7 @@ export interface SubjectEntry {
   readonly limit: LifetimeLimit
   readonly authentication: Authentication
   readonly providerSession: ProviderSession | undefined
+  readonly firstHandle: SessionKey | undefined
 }
 
 /** A login with a provider session. The mapping from that session to its subject is stored until `horizon`. */
@@ -275,7 +277,14 @@ export class Subjects {
       const providerSession = providerSessionOf(entry.record)
       const isInScope = authentication?.subject === scope || providerSession === scope
       if (authentication && isInScope && this.cutoffFor(key, entry.record) === undefined)
-        liveSessions.push({ key, idle, limit, authentication, providerSession })
+        liveSessions.push({
+          key,
+          idle,
+          limit,
+          authentication,
+          providerSession,
+          firstHandle: firstHandleOf(entry.record),
+        })
     }
     return liveSessions.sort(byLogin)
   }
@@ -361,8 +370,9 @@ export class Subjects {
     const list = async () =>
       store.index.keysOfSubject(subject).length <= settings.maxPerSubject!
         ? []
-        : (await this.liveSessionsOf(subject)).map(({ key, authentication }) => ({
+        : (await this.liveSessionsOf(subject)).map(({ key, firstHandle, authentication }) => ({
             handle: key,
+            firstHandle,
             loggedInAt: authentication.stamp.time,
           }))
     for (const key of await this.#excess.select(subject, list)) await this.#displace(key)

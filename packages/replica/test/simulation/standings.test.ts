@@ -17,8 +17,10 @@ const options = {
 }
 
 /** Starts regions on thin links. That between eu and us can be cut from the beginning. */
-const linked = async (isCut = false, names = ['eu', 'us']) => {
-  const world = new RegionWorld(calmPlan(names, options, { latencyMs: LATENCY_MS, bytesPerMs: 20 }))
+const linked = async (isCut = false, names = ['eu', 'us'], moreOptions = {}) => {
+  const world = new RegionWorld(
+    calmPlan(names, { ...options, ...moreOptions }, { latencyMs: LATENCY_MS, bytesPerMs: 20 }),
+  )
   const { time, network } = world
   const region = (name: string) => world.regions.get(name)!
   const replica = (name: string) => region(name).replica!
@@ -243,11 +245,46 @@ describe('[WEB-15] the end of a session that a step-up has copied', () => {
     expect([await done(eu.end(id)), await done(ending)]).toEqual([true, 'SESSION_NOT_FOUND'])
   })
 
+  it('waits for a silent region only once, and for less than the timeout', async () => {
+    const { time, network, eu, done, timed } = await linked(false, undefined, { consistency: { timeout: '4s' } })
+    const first = await done(eu.create({}, { subject: 'ada' }))
+    const second = await done(eu.create({}, { subject: 'ada' }))
+    await time.advance(500)
+    network.block('us', 'eu')
+    const [, firstMs] = await timed(eu.end(first.id, FOR_SUCCESSOR))
+    const [wasLive, secondMs] = await timed(eu.end(second.id, FOR_SUCCESSOR))
+    expect(eu.status().links.us!.state).not.toBe('down')
+    expect([firstMs < 2_100, secondMs < LATENCY_MS, wasLive]).toEqual([true, true, true])
+  })
+
   it('does not wait for a region that is cut off', async () => {
     const { eu, done, timed, cut } = await linked()
     const { id } = await done(eu.create({}, { subject: 'ada' }))
     await cut()
     const [wasLive, ms] = await timed(eu.end(id, FOR_SUCCESSOR))
     expect([wasLive, ms < LATENCY_MS]).toEqual([true, true])
+  })
+})
+
+describe.each(['endOldest', 'refuse'])('[SUBJ-2] a copy of a session in two regions, at a limit with %s', (atLimit) => {
+  it.each([
+    ['ends its predecessor after a round trip', true],
+    ['never ends its predecessor', false],
+  ])('displaces no other device if the step-up %s', async (_case, endsPredecessor) => {
+    const { time, eu, us, done } = await linked(false, undefined, { session: { maxPerSubject: 2, atLimit } })
+    const phone = await done(us.create({}, { subject: 'ada' }))
+    await time.advance(500)
+    const laptop = await done(eu.create({}, { subject: 'ada' }))
+    await time.advance(500)
+    const copy = await done(eu.create({}, withContext({ subject: 'ada' }, { firstHandle: laptop.handle })))
+    if (endsPredecessor)
+      expect(await done(eu.end(laptop.id, withContext({ reason: 'rotated' } as const, { hasSuccessor: true })))).toBe(
+        true,
+      )
+    await time.advance(3_000)
+    for (const replica of [eu, us]) {
+      const areLive = await done(Promise.all([phone, laptop, copy].map(({ handle }) => replica.isLive(handle))))
+      expect(areLive).toEqual([true, false, true])
+    }
   })
 })

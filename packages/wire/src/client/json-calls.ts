@@ -46,6 +46,7 @@ export interface JsonSession extends Omit<Session, 'id' | 'handle' | 'livesForMs
   readonly opensUntil?: number | undefined
   readonly idleTimeoutMs?: number | undefined
   readonly sid?: string | undefined
+  readonly firstHandle?: string | undefined
 }
 
 export interface JsonError {

@@ -90,13 +90,15 @@ const optionsFromJson = ({ base: json, within, lists, ...otherOptions }: Fields)
 
 const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession => {
   const { id, data, createdAt, expiresAt, lastUsedAt, subject, device, auth, written } = session
-  const { opensUntil, idleTimeoutMs, sid } = session instanceof LazySession ? session : ({} as Partial<JsonSession>)
+  const { opensUntil, idleTimeoutMs, sid, firstHandle } =
+    session instanceof LazySession ? session : ({} as Partial<JsonSession>)
   const objects = tokensOf(data as JsonSession['data'], 'json')
   return {
     ...(isNew && { id }),
     data: dataToJson(data) as JsonSession['data'],
     ...(objects.length > 0 && { objects }),
     ...{ createdAt, expiresAt, lastUsedAt, subject, device, auth, written, opensUntil, idleTimeoutMs, sid },
+    firstHandle,
   } as JsonSession
 }
 

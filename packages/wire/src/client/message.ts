@@ -171,6 +171,7 @@ const who = sparse({
   /** With the capability `marks`: a cached copy is valid as long as the session has this version stamp. */
   mark: uint,
   sid,
+  firstHandle: key,
 })
 export type WireLogin = ValueOf<typeof who>
 
@@ -215,7 +216,7 @@ const subjectSession = struct({
   createdAt: uint,
   lastUsedAt: uint,
   expiresAt: uint,
-  more: sparse({ device, auth, region: text(MAX_REGION_BYTES), loggedInAt: uint }),
+  more: sparse({ device, auth, region: text(MAX_REGION_BYTES), loggedInAt: uint, firstHandle: key }),
 })
 
 /** For each region, whether it has stored the end of a session. */
