@@ -1,11 +1,12 @@
 /** A session and the copy that a step-up makes of it are one device, for the limit of sessions and for logouts. */
 import { createServer } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { AnyData } from '@sojourn/core'
 import express from 'express'
 import expressSession from 'express-session'
 import { SojournStore } from 'sojourn'
 import { session } from 'sojourn/express'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
@@ -34,6 +35,9 @@ describe.each(Object.entries(MOUNTS))('a step-up that copies the session, in %s'
   /** Starts an app, and logs one user in on two devices. */
   const twoDevices = async (limit?: { maxPerSubject: number; atLimit: 'endOldest' | 'refuse' }) => {
     const { sessions } = await regionOfTest(limit && { session: limit })
+    // Delay each end, as a network does, so that the limit is checked while the device has two sessions.
+    const end = sessions.end.bind(sessions)
+    if (limit) vi.spyOn(sessions, 'end').mockImplementation((...args) => sleep(20).then(() => end(...args)))
     const logins = { subject: (data: AnyData) => data.user, auth: (data: AnyData) => data.claims }
     const app = express().use(mount({ sessions, ...logins, onDropped: () => {} }))
     let beforeLogout = async () => {}
