@@ -12,7 +12,6 @@ import {
   Task,
   type Timer,
 } from '@sojourn/core/internal'
-import { withStatus } from '@sojourn/middleware'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
@@ -26,8 +25,6 @@ export interface CallbackOptions {
   readonly isNextTick?: boolean
   /** False for work that enforces its own time limits. */
   readonly isTimed?: boolean
-  /** Gives an error its HTTP status, for an app that passes it on to Express. */
-  readonly addsStatus?: boolean
   /** Called if the result is not ready, before the callback has to wait. */
   readonly waits?: () => void
   /** Called with the error of a failed call, in a later tick. */
@@ -64,7 +61,7 @@ export class ResultDelivery {
   deliver<T>(
     callback: StoreCallback<T> | undefined,
     work: (onProgress: () => void) => MaybePromise<T>,
-    { isNextTick = false, isTimed = true, addsStatus = false, waits, failed }: CallbackOptions = {},
+    { isNextTick = false, isTimed = true, waits, failed }: CallbackOptions = {},
   ): Promise<T> {
     const progress: Progress = { hasProgressed: false }
     const onProgress = () => {
@@ -78,8 +75,6 @@ export class ResultDelivery {
     }
     if (callback) waits?.()
     const outcome = isTimed ? this.#withTimeout(result, progress) : result
-    // This handler comes first, and changes the error in place.
-    if (addsStatus) outcome.catch(withStatus)
     if (failed) outcome.catch((error: unknown) => this.#soon(() => failed(error)))
     if (!callback) return outcome
     return outcome.then(

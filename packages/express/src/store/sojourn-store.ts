@@ -254,7 +254,7 @@ export class SojournStore extends session.Store {
   /** Returns the options with which the result of `set` and `touch` is delivered. */
   #saveOptions(sid: string, data: SessionData): CallbackOptions {
     const { clock, onSaveError } = this.#settings
-    return { addsStatus: true, waits: () => corkForTick(data, clock), failed: createErrorReporter(sid, onSaveError) }
+    return { waits: () => corkForTick(data, clock), failed: createErrorReporter(sid, onSaveError) }
   }
 
   /**

@@ -70,7 +70,7 @@ describe('[EXPR-14] the option onSaveError', () => {
     expect((await browser.request('GET', `${url}/big`)).status).toBe(200)
     await until(() => onSaveError.mock.calls.length > 0, 'the call')
     expect(onSaveError.mock.calls).toEqual([
-      [{ handle: sessionKey(id), error: expect.objectContaining({ code: 'SESSION_TOO_LARGE', status: 413 }) }],
+      [{ handle: sessionKey(id), error: expect.objectContaining({ code: 'SESSION_TOO_LARGE' }) }],
     ])
     expect(JSON.stringify(onSaveError.mock.calls)).not.toContain(id)
     expect((await browser.json('GET', url)).user).toBe('ada')
