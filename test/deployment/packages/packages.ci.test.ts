@@ -325,7 +325,7 @@ describe('the READMEs of the packages', () => {
     expect(links.filter((to) => !to!.startsWith('#'))).toEqual([])
   })
 
-  // The example of a storage engine needs a database server, so test/services-* runs it.
+  // The example of a storage engine needs a database server, so test/services runs it.
   const running = pages.filter(([, { mark }]) => !mark?.startsWith('not run'))
   it.each(running)("[PACK-5] the example in a package's README runs: %s", async (_name, snippet) => {
     if (isApp(snippet)) return countsViews(snippet.code, 'app.mjs')

@@ -51,21 +51,23 @@ describe('a lost connection during logins and logouts', () => {
     await until(() => replica.status().totals.commits === commits + 4, 'the commits')
   })
 
-  it('[NET-3] a login and a rotation in flight fail with CONNECTION_LOST, and are not retried, if the server restarts', async () => {
+  it('[NET-3] a login and a rotation in flight are repeated if the server restarts, and apply once', async () => {
     const gate = new Gate()
     const served = await opened.serve({ around: gate.around, region: { subjectKey } })
     const client = await opened.connect({ url: served.url })
     const [guest, other] = [await client.create({}), await client.create({})]
     gate.shut()
-    const calls = [codeOf(client.elevate(guest.id, { subject: 'ada' })), codeOf(client.rotate(other.id))]
+    const calls = Promise.all([client.elevate(guest.id, { subject: 'ada' }), client.rotate(other.id)])
     await until(() => gate.held === 2, 'the calls to be under way')
     const { head } = served.replica.status()
     await served.restart()
-    for (const error of await Promise.all(calls))
-      expect(error).toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
+    await until(() => gate.held === 4, 'the calls to be repeated')
     gate.open()
-    await client.count()
+    const [login, rotated] = await calls
     expect(served.replica.status().head).toBe(head)
+    expect(await client.get(login.id)).toMatchObject({ handle: guest.handle, subject: 'ada' })
+    expect(await client.get(rotated.id)).toMatchObject({ handle: other.handle })
+    expect(await client.get(guest.id)).toBeUndefined()
   })
 
   it('[NET-3] isLive and the calls that end other sessions are retried at another server after a lost connection', async () => {

@@ -28,7 +28,10 @@ afterEach(closeBoth)
 
 /** Warnings of Node.js about this process, such as too many event listeners. */
 const warnings: Error[] = []
-const note = (warning: Error) => void warnings.push(warning)
+const note = (warning: Error & { readonly code?: string }) => {
+  // A timer prints this one, so it can come from the file that ran before this one in the same process.
+  if (warning.code !== 'SOJOURN_UNSAFE') warnings.push(warning)
+}
 beforeAll(() => void process.on('warning', note))
 afterAll(() => void process.off('warning', note))
 afterEach(() => expect(warnings.splice(0)).toEqual([]))
@@ -44,7 +47,7 @@ describe('unauthenticated callers', () => {
       expect(remote.received).toEqual([])
     })
 
-  say('random bytes', 'LINK_VERSION', () => [randomBytes(200)])
+  say('random bytes', 'LINK_VERSION', () => [seeded(1).bytes(200)])
   say('an empty frame', 'LINK_VERSION', () => [new Uint8Array(0)])
   say('a text frame', 'FRAME_INVALID', () => ['hello'])
   say('many text frames', 'FRAME_INVALID', () => Array.from({ length: 100 }, () => 'hello'))
@@ -292,7 +295,7 @@ describe('hostile listeners', () => {
       proving('b', 'listener', more)(remote, { ...greet, ...heard })
   }
   const answers: [string, string, (remote: Remote, greet: Message & { type: 'greet' }) => void][] = [
-    ['random bytes', 'FRAME_INVALID', (remote) => remote.sendBytes(randomBytes(40))],
+    ['random bytes', 'FRAME_INVALID', (remote) => remote.sendBytes(seeded(1).bytes(40))],
     ['text', 'FRAME_INVALID', (remote) => remote.sendBytes('hello')],
     ['its own greeting', 'FRAME_UNEXPECTED', (remote, greet) => remote.send(greet)],
     ['a hello', 'FRAME_UNEXPECTED', (remote) => remote.send(helloOf(hex(16)))],

@@ -39,6 +39,7 @@ import {
   refused,
   segment,
 } from '#support/hostile/region.js'
+import { seeded } from '#support/seeded.js'
 import { until } from '#support/until.js'
 
 beforeEach(() => openBoth())
@@ -84,7 +85,7 @@ describe('invalid input from an authenticated peer', () => {
     refused('FRAME_INVALID', () => segment([], { from: 9, through: 3 })))
 
   test('[HOST-7] a region refuses a replicated write that consists of random bytes', () =>
-    refused('FRAME_INVALID', () => segment([randomBytes(60)])))
+    refused('FRAME_INVALID', () => segment([seeded(1).bytes(60)])))
   test('[HOST-7] a region refuses a truncated write from a peer', () =>
     refused('FRAME_INVALID', () => segment([encodeItem(record()).subarray(0, 20)])))
   test('[HOST-7] a region refuses a truncated record from a peer', () =>
@@ -174,7 +175,7 @@ describe('invalid input from an authenticated peer', () => {
 
   test('[HOST-9] a region refuses a compressed change from a peer', () =>
     refused('CHANGE_INVALID', () =>
-      items(changesOf({ bytes: withChecksum(Buffer.concat([Buffer.of(2, 100), randomBytes(100)])), context: [] })),
+      items(changesOf({ bytes: withChecksum(Buffer.concat([Buffer.of(2, 100), seeded(1).bytes(100)])), context: [] })),
     ))
 
   test("[HOST-10] a region skips a peer's writes that are oversized or dated far in the future, and keeps the link", async () => {

@@ -241,7 +241,7 @@ describe('hostile authenticated peers', () => {
     await expectRefusal(
       peer,
       'RECORD_INVALID',
-      () => peer.send({ type: 'tell', request, what: 'record', record: randomBytes(50) }),
+      () => peer.send({ type: 'tell', request, what: 'record', record: seeded(1).bytes(50) }),
       before,
     )
     await expect(read).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
@@ -250,7 +250,7 @@ describe('hostile authenticated peers', () => {
 
   test('[HOST-13] a region disconnects a peer that supplies a malformed record', () =>
     refused('RECORD_INVALID', () =>
-      peer.send({ type: 'records', records: [{ key: KEY, record: randomBytes(50) }], absent: [] }),
+      peer.send({ type: 'records', records: [{ key: KEY, record: seeded(1).bytes(50) }], absent: [] }),
     ))
   test('[HOST-13] a region stores no record of a frame in which a valid record precedes a malformed one', () =>
     refused('RECORD_INVALID', () =>
@@ -258,7 +258,7 @@ describe('hostile authenticated peers', () => {
         type: 'records',
         records: [
           { key: KEY, record: encodeRecord(liveRecord()) },
-          { key: hex(16), record: randomBytes(50) },
+          { key: hex(16), record: seeded(1).bytes(50) },
         ],
         absent: [],
       }),

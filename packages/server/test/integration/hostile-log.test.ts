@@ -1,10 +1,10 @@
 /** Log lines that a peer, or an unauthenticated caller, can cause. */
-import { randomBytes } from 'node:crypto'
 import { systemClock } from '@sojourn/core/internal'
 import { logReplica, openLog } from '@sojourn/server'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { connect, linkAs } from '#support/hostile/peer.js'
 import { a, changes, closeBoth, expectService, openBoth } from '#support/hostile/region.js'
+import { seeded } from '#support/seeded.js'
 import { until } from '#support/until.js'
 
 beforeEach(() => openBoth())
@@ -61,7 +61,7 @@ it('[SRV-4] a flapping link causes ten log lines a minute, and then one with its
 it('[SRV-4] unauthenticated callers cause no log lines', async () => {
   const { lines } = logged()
   const remotes = await Promise.all(Array.from({ length: 30 }, () => connect(a)))
-  for (const remote of remotes) remote.sendBytes(randomBytes(50))
+  for (const remote of remotes) remote.sendBytes(seeded(1).bytes(50))
   await until(() => remotes.every(({ ended }) => ended), 'all to be refused')
   await expectService()
   expect(lines).toEqual([])
