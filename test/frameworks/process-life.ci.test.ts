@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { AnyData } from '@sojourn/core'
-import { deferred } from '@sojourn/core/internal'
+import { deferred, printUnsafe } from '@sojourn/core/internal'
 import express from 'express'
 import fastify from 'fastify'
 import { createApp, eventHandler, toNodeListener } from 'h3'
@@ -292,6 +292,8 @@ describe('[OPEN-2] one region for each process', () => {
     ['SojournStore', ({ sessions }: MiddlewareOptions) => new SojournStore({ sessions })],
   ])('in production, a health check that never reaches %s opens the region', async (_, make) => {
     vi.stubEnv('NODE_ENV', 'production')
+    // Otherwise, a timer would print this warning during the next file of this process.
+    onTestFinished(printUnsafe)
     const { options, opened } = await appOptions()
     make(options)
     const { url, stop } = await listen(express().get('/health', (_req, res) => res.end()))

@@ -28,10 +28,7 @@ afterEach(closeBoth)
 
 /** Warnings of Node.js about this process, such as too many event listeners. */
 const warnings: Error[] = []
-const note = (warning: Error & { readonly code?: string }) => {
-  // A timer prints this one, so it can come from the file that ran before this one in the same process.
-  if (warning.code !== 'SOJOURN_UNSAFE') warnings.push(warning)
-}
+const note = (warning: Error) => void warnings.push(warning)
 beforeAll(() => void process.on('warning', note))
 afterAll(() => void process.off('warning', note))
 afterEach(() => expect(warnings.splice(0)).toEqual([]))
