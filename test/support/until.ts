@@ -5,6 +5,9 @@
 const DEADLINE_MS = 120_000
 /** The number of event loop turns with a check, before other processes get the processor. */
 const EAGER_TURNS = 50
+/** Later checks pause for this part of the time that has passed, so that a long wait leaves the processor to others. */
+const PAUSE_RATIO = 0.02
+const MAX_PAUSE_MS = 20
 
 type Truthy<T> = Exclude<T, undefined | null | false | 0 | ''>
 
@@ -13,12 +16,14 @@ export class StillWaiting extends Error {}
 
 /** Repeats `condition` until it returns a truthy value, and returns that. */
 export const until = async <T>(condition: () => T, what: string | (() => string)): Promise<Truthy<Awaited<T>>> => {
-  const deadline = performance.now() + DEADLINE_MS
+  const startedAt = performance.now()
   for (let turn = 0; ; turn++) {
     const value = await condition()
     if (value) return value as Truthy<Awaited<T>>
-    if (performance.now() > deadline)
+    const waitedMs = performance.now() - startedAt
+    if (waitedMs > DEADLINE_MS)
       throw new StillWaiting(`waited ${DEADLINE_MS} ms for ${typeof what === 'string' ? what : what()}`)
-    await new Promise((resolve) => (turn < EAGER_TURNS ? setImmediate(resolve) : setTimeout(resolve, 1)))
+    const pauseMs = Math.min(MAX_PAUSE_MS, Math.ceil(waitedMs * PAUSE_RATIO))
+    await new Promise((resolve) => (turn < EAGER_TURNS ? setImmediate(resolve) : setTimeout(resolve, pauseMs)))
   }
 }

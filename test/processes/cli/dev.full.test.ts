@@ -1,4 +1,5 @@
 /** `sojourn dev`: real servers on one machine, each in its own process. */
+
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises'
@@ -8,6 +9,7 @@ import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import type { RecentSession } from '@sojourn/wire'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { BARE_ENV } from '#support/processes/bare-env.js'
 import { outputOf } from '#support/processes/child-output.js'
 import { BIN, type SojournProcess, sojourn, sojournUnread, startSojourn } from '#support/processes/sojourn-process.js'
 import { until } from '#support/until.js'
@@ -55,7 +57,7 @@ const guideOf = async (child: SojournProcess): Promise<Guide> => {
 /** A cluster whose standard input stays open. */
 const typedInto = async (args: readonly string[]) => {
   const child = spawn(process.execPath, [BIN, 'dev', '--json', ...args], {
-    env: { PATH: process.env.PATH, TMPDIR: directory },
+    env: { ...BARE_ENV, TMPDIR: directory },
   })
   const output = outputOf(child)
   let answers = ''
@@ -278,7 +280,7 @@ describe('[CLI-6] sojourn dev', () => {
   it('`sojourn dev` stops each region only once when Ctrl-C reaches the whole process group', async () => {
     const child = spawn(process.execPath, [BIN, 'dev', '--regions', '2', '--json', '--verbose'], {
       detached: true,
-      env: { PATH: process.env.PATH, TMPDIR: directory },
+      env: { ...BARE_ENV, TMPDIR: directory },
     })
     const output = outputOf(child)
     await until(() => output.stdout.includes('\n'), 'the cluster to be ready')

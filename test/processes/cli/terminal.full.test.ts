@@ -1,10 +1,12 @@
 /** The output of commands on a terminal, in a pipe, and in a closed pipe. */
+
 import { spawn } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { BARE_ENV } from '#support/processes/bare-env.js'
 import { outputOf } from '#support/processes/child-output.js'
 import { BIN, sojourn, startSojourn } from '#support/processes/sojourn-process.js'
 import { HAS_TERMINAL, sojournOnTerminal } from '#support/processes/terminal.js'
@@ -128,7 +130,7 @@ it('[CLI-7] in a pipe, a long command writes plain progress lines to standard er
 
 it('[CLI-3] a command exits normally if its pipe is closed after the first line', async () => {
   await using servers = await openServers(['eu'])
-  const env = { PATH: process.env.PATH, ...envOf(servers.get('eu')) }
+  const env = { ...BARE_ENV, ...envOf(servers.get('eu')) }
   const sojournCommand = `"${process.execPath}" "${BIN}"`
   for (const command of [
     'serve --help',

@@ -1,4 +1,5 @@
 /** Workers with `runsShards: false` beside the primary of node:cluster, as docs/operations.md shows them. */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { appendFile, rm } from 'node:fs/promises'
@@ -9,6 +10,7 @@ import { expectFrozenWorkerDelaysNobody, writeCallerApp } from '#support/adapter
 import { Visitor } from '#support/adapters/workers.js'
 import { freePort } from '#support/free-port.js'
 import { emptyDirectory } from '#support/pages/snippets.js'
+import { BARE_ENV } from '#support/processes/bare-env.js'
 import { outputOf, withoutNotice } from '#support/processes/child-output.js'
 import { until } from '#support/until.js'
 
@@ -34,7 +36,7 @@ const startPrimary = async () => {
   const [cwd, port] = [await emptyDirectory(), await freePort()]
   await writeCallerApp(cwd)
   await appendFile(join(cwd, 'app.mjs'), SLOW_ROUTE)
-  const env = { PATH: process.env.PATH, TEST_PORT: String(port) }
+  const env = { ...BARE_ENV, TEST_PORT: String(port) }
   const primary = spawn(process.execPath, ['--import', HOOKS, 'primary.mjs'], { cwd, env })
   const [said, closed] = [outputOf(primary), once(primary, 'close')]
   onTestFinished(async () => {

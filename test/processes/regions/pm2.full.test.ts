@@ -1,4 +1,5 @@
 /** PM2 in cluster mode. Its licence keeps it out of our dependencies, so the test installs it. */
+
 import { execFile } from 'node:child_process'
 import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -10,6 +11,7 @@ import { expectFrozenWorkerDelaysNobody, writeCallerApp } from '#support/adapter
 import { startLoad, Visitor } from '#support/adapters/workers.js'
 import { freePort } from '#support/free-port.js'
 import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
+import { BARE_ENV } from '#support/processes/bare-env.js'
 import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
@@ -35,7 +37,7 @@ const NEEDS_REGISTRY = 'PM2 cannot be installed without a registry'
 const pm2In = async (directory: string) => {
   const port = await freePort()
   const env = {
-    PATH: process.env.PATH,
+    ...BARE_ENV,
     PM2_HOME: join(directory, 'pm2'),
     // It would ask the network for newer versions.
     PM2_DISCRETE_MODE: 'true',

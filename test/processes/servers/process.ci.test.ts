@@ -1,4 +1,5 @@
 /** `sojourn serve` as a real process: startup, signals, exit codes and help. */
+
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { openSync } from 'node:fs'
@@ -12,6 +13,7 @@ import { listenError } from '@sojourn/net'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '#support/free-port.js'
+import { BARE_ENV } from '#support/processes/bare-env.js'
 import { BIN, type ServerProcess, sojourn, startServerProcess } from '#support/processes/sojourn-process.js'
 import { EVERYTHING } from '#support/runs.js'
 import { until } from '#support/until.js'
@@ -72,7 +74,7 @@ describe('[SRV-1] sojourn serve', () => {
     const port = await freePort()
     const args = ['serve', '--region', 'eu', '--data', await directory(), '--admin-port', String(port)]
     const child = spawn(process.execPath, [BIN, ...args], {
-      env: { PATH: process.env.PATH, SOJOURN_TOKENS: `ops:admin:${ADMIN}` },
+      env: { ...BARE_ENV, SOJOURN_TOKENS: `ops:admin:${ADMIN}` },
       stdio: ['ignore', log === 'pipe' ? log : openSync(log, 'w'), 'ignore'],
     })
     const ended = once(child, 'exit')

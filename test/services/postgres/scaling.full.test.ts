@@ -1,4 +1,5 @@
 /** Follows the steps of docs/scaling.md literally, with the example app in real processes behind a load balancer. */
+
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -8,6 +9,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { freePort } from '#support/free-port.js'
 import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
+import { BARE_ENV } from '#support/processes/bare-env.js'
 import { outputOf, withoutNotice } from '#support/processes/child-output.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { ROOT } from '#support/sources.js'
@@ -35,7 +37,7 @@ interface Worker {
 }
 
 const startWorker = async (cwd: string, env: NodeJS.ProcessEnv): Promise<Worker> => {
-  const child = spawn(process.execPath, ['app.mjs'], { cwd, env: { PATH: process.env.PATH, PORT: '0', ...env } })
+  const child = spawn(process.execPath, ['app.mjs'], { cwd, env: { ...BARE_ENV, PORT: '0', ...env } })
   const output = outputOf(child)
   onTestFinished(() => void child.kill('SIGKILL'))
   const [url] = await until(async () => {

@@ -1,4 +1,5 @@
 /** Runs an app unchanged in several workers of node:cluster, and sends requests to it. */
+
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -7,6 +8,7 @@ import { type Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { emptyDirectory } from '../pages/snippets.js'
+import { BARE_ENV } from '../processes/bare-env.js'
 import { withoutNotice } from '../processes/child-output.js'
 import { until } from '../until.js'
 
@@ -113,7 +115,7 @@ export const startWorkers = async (
   await writeFile(app, code)
   const primary = fork(PRIMARY, [app, String(count)], {
     cwd: directory,
-    env: { PATH: process.env.PATH, ...env },
+    env: { ...BARE_ENV, ...env },
     silent: true,
   })
   let output = ''

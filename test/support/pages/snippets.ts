@@ -1,10 +1,12 @@
 /** The code snippets of the Markdown pages, and a way to run them unchanged, in their own process and directory. */
+
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { BARE_ENV } from '../processes/bare-env.js'
 import { withoutNotice } from '../processes/child-output.js'
 import { filesBelow, ROOT } from '../sources.js'
 import { until } from '../until.js'
@@ -97,7 +99,7 @@ export const runSnippet = async (
   const child: ChildProcess = fork(join(directory, file), {
     cwd: directory,
     execPath: node,
-    env: { PATH: process.env.PATH, ...env, TEST_PORTS: JSON.stringify(ports) },
+    env: { ...BARE_ENV, ...env, TEST_PORTS: JSON.stringify(ports) },
     execArgv: ['--import', join(ROOT, 'test/support/pages/mapped-ports.mjs')],
     silent: true,
   })

@@ -2,10 +2,12 @@
  * The completions of real shells for a line that begins with `sojourn`, with our script and without the user's
  * configuration.
  */
+
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { BARE_ENV } from './bare-env.js'
 
 export type Shell = 'bash' | 'zsh' | 'fish'
 
@@ -87,7 +89,7 @@ export const offersOf = (
   try {
     const completion = file('completion', script)
     const env = {
-      PATH: process.env.PATH,
+      ...BARE_ENV,
       HOME: directory,
       TERM: 'xterm',
       SCRIPT: completion,

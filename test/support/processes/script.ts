@@ -1,6 +1,8 @@
 /** Runs a short program in its own process, as a user would write it: as a module, or in CommonJS. */
+
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { BARE_ENV } from './bare-env.js'
 import { type Ended, outputOf } from './child-output.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
@@ -25,7 +27,7 @@ export const runScript = (
   const main = kind === 'module' ? body : `;(async () => {\n${body}\n})()`
   const child = spawn(process.execPath, [`--input-type=${kind}`, '-e', [...lines, main].join('\n')], {
     cwd: ROOT,
-    env: { PATH: process.env.PATH, NODE_NO_WARNINGS: '1' },
+    env: { ...BARE_ENV, NODE_NO_WARNINGS: '1' },
   })
   return outputOf(child).ended
 }

@@ -1,8 +1,10 @@
 /** Runs the command line in its own process, as built by `tsc -b`. */
+
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { until } from '../until.js'
+import { BARE_ENV } from './bare-env.js'
 import { type ChildOutput, type Ended, outputOf, wholeLines } from './child-output.js'
 
 export const BIN = fileURLToPath(new URL('../../../packages/cli/bin/sojourn.js', import.meta.url))
@@ -16,7 +18,7 @@ export interface SojournProcess extends ChildOutput {
 /** The process gets only those variables of this environment that Node.js needs. */
 export const startSojourn = (args: readonly string[], env: NodeJS.ProcessEnv = {}, input?: string): SojournProcess => {
   if (!existsSync(BUILT)) throw new Error(`${BUILT} is not there; run npm run build first`)
-  const child = spawn(process.execPath, [BIN, ...args], { env: { PATH: process.env.PATH, ...env } })
+  const child = spawn(process.execPath, [BIN, ...args], { env: { ...BARE_ENV, ...env } })
   const output = outputOf(child)
   child.stdin.on('error', () => {})
   child.stdin.end(input)
@@ -35,7 +37,7 @@ export const sojourn = (args: readonly string[], env?: NodeJS.ProcessEnv, input?
 
 /** Runs a command with a closed standard output. */
 export const sojournUnread = (args: readonly string[], env: NodeJS.ProcessEnv): Promise<Ended> => {
-  const child = spawn(process.execPath, [BIN, ...args], { env: { PATH: process.env.PATH, ...env } })
+  const child = spawn(process.execPath, [BIN, ...args], { env: { ...BARE_ENV, ...env } })
   child.stdout.destroy()
   child.stdin.end()
   return outputOf(child).ended

@@ -1,5 +1,7 @@
 /** Runs the command line on a terminal, which script(1) of util-linux provides. */
+
 import { spawn, spawnSync } from 'node:child_process'
+import { BARE_ENV } from './bare-env.js'
 import { type Ended, outputOf } from './child-output.js'
 import { BIN } from './sojourn-process.js'
 
@@ -14,7 +16,7 @@ const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 export const sojournOnTerminal = (args: readonly string[], env: NodeJS.ProcessEnv): Promise<Ended> => {
   const command = [process.execPath, BIN, ...args].map(quoted).join(' ')
   const child = spawn('script', ['-qec', command, '/dev/null'], {
-    env: { PATH: process.env.PATH, TERM: 'xterm', SHELL: '/bin/sh', ...env },
+    env: { ...BARE_ENV, TERM: 'xterm', SHELL: '/bin/sh', ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   return outputOf(child).ended
