@@ -228,7 +228,7 @@ export abstract class World {
 
   /** Returns the history of the run, completed by its final states. */
   history(finalStates: Pick<History, 'settledStates' | 'disagreement' | 'statesAfterExpiry'>): History {
-    const { regions, options, wires, disks, held: receivedCommits = [], steps } = this.plan
+    const { regions, options, wires, disks, held: oldFormatRegions = [], steps } = this.plan
     const upgradedAt = (region: string) =>
       steps.find((step) => step.do === 'upgrade' && step.region === region)?.at ?? Number.POSITIVE_INFINITY
     const regionOptions = Object.values(options)
@@ -242,7 +242,7 @@ export abstract class World {
       samples: this.#samples,
       changes: [...this.#changes.values()],
       formats: {
-        oldFormatUntil: Math.max(0, ...receivedCommits.map(upgradedAt)),
+        oldFormatUntil: Math.max(0, ...oldFormatRegions.map(upgradedAt)),
         newFormatSampleTimes: this.#newFormatSampleTimes,
       },
       unexpectedErrors: this.unexpectedErrors,
