@@ -1,5 +1,5 @@
 /** Stores an app's settings in the region's storage, so that a command can run the shards like the app does. */
-import { type Limits, type SharedStorage, warnOnce } from '@sojourn/core/internal'
+import type { Limits, SharedStorage } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
@@ -22,19 +22,11 @@ export interface AppNotes {
   }
 }
 
-const KEY_CHANGED_WARNING =
-  'subjectKey has changed since the last start, so sessionsOf and endSubject miss the sessions from before. ' +
-  'If that is a mistake, set subjectKey to the previous key. Its default is the secret'
-
-/** Stores the settings. A changed `subjectKey` only warns, because apps in development generate it at each start. */
 export const writeAppNotes = async (notes: Notes, settings: RegionSettings): Promise<void> => {
   const { shared, replica, eventData } = settings
   const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
   const storedNotes = await readAppNotes(notes)
-  const previousKey = storedNotes.app?.subjectKey
-  const { subjectKey = previousKey } = fingerprintsOf(shared, false)
-  if (previousKey !== undefined && subjectKey !== previousKey)
-    warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED_WARNING)
+  const { subjectKey = storedNotes.app?.subjectKey } = fingerprintsOf(shared, false)
   const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
   const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }
   for (const [name, note] of Object.entries({ session: nonDefaultOptions(shared.session), app })) {

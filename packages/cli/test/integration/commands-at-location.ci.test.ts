@@ -5,7 +5,7 @@ import { SojournError, systemClock } from '@sojourn/core'
 import { hostRegion, openRegion, type Region, type RegionOptions } from '@sojourn/region'
 import { AttachedRegion } from '@sojourn/server'
 import { checkBackup } from '@sojourn/server/parts'
-import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
 import { commandHere } from '#support/processes/command-here.js'
 import { SECRET } from '#support/regions/region.js'
@@ -195,23 +195,6 @@ describe('[GUEST-3] commands with --location while no app runs', () => {
       code: 1,
       stdout: '{"ended":1,"regions":{"eu":"held","us":"pending"}}\n',
     })
-  })
-
-  it('an app that starts with a different subject key gets a warning', async () => {
-    const { enter } = await place()
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    const warningsAfter = async (options: Partial<RegionOptions>, peer: string) => {
-      const app = await enter({ ...options, ...(options.secret && { peers: { [peer]: null } }) })
-      const isNoted = async () => (await app.storage.notes!.read('app'))?.includes(options.secret ? peer : '[]')
-      await until(isNoted, 'the note')
-      await app.close()
-      return warn.mock.calls.filter(([text]) => String(text).startsWith('subjectKey has changed')).length
-    }
-    expect(await warningsAfter({ subjectKey: SUBJECT_KEY }, '')).toBe(0)
-    expect(await warningsAfter({ subjectKey: SUBJECT_KEY, secret: SECRET }, 'us')).toBe(0)
-    expect(await warningsAfter({}, '')).toBe(0)
-    expect(await warningsAfter({ secret: SECRET }, 'ap')).toBe(1)
   })
 
   it('a command requires the key of an encrypted store, and leaves the store readable with that key alone', async () => {
