@@ -4,6 +4,8 @@
  * Each side of a link announces its current format and the latest one that it allows. A replica switches when all its
  * peers are linked and allow the newest format. It also follows a peer that has already switched, unless something
  * prevents that, in which case it refuses the link. So a store never receives records in a later format than its own.
+ *
+ * A new store does not wait for peers that are absent: it may be the first region of its cluster.
  */
 import { FORMATS, quoted, SojournError, Task, warnOnce } from '@sojourn/core/internal'
 import {
@@ -22,8 +24,14 @@ import type { PeerLink } from './peer.js'
 const MIN_LINK_VERSION = LINK_DIALECT.capabilities.format
 const CHECK_INTERVAL_MS = 1_000
 
+/** The part of `Standings` that is needed here. */
+interface GateStandings {
+  readonly hasMetNobody: boolean
+}
+
 export class FormatGate {
   readonly #context: ReplicaContext
+  readonly #standings: GateStandings
   readonly #task: Task
   /** The latest format that the peer of a link allows. */
   readonly #allowedByPeer = new WeakMap<PeerLink, number>()
@@ -34,8 +42,9 @@ export class FormatGate {
   #isSwitchUnsaved = false
   #saving: Promise<void> | undefined
 
-  constructor(context: ReplicaContext) {
+  constructor(context: ReplicaContext, standings: GateStandings) {
     this.#context = context
+    this.#standings = standings
     this.#task = new Task(context.clock)
     this.#gracePeriod = new GracePeriod(context)
   }
@@ -75,12 +84,18 @@ export class FormatGate {
     return isBehind ? `${name} has a lower maxFormat, or a process of an earlier version` : undefined
   }
 
+  /** True if the store is new, and has stopped waiting for its peers, none of which has answered. */
+  get #beginsAlone(): boolean {
+    return this.#context.store.recovered.head === 0 && this.#standings.hasMetNobody
+  }
+
   /** The reasons why the store cannot switch yet: one in this region, or otherwise one for each peer that blocks it. */
   get #obstacles(): string[] {
     const { settings, links } = this.#context
     const { reasonToWait } = this.#gracePeriod
     const ownObstacle = this.#ownObstacle ?? reasonToWait
     if (ownObstacle) return [ownObstacle]
+    if (this.#beginsAlone) return []
     return [...settings.peers.keys()].flatMap((region) => {
       const link = links.get(region)
       const hasAnnounced = link !== undefined && this.#allowedByPeer.has(link)
@@ -147,6 +162,11 @@ export class FormatGate {
 
   #switch(): void {
     const { store, links, settings } = this.#context
+    if (this.#beginsAlone) {
+      const peers = [...settings.peers.keys()].map(quoted).join(', ')
+      const text = `${quoted(settings.region)} has never reached its peers (${peers}), and begins without their sessions. If they have any, keep users away until a link is live`
+      warnOnce('SOJOURN_BEGINS_ALONE', text)
+    }
     store.format.raise(FORMATS.newest)
     for (const link of links) this.announce(link)
     this.#isSwitchUnsaved = true

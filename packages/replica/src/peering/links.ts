@@ -68,10 +68,10 @@ export class Links implements LinkHost<Link> {
     const { settings, clock } = context
     this.#context = context
     this.#onChange = onChange
-    this.format = new FormatGate(context)
+    this.standings = new Standings(context, this)
+    this.format = new FormatGate(context, this.standings)
     this.split = new SplitGate(context)
     this.#stalls = new StallDetector({ settings, clock, links: this })
-    this.standings = new Standings(context, this)
     this.#duplicates = new DuplicateRegionDetector(context)
     this.#dialers = new Dialers({
       settings,

@@ -240,6 +240,11 @@ export class Standings {
     return [...this.#peers.values()].every((peer) => this.#standingOf(peer) === 'alone')
   }
 
+  /** True if there are peers, the start is over, and none of them has linked or evidently runs. */
+  get hasMetNobody(): boolean {
+    return this.#peers.size > 0 && this.linksOpened === 0 && this.isCaughtUp
+  }
+
   /** The time since the start, or since the last pause. */
   get ageMs(): number {
     return this.#context.clock.monotonic() - this.#wokeAt

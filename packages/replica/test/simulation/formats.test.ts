@@ -1,9 +1,10 @@
 /** Tests how regions switch to the newest storage format. `links.maxVersion` imitates an earlier version. */
+import { sleep } from '@sojourn/core/internal'
 import { levelEngine } from '@sojourn/store'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Regions } from '#support/regions/regions.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
-import { openRegions } from '#support/simulation/virtual-regions.js'
+import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
 import { until } from '#support/until.js'
 
 afterEach(closeOpened)
@@ -58,6 +59,38 @@ describe('[FORMAT-1] keeping the old storage format', () => {
     expect(eu.status().format).toEqual({ current: 4, reasons: [expect.stringContaining('has had peers')] })
     eu.addPeer('us', null)
     await regions.settled()
+  })
+})
+
+describe('[FORMAT-1] a region whose peers do not link', () => {
+  const FIVE_SECONDS = { links: { ...LINKS, timeout: '5s' } } as const
+
+  it('switches to the new storage format if it is new, when it turns healthy without them', async () => {
+    await using regions = await openRegions(['eu', 'us'], FIVE_SECONDS)
+    await regions.shut('us')
+    const eu = await regions.reopen('eu', await emptyDisk())
+    expect(eu.status().format).toEqual({ current: 4, reasons: ['"us" is not linked'] })
+    await switched(regions)
+    expect(eu.status().links.us!.standing).toBe('alone')
+    await regions.reopen('us')
+    await regions.settled()
+  })
+
+  it.each([
+    ['has sessions', async () => ({}), (regions: Regions<'eu' | 'us'>) => regions.shut('us')],
+    [
+      'is new, but a peer refuses it',
+      emptyDisk,
+      (regions: Regions<'eu' | 'us'>) => regions.reopen('us', { ...HELD, peers: {} }),
+    ],
+  ])('keeps the old storage format if it %s', async (_, disk, withdrawPeer) => {
+    const clock = steppedClock()
+    await using regions = await openRegions(['eu', 'us'], { ...FIVE_SECONDS, ports: { clock }, each: { us: HELD } })
+    await regions.eu.create({})
+    await withdrawPeer(regions)
+    const eu = await regions.reopen('eu', await disk())
+    await sleep(clock, 20_000)
+    expect(eu.status().format).toEqual({ current: 4, reasons: ['"us" is not linked'] })
   })
 })
 
