@@ -39,6 +39,9 @@ const unstagedDiff = (): string => {
 
 const save = (name: string): boolean => {
   const known = name.includes('/') ? SEEDED_BUGS.find((bug) => name === `${bug.folder}/${bug.name}`) : bugNamed(name)
+  const folders = [...new Set(SEEDED_BUGS.map(({ folder }) => folder))]
+  if (!known && !folders.includes(name.split('/', 1)[0]!))
+    throw new Error(`${name} is in no folder of ${BUGS_FOLDER}. They are: ${folders.join(', ')}`)
   const { path, header } = known ?? { path: `${BUGS_FOLDER}/${name}.patch`, header: NEW_HEADER }
   writeFileSync(new URL(path, REPOSITORY), header + unstagedDiff())
   console.log(`wrote ${path}. Read it, and take the bug out of the sources:\n  git apply --reverse ${path}`)

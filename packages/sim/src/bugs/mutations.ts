@@ -76,9 +76,9 @@ export const SEEDED_BUGS: readonly SeededBug[] = readdirSync(new URL(BUGS_FOLDER
 /** The bugs that random worlds must detect. */
 export const ALL_MUTATIONS = SEEDED_BUGS.filter(({ folder }) => folder !== 'found' && folder !== 'nemesis')
 
-/** @throws for an unknown name */
+/** Finds a bug by `NAME` or `FOLDER/NAME`. @throws for an unknown name */
 export const bugNamed = (name: string): SeededBug => {
-  const bug = SEEDED_BUGS.find((each) => each.name === name)
+  const bug = SEEDED_BUGS.find((each) => name === each.name || name === `${each.folder}/${each.name}`)
   if (bug === undefined) throw new Error(`${BUGS_FOLDER} has no bug that is called ${name}`)
   return bug
 }
