@@ -36,7 +36,7 @@ const TIERS = [
     name: 'quick',
     // An `exclude` here would replace the one of the command line.
     include: [...named('.test.ts'), '!**/*.{ci,full}.test.ts'],
-    setupFiles: 'test/support/patient-timers.ts',
+    setupFiles: ['test/support/patient-timers.ts'],
   },
 
   { name: 'ci', include: [...named('.ci.test.ts'), `!${ALONE}`] },
@@ -105,6 +105,8 @@ export default defineConfig({
   test: {
     // One process runs many files, so that it reads the sources once. A test leaves nothing behind that another one would notice.
     isolate: false,
+    // Seeds every random test, whether or not it imports this file.
+    setupFiles: ['test/support/runs.ts'],
     // Keeps compiled sources in node_modules, by their content.
     experimental: { fsModuleCache: true },
     // Tests wait for leases, timers and sockets, so there are more workers than the two cores of CI.

@@ -5,7 +5,7 @@
  * them can fire although nothing is wrong. Raising each by its option would miss those that have none, and those of the
  * next test. So every timer of a second or more is made too long to fire before the test's own deadline. A quick test
  * that is about a timeout uses virtual time, or a short timeout and a peer that never answers. A test that waits for a
- * real timer of the product hangs here, and belongs in a file of CI's tier.
+ * real timer of the product hangs here, and belongs in a file of CI's tier. One that sets such a timer itself is told so.
  */
 
 /** Shorter timers are left alone: they pace heartbeats and new attempts, for which tests wait. */
@@ -15,9 +15,26 @@ const NEVER_MS = 600_000
 
 const IS_PATIENT = Symbol.for('sojourn.test.patient')
 
+/** True if a test's own code has called `callee`. */
+const isCalledByTest = (callee: (...args: never[]) => unknown): boolean => {
+  const trace = { stack: '' }
+  Error.captureStackTrace(trace, callee)
+  return trace.stack.split('\n', 2)[1]?.includes('.test.ts') === true
+}
+
+const setPatientTimeout = (
+  real: typeof setTimeout,
+  _: unknown,
+  [callback, delayMs, ...rest]: Parameters<typeof setTimeout>,
+) => {
+  if (!(delayMs! >= SHORTEST_TIMEOUT_MS)) return real(callback, delayMs, ...rest)
+  if (isCalledByTest(setPatientTimeout))
+    throw new Error(
+      `a quick test cannot wait for ${delayMs} ms. Wait for an event, use virtual time (test/README.md), or name the file NAME.ci.test.ts`,
+    )
+  return real(callback, Math.max(delayMs!, NEVER_MS), ...rest)
+}
+
 // Many files share a process, and each loads this one again.
 if (!(IS_PATIENT in setTimeout))
-  globalThis.setTimeout = new Proxy(Object.assign(setTimeout, { [IS_PATIENT]: true }), {
-    apply: (real, _, [callback, delayMs, ...rest]) =>
-      real(callback, delayMs >= SHORTEST_TIMEOUT_MS ? Math.max(delayMs, NEVER_MS) : delayMs, ...rest),
-  })
+  globalThis.setTimeout = new Proxy(Object.assign(setTimeout, { [IS_PATIENT]: true }), { apply: setPatientTimeout })

@@ -1,6 +1,7 @@
 /** The rules that keep `npm test` from failing by chance, and the tests easy to find. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { filesBelow, ROOT, readSource, resolveImport, type Source, sourceFiles, testFiles } from '#support/sources.js'
 
@@ -26,15 +27,38 @@ describe('[CI-2] the tests', () => {
       for (const path of supportOf(source)) if (!reached.has(path)) reached.set(path, readSource(path))
     // `until` reads the clock only to end a test that hangs.
     reached.delete('test/support/until.ts')
-    expect(pathsOf(reached.values(), /(cpuUsage|memoryUsage|hrtime|performance\.now)\(|--expose[-]gc/)).toEqual([])
+    const measuring = /(cpuUsage|memoryUsage|hrtime|performance\.now)\(|Date\.now\(\) - [a-z]|--expose[-]gc/
+    expect(pathsOf(reached.values(), measuring), 'count the work instead, or name the test NAME.ci.test.ts').toEqual([])
+  })
+
+  it('a quick test that sets a long timer fails at once, and is told what to do', () => {
+    expect(() => setTimeout(() => {}, 2_000)).toThrow(/2000 ms.*virtual time.*\.ci\.test\.ts/)
+  })
+
+  it('fast-check has the seed of the run, also in a file that does not ask for it', () => {
+    const { SOJOURN_SEED } = process.env
+    expect(fc.readConfigureGlobal().seed === undefined).toBe(SOJOURN_SEED === 'random')
+  })
+
+  it('the name of every test file says its tier', () => {
+    const misnamed = testFiles()
+      .filter((path) => !/\/[\w-]+(\.ci|\.full)?\.test\.ts$/.test(path))
+      .filter((path) => /\.(test|spec)\b/.test(path))
+    expect(misnamed, 'name it NAME.test.ts, NAME.ci.test.ts or NAME.full.test.ts').toEqual([])
   })
 
   it('no test is run again after a failure', () => {
-    expect(pathsOf([...tests, readSource('vitest.config.ts')], /\bretry: *\d/)).toEqual([])
+    expect(
+      pathsOf([...tests, readSource('vitest.config.ts')], /\bretry: *\d/),
+      'remove the cause of the failure',
+    ).toEqual([])
   })
 
   it('tests import their shared code as #support', () => {
-    expect(tests.filter(({ imports }) => imports.some((name) => /^\.\..*\/support\//.test(name)))).toEqual([])
+    const relativeImports = tests.flatMap(({ path, imports }) =>
+      imports.filter((name) => /^\.\..*\/support\//.test(name)).map((name) => `${path}: ${name}`),
+    )
+    expect(relativeImports, 'import it as #support/…').toEqual([])
   })
 
   it('every test file that a page or a comment names exists', () => {

@@ -12,7 +12,7 @@ describe.runIf(hasChromium)("the demo's replica in a browser", () => {
     const page = await open(`${await servePages()}/demo/`, {
       prepare: (page) => page.route('**/*.js', (route) => route.fulfill({ contentType: 'text/javascript', body: '' })),
     })
-    await page.evaluate(await bundled('packages/replica/test/integration/conflict-matrix.ci.test.ts'))
+    await page.evaluate(await bundled('packages/replica/test/simulation/conflict-matrix.ci.test.ts'))
     // Skip the test that compares a page of the manual, because a browser cannot read files.
     const titles = (await page.evaluate<string[]>('Object.keys(tests)')).filter((title) => !title.includes('docs/'))
     expect(titles.length).toBeGreaterThan(PAIRS.length)
