@@ -53,6 +53,11 @@ const MOVES_BY_BUG: { readonly [bug: string]: TargetedMove } = {
       ]),
     ],
   },
+  // Both regions are ready to split. ap crashes before its decision, and finds eu split when it returns.
+  'wait-for-a-region-that-has-split': {
+    ...{ starts: { ap: 3_000, eu: 1_000 }, shards: 1, placement: { shards: 4, location: 0 } },
+    steps: [accountStep(500, 'login', 'ap'), faultAtPhase('mark', 'region-kill', 1_000, [])],
+  },
   // The coordinator hangs for longer than the other owners wait, so their last writes are no longer copied.
   'stay-without-the-note': {
     ...{ starts: { ap: 2_000 }, shards: 4, placement: { shards: 4, location: 1, movedFrom: 0 } },
