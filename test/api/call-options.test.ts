@@ -175,6 +175,6 @@ describe('durations', () => {
     // @ts-expect-error also where it stands in a call
     await refuses(eu.touch(id, { idleTimeout: 'soon' }), 'INVALID_OPTION', { option: 'idleTimeout' })
     const good: Duration[] = [5_000, '500ms', '1.5h', '12 h', '7d', '30 min', '2 weeks']
-    for (const idleTimeout of good) expect(await eu.touch(id, { idleTimeout })).toBeDefined()
+    for (const idleTimeout of good) expect(await eu.touch((await eu.create({})).id, { idleTimeout })).toBeDefined()
   })
 })

@@ -92,8 +92,8 @@ describe('stolen refresh tokens', () => {
       const reported: string[] = []
       eu.on('reused', ({ key }) => reported.push(key))
       const { id, handle } = await eu.create({})
-      const [owner, thief] = [await eu.rotate(id, { grace: '10s' }), await eu.rotate(id, { grace: '10s' })]
-      clock.advance(10_100)
+      const [owner, thief] = [await eu.rotate(id, { grace: '10m' }), await eu.rotate(id, { grace: '10m' })]
+      clock.advance(11 * 60_000)
       const next = await eu.rotate(thief.id, { grace })
       expect(reported).toEqual([])
       await eu.rotate(owner.id, { grace })

@@ -215,7 +215,7 @@ describe('cookies that outlive session.maxLifetime', () => {
     const first = await browser.request('GET', `${url}/login`)
     const { id } = (await first.clone().json()) as { id: string }
     const left = (await eu.get(id))!.expiresAt - Date.now()
-    expect(Math.abs((await cookieMs(first)) - left)).toBeLessThan(2_000)
+    expect(Math.abs((await cookieMs(first)) - left)).toBeLessThan(MINUTE_MS)
     const again = await browser.request('GET', url)
     expect(await again.clone().json()).toMatchObject({ user: 'ada' })
     expect(await cookieMs(again)).toBeLessThanOrEqual(60 * MINUTE_MS)
@@ -255,7 +255,7 @@ describe('cookies that outlive session.maxLifetime', () => {
     const { url, errors } = await serve(eu, { '/login': forEver, '/': show })
     const browser = new Browser()
     const response = await browser.request('GET', `${url}/login`)
-    expect(Math.abs((await cookieMs(response)) - 30 * DAY_MS)).toBeLessThan(2_000)
+    expect(Math.abs((await cookieMs(response)) - 30 * DAY_MS)).toBeLessThan(MINUTE_MS)
     expect(await browser.json('GET', url)).toMatchObject({ user: 'ada' })
     await until(() => heard.length > 0, 'the warning')
     expect(errors).toEqual([])

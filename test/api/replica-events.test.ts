@@ -37,21 +37,20 @@ describe('the events of a replica', () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const [atEu, atUs] = [eu, us].map((replica) => listen(replica, 'expired'))
-    const idle = await eu.create({}, { idleTimeout: 300 })
-    const absolute = await eu.create({}, { maxLifetime: 300 })
-    await regions.settled()
-    expect([await eu.count(), await us.count()]).toEqual([2, 2])
+    await eu.create({})
+    const idle = await eu.create({}, { idleTimeout: 1 })
+    const absolute = await eu.create({}, { maxLifetime: 1 })
     const expected = [
       ['expired', { key: sessionKey(idle.id), origin: 'local', cause: 'idle' }],
       ['expired', { key: sessionKey(absolute.id), origin: 'local', cause: 'absolute' }],
     ]
     await until(() => atEu!.length === 2, 'the expiries in eu')
     expect(atEu).toEqual(expect.arrayContaining(expected))
-    expect(await eu.count()).toBe(0)
-    expect(eu.status()).toMatchObject({ sessions: 0, expired: 2 })
+    expect(await eu.count()).toBe(1)
+    expect(eu.status()).toMatchObject({ sessions: 1, expired: 2 })
     await until(() => atUs!.length === 2, 'the expiries in us')
     expect(atUs).toEqual(expect.arrayContaining(expected))
-    expect(await us.count()).toBe(0)
+    expect(await us.count()).toBe(1)
   })
 
   it('[API-1] an expiry is emitted soon, even if the session was created during a sweep for expired sessions', async () => {

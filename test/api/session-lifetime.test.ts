@@ -101,10 +101,10 @@ describe('get', () => {
   it('[API-1] `get` returns undefined for an unknown, ended or expired session', async () => {
     const [eu, clock] = await openStepped()
     expect(await eu.get('unknown')).toBeUndefined()
-    const { id } = await eu.create({ a: 1 }, { idleTimeout: '1m' })
-    clock.advance(MINUTE - 1_000)
+    const { id } = await eu.create({ a: 1 }, { idleTimeout: '1h' })
+    clock.advance(55 * MINUTE)
     expect(await eu.get(id)).toMatchObject({ id, data: { a: 1 } })
-    clock.advance(1_000)
+    clock.advance(5 * MINUTE)
     expect(await eu.get(id)).toBeUndefined()
     const ended = await eu.create({})
     await eu.end(ended.id)

@@ -7,6 +7,7 @@ import { sessionHandler } from 'sojourn/fetch'
 import { session } from 'sojourn/next'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { expectMaxAge } from '#support/adapters/max-age.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
 
 vi.mock('next/headers.js', () => ({
@@ -41,7 +42,8 @@ it('[WEB-3] Next.js replaces a cookie that expires with the idle timeout once, w
   const short = await send(sessionHandler(options, (_, data) => Response.json(Object.assign(data, { user: 'ada' }))))
   const { proxy } = session(options)
   const lasting = await send(proxy, short)
-  expect([lasting, await send(proxy, lasting)]).toEqual([expect.stringContaining('Max-Age=2592000'), ''])
+  expectMaxAge(lasting, 2_592_000)
+  expect(await send(proxy, lasting)).toBe('')
 })
 
 it('[OPEN-2] `next build` needs no keys, and opens nothing', async () => {

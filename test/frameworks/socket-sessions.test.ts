@@ -12,7 +12,7 @@ const openSocket = async (response: object = {}, isVisitor = false) => {
   const [clock, dropped] = [steppedClock(), [] as string[]]
   const options = {
     ports: { clock },
-    session: { idleTimeout: '10s' },
+    session: { idleTimeout: '10m' },
     subjectKey: 'names the users of sockets',
   } as const
   const regions = await openRegions(['eu'], options)
@@ -34,7 +34,7 @@ it.each(['touch', 'save'])(
   async (name) => {
     const { held, clock, read } = await openSocket()
     for (let count = 0; count < 60; count++) {
-      clock.advance(500)
+      clock.advance(30_000)
       await held[name]()
       expect(await read()).toEqual({ cart: ['tea'] })
     }

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { openRegions } from '../regions/region.js'
 import { type SteppedClock, steppedClock } from '../regions/regions.js'
 import { Browser } from './browser.js'
+import { expectMaxAge } from './max-age.js'
 
 /** The options of the adapter that each app passes on, besides `sessions`. */
 export const CONTRACT_OPTIONS = {
@@ -172,7 +173,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
     it('[WEB-3] an idle session expires, unless "remember me" has extended it', async () => {
       const [browser, remembered] = [await loggedIn(), new Browser()]
       const response = await remembered.request('GET', `${app.url}/remember`)
-      expect(response.headers.getSetCookie().join()).toMatch(/Max-Age=2592000/i)
+      expectMaxAge(response.headers.getSetCookie().join(), 2_592_000)
       clock.advance(DAY_MS)
       expect((await get(browser, '/')).before).toEqual({})
       expect((await get(remembered, '/')).before).toEqual({ user: 'ada' })
@@ -193,7 +194,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
     it('[WEB-3] an active user stays logged in for longer than the idle timeout', async () => {
       const browser = new Browser()
       const login = await browser.request('GET', `${app.url}/login?name=ada`)
-      expect(login.headers.getSetCookie().join()).toMatch(hasLastingCookies ? /Max-Age=2592000/i : /Max-Age=1800/i)
+      expectMaxAge(login.headers.getSetCookie().join(), hasLastingCookies ? 2_592_000 : 1_800)
       for (let visit = 0; visit < 3; visit++) {
         clock.advance(20 * MINUTE_MS)
         const response = await browser.request('GET', app.url)

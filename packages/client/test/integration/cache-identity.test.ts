@@ -10,8 +10,10 @@ const opened = new Opened()
 afterEach(() => opened.close())
 
 const subjectKey = 'a key for subjects, of the tests'
+/** A cache whose entries outlast a pause of the test. */
+const PATIENT_CACHE = { maxStale: '5m' } as const
 
-const cached = async (region: Partial<ReplicaOptions> = {}, connection = {}, nearCache: object | true = true) => {
+const cached = async (region: Partial<ReplicaOptions> = {}, connection = {}, nearCache: object = PATIENT_CACHE) => {
   const clock = steppedClock()
   const served = await opened.serve({ region: { subjectKey, ports: { clock }, ...region }, clock })
   const client = await opened.connect({ url: served.url, nearCache, ports: { clock }, connection })
@@ -74,13 +76,13 @@ describe('several ids of one session in the near cache', () => {
   it('[NET-15] a superseded id is not served from the cache after its grace period, even if nothing changed', async () => {
     const { client, replica, clock, cache } = await cached({}, { heartbeat: '10m', timeout: '1h' }, { maxStale: '1h' })
     const { id } = await replica.create({ n: 0 }, { idleTimeout: '2h' })
-    const rotated = await client.rotate(id, { grace: '10s' })
+    const rotated = await client.rotate(id, { grace: '8m' })
     await client.get(id)
     await client.get(rotated.id)
-    clock.advance(9_000)
+    clock.advance(4 * 60_000)
     expect(await client.get(id)).toBeDefined()
     expect(cache().hits).toBe(1)
-    clock.advance(1_000)
+    clock.advance(4 * 60_000)
     expect(await client.get(id)).toBeUndefined()
     expect(cache().hits).toBe(1)
     expect(await client.get(rotated.id)).toMatchObject({ data: { n: 0 } })
@@ -127,7 +129,7 @@ describe('sessions that are ended by subject or in another region', () => {
   it('[NET-15] an end in another region invalidates the cached session', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { url } = await opened.serve({ on: regions.eu })
-    const client = await opened.connect({ url, nearCache: true })
+    const client = await opened.connect({ url, nearCache: PATIENT_CACHE })
     const { id } = await client.create({}, { subject: 'ada' })
     await regions.settled()
     await client.get(id)

@@ -21,7 +21,7 @@ const requestsTo = ({ listener }: Served): number => listener.status().totals.re
 describe('a client of a region with several servers', () => {
   it('[NET-17] a client calls the owner of a session directly, and its main server for other sessions', async () => {
     const { first, second, move } = await openPair()
-    const client = await opened.connect({ url: first.url, nearCache: true })
+    const client = await opened.connect({ url: first.url, nearCache: { maxStale: '5m' } })
     const { id } = await client.create({ n: 0 })
     const isOpen = () => client.status().direct[0]?.isOpen
     await until(isOpen, 'the owner to be connected')

@@ -4,6 +4,7 @@ import type { SessionApi } from '@sojourn/core/internal'
 import { sessionCookie, sessionTokens } from '@sojourn/identity'
 import { openReplica } from '@sojourn/replica'
 import { expect, it, onTestFinished } from 'vitest'
+import { expectMaxAge } from '#support/adapters/max-age.js'
 import { AUDIENCE, ISSUER, newKey } from '#support/logins/tokens.js'
 import { steppedClock } from '#support/regions/region.js'
 import { Opened } from '#support/regions/serve.js'
@@ -14,7 +15,7 @@ const key = newKey('a')
 
 const expectOneClock = async (sessions: SessionApi) => {
   const session = await sessions.create({}, { subject: 'ada' })
-  expect(sessionCookie().serialize(session)).toMatch(/Max-Age=1800;/)
+  expectMaxAge(sessionCookie().serialize(session), 1_800)
   const keys = { active: 'a', keys: [key] }
   const tokens = sessionTokens({ sessions, issuer: ISSUER, audience: AUDIENCE, keys })
   expect(await tokens.verify(await tokens.issue(session.id))).toMatchObject({ sub: 'ada' })
