@@ -72,8 +72,11 @@ export class ShopRegion {
     })
     this.#running = { host, replica }
     replica.on('committed', (keys) => {
-      for (const session of keys.map((key) => this.#cookies.sessionsByKey.get(key)!))
+      for (const session of keys.map((key) => this.#cookies.sessionsByKey.get(key)!)) {
+        // Not after the read, which may wait for the peers, and be killed meanwhile.
+        this.#committedSessions.add(session)
         if (session !== this.#sessionBeingWritten) void this.#read(replica, session)
+      }
     })
     for (const session of this.#committedSessions) await this.#read(replica, session)
   }
@@ -105,7 +108,6 @@ export class ShopRegion {
 
   async #read(replica: Replica, session: number): Promise<void> {
     const found = await createShop(replica, this.#cookies.idOf(session)).show()
-    this.#committedSessions.add(session)
     this.#ledger.recordRead(this.#machine.name, session, found && (found.data.cart ?? []), this.#machine.time.now)
   }
 }
