@@ -56,7 +56,7 @@ describe('[BACKUP-3] a restored region without peers', () => {
     expect(await restore(atOnce)).toMatchObject({ code: 2, stderr: expect.stringContaining('is not empty') })
 
     for (const open of [openRegion, openReplica])
-      await expect(open({ region: 'eu', location: waiting })).rejects.toThrow(/With peers.*Without peers/)
+      await expect(open({ region: 'eu', location: waiting })).rejects.toThrow(/with peers.*Without peers/)
     rmSync(note)
     await using one = await openRegion({ region: 'eu', location: waiting })
     await using two = await openRegion({ region: 'eu', location: atOnce })

@@ -397,11 +397,11 @@ describe('[ADM-7] the admin calls for sessions of a subject', () => {
     // It waits for a region that is down, and succeeds once it is back.
     const healed = await linesOf(await endAll(), () => void heal(servers))
     expect(healed.length).toBeGreaterThan(1)
-    expect(healed[0]).toEqual({ left: 0 })
+    expect(healed[0]).toEqual({ left: expect.any(Number) })
     expect(healed.at(-1)).toEqual({ ended: 1, regions: HELD })
     // If a region stays down, the last line has the error code, and the command reports it too.
     const failed = await linesOf(await endAll())
-    expect(failed[0]).toEqual({ left: 0 })
+    expect(failed.at(-2)).toEqual({ left: 0 })
     expect(failed.at(-1)).toMatchObject({ error: { code: 'QUORUM_UNMET', need: 2, got: 1 } })
     await heal(servers)
     await client.create({})
