@@ -66,8 +66,8 @@ describe("a replica's directory", () => {
         file.isFile(),
       )
       const bytes = Buffer.concat(await Promise.all(files.map((f) => readFile(join(f.parentPath, f.name)))))
-      // Proves that the search would find an id.
-      expect(bytes.includes(Buffer.from(sessionKey(ids[0]!), 'hex')), 'the key is there').toBe(true)
+      // Proves that the search would find an id. LevelDB leaves out the first bytes that a key shares with its neighbour.
+      expect(bytes.includes(Buffer.from(sessionKey(ids[0]!), 'hex').subarray(4)), 'the key is there').toBe(true)
       expect(bytes.includes('data that is stored'), 'the data is there').toBe(true)
       for (const id of ids) {
         expect(bytes.includes(id), `${name} has an id on its disk`).toBe(false)

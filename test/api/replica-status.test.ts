@@ -131,7 +131,8 @@ describe('the status of a replica', () => {
     await regions.reopen('us')
     await regions.settled()
     await until(() => regions.us.status().links.eu!.toReceive === 0, 'us to have it all')
-    expect(eu.status().totals.fullCatchUps).toBe(before.totals.fullCatchUps + 1)
+    // If both sides dial at once, the first link is replaced, and the second begins again.
+    expect([1, 2]).toContain(eu.status().totals.fullCatchUps - before.totals.fullCatchUps)
   })
 
   it("[API-1] a replica's status shows that the region is isolated, until it rejoins", async () => {
