@@ -1,17 +1,33 @@
 /**
  * Checks that no store switches to the new storage format (5) while `maxFormat` still limits some region to the old one
- * (4) [FORMAT-1]. Other checkers use `isInNewFormat` for rules that only the new format guarantees.
+ * (4), except a new store that reaches no peer [FORMAT-1]. Other checkers use `isInNewFormat` for rules that only the
+ * new format guarantees.
  */
 import { violation } from '../world/expectations.js'
-import type { Checker, History, Operation } from '../world/history.js'
+import type { Checker, History, Operation, StateSample } from '../world/history.js'
 
-export const checkFormats: Checker = function* ({ samples, formats }) {
+export const checkFormats: Checker = function* (history) {
+  const { samples, formats } = history
+  // Only the first switch counts, because peers may follow it.
   const prematureSample = samples.find(({ at, format }) => format === 5 && at < (formats?.oldFormatUntil ?? 0))
-  if (prematureSample)
+  if (prematureSample && !hasBegunAlone(history, prematureSample))
     yield violation(
       'FORMAT-1',
       `${prematureSample.region} has format 5 at ${prematureSample.at} ms, while a region holds it back`,
     )
+}
+
+/** Returns true if the store opened without commits, and a fault has kept it from getting any of a peer's since. */
+const hasBegunAlone = ({ incarnations, samples, faultWindows }: History, sample: StateSample): boolean => {
+  const isOfStore = ({ feed, incarnation }: Pick<StateSample, 'feed' | 'incarnation'>) =>
+    feed === sample.feed && incarnation === sample.incarnation
+  const opening = incarnations.find(isOfStore)
+  const hasMetPeer = ({ vector }: StateSample) => Object.keys(vector).some((feed) => feed !== sample.feed)
+  return (
+    opening?.head === 0 &&
+    faultWindows.some(({ from, until }) => from < sample.at && until > opening.at) &&
+    !samples.some((earlier) => earlier.at < sample.at && isOfStore(earlier) && hasMetPeer(earlier))
+  )
 }
 
 /**
