@@ -5,6 +5,7 @@
 
 import { waysBetween } from '../machine/network.js'
 import { AIMED_AT_MOVES, aimedAtMoves } from '../moves/aims.js'
+import { AIMED_AT_LEASES, aimedAtLeases } from '../processes/aims.js'
 import { AIMED_AT_STAMPS, aimedAtStamps } from '../processes/stamp-swarm.js'
 import type { FaultStep, OperationKind, OperationStep, Plan, Step } from '../world/plan.js'
 
@@ -112,17 +113,54 @@ const STEPS_BY_BUG: { readonly [bug: string]: (plan: Plan, lastRegion: string) =
   },
 }
 
-export const AIMED_BUGS: readonly string[] = [...Object.keys(STEPS_BY_BUG), ...AIMED_AT_STAMPS, ...AIMED_AT_MOVES]
+/** The same for bugs that show when a region is sent whole records, because the journal lacks what it has missed. */
+const SCAN_STEPS_BY_BUG: typeof STEPS_BY_BUG = {
+  // The older of two sessions changes, so it must move behind the other one in the feed.
+  'keep-the-old-place-in-the-feed': (plan, lastRegion) => [
+    callStep(1_500, 'ap', 'create', { ...WRITE_TO_ALL, slot: 1 }),
+    isolate(plan, lastRegion),
+    ...times(30, (at) => callStep(3_000 + 100 * at, 'ap', 'add')),
+  ],
+  // Nobody hears the changes of eu, which then merges one from ap. It must not conclude that ap has the whole record.
+  'name-an-origin-of-a-merge': ({ regions }) => [
+    faultStep(2_000, 'eu', 'one-way', 8_000, { ways: regions.filter((to) => to !== 'eu').map((to) => `eu>${to}`) }),
+    ...times(30, (at) => callStep(2_100 + 50 * at, 'eu', 'add')),
+    callStep(3_800, 'ap', 'add'),
+  ],
+}
+
+/** Returns the options of a plan with journals that keep nothing for peers, and without digests that repair a loss. */
+const withoutBacklogs = ({ options }: Plan): Plan['options'] =>
+  Object.fromEntries(
+    Object.entries(options).map(([region, { limits, links, ...rest }]) => [
+      region,
+      {
+        ...rest,
+        limits: { ...limits, maxBacklogBytes: 1, maxRecentCommits: 1, checkpointBytes: 500 },
+        links: { ...links, digestInterval: 3_600_000 },
+      },
+    ]),
+  )
+
+export const AIMED_BUGS: readonly string[] = [
+  ...Object.keys(STEPS_BY_BUG),
+  ...Object.keys(SCAN_STEPS_BY_BUG),
+  ...AIMED_AT_LEASES,
+  ...AIMED_AT_STAMPS,
+  ...AIMED_AT_MOVES,
+]
 
 /** Replaces the steps of a plan with those that expose a bug. Returns the plan unchanged for other bugs. */
 export const aimedAt = (bug: string, plan: Plan): Plan => {
+  if (AIMED_AT_LEASES.includes(bug)) return aimedAtLeases(plan)
   if (AIMED_AT_STAMPS.includes(bug)) return aimedAtStamps(bug, plan)
   if (AIMED_AT_MOVES.includes(bug)) return aimedAtMoves(bug, plan)
-  const targetedSteps = STEPS_BY_BUG[bug]?.(plan, plan.regions.at(-1)!)
+  const targetedSteps = (STEPS_BY_BUG[bug] ?? SCAN_STEPS_BY_BUG[bug])?.(plan, plan.regions.at(-1)!)
   if (targetedSteps === undefined) return plan
   const steps = [callStep(1_000, 'ap', 'create', WRITE_TO_ALL), ...targetedSteps].sort((a, b) => a.at - b.at)
   return {
     ...plan,
+    ...(bug in SCAN_STEPS_BY_BUG && { options: withoutBacklogs(plan), held: [] }),
     steps,
     faults: [...new Set(steps.flatMap((step) => (step.do === 'fault' ? step.fault : [])))],
     endsAt: 20_000,
