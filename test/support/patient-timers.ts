@@ -15,11 +15,11 @@ const NEVER_MS = 600_000
 
 const IS_PATIENT = Symbol.for('sojourn.test.patient')
 
-/** True if a test's own code has called `callee`. */
-const isCalledByTest = (callee: (...args: never[]) => unknown): boolean => {
+/** Returns the lines of the stack that has called `callee`, the nearest first. */
+const callersOf = (callee: (...args: never[]) => unknown): string[] => {
   const trace = { stack: '' }
   Error.captureStackTrace(trace, callee)
-  return trace.stack.split('\n', 2)[1]?.includes('.test.ts') === true
+  return trace.stack.split('\n').slice(1)
 }
 
 const setPatientTimeout = (
@@ -28,7 +28,10 @@ const setPatientTimeout = (
   [callback, delayMs, ...rest]: Parameters<typeof setTimeout>,
 ) => {
   if (!(delayMs! >= SHORTEST_TIMEOUT_MS)) return real(callback, delayMs, ...rest)
-  if (isCalledByTest(setPatientTimeout))
+  const callers = callersOf(setPatientTimeout)
+  // The sleep of the sweep for expired sessions is no timeout. If it outlasted its time, no session would expire again.
+  if (callers.some((line) => /\/reaper\.[jt]s:/.test(line))) return real(callback, delayMs, ...rest)
+  if (callers[0]?.includes('.test.ts'))
     throw new Error(
       `a quick test cannot wait for ${delayMs} ms. Wait for an event, use virtual time (test/README.md), or name the file NAME.ci.test.ts`,
     )

@@ -7,7 +7,8 @@ import { a, changes, closeBoth, expectService, openBoth } from '#support/hostile
 import { seeded } from '#support/seeded.js'
 import { until } from '#support/until.js'
 
-beforeEach(() => openBoth())
+// A pause of the machine that is longer than the timeout would reconnect the honest link, which is logged.
+beforeEach(() => openBoth({ links: { heartbeat: 50, timeout: '10m', maxReconnectDelay: 100, digestInterval: '1h' } }))
 afterEach(closeBoth)
 
 interface LogLine {
