@@ -1,6 +1,6 @@
-import { readdirSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { defineConfig } from 'vitest/config'
+import { defineConfig, type Plugin } from 'vitest/config'
 
 const source = (name: string, entry = 'index') =>
   fileURLToPath(new URL(`./packages/${name}/src/${entry}.ts`, import.meta.url))
@@ -52,11 +52,42 @@ const TIERS = [
   { name: 'full', include: named('.full.test.ts'), env: { SOJOURN_TESTS: 'all' } },
 ]
 
+const SOURCE_FILE = /(\/packages\/[^/]+)\/src\/(.+)\.ts$/
+const BUILT_FILE = /\/packages\/[^/]+\/dist\//
+
+/** Marks the copy of a shared test file that imports sources. */
+const ON_SOURCES = '?on-sources'
+
+/** True for a test file that mocks a module or loads the product afresh, and for all that it imports. */
+const needsSources = (path: string): boolean =>
+  path.endsWith('.test.ts')
+    ? /\bvi\.(mock|doMock|resetModules)\(/.test(readFileSync(path, 'utf8'))
+    : path.endsWith(ON_SOURCES) || SOURCE_FILE.test(path)
+
+/**
+ * With `--mode built`, tests get the built file for each source of a package, and Node.js loads it without vitest's
+ * loader, which is much faster (ADR 93). Only scripts that have just built use this mode.
+ */
+const builtFiles: Plugin = {
+  name: 'built-files',
+  apply: (_, { mode }) => mode === 'built',
+  enforce: 'pre',
+  async resolveId(id, importer, options) {
+    const found = await this.resolve(id, importer, options)
+    if (found === null) return null
+    if (importer && needsSources(importer))
+      return /\/test\/support\/.*\.ts$/.test(found.id) ? found.id + ON_SOURCES : found
+    const built = found.id.replace(SOURCE_FILE, '$1/dist/$2.js')
+    return built !== found.id && existsSync(built) ? built : found
+  },
+}
+
 const { TEST_REPORTS } = process.env
 
-export default defineConfig({
+export default defineConfig(({ mode }) => ({
+  plugins: [builtFiles],
   resolve: {
-    // Tests run the sources, so that a stale build can never pass for the code.
+    // By default, tests run the sources, so that a stale build can never pass for the code.
     alias: {
       // The code that tests share. test/tsconfig.json has the same name for it.
       '#support': fileURLToPath(new URL('./test/support', import.meta.url)),
@@ -105,6 +136,7 @@ export default defineConfig({
   test: {
     // One process runs many files, so that it reads the sources once. A test leaves nothing behind that another one would notice.
     isolate: false,
+    server: { deps: { external: [BUILT_FILE] } },
     // Seeds every random test, whether or not it imports this file.
     setupFiles: ['test/support/runs.ts'],
     // Keeps compiled sources in node_modules, by their content.
@@ -116,8 +148,8 @@ export default defineConfig({
     // Ends a test that hangs. It is no measure of speed: other programs may have the processors for minutes.
     testTimeout: 300_000,
     hookTimeout: 300_000,
-    projects: TIERS.map((tier) => ({ extends: true, test: { ...tier, globalSetup: 'test/support/scratch.ts' } })),
+    projects: TIERS.map((tier) => ({ extends: true, mode, test: { ...tier, globalSetup: 'test/support/scratch.ts' } })),
     // What runs in processes of its own (the demo, servers, examples) runs what `tsc -b` built, and does not count.
     coverage: { include: ['packages/*/src/**'], exclude: ['packages/sim/**'], reporter: ['text', 'html'] },
   },
-})
+}))

@@ -12,6 +12,7 @@ export interface Part {
   readonly commands: readonly string[]
 }
 
+const VITEST = 'vitest run --mode built'
 const SIM = 'nice node packages/sim/dist/main.js --from $SOJOURN_SEED'
 const NEMESIS = 'node test/nemesis/dist'
 
@@ -30,11 +31,11 @@ const WORLDS = {
 export const PARTS: { readonly [name: string]: Part } = {
   examples: {
     about: 'lint, the rules of the repository, and the tests with fixed examples',
-    commands: ['biome check .', 'vitest run test/repository test/unit test/api test/integration'],
+    commands: ['biome check .', `${VITEST} test/repository test/unit test/api test/integration`],
   },
   random: {
     about: 'the random tests, fifteen times as long as in CI',
-    commands: ['SOJOURN_RUNS=3 vitest run test/property test/frameworks', 'vitest run test/simulation'],
+    commands: [`SOJOURN_RUNS=3 ${VITEST} test/property test/frameworks`, `${VITEST} test/simulation`],
   },
   worlds: {
     about: 'new simulated worlds of each kind',
@@ -43,24 +44,24 @@ export const PARTS: { readonly [name: string]: Part } = {
   },
   bugs: {
     about: 'every seeded bug, and the worlds that found a real one',
-    commands: ['vitest run test/bugs'],
+    commands: [`${VITEST} test/bugs`],
   },
   load: {
     about: 'heavy load, memory and damaged files',
-    commands: ['vitest run test/load'],
+    commands: [`${VITEST} test/load`],
   },
   processes: {
     about: 'the command, servers, examples, pages and deployment files',
     needs: ['redis', 'deploy-tools', 'porcupine'],
-    commands: ["vitest run test/processes test/deployment/files --exclude '**/processes/frameworks/**'"],
+    commands: [`${VITEST} test/processes test/deployment/files --exclude '**/processes/frameworks/**'`],
   },
   frameworks: {
     about: 'frameworks in their oldest and newest versions, and their examples',
-    commands: ['vitest run test/processes/frameworks'],
+    commands: [`${VITEST} test/processes/frameworks`],
   },
   packages: {
     about: 'the packages as apps install them, also on other versions of Node.js',
-    commands: ['SOJOURN_PACKAGES=registry vitest run test/deployment/packages'],
+    commands: [`SOJOURN_PACKAGES=registry ${VITEST} test/deployment/packages`],
   },
   platforms: {
     about: "the session API and the README's app on Node.js 20, 22 and 24, and the app on Windows",
@@ -68,20 +69,20 @@ export const PARTS: { readonly [name: string]: Part } = {
     commands: [
       ...[20, 22, 24].map(
         (major) =>
-          `bin=$(test/services/node.sh path ${major}) && PATH=$bin:$PATH vitest run test/api test/processes/runtimes/platforms`,
+          `bin=$(test/services/node.sh path ${major}) && PATH=$bin:$PATH ${VITEST} test/api test/processes/runtimes/platforms`,
       ),
-      'vitest run test/deployment/platforms',
+      `${VITEST} test/deployment/platforms`,
     ],
   },
   engines: {
     about: 'the storage contract on every database',
     needs: ['postgres', 'pgbouncer', 'patroni', 'redis', 'valkey', 'mongod', 'mongodb', 'ferretdb', 'ignite'],
-    commands: ['vitest run test/services/postgres test/services/engines'],
+    commands: [`${VITEST} test/services/postgres test/services/engines`],
   },
   services: {
     about: 'brokers, other languages, other session stores and the browser',
     needs: ['postgres', 'redis', 'mongod', 'memcached', 'languages', 'kafka', 'nats', 'rabbitmq', 'chromium'],
-    commands: ['vitest run test/services/sinks test/services/protocols test/services/stores test/services/browser'],
+    commands: [`${VITEST} test/services/sinks test/services/protocols test/services/stores test/services/browser`],
   },
   nemesis: {
     about: 'real servers and processes under faults; Porcupine checks the histories of processes',
@@ -98,11 +99,11 @@ export const PARTS: { readonly [name: string]: Part } = {
   kubernetes: {
     about: 'the manifests on a real cluster; skipped unless KUBE_CONTEXT names one',
     runsIf: 'test -n "$KUBE_CONTEXT"',
-    commands: ['vitest run test/deployment/kubernetes'],
+    commands: [`${VITEST} test/deployment/kubernetes`],
   },
   containers: {
     about: 'the images and compose files; skipped without a Docker engine',
     runsIf: 'docker ps',
-    commands: ['SOJOURN_CLUSTER=1 vitest run test/deployment/containers'],
+    commands: [`SOJOURN_CLUSTER=1 ${VITEST} test/deployment/containers`],
   },
 }
