@@ -38,6 +38,8 @@ const FIELDS_BY_VERSION: { readonly [version: number]: { readonly [call in CallN
     turn: 'step ticket pollMs place',
     recentEnds: 'since',
   },
+  14: { increment: 'atomic merge', end: 'hasSuccessor', rotate: 'nextId' },
+  15: { create: 'firstHandle' },
 }
 
 const FIRST_LISTED_VERSION = 13
