@@ -10,6 +10,52 @@ const ENTRY_POINTS = readdirSync(new URL('./packages/sojourn/src', import.meta.u
   .filter((file) => file.endsWith('.cts'))
   .map((file) => file.slice(0, -'.cts'.length))
 
+/** By default, tests run the sources, so that a stale build can never pass for the code. */
+export const ALIASES = {
+  // The code that tests share. test/tsconfig.json has the same name for it.
+  '#support': fileURLToPath(new URL('./test/support', import.meta.url)),
+  // The first that fits counts, and a package's name fits its other entry points, too.
+  '@sojourn/core/internal': source('core', 'internal'),
+  ...Object.fromEntries(['core', 'wire', 'net', 'client'].map((n) => [`@sojourn/${n}/edge`, source(n, 'edge')])),
+  '@sojourn/store/contract': source('store', 'contract'),
+  '@sojourn/events/contract': source('events', 'contract'),
+  '@sojourn/store/keys': source('store', 'keys'),
+  '@sojourn/sim/shop': source('sim', 'shop'),
+  '@sojourn/server/parts': source('server', 'parts'),
+  '@sojourn/engines/postgres': source('engines', 'postgres/index'),
+  '@sojourn/engines/redis': source('engines', 'redis/index'),
+  '@sojourn/engines/mongodb': source('engines', 'mongodb/index'),
+  '@sojourn/engines/ignite': source('engines', 'ignite/index'),
+  '@sojourn/replica/options': source('replica', 'option-table'),
+  '@sojourn/region/admin': source('region', 'admin/index'),
+  '@sojourn/region/clients': source('region', 'clients'),
+  '@sojourn/region/options': source('region', 'option-table'),
+  ...Object.fromEntries(
+    [
+      'core',
+      'wire',
+      'net',
+      'store',
+      'replica',
+      'events',
+      'automerge',
+      'middleware',
+      'express',
+      'identity',
+      'client',
+      'gateway',
+      'region',
+      'protocols',
+      'server',
+      'cli',
+      'console',
+      'sim',
+    ].map((n) => [`@sojourn/${n}`, source(n)]),
+  ),
+  ...Object.fromEntries(ENTRY_POINTS.map((n) => [`sojourn/${n}`, source('sojourn', n)])),
+  sojourn: source('sojourn'),
+}
+
 /** The test files with this ending, in the packages and in `test`. */
 const named = (ending: string) => [`packages/*/test/**/*${ending}`, `test/**/*${ending}`]
 
@@ -86,53 +132,7 @@ const { TEST_REPORTS } = process.env
 
 export default defineConfig(({ mode }) => ({
   plugins: [builtFiles],
-  resolve: {
-    // By default, tests run the sources, so that a stale build can never pass for the code.
-    alias: {
-      // The code that tests share. test/tsconfig.json has the same name for it.
-      '#support': fileURLToPath(new URL('./test/support', import.meta.url)),
-      // The first that fits counts, and a package's name fits its other entry points, too.
-      '@sojourn/core/internal': source('core', 'internal'),
-      ...Object.fromEntries(['core', 'wire', 'net', 'client'].map((n) => [`@sojourn/${n}/edge`, source(n, 'edge')])),
-      '@sojourn/store/contract': source('store', 'contract'),
-      '@sojourn/events/contract': source('events', 'contract'),
-      '@sojourn/store/keys': source('store', 'keys'),
-      '@sojourn/sim/shop': source('sim', 'shop'),
-      '@sojourn/server/parts': source('server', 'parts'),
-      '@sojourn/engines/postgres': source('engines', 'postgres/index'),
-      '@sojourn/engines/redis': source('engines', 'redis/index'),
-      '@sojourn/engines/mongodb': source('engines', 'mongodb/index'),
-      '@sojourn/engines/ignite': source('engines', 'ignite/index'),
-      '@sojourn/replica/options': source('replica', 'option-table'),
-      '@sojourn/region/admin': source('region', 'admin/index'),
-      '@sojourn/region/clients': source('region', 'clients'),
-      '@sojourn/region/options': source('region', 'option-table'),
-      ...Object.fromEntries(
-        [
-          'core',
-          'wire',
-          'net',
-          'store',
-          'replica',
-          'events',
-          'automerge',
-          'middleware',
-          'express',
-          'identity',
-          'client',
-          'gateway',
-          'region',
-          'protocols',
-          'server',
-          'cli',
-          'console',
-          'sim',
-        ].map((n) => [`@sojourn/${n}`, source(n)]),
-      ),
-      ...Object.fromEntries(ENTRY_POINTS.map((n) => [`sojourn/${n}`, source('sojourn', n)])),
-      sojourn: source('sojourn'),
-    },
-  },
+  resolve: { alias: ALIASES },
   test: {
     // One process runs many files, so that it reads the sources once. A test leaves nothing behind that another one would notice.
     isolate: false,

@@ -1,7 +1,7 @@
 /** Bundles a program for an edge runtime, as a deployment would. */
 import { isBuiltin } from 'node:module'
 import { build, type Rolldown } from 'vite'
-import config from '../../../vitest.config.js'
+import { ALIASES } from '../../../vitest.config.js'
 
 export interface EdgeBundle {
   readonly code: string
@@ -27,7 +27,7 @@ export const bundleForEdge = async (program: string, treeshake = true): Promise<
   const { output } = (await build({
     configFile: false,
     logLevel: 'silent',
-    resolve: { alias: config.resolve!.alias! },
+    resolve: { alias: ALIASES },
     plugins: [
       {
         name: 'program',
