@@ -121,7 +121,7 @@ const builtFiles: Plugin = {
   async resolveId(id, importer = '', options) {
     const found = await this.resolve(id, importer || undefined, options)
     // Without an importing file, the path comes from a cached import, for which the choice is already made.
-    if (found === null || !/\.ts(\?|$)/.test(importer)) return found
+    if (found === null || !/\.[cm]?[jt]sx?(\?|$)/.test(importer)) return found
     if (needsSources(importer)) return /\/test\/support\/.*\.ts$/.test(found.id) ? found.id + ON_SOURCES : found
     const built = found.id.replace(SOURCE_FILE, '$1/dist/$2.js')
     return built !== found.id && existsSync(built) ? built : found
