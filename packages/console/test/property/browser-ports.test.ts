@@ -47,6 +47,7 @@ describe('[DEMO-6] browser replacements for Node.js modules', () => {
           Buffer.from(bytes).equals(bytes),
         ],
         [Buffer.byteLength(text), isUtf8(bytes), isUtf8(Buffer.from(`\ufeff${text}`))],
+        Buffer.prototype.latin1Slice.call(bytes, bytes.length >> 1, bytes.length),
       ]
     }))
 

@@ -32,6 +32,11 @@ class Bytes extends Uint8Array {
     return decode(this.subarray(start, end), encoding)
   }
 
+  /** The replica also calls it on a plain `Uint8Array`. */
+  latin1Slice(start: number, end: number): string {
+    return decode(this.subarray(start, end), 'latin1')
+  }
+
   /** Returns a view, as `Buffer` does. A `Uint8Array` would return a copy. */
   override slice(start?: number, end?: number) {
     return this.subarray(start, end)
