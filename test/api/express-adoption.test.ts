@@ -110,9 +110,8 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
 
   it('a region does not adopt a session that another region has just adopted', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'])
-    const adoptFrom = { get: async () => ({ cookie: new session.Cookie(), views: 1 }) }
-    await new SojournStore({ sessions: eu, adoptFrom }).get('a')
-    await eu.update('a', { views: 2 })
+    const storeWith = (views: number) => ({ get: async () => ({ cookie: new session.Cookie(), views }) })
+    await new SojournStore({ sessions: eu, adoptFrom: storeWith(2) }).get('a')
     // As long as it has not arrived, only a read that asks other regions finds it.
     const late = new Proxy(us, {
       get(target, name) {
@@ -122,7 +121,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
         return typeof value === 'function' ? value.bind(target) : value
       },
     })
-    const store = new SojournStore({ sessions: late, adoptFrom })
+    const store = new SojournStore({ sessions: late, adoptFrom: storeWith(1) })
     expect(await store.get('a')).toMatchObject({ views: 2 })
     expect(store.adoption.adopted).toBe(0)
   })
