@@ -17,14 +17,15 @@ export const checkFormats: Checker = function* (history) {
     )
 }
 
-/** Returns true if the store opened without commits, and a fault has kept it from getting any of a peer's since. */
-const hasBegunAlone = ({ incarnations, samples, faultWindows }: History, sample: StateSample): boolean => {
+/** Returns true if the store opened without commits, and a fault has kept its peers away for `links.timeout`. */
+const hasBegunAlone = ({ incarnations, samples, faultWindows, formats }: History, sample: StateSample): boolean => {
   const isOfStore = ({ feed, incarnation }: Pick<StateSample, 'feed' | 'incarnation'>) =>
     feed === sample.feed && incarnation === sample.incarnation
   const opening = incarnations.find(isOfStore)
   const hasMetPeer = ({ vector }: StateSample) => Object.keys(vector).some((feed) => feed !== sample.feed)
   return (
     opening?.head === 0 &&
+    sample.at >= opening.at + formats!.linkTimeoutMs &&
     faultWindows.some(({ from, until }) => from < sample.at && until > opening.at) &&
     !samples.some((earlier) => earlier.at < sample.at && isOfStore(earlier) && hasMetPeer(earlier))
   )

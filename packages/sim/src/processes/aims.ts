@@ -14,7 +14,8 @@ const FAILOVER_AT = 5_000
 
 /**
  * Returns a plan in which the database fails over to a standby that lags. The owner of the shard is cut off from the
- * database and from the other processes, so it relies on its lease. Meanwhile, one process changes a session, and all read it.
+ * database and from the other processes, so it relies on its lease. Meanwhile, one process changes a session, and
+ * all read it.
  */
 export const aimedAtLeases = (plan: Plan): Plan => {
   const region = plan.regions[0]!

@@ -378,6 +378,8 @@ export interface History {
   readonly formats?: {
     /** Until this time, all processes of some region were limited to the old storage format. */
     readonly oldFormatUntil: number
+    /** The shortest `links.timeout` of any region: how long a new store waits for its peers. */
+    readonly linkTimeoutMs: number
     /** The sample times at which all stores of all regions had the new format. */
     readonly newFormatSampleTimes: readonly number[]
   }

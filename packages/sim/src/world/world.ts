@@ -243,6 +243,7 @@ export abstract class World {
       changes: [...this.#changes.values()],
       formats: {
         oldFormatUntil: Math.max(0, ...oldFormatRegions.map(upgradedAt)),
+        linkTimeoutMs: Math.min(...regionOptions.map(({ links }) => (links?.timeout as number | undefined) ?? 5_000)),
         newFormatSampleTimes: this.#newFormatSampleTimes,
       },
       unexpectedErrors: this.unexpectedErrors,
