@@ -26,6 +26,7 @@ const RELINK_MS = 6_000
 
 interface User {
   readonly id: string
+  readonly handle: string
   /** The last value that was written. */
   count: number
   /** True from the start of the logout. */
@@ -87,8 +88,8 @@ class LinkWorld {
   async #logIn(count: number): Promise<void> {
     const token = () => Buffer.from(this.#random.bytes(this.#setting.recordBytes / 2)).toString('hex')
     const creating = Array.from({ length: count }, () => this.#replica('eu')!.create({ token: token(), count: 0 }))
-    for (const { id } of await this.#world.runUntilDone(Promise.all(creating)))
-      this.#users.push({ id, count: 0, isOut: false })
+    for (const { id, handle } of await this.#world.runUntilDone(Promise.all(creating)))
+      this.#users.push({ id, handle, count: 0, isOut: false })
   }
 
   /** Puts the link from eu to us behind, and returns the bytes that us then lacks. */
@@ -248,10 +249,9 @@ class LinkWorld {
   /** Ends a session in eu, and resolves when us has stored the end. It watches the event, because a read could ask eu. */
   async #logOut(user: User, deadline: number): Promise<void> {
     const us = this.#replica('us')!
-    const { handle } = (await this.#replica('eu')!.get(user.id))!
     user.isOut = true
     await new Promise<void>((resolve, reject) => {
-      const onEnded = ({ key }: { readonly key: string }) => key === handle && resolve()
+      const onEnded = ({ key }: { readonly key: string }) => key === user.handle && resolve()
       us.on('ended', onEnded)
       this.#world.time.schedule(deadline - this.#world.time.now, () => us.off('ended', onEnded))
       this.#replica('eu')!.end(user.id).catch(reject)
