@@ -107,7 +107,8 @@ export class SendWindow {
   /** Counts bytes that were just sent as a flight. Pass the result to {@link arrive} when the peer has confirmed it. */
   depart(bytes: number): WindowFlight {
     this.#flyingBytes += bytes
-    const flight = { bytes, sentAt: this.#clock.monotonic(), flyingBytes: this.#flyingBytes }
+    const sentAt = this.#clock.monotonic()
+    const flight = { bytes, sentAt, flyingBytes: this.#flyingBytes, earlierTripMs: this.#size.latestMs }
     this.#flights.add(flight)
     return flight
   }

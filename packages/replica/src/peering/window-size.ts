@@ -6,6 +6,10 @@
  * what that rate carries in an empty network's round trip and `QUEUE_MS`. So it grows while the queue is shorter than
  * that, and shrinks while it is longer. FAST TCP has the same rule.
  *
+ * Confirmations can wait in the queue of the other direction, and then arrive together. The last of them has a short
+ * round trip, although the bytes that were in flight with it took much longer to cross. So the rate uses the longer of
+ * two round trips: the flight's own, and the latest one at its departure.
+ *
  * The round trip of the empty network is the shortest one lately. It must be measured again, because routes change, but
  * a sender cannot empty the network alone. It would mistake the queue of the other processes for a longer route, and
  * add its own queue to it. They would do the same, without end. So all senders pause at the same moments, which they
@@ -42,6 +46,8 @@ export interface WindowFlight {
   readonly sentAt: number
   /** All bytes that were in flight then, including these. */
   readonly flyingBytes: number
+  /** The latest round trip then, which is about the time over which those bytes were sent. */
+  readonly earlierTripMs: number
 }
 
 export class WindowSize {
@@ -90,13 +96,13 @@ export class WindowSize {
   }
 
   /** Adjusts the window to a flight whose arrival has just been confirmed. */
-  measure({ bytes, sentAt, flyingBytes }: WindowFlight): void {
+  measure({ bytes, sentAt, flyingBytes, earlierTripMs }: WindowFlight): void {
     const now = this.#clock.monotonic()
     const size = this.bytes
     const tripMs = now - sentAt
     this.#noteRoundTrip(tripMs)
     // Above 1 if the flight has waited less than `QUEUE_MS` in a queue, and below 1 if it has waited longer.
-    const growth = Math.min(MAX_GROWTH, (this.#roundTripMs + QUEUE_MS) / tripMs)
+    const growth = Math.min(MAX_GROWTH, (this.#roundTripMs + QUEUE_MS) / Math.max(tripMs, earlierTripMs))
     const target = Math.min(this.#maxBytes, flyingBytes * growth + MIN_WINDOW_BYTES)
     // The window grows at once. With a long queue, it shrinks within one round trip. Without one, a low target means
     // only that little was sent, so the window shrinks slowly.

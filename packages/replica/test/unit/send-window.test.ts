@@ -134,6 +134,22 @@ describe('[CATCH-6] the window of a link', () => {
     expect((await measure(MINUTE_MS)).queueMs).toBeLessThan(450)
   })
 
+  it('confirmations that were held up and arrive together do not widen the window', () => {
+    let now = 0
+    const window = new SendWindow({ now: () => now, monotonic: () => now }, DEFAULT_LIMITS)
+    const slow = window.depart(RECORD_BYTES)
+    now += 800
+    window.arrive(slow)
+    const { frameBytes } = window
+    const flights = Array.from({ length: 5 }, () => {
+      now += 200
+      return window.depart(RECORD_BYTES)
+    })
+    now += 20
+    for (const flight of flights) window.arrive(flight)
+    expect(window.frameBytes).toBeLessThan(2 * frameBytes)
+  })
+
   it('a flood of answers gets half of the network, however many shards have bulk data', async () => {
     const { newWindow, flood, measure } = networkOf(2, 80)
     const window = newWindow()
