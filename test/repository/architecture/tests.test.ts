@@ -1,9 +1,11 @@
 /** The rules that keep `npm test` from failing by chance, and the tests easy to find. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { openReplica } from '@sojourn/replica'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { filesBelow, ROOT, readSource, resolveImport, type Source, sourceFiles, testFiles } from '#support/sources.js'
+import { until } from '#support/until.js'
 
 const tests = testFiles('.test.ts').map(readSource)
 const quickTests = tests.filter(({ path }) => !/\.(ci|full)\.test\.ts$/.test(path))
@@ -33,6 +35,13 @@ describe('[CI-2] the tests', () => {
 
   it('a quick test that sets a long timer fails at once, and is told what to do', () => {
     expect(() => setTimeout(() => {}, 2_000)).toThrow(/2000 ms.*virtual time.*\.ci\.test\.ts/)
+  })
+
+  it('a session expires in a quick test, although the sweep sleeps for more than a second', async () => {
+    await using replica = await openReplica({ region: 'eu', location: ':memory:' })
+    await replica.create({}, { maxLifetime: 1_200 })
+    await until(() => replica.status().expired === 1, 'the sweep, whose timer patient-timers.ts must leave alone')
+    expect(await replica.count()).toBe(0)
   })
 
   it('fast-check has the seed of the run, also in a file that does not ask for it', () => {
