@@ -104,6 +104,8 @@ export const PARTS: { readonly [name: string]: Part } = {
   containers: {
     about: 'the images and compose files; skipped without a Docker engine',
     runsIf: 'docker ps',
-    commands: [`SOJOURN_CLUSTER=1 ${VITEST} test/deployment/containers`],
+    // Each file runs a whole cluster under load, with the timeouts that we ship. Two at once would starve each other,
+    // and both would build the images.
+    commands: [`SOJOURN_CLUSTER=1 ${VITEST} test/deployment/containers --no-file-parallelism`],
   },
 }
