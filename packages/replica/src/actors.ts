@@ -5,7 +5,7 @@
 import type { ActorId, SessionKey } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
-import type { Succession } from './peering/succession.js'
+import type { Succession } from './peering/connecting/succession.js'
 
 /** An actor has 32 hex digits. This many of them identify the incarnation, and the rest is a counter. */
 const INCARNATION_DIGITS = 16

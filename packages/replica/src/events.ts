@@ -10,7 +10,7 @@ import {
   FUNCTION_RULE,
   type SessionKey,
 } from '@sojourn/core/internal'
-import type { LinkChange } from './peering/link-history.js'
+import type { LinkChange } from './peering/connecting/link-history.js'
 
 export interface SessionEvent {
   /** The session's handle (see `sessionKey`). Events contain no ids, because ids are secrets. */

@@ -95,12 +95,12 @@ export type { EventPage } from './outbox/history.js'
 /** @internal */
 export { eventSettings } from './outbox/settings.js'
 /** @internal */
-export { CertificateWatch } from './peering/certificate-watch.js'
-export type { LinkChange } from './peering/link-history.js'
+export { CertificateWatch } from './peering/connecting/certificate-watch.js'
+export type { LinkChange } from './peering/connecting/link-history.js'
+export { type WebSocketOptions, webSocketTransport } from './peering/connecting/websocket.js'
 /** @internal */
-export { SendWindows } from './peering/send-window.js'
-export { isRefusal, isWrongAnswer } from './peering/standings.js'
-export { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
+export { SendWindows } from './peering/sending/send-window.js'
+export { isRefusal, isWrongAnswer } from './peering/standing/standings.js'
 export { Replica } from './replica.js'
 /** @internal */
 export { cookieKeysOf, reportUnsafeLinks } from './secrets.js'

@@ -104,7 +104,7 @@ const DURATIONS = ['packages/core/src/options/duration.ts', 'packages/core/src/l
 /** Names of classes and methods. (A cookie's `name` is an option.) */
 const OTHER_NAMES = [
   "packages/core/src/document/value.ts: .name ?? 'a",
-  "packages/replica/src/peering/websocket.ts: , name = 'listen'",
+  "packages/replica/src/peering/connecting/websocket.ts: , name = 'listen'",
   'packages/client/src/fetch/fetch-transport.ts: , to = 0; from < calls.length; from = to) {',
 ]
 

@@ -14,7 +14,7 @@ import {
   protocolOfferOf,
 } from '@sojourn/wire'
 import { WebSocket } from 'ws'
-import { PartJoiner } from '../../../packages/replica/src/peering/lanes.js'
+import { PartJoiner } from '../../../packages/replica/src/peering/sending/lanes.js'
 import { SECRET } from '../regions/region.js'
 import { until } from '../until.js'
 

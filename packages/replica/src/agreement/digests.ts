@@ -17,7 +17,7 @@ import { RANGE_BITS, type VersionSum } from '@sojourn/store'
 import { DIGEST_SLICES, type Digest, type Versions } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Peer, PeerLink } from '../peering/peer.js'
-import type { ReplicationProgress } from '../peering/replication-progress.js'
+import type { ReplicationProgress } from '../peering/standing/replication-progress.js'
 import { scanRecords } from '../record-scan.js'
 
 /** Each step splits a differing range into eight. Larger steps would send more sums, and longer lists at the end. */

@@ -8,7 +8,7 @@ import { decodeRecord, recordVersion } from '@sojourn/core/internal'
 import type { JournaledRead } from '@sojourn/store'
 import type { Records, VersionQuery, VersionReply } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
-import type { Intake } from '../peering/intake.js'
+import type { Intake } from '../peering/receiving/intake.js'
 
 export interface RepairContext extends ReplicaContext {
   readonly intake: Intake

@@ -1,7 +1,7 @@
 /**
  * Makes a write above the level `local` wait until enough regions have acknowledged it. Each commit has a sequence
  * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes. A peer
- * that is behind confirms each write by itself instead, which its link sends ahead (`peering/overtaking.ts`).
+ * that is behind confirms each write by itself instead, which its link sends ahead (`peering/sending/overtaking.ts`).
  */
 import type { QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
 import { withAnswer as addAnswer, quorumUnmet, type SojournError, startTally, verdictOf } from '@sojourn/core/internal'

@@ -1,12 +1,12 @@
 /**
- * Keeps a replica from serving stale sessions while it is behind a peer (see `peering/standings.ts`). Each call then
+ * Keeps a replica from serving stale sessions while it is behind a peer (see `peering/standing/standings.ts`). Each call then
  * first does a *lookup*: it fetches its session from that peer (ADR 9).
  */
 import type { Duration, SessionKey } from '@sojourn/core/internal'
 import { pause, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
 import { callTimeoutMs } from '../options.js'
 import type { Link } from '../peering/link.js'
-import { LINK_WAIT_MS, type Standings } from '../peering/standings.js'
+import { LINK_WAIT_MS, type Standings } from '../peering/standing/standings.js'
 import type { Runtime } from '../runtime.js'
 import { fetchWithCutoffs } from './cutoff-records.js'
 

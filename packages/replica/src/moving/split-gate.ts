@@ -5,7 +5,7 @@
 import { quoted } from '@sojourn/core/internal'
 import type { Message } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
-import { GracePeriod } from '../peering/grace-period.js'
+import { GracePeriod } from '../peering/connecting/grace-period.js'
 import type { PeerLink } from '../peering/peer.js'
 
 type SplitMessage = Extract<Message, { type: 'split' }>

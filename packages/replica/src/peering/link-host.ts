@@ -9,11 +9,11 @@ import type { WriteQuorum } from '../agreement/write-quorum.js'
 import type { ReplicaContext } from '../context.js'
 import type { SplitGate } from '../moving/split-gate.js'
 import type { Outbox } from '../outbox/outbox.js'
-import type { Backlogs } from './backlogs.js'
-import type { FormatGate } from './format-gate.js'
-import type { Intake } from './intake.js'
-import type { ReplicationProgress } from './replication-progress.js'
-import type { FrameCache } from './segments.js'
+import type { FormatGate } from './connecting/format-gate.js'
+import type { Intake } from './receiving/intake.js'
+import type { Backlogs } from './sending/backlogs.js'
+import type { FrameCache } from './sending/segments.js'
+import type { ReplicationProgress } from './standing/replication-progress.js'
 
 /** The parts of a replica that its links use. */
 export interface LinkContext extends ReplicaContext {

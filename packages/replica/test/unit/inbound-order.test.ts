@@ -1,8 +1,8 @@
 /** Checks that a link applies segments in order while the engine reads their records asynchronously. */
 import type { Message, Segment } from '@sojourn/wire'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { Inbound, type InboundOptions } from '../../src/peering/inbound.js'
-import type { AppliedItems, ReceivedItems } from '../../src/peering/intake.js'
+import { Inbound, type InboundOptions } from '../../src/peering/receiving/inbound.js'
+import type { AppliedItems, ReceivedItems } from '../../src/peering/receiving/intake.js'
 
 const ITEM_BYTES = 100
 const SEGMENT_BYTES = 1_024

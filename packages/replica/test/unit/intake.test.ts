@@ -14,7 +14,7 @@ import { RecordStore } from '@sojourn/store'
 import { expect, it } from 'vitest'
 import { StoreMachine } from '#support/stores/store-machine.js'
 import { keyOf } from '#support/stores/store-world.js'
-import { Intake } from '../../src/peering/intake.js'
+import { Intake } from '../../src/peering/receiving/intake.js'
 
 const key = keyOf(1)
 const HOUR_MS = 3_600_000

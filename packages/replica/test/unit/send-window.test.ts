@@ -6,7 +6,7 @@ import { DEFAULT_LIMITS } from '@sojourn/core/internal'
 import type { Lane } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import { WorldTime } from '../../../sim/src/machine/time.js'
-import { SendWindow, type WindowUser } from '../../src/peering/send-window.js'
+import { SendWindow, type WindowUser } from '../../src/peering/sending/send-window.js'
 
 const RECORD_BYTES = 4_700
 const MINUTE_MS = 60_000

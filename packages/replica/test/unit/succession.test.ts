@@ -2,7 +2,7 @@
 import type { Ancestor, VectorEntry } from '@sojourn/core/internal'
 import { systemClock } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-import { Succession } from '../../src/peering/succession.js'
+import { Succession } from '../../src/peering/connecting/succession.js'
 
 const [OWN, LAST, LOST, US, AP] = ['a0', 'a1', 'a2', 'b0', 'c0'].map((byte) => byte.repeat(16)) as [
   string,

@@ -2,7 +2,7 @@
  * Keeps a region that has had peers from deciding alone, right after a start, to change its storage format or its
  * number of shards. The app may be about to add those peers with `addPeer`, and they must agree.
  */
-import type { ReplicaContext } from '../context.js'
+import type { ReplicaContext } from '../../context.js'
 
 const GRACE_MS = 60_000
 

@@ -19,7 +19,7 @@ import {
   shardRefusal,
   type Transcript,
 } from '@sojourn/wire'
-import type { ReplicaSettings } from '../options.js'
+import type { ReplicaSettings } from '../../options.js'
 
 /** The size limit of frames before authentication. */
 const MAX_GREETING_BYTES = 1_024

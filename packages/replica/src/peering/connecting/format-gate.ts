@@ -16,9 +16,9 @@ import {
   protocolOfferOf,
   type ReplicaStatus,
 } from '@sojourn/wire'
-import type { ReplicaContext } from '../context.js'
+import type { ReplicaContext } from '../../context.js'
+import type { PeerLink } from '../peer.js'
 import { GracePeriod } from './grace-period.js'
-import type { PeerLink } from './peer.js'
 
 /** The first version of the link protocol whose builds read the newest format. */
 const MIN_LINK_VERSION = LINK_DIALECT.capabilities.format

@@ -8,9 +8,9 @@
 import type { Ancestor, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
 import { heldThrough, quoted, raiseEntry, SojournError } from '@sojourn/core/internal'
 import type { FeedProgress } from '@sojourn/wire'
-import type { WriteQuorum } from '../agreement/write-quorum.js'
-import type { ReplicaContext } from '../context.js'
-import type { PeerLink } from './peer.js'
+import type { WriteQuorum } from '../../agreement/write-quorum.js'
+import type { ReplicaContext } from '../../context.js'
+import type { PeerLink } from '../peer.js'
 
 interface HolderState {
   readonly region: string

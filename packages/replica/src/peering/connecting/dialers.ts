@@ -1,7 +1,7 @@
 /** Dials each peer that has an address, and redials with exponential backoff until it is linked. */
 import type { Connection, ConnectionHandler, Timer, TransportOptions } from '@sojourn/core/internal'
 import { Backoff, interceptClose } from '@sojourn/net'
-import type { ReplicaSettings } from '../options.js'
+import type { ReplicaSettings } from '../../options.js'
 
 /** The delay before the first retry; it doubles with each further one. */
 const MIN_RECONNECT_DELAY_MS = 50

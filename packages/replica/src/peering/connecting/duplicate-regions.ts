@@ -4,8 +4,8 @@
  */
 import type { FeedId } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import type { ReplicaContext } from '../context.js'
-import type { Link } from './link.js'
+import type { ReplicaContext } from '../../context.js'
+import type { Link } from '../link.js'
 
 /** The maximum number of feeds that are remembered per region. Each restart of its store creates one. */
 const MAX_FEEDS_PER_REGION = 32

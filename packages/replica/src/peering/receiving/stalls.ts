@@ -6,8 +6,8 @@
  * as unlinked, which makes A send those writes itself.
  */
 import type { Timer } from '@sojourn/core/internal'
-import type { ReplicaContext } from '../context.js'
-import type { Link } from './link.js'
+import type { ReplicaContext } from '../../context.js'
+import type { Link } from '../link.js'
 
 /**
  * A peer is stalled after this time without progress. It exceeds normal differences in latency between two paths, but

@@ -5,8 +5,8 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import type { Heartbeat } from '@sojourn/wire'
-import type { ClockReport } from '../agreement/trusted-clock.js'
-import type { ReplicaContext } from '../context.js'
+import type { ClockReport } from '../../agreement/trusted-clock.js'
+import type { ReplicaContext } from '../../context.js'
 
 /** Clocks are reported in whole milliseconds. */
 const SKEW_STEP_MS = 1

@@ -7,7 +7,7 @@
 import type { SessionKey } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { encodeMessage } from '@sojourn/wire'
-import type { ReplicaContext } from '../context.js'
+import type { ReplicaContext } from '../../context.js'
 import type { Lanes } from './lanes.js'
 
 /** The approximate size of a key in a message. */

@@ -14,10 +14,10 @@ import {
 } from '@sojourn/core/internal'
 import type { Origin, RecordRead, TransactOptions } from '@sojourn/store'
 import type { Records } from '@sojourn/wire'
-import type { Actors } from '../actors.js'
-import type { Conflicts } from '../conflicts.js'
-import type { ReplicaContext } from '../context.js'
-import type { Outbox } from '../outbox/outbox.js'
+import type { Actors } from '../../actors.js'
+import type { Conflicts } from '../../conflicts.js'
+import type { ReplicaContext } from '../../context.js'
+import type { Outbox } from '../../outbox/outbox.js'
 
 interface IntakeContext extends ReplicaContext {
   readonly actors: Actors

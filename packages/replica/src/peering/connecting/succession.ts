@@ -8,7 +8,7 @@
  */
 import type { FeedId } from '@sojourn/core/internal'
 import type { Hello } from '@sojourn/wire'
-import type { ReplicaContext } from '../context.js'
+import type { ReplicaContext } from '../../context.js'
 
 /** How long a peer may need to persist that it has met this incarnation. It stores its progress every second. */
 const PEER_PERSIST_MS = 5_000

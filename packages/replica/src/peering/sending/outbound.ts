@@ -13,10 +13,10 @@ import type { FeedId, Timer, VectorEntry } from '@sojourn/core/internal'
 import { yieldToLoop } from '@sojourn/core/internal'
 import type { JournalCommit, Origin } from '@sojourn/store'
 import type { Segment } from '@sojourn/wire'
+import type { LinkContext } from '../link-host.js'
+import type { Peer } from '../peer.js'
 import type { Backlog, Scan } from './backlogs.js'
 import type { Lanes } from './lanes.js'
-import type { LinkContext } from './link-host.js'
-import type { Peer } from './peer.js'
 import { type FrameCache, NeedList, RECEIVED_ITEM_BYTES, recordItem } from './segments.js'
 
 /**

@@ -10,13 +10,13 @@
  */
 import { andThen, quoted, SojournError } from '@sojourn/core/internal'
 import type { Heartbeat, Lane, Message, Records, VersionQuery, Versions } from '@sojourn/wire'
-import { answerQuestion } from '../agreement/record-repair.js'
+import { answerQuestion } from '../../agreement/record-repair.js'
+import { differingOptions, type OptionHashes } from '../connecting/shared-options.js'
+import type { LinkContext, LinkHost } from '../link-host.js'
+import type { PeerLink } from '../peer.js'
+import type { Lanes } from '../sending/lanes.js'
+import { KEY_WIRE_BYTES, type RecordSupply } from '../sending/record-supply.js'
 import type { Inbound } from './inbound.js'
-import type { Lanes } from './lanes.js'
-import type { LinkContext, LinkHost } from './link-host.js'
-import type { PeerLink } from './peer.js'
-import { KEY_WIRE_BYTES, type RecordSupply } from './record-supply.js'
-import { differingOptions, type OptionHashes } from './shared-options.js'
 
 /** The link on which the messages arrive. */
 interface CarryingLink extends PeerLink {

@@ -11,10 +11,10 @@
 import type { FeedId, SessionKey, VectorEntry } from '@sojourn/core/internal'
 import { andThen, SojournError } from '@sojourn/core/internal'
 import type { Segment } from '@sojourn/wire'
+import type { LinkContext, LinkHost } from '../link-host.js'
+import type { PeerLink } from '../peer.js'
+import type { ReplicationProgress } from '../standing/replication-progress.js'
 import type { AppliedItems } from './intake.js'
-import type { LinkContext, LinkHost } from './link-host.js'
-import type { PeerLink } from './peer.js'
-import type { ReplicationProgress } from './replication-progress.js'
 
 /** An acknowledgement of the feed through `through`, which waits for the conditions below. */
 interface PendingAck {

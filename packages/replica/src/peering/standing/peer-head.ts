@@ -4,7 +4,7 @@
  */
 import type { FeedId } from '@sojourn/core/internal'
 import type { BacklogReport } from '@sojourn/wire'
-import type { LinkContext } from './link-host.js'
+import type { LinkContext } from '../link-host.js'
 
 /** A head, and when its heartbeat arrived (monotonic). */
 interface Announcement {

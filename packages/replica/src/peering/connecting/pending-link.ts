@@ -4,8 +4,8 @@
  */
 import type { Connection, ConnectionFault, ConnectionHandler, ErrorCode, Timer } from '@sojourn/core/internal'
 import { isSojournError, parseError, SojournError } from '@sojourn/core/internal'
+import type { Link } from '../link.js'
 import { type AuthenticatedPeer, Handshake, type HandshakeOptions } from './handshake.js'
-import type { Link } from './link.js'
 
 export interface ConnectionEnd {
   readonly region: string

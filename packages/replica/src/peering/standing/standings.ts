@@ -16,9 +16,9 @@
 import type { ErrorCode, FeedId } from '@sojourn/core/internal'
 import { pause, SojournError, Task } from '@sojourn/core/internal'
 import type { LinkFailure, LinkStatus } from '@sojourn/wire'
-import type { ReplicaContext } from '../context.js'
-import { tooManyWaiting } from '../options.js'
-import type { Link } from './link.js'
+import type { ReplicaContext } from '../../context.js'
+import { tooManyWaiting } from '../../options.js'
+import type { Link } from '../link.js'
 
 /** How long calls wait for a link after a start or a pause. */
 export const LINK_WAIT_MS = 2_000

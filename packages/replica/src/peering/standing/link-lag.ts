@@ -9,10 +9,10 @@
  * A receiver knows only how many commits it lacks, and not their size or age. So the sender tells it, in `backlog`
  * messages.
  */
-import type { ReplicaContext } from '../context.js'
-import type { LinkHeartbeat } from './heartbeat.js'
-import type { Outbound } from './outbound.js'
-import type { PeerLink } from './peer.js'
+import type { ReplicaContext } from '../../context.js'
+import type { LinkHeartbeat } from '../connecting/heartbeat.js'
+import type { PeerLink } from '../peer.js'
+import type { Outbound } from '../sending/outbound.js'
 import type { PeerHead } from './peer-head.js'
 
 /** An acknowledgement is late if it takes this much longer than a round trip. */
