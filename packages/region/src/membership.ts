@@ -11,7 +11,7 @@ import {
   SojournError,
   type Storage,
 } from '@sojourn/core/internal'
-import { type MoveHost, openShard } from '@sojourn/replica'
+import { type MoveHost, openShard, type ShardStart } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 import { OwnerHealth } from './health/owner-health.js'
 import type { RegionHost } from './host.js'
@@ -48,12 +48,11 @@ export interface RegionContext {
   /** True once the app has called `drain`. */
   readonly isDraining: () => boolean
   readonly onError: (error: unknown) => void
-  /** The data that the region lacked at the start, according to its notes. `HealthCheck` clears both when the region has caught up. */
-  readonly lacks: {
-    /** The region comes from a backup, and not all peers have reported what ended since. */
-    reports: boolean
-    /** Its first copy of the peers' sessions is not complete. */
-    firstCopy: boolean
+  /** The part of `RegionPhase` that opening a location and its shards needs. */
+  readonly phase: {
+    readNotes(storage: SharedStorage, location: string): Promise<void>
+    readonly forShard: Pick<ShardStart, 'phase' | 'past'>
+    readonly onShardChange: () => void
   }
 }
 
@@ -220,9 +219,10 @@ export class Membership {
     })
   }
 
-  #openReplica(shard: number, shardStorage: Storage, reserved?: ReservedShard) {
+  #openReplica(shard: number, shardStorage: Storage, reserved: ReservedShard | undefined, isHandover: boolean) {
     const { settings, host, replicaOptions, isSplitting, heard, checkFilled, onDeparture, onError } = this.#context
     const { located, links, nonOwners } = this
+    const { forShard, onShardChange } = this.#context.phase
     const { around = (engine) => engine } = host
     const { count, fairShare, storage } = this.shards
     // Called for a shard that was frozen for a move. Aborts that attempt if it is undecided, and throws if it won.
@@ -254,8 +254,9 @@ export class Membership {
         ...{ shard, shards: count, archive: settings.archive, formatHost: nonOwners },
         skipsLinkWait: isCutOff || reserved?.isStarting === false,
         windows: links.windows,
-        isRestored: () => this.#context.lacks.reports,
-        wasFilling: () => this.#context.lacks.firstCopy,
+        start: { ...forShard, isHandover, siblings: otherShards.map(({ standings }) => standings.briefing) },
+        peerWaitMs: host.readiness?.peerWaitMs,
+        onPhaseChange: onShardChange,
         dropCopies: () => {
           this.#grants.invalidateAll()
           host.leaving?.()

@@ -8,13 +8,11 @@ import {
   isSojournError,
   messageOf,
   refuseOption,
-  type SharedStorage,
   SojournError,
   Task,
   WorkCounter,
 } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
-import { FILLING_NOTE } from './health/health-check.js'
 import { LinkPort } from './links/link-port.js'
 import { Membership, type RegionContext } from './membership.js'
 import type { MoveRequest } from './moving/coordinator.js'
@@ -22,7 +20,6 @@ import { type FoundLocation, locate } from './moving/locate.js'
 import { Move } from './moving/move.js'
 import type { Departure } from './moving/move-notes.js'
 import { OldLocation } from './moving/old-location.js'
-import { checkRestored } from './restored-region.js'
 import { encodeJson } from './routing/process-requests.js'
 import type { ReservedShards } from './shards/shard-state.js'
 
@@ -86,20 +83,6 @@ export class Placement {
       await this.#erasureTask.sleep(deadline - settings.clock.monotonic(), true)
   }
 
-  /** @throws INVALID_OPTION for a restored region, if this process would run shards without peers to wait for */
-  async #readLacks(storage: SharedStorage, { location }: FoundLocation): Promise<void> {
-    const { settings, host, lacks } = this.#context
-    const asksPeers = !host.isCommand && Object.keys(settings.replica.peers ?? {}).length > 0
-    const willWait = host.awaitsRestored || asksPeers || !settings.processes.runsShards
-    const isRestored = await checkRestored(storage, String(location.pathOrUrl), willWait)
-    lacks.reports = isRestored && asksPeers && host.readiness?.awaitsAllIfRestored !== false
-    const wasFilling = (await storage.notes?.read(FILLING_NOTE)) !== undefined
-    lacks.firstCopy = wasFilling && asksPeers
-    // The operator has removed the peers, and so has given up their sessions.
-    if (wasFilling && !asksPeers && !host.isCommand && settings.processes.runsShards)
-      await storage.notes!.write(FILLING_NOTE, undefined)
-  }
-
   /** Joins a location, and waits for its shards. Returns false if the region turns out to be elsewhere. */
   async #tryStartIn(located: FoundLocation): Promise<boolean> {
     const { settings, host } = this.#context
@@ -112,7 +95,7 @@ export class Placement {
     this.#oldLocation = new OldLocation(this.#context, membership, located)
     const [departure, reservation] = await Promise.all([membership.notes.departure(), membership.notes.reservation()])
     if (departure || (reservation && !located.reservation)) return false
-    await this.#readLacks(storage, located)
+    await this.#context.phase.readNotes(storage, String(located.location.pathOrUrl))
     if (wantedShards !== undefined && wantedShards < count && !host.isCommand)
       refuseOption(
         'shards',

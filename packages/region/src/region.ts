@@ -21,15 +21,17 @@ import {
   traceCall,
 } from '@sojourn/core/internal'
 import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
+import { joinStatuses } from './admin/joined-status.js'
 import { DesiredSettings } from './desired.js'
 import { type Health, HealthCheck } from './health/health-check.js'
+import { waitingReasons } from './health/reasons.js'
+import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
 import type { Membership, RegionContext } from './membership.js'
 import type { RegionSettings } from './options.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
-import { isRestored } from './restored-region.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { memoryStatus, type RegionStatus } from './status.js'
@@ -41,9 +43,9 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   readonly #placement: Placement
   readonly #events: RegionEvents
   readonly #desired: DesiredSettings
-  readonly #context: RegionContext
-  /** Set once the region is open. */
-  #healthCheck: HealthCheck | undefined
+  readonly #phase: RegionPhase
+  /** @internal */
+  readonly readiness: HealthCheck
   #isDraining = false
   #closing: Promise<void> | undefined
 
@@ -52,24 +54,36 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#settings = settings
     const events = new RegionEvents(settings, host, this.probes, () => this.replicas.values())
     const desired = new DesiredSettings(settings, events.emitFault)
+    const phase = new RegionPhase({ settings, host, onError: events.emitFault }, () => this.membership)
     const onShardOpened = (ownShard: OwnShard) => {
       events.watch(ownShard.replica)
       desired.apply(ownShard)
-      ownShard.replica.on('link', () => this.#healthCheck?.onLinkChange())
+      if (ownShard.standings.isFilling) settings.clock.soon(phase.onShardChange)
     }
     this.#events = events
     this.#desired = desired
+    this.#phase = phase
     const replicaOptions = () => desired.replicaOptions
-    this.#context = {
+    const context: RegionContext = {
       settings,
       host,
       replicaOptions,
       onShardOpened,
       isDraining: () => this.#isDraining,
       onError: events.emitFault,
-      lacks: { reports: false, firstCopy: false },
+      phase,
     }
-    this.#placement = new Placement(this.#context, (status) => events.emitMove(status))
+    this.#placement = new Placement(context, (status) => events.emitMove(status))
+    this.readiness = new HealthCheck({
+      replica: () =>
+        joinStatuses(
+          settings.region,
+          this.#shards.all.map(({ replica }) => replica.status()),
+        ),
+      catchUpReasons: () => waitingReasons(phase.waitingShards),
+      isRemoved: host.readiness?.isRemoved ?? (() => false),
+      isMember: () => !this.#shards.isStorageAway,
+    })
   }
 
   /** @internal Use `openRegion`. */
@@ -78,11 +92,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     try {
       if (!host.isCommand) await region.#desired.fetchKeys()
       await region.#placement.open()
-      const awaitsAll =
-        region.#context.lacks.reports ||
-        (host.readiness?.awaitsAllIfRestored === true && (await isRestored(region.storage)))
-      region.#healthCheck = new HealthCheck(region.#context, () => region.membership, awaitsAll)
-      if (!host.isCommand) region.#healthCheck.start()
+      region.#phase.watch()
       return region
     } catch (error) {
       await region.close()
@@ -197,17 +207,12 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     return [...this.membership.ownerHealth.reasons, ...reasons]
   }
 
-  /** @internal */
-  get readiness(): HealthCheck['readiness'] {
-    return this.#healthCheck!.readiness
-  }
-
   /**
    * False after a start, until every shard in every process has the sessions of all peers that it can reach. It then
    * stays true, even during a takeover.
    */
   isCaughtUp(): Promise<boolean> {
-    return this.#healthCheck!.isCaughtUp()
+    return this.#phase.isCaughtUp()
   }
 
   /** @internal The progress of a move, without the cost of {@link status}. */
@@ -250,7 +255,8 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
 
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */
   close(): Promise<void> {
-    this.#healthCheck?.close()
+    this.readiness.stop('the region was closed')
+    this.#phase.close()
     this.#events.close()
     this.#closing ??= this.#close()
     return this.#closing

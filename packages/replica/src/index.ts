@@ -97,10 +97,13 @@ export { eventSettings } from './outbox/settings.js'
 /** @internal */
 export { CertificateWatch } from './peering/connecting/certificate-watch.js'
 export type { LinkChange } from './peering/connecting/link-history.js'
+export { isRefusal, isWrongAnswer, REFUSAL_CODES } from './peering/connecting/refusals.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/connecting/websocket.js'
 /** @internal */
 export { SendWindows } from './peering/sending/send-window.js'
-export { isRefusal, isWrongAnswer } from './peering/standing/standings.js'
+/** @internal */
+export type { ShardStart } from './peering/standing/briefing.js'
+export { longestPast } from './peering/standing/phase.js'
 export { Replica } from './replica.js'
 /** @internal */
 export { cookieKeysOf, reportUnsafeLinks } from './secrets.js'

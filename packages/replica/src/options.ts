@@ -34,6 +34,7 @@ import { eventSettings } from './outbox/settings.js'
 import { hashSharedOptions } from './peering/connecting/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/connecting/websocket.js'
 import { SendWindows } from './peering/sending/send-window.js'
+import type { ShardStart } from './peering/standing/briefing.js'
 import type { FormatHost, MoveHost, ShardHost } from './shard-host.js'
 import { withMethodCheck } from './storage-check.js'
 import { linkTlsFaults } from './tls-options.js'
@@ -177,10 +178,10 @@ export interface ShardRole extends LinkShard {
   readonly copiesEnded?: () => Promise<unknown> | undefined
   /** Invalidates the copies that other processes and clients cache, because the replica has fallen behind its peers. */
   readonly dropCopies?: () => void
-  /** Returns true while the store comes from a backup, and not all peers have reported what ended since. */
-  readonly isRestored?: () => boolean
-  /** Returns true if the region's first copy of its peers' sessions was interrupted, and has not been completed since. */
-  readonly wasFilling?: () => boolean
+  readonly start?: ShardStart
+  /** How long a start waits for a peer's first link. Default: `links.timeout`. */
+  readonly peerWaitMs?: number | undefined
+  readonly onPhaseChange?: () => void
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined
   /** Paces the links to each peer, together with those of the other shards of the process. */

@@ -22,6 +22,7 @@ import { Succession } from './peering/connecting/succession.js'
 import { Links } from './peering/links.js'
 import { Intake } from './peering/receiving/intake.js'
 import { Backlogs } from './peering/sending/backlogs.js'
+import { encodeBriefing, firstBriefing } from './peering/standing/briefing.js'
 import { ReplicationProgress } from './peering/standing/replication-progress.js'
 import { Reaper } from './reaper.js'
 import { endAutomatically } from './subjects/automatic-ends.js'
@@ -64,6 +65,8 @@ export class Runtime implements ReplicaContext {
   /** The peers whose link was refused because of clock skew. */
   readonly #skewedPeers = new Set<string>()
   #isClosing = false
+  /** The briefing for the shard's next owner. It is made before the links close. */
+  briefing: string | undefined
   /** Set when another process has taken over the store. This replica must then answer neither calls nor peers. */
   fenced: SojournError | undefined
 
@@ -89,7 +92,9 @@ export class Runtime implements ReplicaContext {
     this.subjects = new Subjects(this, (key) => endAutomatically(this, key, 'displaced'))
     this.logins = new Logins(this)
     this.foreignLogins = new ForeignLogins(this, this.logins.keys)
-    this.links = new Links(this, (change) => this.#onLinkChange(change))
+    const briefing = firstBriefing(store, [...settings.peers.keys()], settings.start)
+    clock.continueRun(briefing.verifiedTime, store.expiredThrough)
+    this.links = new Links(this, briefing, (change) => this.#onLinkChange(change))
     const { certificates } = settings
     this.#certificateWatch = new CertificateWatch({ certificates, clock, onError: this.reportFault })
     clock.watch(() => this.#onClockChange())
@@ -121,6 +126,7 @@ export class Runtime implements ReplicaContext {
       corrupt: (key) => runtime?.healing.reportCorrupt(key),
       vector: () => runtime?.progress.vectorEntries() ?? [],
       handover: () => runtime?.actors.encodeHandover(),
+      briefing: () => runtime?.briefing,
     })
     runtime = new Runtime(settings, store)
     try {
@@ -211,7 +217,10 @@ export class Runtime implements ReplicaContext {
     if (this.#isClosing) return
     this.reaper.wake()
     if (clock.isTrusted) return
-    const problem = `the wall clock is off by ${(clock.offByMs / 1_000).toFixed(1)} s: it jumped, or most regions disagree with it`
+    const seconds = (clock.offByMs / 1_000).toFixed(1)
+    const problem = clock.isDisputed
+      ? `the wall clock differs from that of the only peer by ${seconds} s, and either may be wrong`
+      : `the wall clock is off by ${seconds} s: it jumped, or most regions disagree with it`
     this.reportFault(new SojournError('CLOCK_UNTRUSTED', `${problem}. The replica purges nothing until they agree`))
   }
 
@@ -262,6 +271,8 @@ export class Runtime implements ReplicaContext {
     this.reads.close()
     await this.links.flush()
     await this.outbox.close()
+    const { start, peers } = this.settings
+    if (start && peers.size > 0) this.briefing = encodeBriefing(this.links.standings.briefing)
     await this.links.close()
     this.writes.close()
     await this.rekey?.close()

@@ -63,6 +63,7 @@ export class RecordStore {
   readonly recovered: RecoveryResult
   /** The data that the previous process handed over when it closed the store. */
   readonly inherited: Uint8Array | undefined
+  readonly briefing: string | undefined
   /** The latest commits, for links to peers. */
   readonly tail: JournalTail
   /** The earlier commits that peers may still need. */
@@ -90,7 +91,8 @@ export class RecordStore {
     this.#parts = parts
     this.#index = index
     this.recovered = recovered
-    this.inherited = parts.inherited
+    this.inherited = parts.inherited.bytes
+    this.briefing = parts.inherited.briefing
     this.notes = parts.writer.notes
     this.feedLog = parts.feedLog
     ;({ writeIds: this.writeIds, readers: this.readers } = parts)

@@ -31,7 +31,7 @@ import {
 /** The versions of the link protocol, and the version that introduced each capability. */
 export const LINK_DIALECT = {
   oldest: 1,
-  newest: 4,
+  newest: 5,
   capabilities: {
     /** Compares checksums with the messages `digest` and `versions`. */
     digest: 2,
@@ -47,6 +47,8 @@ export const LINK_DIALECT = {
     subjectKey: 3,
     /** Sends and accepts `mark`, `reached`, `part`, `ahead`, `stored`, `seek` and `backlog`. */
     lanes: 4,
+    /** Sends and accepts `keys`, `lookup` and `copy`. */
+    keys: 5,
   },
 } as const satisfies Dialect<string>
 export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
@@ -282,6 +284,15 @@ const messages = union({
 
   /** Like `ask`. The receiver first fetches the record from its peers that the sender has no link with. */
   search: [28, { request: uint, key, version: optional(version) }],
+
+  /** At the start of a link: the last 4 bytes of each key that the receiver's backlog changes, in ascending order. */
+  keys: [29, { keys: bytes }],
+
+  /** Like `ask`, from a peer that is catching up. The answer is `same` if its backlog does not change the record. */
+  lookup: [30, { request: uint, key, version: optional(version) }],
+
+  /** Replaces a `tell` with a record. The sender's feed through this sequence includes that record. */
+  copy: [31, { request: uint, through: uint, record: bytes }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -301,6 +312,9 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   seek: 'lanes',
   backlog: 'lanes',
   search: 'lanes',
+  keys: 'keys',
+  lookup: 'keys',
+  copy: 'keys',
 }
 
 type MessageOfType<T extends Message['type']> = Extract<Message, { type: T }>
@@ -310,6 +324,7 @@ export type Acks = MessageOfType<'acks'>
 export type Heartbeat = MessageOfType<'heartbeat'>
 export type VersionQuery = MessageOfType<'ask'>
 export type VersionReply = MessageOfType<'tell'>
+export type RecordCopy = MessageOfType<'copy'>
 export type RecordRequest = MessageOfType<'want'>
 export type Records = MessageOfType<'records'>
 export type DeliveryReport = MessageOfType<'delivered'>

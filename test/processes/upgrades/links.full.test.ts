@@ -1,4 +1,4 @@
-/** Links with a real build whose links have no lanes, and whose journal keeps nothing for peers. */
+/** Links with real earlier builds. Version 3 has no lanes and keeps no journal for peers, and 4 lists no backlog. */
 import { openReplica, type Replica } from '@sojourn/replica'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { freePort } from '#support/free-port.js'
@@ -13,10 +13,13 @@ type Build = 'earlier' | 'current'
 
 const NAMES: readonly Name[] = ['ap', 'eu', 'us']
 
-describe('the current build and an earlier one (commit b1812629)', () => {
+describe.each([
+  ['b1812629', 3],
+  ['9c5e5e72', 4],
+])('the current build and an earlier one (commit %s)', (commit, version) => {
   const builds = { current: openReplica, earlier: openReplica }
   beforeAll(async () => {
-    builds.earlier = loadEarlier((await buildOf('b1812629'))('replica')).openReplica
+    builds.earlier = loadEarlier((await buildOf(commit))('replica')).openReplica
   }, BUILDING_MS)
 
   const opened = new Opened()
@@ -89,11 +92,11 @@ describe('the current build and an earlier one (commit b1812629)', () => {
     await start('us', 'current')
     await expectLedger()
     await miss('eu', 'earlier', 'us', 'current')
-    expect(regions.get('us')!.status().links.eu).toMatchObject({ version: 3 })
+    expect(regions.get('us')!.status().links.eu).toMatchObject({ version })
     await miss('us', 'current', 'eu', 'current')
     // A new region of the earlier build copies from two current ones.
     await miss('ap', 'earlier', 'eu', 'current')
-    expect(regions.get('us')!.status().links.eu).toMatchObject({ version: 4 })
+    expect(regions.get('us')!.status().links.eu).toMatchObject({ version: 5 })
     // eu is rolled back while its journal keeps commits for us, and upgraded again after the earlier build has dropped them.
     await miss('us', 'current', 'eu', 'earlier')
     await regions.get('us')!.close()

@@ -1,149 +1,96 @@
 /**
- * Answers whether this process can serve a session now, for apps and servers alike. The answer is synchronous, so the
- * status of the shards in other processes is polled in the background until the region has caught up.
+ * Answers one question, for apps and servers alike: should this process get users? It should once its region has caught
+ * up. After that, only its own faults count, and no state of a peer does (ADR 9). After a partition or the expiry of a
+ * certificate, all regions would otherwise leave their balancer together.
  */
-import { backoffMs, isSojournError, quoted, SojournError, Task } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/replica'
-import { joinStatuses } from '../admin/joined-status.js'
-import type { Membership, RegionContext } from '../membership.js'
-import { forgetRestored } from '../restored-region.js'
-import { collectShardStatuses } from '../status.js'
-import { awaitedRefusal, Readiness, type ShardProgress } from './readiness.js'
+import { isOpen } from './reasons.js'
 
 /** The result of `Region.health`. */
 export type Health = { readonly isHealthy: true } | { readonly isHealthy: false; readonly reason: string }
 
-/**
- * The name of the note which says that the region's first copy of its peers' sessions is unfinished. Without it, a
- * restart would take a half-filled region for a complete one.
- */
-export const FILLING_NOTE = 'filling'
-
-const MIN_POLL_MS = 50
-const MAX_POLL_MS = 500
-const CAUGHT_UP: ShardProgress = { links: {} }
+export interface HealthCheckOptions {
+  /** Returns the status of this process's shards, joined into one. */
+  readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt' | 'isRefusingWrites'> &
+    Partial<Pick<ReplicaStatus, 'vector'>>
+  /** Returns the reasons why the region has not caught up. */
+  readonly catchUpReasons: () => readonly string[]
+  /** Returns true if this region has been removed from the member list. */
+  readonly isRemoved: () => boolean
+  /** Returns false if the process has dropped out of its region because the storage does not answer. Default: true. */
+  readonly isMember?: () => boolean
+}
 
 export class HealthCheck {
-  readonly readiness: Readiness
-  readonly #context: RegionContext
-  readonly #membership: () => Membership
-  readonly #awaitsAll: boolean
-  readonly #task: Task
-  /** The last answers of the shards' owners, by shard. */
-  #statuses: ReadonlyMap<number, ReplicaStatus> = new Map()
-  #pollCount = 0
-  #isCaughtUp = false
-  #hasNotedFilling = false
-  readonly #reportedPeers = new Set<string>()
+  readonly #options: HealthCheckOptions
+  /** True if another process uses this region's name, and the peers link with that process instead. */
+  #isNameTaken = false
+  /** Set by {@link stop}. */
+  #stopReason: string | undefined
 
-  /** @param awaitsAll true for a restored region, which needs the logouts of every peer */
-  constructor(context: RegionContext, membership: () => Membership, awaitsAll: boolean) {
-    const { clock, region } = context.settings
-    const { peerWaitMs, isRemoved = () => false } = context.host.readiness ?? {}
-    this.#context = context
-    this.#membership = membership
-    this.#awaitsAll = awaitsAll
-    this.#task = new Task(clock)
-    // Without a waiting time of the host, each replica decides how long it waits for a peer.
-    const progressOf = (status: ShardProgress) =>
-      peerWaitMs === undefined && !awaitsAll && status.isCaughtUp !== false ? CAUGHT_UP : status
-    const ownStatuses = () => membership().shards.all.map(({ replica }) => replica.status())
-    this.readiness = new Readiness({
-      ...{ clock, awaitsAll, isRemoved, peerWaitMs },
-      replica: () => joinStatuses(region, ownStatuses()),
-      shards: () => this.#shardStatuses().map((status) => progressOf(status!)),
-      owners: () =>
-        this.#shardStatuses().includes(undefined) ? ['the other processes have not answered yet'] : undefined,
-      isMember: () => !membership().shards.isStorageAway,
-    })
+  constructor(options: HealthCheckOptions) {
+    this.#options = options
   }
 
-  get #hasPeers(): boolean {
-    return Object.keys(this.#context.replicaOptions().peers ?? {}).length > 0
+  get isCaughtUp(): boolean {
+    return this.#options.catchUpReasons().length === 0
   }
 
-  /** Returns the status of each shard that must catch up. It is undefined until the shard's owner has answered. */
-  #shardStatuses(): (ReplicaStatus | undefined)[] {
-    if (!this.#hasPeers && !this.#awaitsAll) return []
-    const { shards } = this.#membership()
-    this.start()
-    return Array.from({ length: shards.count }, (_, at) => shards.own(at)?.replica.status() ?? this.#statuses.get(at))
+  /** Returns the reasons why the process is not ready, or an empty list if it is. */
+  reasons(): string[] {
+    if (this.#stopReason) return [this.#stopReason]
+    if (this.#options.isRemoved()) return ['this region was removed from the others']
+    if (this.#options.isMember?.() === false) return ['the storage of the region does not answer']
+    return [...this.#ownFaults(), ...this.#options.catchUpReasons()]
   }
 
-  /** Polls the shards until the region has caught up, unless it does so already. */
-  start(): void {
-    if (!this.#hasPeers || this.#task.timer || this.#task.isBusy) return
-    this.#task.after(this.#pollCount++ && backoffMs(this.#pollCount, MIN_POLL_MS, MAX_POLL_MS), async () => {
-      await this.#task.track(this.#askOwners()).catch(this.#context.onError)
-      if (this.#task.isClosed) return
-      await this.#task.track(this.#updateNotes()).catch(this.#context.onError)
-      if (!this.readiness.isCaughtUp) this.#reportRefusals()
-      if (!this.readiness.isCaughtUp || this.#isFilling || this.#hasNotedFilling) this.start()
-    })
+  /** True if the client listener may open for the first time. */
+  get mayOpen(): boolean {
+    return !this.#options.isRemoved() && this.isCaughtUp && this.#peersLinkedToDuplicate().length === 0
+  }
+
+  /** Returns this replica's own faults, which make it unready even after it has caught up. */
+  #ownFaults(): string[] {
+    const { clock, links, isRefusingWrites, vector = {} } = this.#options.replica()
+    // Only a waiting peer is certain to try again, and so to end this state.
+    const isPeerWaiting = Object.values(links).some(({ state, toReceive, lastError }) =>
+      state === 'down' ? lastError?.code === 'STORE_FAILED' : toReceive !== 0,
+    )
+    const peersLinkedToDuplicate = this.#peersLinkedToDuplicate()
+    // An app has no member list. It was removed if its former peers all deny knowing it. One alone may be misconfigured.
+    const errors = Object.values(links).map(({ state, lastError }) => state === 'down' && lastError?.code)
+    const isUnknown =
+      Object.keys(vector).length > 0 && errors.length > 1 && errors.every((code) => code === 'LINK_REGION')
+    const clockOffset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
+    return [
+      ...(peersLinkedToDuplicate.length === 0
+        ? []
+        : [`another process runs as this region, and is linked with ${peersLinkedToDuplicate.join(', ')}`]),
+      ...(clock.isTrusted || clock.isDisputed
+        ? []
+        : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
+      ...(isRefusingWrites && isPeerWaiting
+        ? ['its storage refuses writes, so it misses the logouts of other regions']
+        : []),
+      ...(isUnknown ? ['this region was removed from the others: all refuse it with LINK_REGION'] : []),
+    ]
   }
 
   /**
-   * Starts polling again if a new link shows that the region must be filled. It may have been alone, and so ready,
-   * before.
+   * Detects a duplicate, which is another process with this region's name, and returns the peers linked with it.
+   *
+   * This process gives way only if it has no peer left. Otherwise two processes with some peers each would both become
+   * unready. Having given way, it stays unready until no peer refuses it.
    */
-  onLinkChange(): void {
-    if (this.#isFilling) this.start()
+  #peersLinkedToDuplicate(): readonly string[] {
+    // `takenAt` lists the peers that refuse this process because of a duplicate.
+    const { links, takenAt } = this.#options.replica()
+    const isLinked = Object.entries(links).some(([region, link]) => isOpen(link) && !takenAt.includes(region))
+    this.#isNameTaken = takenAt.length > 0 && (this.#isNameTaken || !isLinked)
+    return this.#isNameTaken ? takenAt : []
   }
 
-  get #isFilling(): boolean {
-    return this.#membership().shards.all.some(({ replica }) => replica.states.catchUp.isFilling)
-  }
-
-  /** Keeps the notes current from which the next start learns that the region is still restored or half filled. */
-  async #updateNotes(): Promise<void> {
-    const { lacks } = this.#context
-    const { storage } = this.#membership().shards
-    const isFilling = this.#isFilling || [...this.#statuses.values()].some((status) => status.isFilling)
-    if (isFilling && !lacks.firstCopy && !this.#hasNotedFilling) {
-      await storage.notes?.write(FILLING_NOTE, '1')
-      this.#hasNotedFilling = true
-    }
-    if (isFilling || !this.readiness.isCaughtUp) return
-    if (lacks.reports) await forgetRestored(storage)
-    if (lacks.firstCopy || this.#hasNotedFilling) await storage.notes?.write(FILLING_NOTE, undefined)
-    lacks.reports = false
-    lacks.firstCopy = false
-    this.#hasNotedFilling = false
-  }
-
-  async #askOwners(): Promise<boolean> {
-    try {
-      this.#statuses = await collectShardStatuses(this.#membership(), 0)
-      return true
-    } catch (error) {
-      if (!isSojournError(error)) throw error
-      return false
-    }
-  }
-
-  /** Waits for `links.timeout`, because a peer that restarts with new options refuses links for a moment. */
-  #reportRefusals(): void {
-    const { settings, onError } = this.#context
-    if (this.#pollCount * MAX_POLL_MS < settings.links.transportOptions.connectTimeoutMs) return
-    for (const status of this.#statuses.values())
-      for (const peer of Object.keys(status.links)) {
-        const refusal = awaitedRefusal(status, peer)
-        if (refusal === undefined || this.#reportedPeers.has(peer)) continue
-        this.#reportedPeers.add(peer)
-        const text = `the region cannot catch up with ${quoted(peer)}, and is unhealthy until you correct or remove that peer: ${refusal.why}`
-        onError(new SojournError(refusal.code, text))
-      }
-  }
-
-  /** See `Region.isCaughtUp`. Processes of earlier versions do not report it. */
-  async isCaughtUp(): Promise<boolean> {
-    if (!this.#isCaughtUp && (await this.#askOwners()))
-      this.#isCaughtUp ||= [...this.#statuses.values()].every(({ isCaughtUp }) => isCaughtUp !== false)
-    return this.#isCaughtUp && !this.#isFilling && (!this.#context.lacks.reports || this.readiness.isCaughtUp)
-  }
-
-  close(): void {
-    this.readiness.stop('the region was closed')
-    this.#task.close()
+  stop(reason = 'the server is stopping'): void {
+    this.#stopReason ??= reason
   }
 }

@@ -19,6 +19,8 @@ export interface ShardStates {
 export class OwnShard {
   readonly number: number
   readonly replica: Replica
+  /** Knows whether the replica is behind its peers. It can still be read while the replica closes. */
+  readonly standings: Replica['runtime']['links']['standings']
   readonly #states: ShardStates
   readonly #grants: Grants
   readonly #calls = new WorkCounter()
@@ -26,6 +28,7 @@ export class OwnShard {
   constructor(number: number, replica: Replica, states: ShardStates, grants: Grants) {
     this.number = number
     this.replica = replica
+    this.standings = replica.runtime.links.standings
     this.#states = states
     this.#grants = grants
   }

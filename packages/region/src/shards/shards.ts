@@ -53,7 +53,13 @@ export interface ShardsOptions {
   readonly rolesIn: (roster: Roster) => Roles
   /** Names a process in an error message. */
   readonly nameOf: (id: string) => string
-  readonly openReplica: (shard: number, storage: OpenedStorage, reserved: ReservedShard | undefined) => Promise<Replica>
+  /** @param isHandover true if this process has seen the shard run before */
+  readonly openReplica: (
+    shard: number,
+    storage: OpenedStorage,
+    reserved: ReservedShard | undefined,
+    isHandover: boolean,
+  ) => Promise<Replica>
   /** Called before the shard takes its first call. If it throws, the shard is released. */
   readonly onOpened: (shard: OwnShard) => void
   /** Called when a shard stops taking calls, because another process will open it. */
@@ -409,10 +415,11 @@ export class Shards implements ShardStates {
   async #acquire(shard: number, reserved?: ReservedShard): Promise<void> {
     // If this process is the only one in the roster, no other can have cached sessions from the previous owner.
     const isAlone = this.roster.members.length <= 1
+    const isHandover = this.#previousOwners.has(shard)
     this.#apply(shard, { name: 'take' })
     try {
       const shardStorage = reserved?.storage ?? (await this.storage.open(shard))
-      if (shardStorage) await this.#open(shard, shardStorage, isAlone, reserved)
+      if (shardStorage) await this.#open(shard, shardStorage, { isAlone, isHandover }, reserved)
       else this.#apply(shard, { name: 'missed' })
     } catch (error) {
       this.#apply(shard, { name: 'failed', error })
@@ -422,7 +429,12 @@ export class Shards implements ShardStates {
   }
 
   /** Opens the shard's replica, and releases the lease if that fails. */
-  async #open(shard: number, shardStorage: OpenedStorage, isAlone: boolean, reserved?: ReservedShard): Promise<void> {
+  async #open(
+    shard: number,
+    shardStorage: OpenedStorage,
+    { isAlone, isHandover }: { readonly isAlone: boolean; readonly isHandover: boolean },
+    reserved?: ReservedShard,
+  ): Promise<void> {
     const { openReplica, onOpened, clock, grants } = this.#options
     // Other processes may still cache sessions from the previous owner. `endFormer` tries to invalidate those copies.
     const hasNoCopies =
@@ -433,7 +445,7 @@ export class Shards implements ShardStates {
     shardStorage.close = () => (closing ??= close())
     let replica: Replica | undefined
     try {
-      replica = await openReplica(shard, shardStorage, reserved)
+      replica = await openReplica(shard, shardStorage, reserved, isHandover)
       const own = new OwnShard(shard, replica, this, grants)
       grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCopies)
       replica.on('fenced', () => this.dispatch(own, 'lose'))

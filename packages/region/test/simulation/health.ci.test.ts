@@ -77,3 +77,29 @@ it('[HEALTH-2] another peer stands in for one that refuses, but only if it has s
   for (let count = 0; count < 20; count++) await us.region.create({})
   await world.until(() => isHealthy(sa), 5_000)
 })
+
+it('[HEALTH-2] a region with sessions of its own adds a first peer that refuses it, and stays healthy', async () => {
+  const { world, open } = start()
+  const first = await open('eu-1')
+  // One of the two shards stays empty.
+  await first.region.create({})
+  await open('us-1', ['eu'], `${SECRET}, mistyped`)
+  const second = await open('eu-2', ['us'])
+  await world.until(() => isHealthy(second), 10_000)
+  await world.stop(first)
+  const restarted = await world.restart(second, second.options)
+  await world.until(() => isHealthy(restarted), 10_000)
+  expect([await restarted.region.isCaughtUp(), restarted.faults]).toEqual([true, []])
+})
+
+it('[CATCH-13] an empty region keeps waiting through a deploy, even if its refusing peer has stopped', async () => {
+  const { world, open } = start()
+  const eu = await open('eu-1')
+  const first = await open('us-1', ['eu'])
+  await world.after(10_000)
+  await world.stop(eu)
+  const second = await open('us-2', ['eu'])
+  await world.stop(first)
+  await world.after(20_000)
+  expect(second.region.health()).toEqual(unhealthy('"eu"'))
+})

@@ -31,7 +31,7 @@ const open = (regions: readonly string[], awaitsAll = false) => {
   const storage = { isRefusingWrites: false }
   const readiness = new Readiness({
     clock: stepped,
-    replica: () => ({ links, clock, takenAt, ...storage }),
+    replica: () => ({ links, clock, takenAt, vector: { feed: 1 }, ...storage }),
     peerWaitMs: 60_000,
     awaitsAll,
     isRemoved: () => removed.is,
@@ -112,15 +112,14 @@ it('[ADM-1] a server is not ready while its clock cannot be trusted, but still a
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[ADM-1] a server with several peers is not ready while every one of them refuses its link', () => {
+it('[HEALTH-2] a server stays ready while all its peers refuse it, unless several former ones do not know it', () => {
   const { readiness, links, advance } = open(['us', 'ap'])
   advance(1_000_000)
-  links.us = refused('LINK_SKEW')
+  links.us = refused('LINK_CERTIFICATE')
+  links.ap = refused('LINK_REGION')
   expect(readiness.reasons()).toEqual([])
-  links.ap = refused('LINK_SECRET')
-  expect(readiness.reasons()).toEqual(['all links fail: us: LINK_SKEW, ap: LINK_SECRET'])
-  links.us = refused('LINK_UNREACHABLE')
-  expect(readiness.reasons()).toEqual([])
+  links.us = refused('LINK_REGION')
+  expect(readiness.reasons()).toEqual([expect.stringContaining('this region was removed')])
   // With two regions, it is unknown which one is wrong.
   delete links.us
   expect(readiness.reasons()).toEqual([])

@@ -8,7 +8,7 @@
  */
 import type { QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
 import { startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
-import type { Records, VersionReply } from '@sojourn/wire'
+import type { RecordCopy, Records, VersionReply } from '@sojourn/wire'
 import { tooManyWaiting } from '../options.js'
 import type { Peer } from '../peering/peer.js'
 import { mergeAnswer, type RepairContext, versionOf } from './record-repair.js'
@@ -22,10 +22,10 @@ interface Question {
   /** The local version of the record when the question was sent. */
   readonly version: string | undefined
   /**
-   * True if the question looks for the record, and counts no quorum. A peer then also asks the regions that we have no
-   * link with.
+   * An `ask` counts a quorum. A `search` looks for the record, so the peer also asks the regions that we have no link
+   * with. A `lookup` wants the record only if our backlog at that peer changes it.
    */
-  readonly isSearch: boolean
+  readonly kind: 'ask' | 'search' | 'lookup'
   /** Set if the local record is unverified. The question clears only this corruption, not one that is found later. */
   readonly corruptionId: number | undefined
   tally: QuorumTally
@@ -41,14 +41,18 @@ interface Question {
   readonly settle: (tally: QuorumTally) => void
 }
 
+interface ReadsContext extends RepairContext {
+  readonly links: RepairContext['links'] & { readonly standings: { isOutOfReach(region: string): boolean } }
+}
+
 export class QuorumReads {
-  readonly #context: RepairContext
+  readonly #context: ReadsContext
   readonly #questions = new Map<number, Question>()
   /** The records that are being fetched for a peer. */
   readonly #forwarded = new Set<SessionKey>()
   #lastRequestId = 0
 
-  constructor(context: RepairContext) {
+  constructor(context: ReadsContext) {
     this.#context = context
   }
 
@@ -67,6 +71,7 @@ export class QuorumReads {
     level: number | 'linked' | Peer,
     timeoutMs: number,
     caller?: object,
+    kind: Question['kind'] = typeof level === 'number' ? 'ask' : 'search',
   ): Promise<QuorumTally> {
     const { clock, settings, store, links } = this.#context
     const { region, peers, limits } = settings
@@ -77,7 +82,7 @@ export class QuorumReads {
     const unanswered = new Set<Peer>()
     const unlinked: string[] = []
     for (const peerRegion of peers.keys()) {
-      const linkedPeer = links.get(peerRegion)?.peer
+      const linkedPeer = links.standings.isOutOfReach(peerRegion) ? undefined : links.get(peerRegion)?.peer
       if (linkedPeer && (typeof level !== 'object' || level.region === peerRegion)) unanswered.add(linkedPeer)
       else unlinked.push(peerRegion)
     }
@@ -102,7 +107,7 @@ export class QuorumReads {
       }
       const question: Question = {
         ...{ key, version: versionOf(localRecord), corruptionId, tally, unanswered, mergesInFlight: 0 },
-        ...{ responses: new Map(), timer, caller, settle, isSearch: typeof level !== 'number' },
+        ...{ responses: new Map(), timer, caller, settle, kind },
       }
       this.#questions.set(request, question)
       for (const peer of unanswered) this.#sendQuestion(peer, request, question)
@@ -123,10 +128,11 @@ export class QuorumReads {
     this.#forwarded.delete(key)
   }
 
-  #sendQuestion(peer: Peer, request: number, { key, version, isSearch }: Question): void {
+  #sendQuestion(peer: Peer, request: number, { key, version, kind }: Question): void {
     const link = this.#context.links.get(peer.region)
-    if (link?.peer === peer)
-      link.send({ type: isSearch && link.can('lanes') ? 'search' : 'ask', request, key, version })
+    if (link?.peer !== peer) return
+    const earlierKind = kind !== 'ask' && link.can('lanes') ? 'search' : 'ask'
+    link.send({ type: link.can('keys') ? kind : earlierKind, request, key, version })
   }
 
   /** Resends the unanswered questions when a peer's connection is replaced. */
@@ -142,7 +148,7 @@ export class QuorumReads {
    * Handles a response. Late responses are applied too, because they may reveal that a region lags. Once the peer's
    * record is in the journal, resolves with our record if the peer needs it.
    */
-  async handleResponse(peer: Peer, reply: VersionReply): Promise<Records | undefined> {
+  async handleResponse(peer: Peer, reply: VersionReply | RecordCopy): Promise<Records | undefined> {
     const question = this.#questions.get(reply.request)
     if (!question?.unanswered.delete(peer)) return undefined
     const { region } = peer
@@ -154,11 +160,14 @@ export class QuorumReads {
     question.mergesInFlight++
     try {
       // A peer that answers `corrupt` and still sends a record has an unverified copy.
-      const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
+      const state = reply.type === 'copy' || reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const recordsForPeer =
-        state === 'unreadable' ? undefined : await mergeAnswer(this.#context, region, question.key, reply)
+        state === 'unreadable' ? undefined : await mergeAnswer(this.#context, peer, question.key, reply)
       question.responses.set(region, state)
       updateTally = TALLY_UPDATES[state]
+      // Only a quorum read repairs the peer. Otherwise, the small deltas that it lacks are already on their way.
+      if (recordsForPeer === undefined || question.kind !== 'ask') return undefined
+      this.#context.totals.repaired.read++
       return recordsForPeer
     } finally {
       question.mergesInFlight--

@@ -1,14 +1,16 @@
 /**
  * Repairs single records between regions, for quorum reads and lookups. A peer sends `ask` with the version of its
- * record, and gets a `tell` with our record if that differs. It merges ours, and sends the result back if we lack part
- * of it.
+ * record, and gets a `tell` with our record if that differs. It merges ours. After a quorum read, it sends the
+ * result back if we lack part of it.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { decodeRecord, recordVersion } from '@sojourn/core/internal'
 import type { JournaledRead } from '@sojourn/store'
-import type { Records, VersionQuery, VersionReply } from '@sojourn/wire'
+import type { RecordCopy, Records, VersionQuery, VersionReply } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
+import type { Peer } from '../peering/peer.js'
 import type { Intake } from '../peering/receiving/intake.js'
+import { recordItem } from '../peering/sending/segments.js'
 
 export interface RepairContext extends ReplicaContext {
   readonly intake: Intake
@@ -38,23 +40,30 @@ export const answerQuestion = async (
   return versionOf(stored) === version ? reply('same') : reply('record', stored.encoded)
 }
 
+/** Merges a record as a part of the peer's feed that has come early, so that our own feed does not carry it back. */
+const mergeCopy = async (intake: Intake, { region, feed }: Peer, key: SessionKey, { record, through }: RecordCopy) => {
+  const origin = { feed, sequence: through }
+  const { writes } = await intake.applyItems({ region, items: [recordItem(key, record)], origin, arrival: 'ahead' })
+  await Promise.all(writes)
+}
+
 /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's copy lacks anything. */
 export const mergeAnswer = async (
   { store, settings, intake, totals }: RepairContext,
-  region: string,
+  peer: Peer,
   key: SessionKey,
-  reply: VersionReply,
+  reply: VersionReply | RecordCopy,
 ): Promise<Records | undefined> => {
-  if (reply.what === 'same') return undefined
+  if (reply.type === 'tell' && reply.what === 'same') return undefined
   let theirVersion: string | undefined
   if (reply.record) {
     theirVersion = recordVersion(decodeRecord(reply.record, settings.limits))
     const versionBefore = versionOf(await store.journaled(key))
-    await intake.mergeRecords([{ key, record: reply.record }], region)
+    if (reply.type === 'copy') await mergeCopy(intake, peer, key, reply)
+    else await intake.mergeRecords([{ key, record: reply.record }], peer.region)
     if (versionOf(await store.journaled(key)) !== versionBefore) totals.repaired.read++
   }
   const stored = await store.journaled(key)
   if (stored.state !== 'held' || versionOf(stored) === theirVersion) return undefined
-  totals.repaired.read++
   return { type: 'records', records: [{ key, record: stored.encoded }], absent: [] }
 }

@@ -45,6 +45,8 @@ export class TrustedClock implements Clock {
   #bootTime: number | undefined
   /** True if peers confirmed the trusted offset. */
   #wasVerified = false
+  /** The offset at which the time would be that of the store's previous run. The true one cannot be lower. */
+  #lowestOffset = Number.NEGATIVE_INFINITY
   /** Set while the wall clock is untrusted: the range to which its offset is clamped. */
   #plausibleRange: OffsetRange | undefined
   #untrustedSince = 0
@@ -58,6 +60,22 @@ export class TrustedClock implements Clock {
     this.#openedAt = options.clock.monotonic()
     this.#trustedOffset = options.clock.now() - this.#openedAt
     this.#bootTime = this.#readBootTime()
+  }
+
+  /**
+   * Takes over the evidence of the store's previous run.
+   * @param verifiedTime the previous owner's wall clock a moment ago, if peers had confirmed it
+   * @param reachedTime a time that the previous run has reached
+   */
+  continueRun(verifiedTime: number | undefined, reachedTime: number): void {
+    const openedAtWall = this.#trustedOffset + this.#openedAt
+    this.#wasVerified = verifiedTime !== undefined && Math.abs(openedAtWall - verifiedTime) <= this.#options.maxSkewMs
+    this.#lowestOffset = reachedTime - this.#openedAt
+  }
+
+  /** The wall clock, if peers have confirmed it. */
+  get verifiedTime(): number | undefined {
+    return this.isTrusted && this.#wasVerified ? this.wall() : undefined
   }
 
   /** Sets the listener that is called, on a later tick, after the state of the clock changes. */
@@ -128,12 +146,16 @@ export class TrustedClock implements Clock {
     return this.#plausibleRange === undefined
   }
 
-  /** How far the wall clock is ahead of the corrected time, in milliseconds. It is 0 if the clock is trusted. */
+  /** True if the clock is untrusted only because a single peer disagrees, so that nobody knows which one is wrong. */
+  get isDisputed(): boolean {
+    return !this.isTrusted && this.#plausibleRange!.min === Number.NEGATIVE_INFINITY
+  }
+
+  /** How far the wall clock is ahead of the peers, or of its own time before a jump. It is 0 if the clock is trusted. */
   get offByMs(): number {
     if (this.isTrusted) return 0
-    // A clock that is behind its only peer is not corrected.
-    const [peerTime] = this.#plausibleRange?.min === Number.NEGATIVE_INFINITY ? this.timesAhead : []
-    return Math.round(this.wall() - (peerTime ?? this.now()))
+    const believedOffset = this.#plausibleRange!.max - this.#options.maxSkewMs
+    return Math.round(this.wall() - this.monotonic() - believedOffset)
   }
 
   /** True once a peer has reported its clock, if there are no peers, or if none has reported within a minute. */
@@ -175,8 +197,10 @@ export class TrustedClock implements Clock {
     const isCounted = ({ offset: theirs, isTrustedByPeer }: PeerClock) =>
       isTrustedByPeer || Math.abs(theirs - offset) <= maxSkewMs
     const peerOffsets = [...this.#peerClocks.values()].filter(isCounted).map((peer) => peer.offset)
-    const view = { offset, trustedOffset: this.#trustedOffset, wasVerified: this.#wasVerified, peerOffsets, maxSkewMs }
-    const range = plausibleRangeOf(view)
+    // A peer whose clock is before our previous run is the wrong one. Following it would revive expired sessions.
+    const isPossible = (each: number) => each + maxSkewMs >= this.#lowestOffset
+    const wasVerified = this.#wasVerified || (isPossible(offset) && !peerOffsets.some(isPossible))
+    const range = plausibleRangeOf({ offset, trustedOffset: this.#trustedOffset, wasVerified, peerOffsets, maxSkewMs })
     const isJumpAccepted = range !== undefined && this.#mayAcceptJump(offset, peerOffsets.length, monotonic)
     const clampRange = isJumpAccepted ? undefined : range
     const wasTrusted = this.#plausibleRange === undefined

@@ -1,6 +1,7 @@
 /**
- * Keeps a replica from serving stale sessions while it is behind a peer (see `peering/standing/standings.ts`). Each call then
- * first does a *lookup*: it fetches its session from that peer (ADR 9).
+ * Keeps a replica from serving stale sessions while it is behind a peer (see `peering/standing/`). Each call then first
+ * does a *lookup*: it fetches its session from that peer, if the backlog may change it (ADR 95). Once is enough, because
+ * later logouts overtake the backlog.
  */
 import type { Duration, SessionKey } from '@sojourn/core/internal'
 import { pause, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
@@ -54,11 +55,6 @@ export class CatchUp {
     return this.#standings.isSettled
   }
 
-  /** True while the replica has never been filled, and knows that a peer has more. */
-  get isFilling(): boolean {
-    return this.#standings.isFilling
-  }
-
   /** True if the replica has no link, and has stopped waiting for one. */
   get isCutOff(): boolean {
     return this.#standings.ageMs >= LINK_WAIT_MS && this.#runtime.links.size === 0
@@ -89,6 +85,7 @@ export class CatchUp {
   /** True if a call must ask a peer first. @throws UNAVAILABLE if the replica must not serve */
   get #needsLookup(): boolean {
     if (this.isComplete) return false
+    this.#standings.noticePause()
     this.#standings.checkMayServe()
     return this.#standings.isAwaitingLink || this.#standings.linksBehind.some(this.isResponsive)
   }
@@ -154,17 +151,25 @@ export class CatchUp {
     // Loop, because a first link may be replaced at once when both sides dial.
     do {
       await this.#standings.waitForLink()
-      const links = this.#standings.linksBehind.filter((link) => this.isResponsive(link) && !asked.has(link))
+      const links = this.#standings.linksBehind.filter(
+        (link) => this.isResponsive(link) && !asked.has(link) && link.peerHead.mayLack(key),
+      )
       if (links.length === 0) return
       for (const link of links) asked.add(link)
-      await Promise.all(links.map((link) => this.ask(link, key)))
+      await Promise.all(links.map((link) => this.#fetchFrom(link, key)))
     } while (this.#standings.ageMs < LINK_WAIT_MS)
   }
 
+  #fetchFrom(link: Link, key: SessionKey): Promise<unknown> {
+    const asking = this.ask(link, key, 'lookup')
+    // The logouts of a peer without lanes wait behind its backlog, so its answer does not last.
+    return link.can('lanes') ? link.peerHead.awaitAnswer(key, asking) : asking
+  }
+
   /** Fetches one record from one peer. Returns true if it has answered. @throws OVERLOADED */
-  async ask(link: Link, key: SessionKey): Promise<boolean> {
+  async ask(link: Link, key: SessionKey, kind?: 'lookup'): Promise<boolean> {
     const askedAt = this.#clock.monotonic()
-    const { answered } = await this.#runtime.reads.askRegions(key, link.peer, this.askTimeoutMs)
+    const { answered } = await this.#runtime.reads.askRegions(key, link.peer, this.askTimeoutMs, undefined, kind)
     const now = this.#clock.monotonic()
     const hasAnswered = answered.includes(link.peer.region)
     // The request has probably timed out. Compare with half the timeout, because timers may fire a little early.

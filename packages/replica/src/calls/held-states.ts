@@ -11,7 +11,7 @@ import type { CatchUp } from './catch-up.js'
 export class HeldStates {
   readonly #runtime: Runtime
   /** No copies are given out while the replica is behind, because they would hide changes that a call would fetch. */
-  readonly catchUp: Pick<CatchUp, 'isComplete' | 'isCutOff' | 'isFilling' | 'isStarting'>
+  readonly catchUp: Pick<CatchUp, 'isComplete' | 'isCutOff' | 'isStarting'>
 
   constructor(runtime: Runtime, catchUp: CatchUp) {
     this.#runtime = runtime

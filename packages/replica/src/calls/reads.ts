@@ -2,7 +2,7 @@
  * Reads single sessions: from the local store, from a quorum of regions, or after a given write (the `after` option,
  * which provides read-your-writes across regions).
  */
-import type { MaybePromise, QuorumTally, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
+import type { FeedId, MaybePromise, QuorumTally, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
 import {
   contextOf,
   parseWritePosition,
@@ -18,10 +18,14 @@ import { fetchWithCutoffs } from './cutoff-records.js'
 import { type HashedId, hashId } from './id-cache.js'
 import { UnknownIds } from './unknown-ids.js'
 
+const MAX_ENDED_FEEDS = 1_024
+
 export class Reads {
   readonly #runtime: Runtime
   readonly #commits: Commits
   readonly #unknownIds: UnknownIds
+  /** The feeds that cookies have named, and that will bring no further write. */
+  readonly #endedFeeds = new Set<FeedId>()
 
   constructor(runtime: Runtime, commits: Commits) {
     this.#runtime = runtime
@@ -94,9 +98,9 @@ export class Reads {
     const { feed, sequence } = parseWritePosition(after)
     // The write may come from this run of the store, from an earlier run (`lineage`), or from a peer.
     const inheritedThrough = store.lineage.find((ancestor) => ancestor.feed === feed)?.through ?? 0
-    const hasWrite = () =>
-      (feed === store.actor ? store.head : Math.max(inheritedThrough, progress.through(feed))) >= sequence
-    if (hasWrite()) return
+    const ownThrough = feed === store.actor ? store.head : inheritedThrough
+    const hasWrite = () => ownThrough >= sequence || progress.hasCommit(feed, sequence)
+    if (hasWrite() || this.#endedFeeds.has(feed)) return
     const allowedMs = callTimeoutMs(settings, options.timeout)
     // A link that has just been lost gets as much time to return as the answer gets. A call's own timeout covers both.
     const linkWaitMs = options.timeout === undefined ? allowedMs : allowedMs / 2
@@ -110,8 +114,21 @@ export class Reads {
         tally.answered.length === settings.members || tally.answered.includes(progress.regionOf(feed)!) || hasWrite()
       )
     })
+    if (tally.answered.length === settings.members) this.#rememberIfEnded(feed)
     if (isFetched || hasWrite()) return
     const hasSilentPeer = tally.answered.length + tally.failed.length < settings.members
     throw quorumUnmet({ ...tally, need: settings.members }, false, undefined, hasSilentPeer ? allowedMs : undefined)
+  }
+
+  /**
+   * Call it when all regions have answered. A feed that none of them writes has ended, and if we are level with all, we
+   * have everything that is left of it. So one question serves all cookies from before a split, or from many deploys ago.
+   */
+  #rememberIfEnded(feed: FeedId): void {
+    const { links, settings, store } = this.#runtime
+    const levelLinks = [...links].filter((link) => link.hasCaughtUp && link.peer.feed !== feed)
+    if (feed === store.actor || levelLinks.length < settings.peers.size || settings.peers.size === 0) return
+    if (this.#endedFeeds.size >= MAX_ENDED_FEEDS) this.#endedFeeds.clear()
+    this.#endedFeeds.add(feed)
   }
 }

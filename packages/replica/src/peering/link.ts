@@ -39,6 +39,7 @@ import { Lanes, PartJoiner } from './sending/lanes.js'
 import { Outbound } from './sending/outbound.js'
 import { Overtaking, storeAhead } from './sending/overtaking.js'
 import { RecordSupply } from './sending/record-supply.js'
+import { BacklogKeys } from './standing/backlog-keys.js'
 import { LinkLag } from './standing/link-lag.js'
 import { PeerHead } from './standing/peer-head.js'
 import { AckReporter } from './standing/replication-progress.js'
@@ -237,7 +238,7 @@ export class Link {
     })
     // Pass on the peer's progress on other feeds, which the constructor recorded.
     this.#host.onPeerProgress(this)
-    this.#sideMessages.greet()
+    this.#sideMessages.greet(this.#peerResumeSequence)
     this.pump()
     this.#heartbeatTick()
   }
@@ -330,6 +331,9 @@ export class Link {
         this.#overtaking!.stored(message)
         this.pump()
         break
+      case 'keys':
+        this.peerHead.setBacklogKeys(new BacklogKeys(message.keys))
+        break
       case 'backlog':
         this.peerHead.report = message
         this.#lag.reportState()
@@ -378,7 +382,8 @@ export class Link {
 
   /** Called when this replica has more of a feed, which the peer may need to know. */
   onFeedAdvanced(feed: FeedId): void {
-    if (feed !== this.peer.feed) {
+    if (feed === this.peer.feed) this.peerHead.review()
+    else {
       this.#outbound.onFeedAdvanced(feed)
       if (!this.peer.directFeeds.has(feed)) this.#acks.scheduleReport(/* isUrgent */ false)
     }
@@ -453,6 +458,7 @@ export class Link {
     this.#handleAcks(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
     this.peerHead.announce(message.head)
     this.inbound.receivedHead(message.head, message.vector)
+    this.#host.standings.onHeartbeat(this)
     if (progress.through(this.peer.feed) >= message.head) this.#host.onFullyReceived(this)
     this.#sideMessages.compareSum(message)
   }

@@ -20,6 +20,7 @@ import { settleAcknowledgements } from './receiving/inbound.js'
 import { linksToPause } from './receiving/sources.js'
 import { StallDetector } from './receiving/stalls.js'
 import { FrameCache } from './sending/segments.js'
+import type { Briefing } from './standing/briefing.js'
 import { Standings } from './standing/standings.js'
 
 interface LinksContext extends LinkContext {
@@ -64,11 +65,11 @@ export class Links implements LinkHost<Link> {
   #isIsolated = false
   #isClosed = false
 
-  constructor(context: LinksContext, onChange: (change: LinkChange) => void) {
+  constructor(context: LinksContext, briefing: Briefing, onChange: (change: LinkChange) => void) {
     const { settings, clock } = context
     this.#context = context
     this.#onChange = onChange
-    this.standings = new Standings(context, this)
+    this.standings = new Standings(context, this, briefing)
     this.format = new FormatGate(context, this.standings)
     this.split = new SplitGate(context)
     this.#stalls = new StallDetector({ settings, clock, links: this })
@@ -84,6 +85,7 @@ export class Links implements LinkHost<Link> {
   settleAcks(): void {
     const inbounds = [...this.#links.values()].map((link) => link.inbound)
     settleAcknowledgements(inbounds, this.#context.progress)
+    this.standings.onProgress()
     this.#stalls.watchBlockedAcks()
     if (inbounds.some(({ isPaused }) => isPaused)) this.#chooseSources()
   }
@@ -257,7 +259,8 @@ export class Links implements LinkHost<Link> {
     const isFlushed = () => {
       const laterCommits = store.committed - last
       if (laterCommits < 0 && store.pendingCommits > 0) return false
-      return [...this].every((link) => !link.isLive || link.status.unacked <= Math.max(0, laterCommits))
+      const isAwaited = ({ isLive, peer }: Link) => isLive && !this.standings.isOutOfReach(peer.region)
+      return [...this].every((link) => !isAwaited(link) || link.status.unacked <= Math.max(0, laterCommits))
     }
     while (!isFlushed() && clock.monotonic() < deadline) await sleep(clock, FLUSH_POLL_MS, /* keepsAlive */ true)
   }
@@ -344,6 +347,7 @@ export class Links implements LinkHost<Link> {
         new SojournError(failureCode, `no link with ${quoted(region)}, because ${withoutErrorCode(why)}`),
       )
     const failure = this.#recordFailure({ region, code: failureCode, fault, why })
+    this.standings.onHandshakeFailed(region)
     this.#onChange({ region, state: failureCode === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused', ...failure })
   }
 

@@ -288,3 +288,42 @@ describe.each(['endOldest', 'refuse'])('[SUBJ-2] a copy of a session in two regi
     }
   })
 })
+
+describe('[CATCH-14] questions during a catch-up', () => {
+  it('only a session that the backlog changes is asked for, once, and its later logout still arrives', async () => {
+    const { time, eu, us, done, timed, cut, heal, crowd, standing } = await linked()
+    const [changed, own] = await done(Promise.all([eu.create({ n: 1 }), us.create({ n: 1 }, { subject: 'ada' })]))
+    await time.advance(500)
+    await cut()
+    for (let times = 0; times < 3; times++) await crowd()
+    await done(Promise.all([eu.update(changed.id, { n: 2 }), us.update(own.id, { n: 2 })]))
+    await heal()
+    const pages = []
+    for (const { id } of [own, changed, changed]) {
+      await time.advance(1_000)
+      const [session, ms] = await timed(us.get(id))
+      pages.push([session?.data.n, ms > LATENCY_MS ? 'asked' : 'local'].join(' '))
+    }
+    expect(pages).toEqual(['2 local', '2 asked', '2 local'])
+    await done(eu.end(changed.id))
+    await time.advance(1_000)
+    expect([await done(us.get(changed.id)), standing()]).toEqual([undefined, 'behind'])
+  })
+
+  it.each([
+    [1, 0],
+    [40, 1],
+  ])('writes from %i restarts of a peer ago cost %i questions in all', async (restarts, questions) => {
+    const { time, region, eu, us, done, timed } = await linked()
+    const sessions = await done(Promise.all([eu.create({}), eu.create({})]))
+    for (let count = 0; count < restarts; count++) {
+      await time.advance(500)
+      region('eu').kill()
+      region('eu').start()
+    }
+    await time.advance(5_000)
+    const waits = []
+    for (const { id, written } of sessions) waits.push((await timed(us.get(id, { after: written! })))[1])
+    expect(waits.filter((ms) => ms > LATENCY_MS)).toHaveLength(questions)
+  })
+})

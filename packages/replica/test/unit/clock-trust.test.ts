@@ -114,7 +114,7 @@ describe('[CLOCK-1] TrustedClock', () => {
     jump(49 * HOUR)
     expect(clock.now()).toBe(START + 1_000 + SKEW)
     expect(clock.mayPurge).toBe(false)
-    expect(clock.offByMs).toBe(49 * HOUR - SKEW)
+    expect(clock.offByMs).toBe(49 * HOUR)
     pass(80_000)
     for (const peer of ['us', 'ap']) hear(peer)
     expect(clock.now()).toBe(START + 81_000 + SKEW)

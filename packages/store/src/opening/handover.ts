@@ -2,12 +2,23 @@
  * Passes data from the process that closes a store to the next one that opens it, but only if the store is provably
  * unchanged and is not a copy. The replica passes on its *actors* (the author ids of its changes) this way: reusing
  * them keeps records small, but after a rollback or in a copy, two different changes would get the same id.
+ *
+ * A *briefing* needs no such proof, so every engine passes it on. It comes first in the row, after a zero byte, which
+ * earlier versions take for a fingerprint that does not match.
  */
 import type { FeedId, RowWrite, Storage } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter } from '@sojourn/core/internal'
 import type { SessionIndex } from '../index/session-index.js'
 import { checkedWrite, HANDOVER_KEY, verifyChecksum } from '../records/row.js'
 import type { RecoveryResult } from './recovery.js'
+
+export interface Handover {
+  /** The data that needs an unchanged store. */
+  readonly bytes?: Uint8Array | undefined
+  readonly briefing?: string | undefined
+}
+
+const WITH_BRIEFING = 0
 
 /** Identifies a store's final state: its files (`place`), last feed, journal head, and the digest of its records. */
 const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, head: number): Uint8Array =>
@@ -21,7 +32,7 @@ const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: Fe
     .finish()
 
 /**
- * Returns the write that stores `bytes`, or none if the engine cannot distinguish a store from its copy.
+ * Returns the write that stores a handover. It leaves out `bytes` if the engine cannot distinguish a store from its copy.
  * @param head this process's last entry. If another owner appends more, the data becomes invalid
  */
 export const handoverWrites = (
@@ -29,33 +40,34 @@ export const handoverWrites = (
   index: SessionIndex,
   feed: FeedId,
   head: number,
-  bytes?: Uint8Array,
+  { bytes, briefing }: Handover,
 ): RowWrite[] => {
-  if (storage.place === undefined || bytes === undefined) return []
-  const body = new ByteWriter()
-    .bytes(fingerprintOf(storage, index, feed, head))
-    .raw(bytes)
-    .finish()
-  return [checkedWrite(HANDOVER_KEY, body)]
+  const writer = new ByteWriter()
+  if (briefing !== undefined) writer.u8(WITH_BRIEFING).text(briefing)
+  if (storage.place !== undefined && bytes) writer.bytes(fingerprintOf(storage, index, feed, head)).raw(bytes)
+  const body = writer.finish()
+  return body.length > 0 ? [checkedWrite(HANDOVER_KEY, body)] : []
 }
 
 /**
- * Returns the previous process's data once, after deleting it from the disk. Undefined if the store was not closed
- * cleanly, is a copy, or has lost data. Call it after the recovery and before the first append.
+ * Returns the previous process's data once, after deleting it from the disk. It is empty if the store was not closed
+ * cleanly, or has lost data. Call it after the recovery and before the first append.
  */
 export const consumeHandover = async (
   storage: Storage,
   index: SessionIndex,
   { incarnation, corrupt, lostEntries, isStateLost }: RecoveryResult,
-): Promise<Uint8Array | undefined> => {
+): Promise<Handover> => {
   const row = await storage.rows.get(HANDOVER_KEY)
-  if (row === undefined) return undefined
+  if (row === undefined) return {}
   await storage.rows.write([{ type: 'del', key: HANDOVER_KEY }], true)
   const body = verifyChecksum(HANDOVER_KEY, row)
-  if (body === undefined || incarnation === undefined || isStateLost || lostEntries + corrupt.length > 0)
-    return undefined
+  if (body === undefined || incarnation === undefined || isStateLost || lostEntries + corrupt.length > 0) return {}
   const reader = new ByteReader(body, 'STORE_CORRUPT')
+  const hasBriefing = body[0] === WITH_BRIEFING
+  if (hasBriefing) reader.skip(1)
+  const briefing = hasBriefing ? reader.text(reader.left) : undefined
   const fingerprint = fingerprintOf(storage, index, incarnation.actor, storage.journal.head)
-  const isUnchanged = Buffer.compare(reader.bytes(reader.left), fingerprint) === 0
-  return isUnchanged ? reader.raw(reader.left) : undefined
+  const isUnchanged = reader.left > 0 && Buffer.compare(reader.bytes(reader.left), fingerprint) === 0
+  return { briefing, bytes: isUnchanged ? reader.raw(reader.left) : undefined }
 }

@@ -47,10 +47,10 @@ const link = struct({
   state: oneOf('live', 'lagging', 'down'),
   /**
    * `level`: it has what the peer had when the link opened. `behind`: not yet, so calls ask the peer first. `alone`: no
-   * link for `links.timeout`. Undefined for earlier versions.
+   * link, or no progress of the catch-up, for `links.timeout`. Undefined for earlier versions.
    */
   standing: maybe(oneOf('level', 'behind', 'alone')),
-  /** True while the region should get no users, because its first catch-up with this running peer is not done. */
+  /** True while the region should get no users, because it waits for this peer. */
   isAwaited: maybe(flag),
   /** Commits that the peer has not acknowledged. */
   unacked: count,
@@ -119,12 +119,20 @@ const events = struct({
   archive: maybe(struct({ purgeDelayMs: finiteNumber, maxPurgeDelayMs: finiteNumber, purgedUnarchived: count })),
 })
 
+const past = oneOf('empty', 'unfilled', 'filled')
+/** The sessions with which a region has started: none, only its own, or also those of a peer. */
+export type ShardPast = JsonOf<typeof past>
+
 const replica = struct({
   region: text(),
   /** The id of this replica's feed, which is new each time the store is opened. It also identifies its changes. */
   replica: text(),
   /** True while the replica refuses all links, as after `isolate()`. */
   isolated: flag,
+  /** Only in `serving` should it get users. The others wait for peers. Undefined for earlier versions. */
+  phase: maybe(oneOf('restored', 'filling', 'starting', 'serving')),
+  /** The sessions with which it has started: none, only its own, or also a peer's. Undefined for earlier versions. */
+  past: maybe(past),
   /** False until it has received the sessions of every peer that has answered. Undefined for earlier versions. */
   isCaughtUp: maybe(flag),
   /** True while it has never been filled, and knows that a peer has more. Undefined otherwise. */
@@ -146,8 +154,11 @@ const replica = struct({
   /** For each other feed, the number up to which all its commits are stored here. */
   vector: record(count),
   links: record(link),
-  /** `isTrusted`: the wall clock has not jumped and agrees with most peers. If not, it is `offBy` ms ahead. */
-  clock: struct({ isTrusted: flag, offBy: finiteNumber }),
+  /**
+   * `isTrusted`: the wall clock has not jumped and agrees with most peers. If not, it is `offBy` ms ahead. `isDisputed`:
+   * only a single peer disagrees, whose clock may be the wrong one.
+   */
+  clock: struct({ isTrusted: flag, offBy: finiteNumber, isDisputed: maybe(flag) }),
   /** Calls that found their record in memory (`hits`) or did not (`misses`), since the replica was opened. */
   cache: struct({ entries: count, bytes: count, hits: count, misses: count }),
   /** The size of the latest commits, which are kept in memory. */

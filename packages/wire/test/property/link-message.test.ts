@@ -71,6 +71,9 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
   }),
   resume: message('resume', { epoch: number, from: number, linked: few(id) }),
   search: message('search', { request: number, key: id, version: maybe(id) }),
+  lookup: message('lookup', { request: number, key: id, version: maybe(id) }),
+  keys: message('keys', { keys: bytes }),
+  copy: message('copy', { request: number, through: number, record: bytes }),
   ask: message('ask', { request: number, key: id, version: maybe(id) }),
   tell: message('tell', {
     request: number,

@@ -9,6 +9,7 @@
  * file passes each message to its part, and sends the reply in the right lane, or drops it if the link is too full.
  */
 import { andThen, quoted, SojournError } from '@sojourn/core/internal'
+import type { Origin } from '@sojourn/store'
 import type { Heartbeat, Lane, Message, Records, VersionQuery, Versions } from '@sojourn/wire'
 import { answerQuestion } from '../../agreement/record-repair.js'
 import { differingOptions, type OptionHashes } from '../connecting/shared-options.js'
@@ -16,12 +17,17 @@ import type { LinkContext, LinkHost } from '../link-host.js'
 import type { PeerLink } from '../peer.js'
 import type { Lanes } from '../sending/lanes.js'
 import { KEY_WIRE_BYTES, type RecordSupply } from '../sending/record-supply.js'
+import { type BacklogKeys, listBacklog } from '../standing/backlog-keys.js'
 import type { Inbound } from './inbound.js'
+
+/** A list of keys up to this size passes the data of other shards, as a question does. */
+const SMALL_LIST_BYTES = 4 * 1024
 
 /** The link on which the messages arrive. */
 interface CarryingLink extends PeerLink {
   readonly inbound: Pick<Inbound, 'onRecordsSupplied'>
   readonly isLevel: boolean
+  readonly isClosed: boolean
   send(message: Message, lane?: Lane): void
 }
 
@@ -39,19 +45,38 @@ export class SideMessages {
   readonly #options: SideMessagesOptions
   /** The shared options that differ at the peer. Undefined until it has sent its hashes. */
   differingOptions: readonly string[] | undefined
+  #backlogKeys: Promise<BacklogKeys | undefined> | undefined
 
   constructor(context: LinkContext, options: SideMessagesOptions) {
     this.#context = context
     this.#options = options
   }
 
-  /** Sends the notices with which every link begins. */
-  greet(): void {
+  /**
+   * Sends the notices with which every link begins.
+   * @param peerHasThrough the sequence through which the peer has our feed
+   */
+  greet(peerHasThrough: number): void {
     const { settings, outbox } = this.#context
     const { link, host } = this.#options
     if (link.can('options')) link.send({ type: 'options', hashes: settings.sharedOptions })
     outbox.greet(link)
     host.split.sendState(link)
+    if (link.can('keys')) this.#backlogKeys = this.#sendBacklogKeys(peerHasThrough)
+  }
+
+  /** Tells the peer which records its backlog changes. Without that list, it only has to ask more. */
+  async #sendBacklogKeys(after: number): Promise<BacklogKeys | undefined> {
+    const { progress, store } = this.#context
+    const { link } = this.#options
+    const isAtPeer = (origin: Origin) =>
+      origin.feed === link.peer.feed || progress.ackedBy(link.peer.feed, origin.feed) >= origin.sequence
+    const hasBacklog = after < store.committed
+    // The sender of the feed reads the same commits, and reports it if that fails.
+    const keys = await listBacklog(this.#context, { after, isAtPeer, isAborted: () => link.isClosed }).catch(() => {})
+    if (keys && hasBacklog)
+      link.send({ type: 'keys', keys: keys.bytes }, keys.bytes.length > SMALL_LIST_BYTES ? 'bulk' : undefined)
+    return keys ?? undefined
   }
 
   /** Handles a message. Returns false if it is of no type that belongs here. */
@@ -69,6 +94,10 @@ export class SideMessages {
           .then(() => this.#answer(message))
           .catch(onError)
         break
+      case 'lookup':
+        this.#answerLookup(message).catch(onError)
+        break
+      case 'copy':
       case 'tell':
         reads
           .handleResponse(link.peer, message)
@@ -115,16 +144,25 @@ export class SideMessages {
     if (link.isLevel && link.can('digest')) this.#sendIfAny(this.#context.digests.receivedSum(link.peer, sum), 'bulk')
   }
 
+  /** Answers a peer that is catching up. If its backlog has not touched the record, our copy can only be the older one. */
+  async #answerLookup(question: Omit<VersionQuery, 'type'>): Promise<void> {
+    if ((await this.#backlogKeys)?.mayHave(question.key) !== false) return this.#answer(question)
+    this.#options.link.send({ type: 'tell', request: question.request, what: 'same', record: undefined })
+  }
+
   /** Answers a question with our copy of a record. */
   async #answer(question: Omit<VersionQuery, 'type'>): Promise<void> {
-    const { settings } = this.#context
+    const { settings, store } = this.#context
     const { link, lanes } = this.#options
     const reply = await answerQuestion(this.#context, question)
     // If we may have lost the shard, we stay silent, and the peer asks again when the next owner has linked.
     if (!settings.isOwner()) return
     // A record that must wait behind this much data would come too late. The peer goes on without it.
     const isTooLate = reply.record && lanes.waitingBytes > settings.limits.maxBufferedBytes / 2
-    if (!isTooLate) link.send(reply, reply.record && 'answers')
+    if (isTooLate) return
+    const { request, what, record } = reply
+    const isCopy = record && what === 'record' && link.can('keys')
+    link.send(isCopy ? { type: 'copy', request, through: store.committed, record } : reply, record && 'answers')
   }
 
   /** Exchanges the records whose versions differ from the peer's list: asks for its copies, and sends ours. */

@@ -2,9 +2,13 @@
  * Tracks how far this replica is behind one peer. Each heartbeat names the *head*, the last sequence of the peer's
  * feed. Once we have that, we have everything that the peer had when it sent the heartbeat.
  */
-import type { FeedId } from '@sojourn/core/internal'
+import { deferred, type FeedId, type SessionKey } from '@sojourn/core/internal'
 import type { BacklogReport } from '@sojourn/wire'
 import type { LinkContext } from '../link-host.js'
+import type { BacklogKeys } from './backlog-keys.js'
+
+/** The most fetched records that a link remembers. Beyond it, they are asked for again. */
+const MAX_FETCHED_KEYS = 16_384
 
 /** A head, and when its heartbeat arrived (monotonic). */
 interface Announcement {
@@ -27,6 +31,12 @@ export class PeerHead {
   #completeAt = Number.NEGATIVE_INFINITY
   /** The peer's latest report of our backlog. Only the peer knows the size and the age of the commits that we lack. */
   report: BacklogReport | undefined
+  /** The records that the commits up to the target change, once the peer has listed them. */
+  #backlogKeys: BacklogKeys | undefined
+  /** The records that were fetched over this link, and so have all commits up to the target. */
+  readonly #fetched = new Set<SessionKey>()
+  /** Each ends a wait in {@link awaitAnswer} if its record is no longer lacking. */
+  readonly #waiters = new Set<() => void>()
 
   constructor(context: Pick<LinkContext, 'progress' | 'clock'>, feed: FeedId) {
     this.#context = context
@@ -44,6 +54,38 @@ export class PeerHead {
     this.#advance()
     this.#latest = { head, at: this.#context.clock.monotonic() }
     this.#awaited ??= this.#latest
+    this.review()
+  }
+
+  setBacklogKeys(keys: BacklogKeys): void {
+    this.#backlogKeys = keys
+    for (const check of this.#waiters) check()
+  }
+
+  /** Ends the work of the catch-up if the target is reached. Call it when we have more of the feed. */
+  review(): void {
+    if (this.#waiters.size + this.#fetched.size === 0 || !this.hasCaughtUp) return
+    this.#fetched.clear()
+    for (const check of this.#waiters) check()
+  }
+
+  /** True if the peer may have had a later state of this record when the link opened. */
+  mayLack(key: SessionKey): boolean {
+    return !this.hasCaughtUp && this.#backlogKeys?.mayHave(key) !== false && !this.#fetched.has(key)
+  }
+
+  /**
+   * Waits for a question about a record, and remembers its answer. The wait ends early if the peer's list or the end of
+   * the catch-up shows that the answer is not needed.
+   * @param asking resolves with true if the peer has answered
+   */
+  async awaitAnswer(key: SessionKey, asking: Promise<boolean>): Promise<void> {
+    const needless = deferred()
+    const check = () => this.mayLack(key) || needless.resolve()
+    this.#waiters.add(check)
+    const hasAnswered = await Promise.race([asking, needless.promise]).finally(() => this.#waiters.delete(check))
+    if (this.#fetched.size >= MAX_FETCHED_KEYS) this.#fetched.clear()
+    if (hasAnswered) this.#fetched.add(key)
   }
 
   /** Moves past the announcements that we have reached by now. */

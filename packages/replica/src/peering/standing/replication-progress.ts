@@ -41,6 +41,8 @@ export class ReplicationProgress {
   readonly #currentFeeds = new Map<string, FeedId>()
   /** For each region, the feeds of its earlier runs, which will never grow again. */
   readonly #retiredFeeds = new Map<string, Set<FeedId>>()
+  /** The latest lineage of each region: its earlier feeds, and how far its current feed continues each. */
+  readonly #lineages = new Map<string, readonly Ancestor[]>()
 
   constructor(context: ProgressContext) {
     this.#context = context
@@ -60,6 +62,21 @@ export class ReplicationProgress {
   /** Returns the sequence through which this replica has a feed on disk. */
   through(feed: FeedId): number {
     return heldThrough(this.#vector, feed)
+  }
+
+  /** True if this replica has a commit of a peer, also one from before that peer's latest restarts. */
+  hasCommit(feed: FeedId, sequence: number): boolean {
+    if (this.through(feed) >= sequence) return true
+    const [region, ancestor] = this.#ancestorOf(feed) ?? []
+    return (
+      ancestor !== undefined && Math.min(ancestor.through, this.through(this.#currentFeeds.get(region!)!)) >= sequence
+    )
+  }
+
+  #ancestorOf(feed: FeedId): [region: string, ancestor: Ancestor] | undefined {
+    for (const [region, lineage] of this.#lineages)
+      for (const ancestor of lineage) if (ancestor.feed === feed) return [region, ancestor]
+    return undefined
   }
 
   /** Records that everything of `feed` through a sequence is on disk here. */
@@ -128,6 +145,7 @@ export class ReplicationProgress {
     retired.delete(current)
     this.#currentFeeds.set(region, current)
     this.#retiredFeeds.set(region, retired)
+    this.#lineages.set(region, lineage)
     for (const feed of retired) {
       this.#vector.delete(feed)
       this.#scanProgress.delete(feed)
@@ -176,7 +194,7 @@ export class ReplicationProgress {
 
   /** Returns the region that writes or wrote a feed, if it is known. */
   regionOf(feed: FeedId): string | undefined {
-    return this.#holders.get(feed)?.region
+    return this.#holders.get(feed)?.region ?? this.#ancestorOf(feed)?.[0]
   }
 
   /**

@@ -3,56 +3,24 @@
  *
  * A replica answers from its own store. After a start or a *cut* (the loss of a link), that store may lack logouts, and
  * an open link alone does not say when they have arrived. But waiting for every peer would let one region's failure
- * stop all others. So the replica has one of three *standings* with each peer:
+ * stop all others. Two state machines decide how long to wait, and this class feeds them the events of links and time:
  *
- * - `level`: it has what the peer announced when their link opened.
- * - `behind`: after a start, a pause of the process or a gap in the link, until it is level again.
- * - `alone`: there was no link for `links.timeout`, not counting the time in which this process was paused.
- *
- * Calls (`calls/catch-up.ts`), quorum reads and health checks all take their waits from here. Two questions must be
- * kept apart: {@link Standings.isSettled} says whether a call may be answered now, and changes with every cut.
- * {@link Standings.isCaughtUp} says whether the start is over, and no later cut takes that back.
+ * - The *standing* with each peer (`standing.ts`) says whether a call may be answered now. It changes with every cut.
+ * - The *phase* (`phase.ts`) says whether the shard should get users. No cut takes that back.
  */
-import type { ErrorCode, FeedId } from '@sojourn/core/internal'
+import type { FeedId } from '@sojourn/core/internal'
 import { pause, SojournError, Task } from '@sojourn/core/internal'
-import type { LinkFailure, LinkStatus } from '@sojourn/wire'
+import type { LinkFailure, LinkStatus, ShardPast } from '@sojourn/wire'
 import type { ReplicaContext } from '../../context.js'
 import { tooManyWaiting } from '../../options.js'
+import { isRefusal, isWrongAnswer } from '../connecting/refusals.js'
 import type { Link } from '../link.js'
+import type { Briefing } from './briefing.js'
+import { awaitedIn, longestPast, nextPhase, type Phase, type PhaseEvent } from './phase.js'
+import { absentFrom, isOutOfReach, nextStanding, type Standing, type StandingEvent, shifted } from './standing.js'
 
 /** How long calls wait for a link after a start or a pause. */
 export const LINK_WAIT_MS = 2_000
-
-/** Link errors that mean that the peer is reachable, but one side is misconfigured. */
-const REFUSAL_CODES: ReadonlySet<ErrorCode> = new Set([
-  'LINK_VERSION',
-  'LINK_SECRET',
-  'LINK_REGION',
-  'LINK_SKEW',
-  'LINK_TLS',
-  'LINK_CERTIFICATE',
-  'OPTIONS_DIFFER',
-  'FRAME_INVALID',
-  'FRAME_UNEXPECTED',
-  'FRAME_TOO_LARGE',
-  'RECORD_INVALID',
-  'CHANGE_INVALID',
-])
-
-/**
- * @internal True if a link's error shows that the peer runs, and so may have sessions and logouts that we lack.
- * @example isRefusal(replica.status().links.us?.lastError)
- */
-export const isRefusal = (failure: LinkFailure | undefined): failure is LinkFailure =>
-  failure !== undefined && REFUSAL_CODES.has(failure.code)
-
-/**
- * @internal True if the peer's address has answered, but not with a WebSocket. A status of 5xx does not count: it is how
- * a proxy reports that the peer is absent.
- * @example isWrongAnswer(replica.status().links.us?.lastError)
- */
-export const isWrongAnswer = (failure: LinkFailure | undefined): failure is LinkFailure =>
-  failure?.reason === 'not-websocket' || (failure?.reason === 'http-status' && !/response: 5\d\d/.test(failure.why))
 
 /** The part of `Links` that is needed here. */
 interface StandingLinks {
@@ -62,16 +30,22 @@ interface StandingLinks {
   reconnect(error: SojournError): void
 }
 
-/** The facts from which the standing with one peer follows. */
 interface PeerState {
+  readonly region: string
+  standing: Standing
   link: Link | undefined
-  /** When the last link was lost (monotonic), moved forward by the pauses since. */
-  unlinkedSince: number
-  /** True once the replica has been level with the peer, since the start. */
-  wasLevel: boolean
-  /** Until then: the head (the last sequence of its feed) that the peer has announced. It outlives the link. */
+  /** True once a link has opened since the start or the last pause. */
+  hasLinked: boolean
+  /** The monotonic time until which calls wait for a link. */
+  callsWaitUntil: number
+  /**
+   * The head (the last sequence of its feed) that the peer has announced, until we have reached it. It outlives the
+   * link, because the commits may also come through a third region.
+   */
   announcement: Link['peerHead'] | undefined
-  /** The number of our commits when the first link opened. Undefined until then. */
+  /** The furthest that any link has brought the peer's feed. Data that each new link sends again is no progress. */
+  received: { readonly feed: FeedId; through: number } | undefined
+  /** The number of our commits when the first link opened. */
   ownHeadAtFirstLink: number | undefined
 }
 
@@ -80,17 +54,18 @@ export class Standings {
   readonly #links: StandingLinks
   readonly #peers = new Map<string, PeerState>()
   readonly #task: Task
-  /** True if the store had no records at the start. */
-  readonly #wasEmpty: boolean
+  #phase: Phase
+  #past: ShardPast
+  /** See {@link Briefing} for both. */
+  readonly #seenRunning: Set<string>
+  readonly #levelWith: Set<string>
   /**
    * The last moment at which the process is known to have run, on both clocks. A pause is measured by the wall clock,
    * because the monotonic one stands still while a machine is suspended.
    */
-  #ranAt = { wall: Number.POSITIVE_INFINITY, monotonic: 0 }
+  #ranAt: { wall: number; monotonic: number }
   /** The start, or the end of the last pause (monotonic). */
-  #wokeAt = 0
-  /** The monotonic time until which calls wait for a first link. */
-  #linkWaitEndsAt = 0
+  #wokeAt: number
   /**
    * The peers' feeds as of the start or the last pause. A peer with a new feed has restarted, and may be behind, too.
    */
@@ -99,175 +74,272 @@ export class Standings {
   linksOpened = 0
   /** Wakes the calls that wait for a link. */
   readonly #waiters = new Set<() => void>()
-  /** Caches {@link isSettled}. Once that is true, only a new link, a pause or a failure of the storage can end it. */
+  /** Caches {@link isSettled}, until the next event. */
   #isSettled = false
-  /** True once the start is over. See {@link isCaughtUp}. */
-  #hasCaughtUp = false
-  /** True once the store has received the sessions of any peer, in this run or an earlier one. */
-  #hasBeenFilled: boolean
 
-  constructor(context: ReplicaContext, links: StandingLinks) {
-    const { vector } = context.store.recovered.progress
+  constructor(context: ReplicaContext, links: StandingLinks, briefing: Briefing) {
+    const { store, settings, clock } = context
+    const now = clock.monotonic()
     this.#context = context
     this.#links = links
-    this.#task = new Task(context.clock)
-    this.#knownFeeds = new Set(vector.map(({ feed }) => feed))
-    this.#wasEmpty = context.store.index.size === 0
-    this.#hasBeenFilled = vector.some(({ through }) => through > 0)
-  }
-
-  /** Call it when the replica has opened. All waits count from here. */
-  start(): void {
-    const { clock, settings } = this.#context
-    this.#wokeAt = clock.monotonic()
-    this.#linkWaitEndsAt = this.#wokeAt + (settings.skipsLinkWait ? 0 : LINK_WAIT_MS)
-    this.#hasCaughtUp = settings.peers.size === 0
-    for (const region of settings.peers.keys()) this.#stateOf(region).unlinkedSince = this.#wokeAt
-    if (settings.peers.size > 0) this.#tick()
-  }
-
-  add(region: string): void {
-    this.#stateOf(region)
-    if (this.#task.timer === undefined) this.#tick()
-  }
-
-  remove(region: string): void {
-    this.#peers.delete(region)
-    // Without peers, the waits of the start are over, even if others are added later.
-    if (this.#peers.size === 0) {
-      this.#wokeAt = Number.NEGATIVE_INFINITY
-      this.#linkWaitEndsAt = Number.NEGATIVE_INFINITY
+    this.#task = new Task(clock)
+    this.#phase = briefing.phase
+    this.#past = briefing.past
+    this.#seenRunning = new Set(briefing.seenRunning)
+    this.#levelWith = new Set(briefing.levelWith)
+    this.#ranAt = { wall: Infinity, monotonic: now }
+    this.#wokeAt = now
+    this.#knownFeeds = new Set(store.recovered.progress.vector.map(({ feed }) => feed))
+    const standings = new Map(briefing.standings)
+    for (const region of settings.peers.keys()) {
+      const peer = this.#addState(region, standings.get(region))
+      // Calls wait only for the rest of the time, if the previous owner had lost the link already.
+      const lostAt = absentFrom(peer.standing) - settings.linkTimeoutMs
+      if (!settings.skipsLinkWait && !isOutOfReach(peer.standing, now)) peer.callsWaitUntil = lostAt + LINK_WAIT_MS
     }
-    this.#wakeWaiters()
   }
 
-  #stateOf(region: string): PeerState {
-    const peer = this.#peers.get(region) ?? {
+  /** @param standing its times count from now */
+  #addState(region: string, standing: Standing = { name: 'expected', until: this.#timeoutMs }): PeerState {
+    const peer = {
+      region,
+      standing: shifted(standing, this.#now),
       link: undefined,
-      unlinkedSince: this.#context.clock.monotonic(),
-      wasLevel: false,
+      hasLinked: false,
+      callsWaitUntil: -Infinity,
       announcement: undefined,
+      received: undefined,
       ownHeadAtFirstLink: undefined,
     }
     this.#peers.set(region, peer)
     return peer
   }
 
-  /** Runs once in each heartbeat interval, so that a gap between two runs reveals a pause. */
-  #tick(): void {
-    const { clock, settings } = this.#context
-    this.noticePause()
-    this.#ranAt = { wall: clock.wall(), monotonic: clock.monotonic() }
-    // Evaluate it even if nobody asks. Otherwise, a peer that links much later would make the start unfinished again.
-    this.#hasCaughtUp ||= this.isCaughtUp
-    this.#task.after(settings.heartbeatMs, () => this.#tick())
+  get #now(): number {
+    return this.#context.clock.monotonic()
   }
 
-  /**
-   * Checks whether the process has just been paused, and treats that like a start. After more than `links.timeout`, the
-   * peers have closed their links, although our sockets may never show it. A shorter pause is ordinary lag.
-   */
-  noticePause(): void {
-    const { clock, settings } = this.#context
-    const pausedMs = clock.wall() - this.#ranAt.wall
-    if (pausedMs <= Math.max(settings.linkTimeoutMs, LINK_WAIT_MS) + settings.heartbeatMs) return
-    const now = clock.monotonic()
-    // The part of the pause that the monotonic clock has counted. It must not count toward any wait.
-    const countedMs = now - this.#ranAt.monotonic
-    const linked = [...this.#peers.values()].flatMap(({ link }) => link ?? [])
-    this.#ranAt = { wall: clock.wall(), monotonic: now }
-    for (const peer of this.#peers.values()) peer.unlinkedSince = Math.min(now, peer.unlinkedSince + countedMs)
-    this.#linkWaitEndsAt += countedMs
-    this.#fallBehind()
-    if (linked.length === 0) return
-    this.#linkWaitEndsAt = now + LINK_WAIT_MS
-    this.#knownFeeds = new Set(linked.map(({ peer }) => peer.feed))
-    this.#links.reconnect(new SojournError('LINK_TIMEOUT', `this process was paused for ${Math.round(pausedMs)} ms`))
-    this.#wokeAt = clock.monotonic()
+  get #timeoutMs(): number {
+    return this.#context.settings.linkTimeoutMs
   }
 
-  /** Records a gap that is longer than ordinary lag. Other processes and clients must drop their copies, too. */
-  #fallBehind(): void {
+  /** Call it when the replica has opened. All waits count from here. */
+  start(): void {
+    this.#postponeWaits()
+    this.#wokeAt = this.#now
+    if (this.#peers.size > 0) this.#tick()
+  }
+
+  add(region: string): void {
+    if (this.#peers.has(region)) return
+    // No call waits for the first link of a peer that is added while the replica runs.
+    this.#addState(region).hasLinked = true
+    this.#changePhase({ name: 'added', peer: region })
+    this.#tick()
+  }
+
+  remove(region: string): void {
+    this.#peers.delete(region)
+    this.#seenRunning.delete(region)
+    this.#levelWith.delete(region)
+    this.#changePhase({ name: 'removed', peer: region, wasLast: this.#peers.size === 0 })
+    // Without peers, the waits of the start are over, even if others are added later.
+    if (this.#peers.size === 0) this.#wokeAt = -Infinity
+    this.#wakeWaiters()
+  }
+
+  #changeStanding(peer: PeerState, event: StandingEvent): void {
+    const now = this.#now
+    const wasOutOfReach = isOutOfReach(peer.standing, now)
+    peer.standing = nextStanding(peer.standing, event, now, this.#timeoutMs)
     this.#isSettled = false
+    if (wasOutOfReach && isAsked(peer.standing)) this.#dropCopies()
+  }
+
+  #changePhase(event: PhaseEvent): void {
+    const previous = this.#phase.name
+    this.#phase = nextPhase(this.#phase, event)
+    this.#isSettled = false
+    if (this.#phase.name !== previous) this.#context.settings.onPhaseChange?.()
+  }
+
+  /** After a gap that is longer than ordinary lag, other processes and clients must drop their copies. */
+  #dropCopies(): void {
     this.#context.settings.dropCopies?.()
   }
 
+  /** Runs when a wait ends, and once in each heartbeat interval, so that a gap between two runs reveals a pause. */
+  #tick(): void {
+    const { clock, settings } = this.#context
+    this.noticePause()
+    const now = this.#now
+    this.#ranAt = { wall: clock.wall(), monotonic: now }
+    let nextAt = now + settings.heartbeatMs
+    for (const peer of this.#peers.values()) {
+      this.#changeStanding(peer, { name: 'tick' })
+      if (!awaitedIn(this.#phase).includes(peer.region)) continue
+      const waitEndsAt = this.#waitEndOf(peer)
+      if (waitEndsAt <= now) this.#changePhase({ name: 'absent', peer: peer.region })
+      else nextAt = Math.min(nextAt, waitEndsAt)
+    }
+    this.#task.after(nextAt - now, () => this.#tick())
+  }
+
+  /** Returns the time until which a start waits for a peer, unless that links or makes progress. */
+  #waitEndOf(peer: PeerState): number {
+    const { peerWaitMs } = this.#context.settings
+    // Without any session, the shard would log out every user of a peer that evidently runs.
+    if (this.#past === 'empty' && !this.#hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
+    return peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.standing) : this.#wokeAt + peerWaitMs
+  }
+
+  /** True once the shard has had the sessions of a peer, or has seen that no peer has any. */
+  get #hasBeenFilled(): boolean {
+    const { size } = this.#levelWith
+    return this.#past === 'filled' || (size > 0 && (this.#context.store.index.size > 0 || size >= this.#peers.size))
+  }
+
+  /** Tells the shard the past of its whole region. */
+  learnPast(past: ShardPast): void {
+    if (longestPast([this.#past, past]) === this.#past) return
+    this.#past = past
+    if (past === 'filled') this.#changePhase({ name: 'filled' })
+  }
+
+  /** True after a pause in which the peers have closed their links. A shorter pause is ordinary lag. */
+  get #wasPaused(): boolean {
+    const { clock, settings } = this.#context
+    return clock.wall() - this.#ranAt.wall > Math.max(this.#timeoutMs, LINK_WAIT_MS) + settings.heartbeatMs
+  }
+
+  /**
+   * Checks whether the process has just been paused. If so, it dials again, because its sockets may never show that the
+   * peers have closed them, and calls wait for the new links as after a start.
+   */
+  noticePause(): void {
+    if (!this.#wasPaused) return
+    const { clock } = this.#context
+    const pausedMs = clock.wall() - this.#ranAt.wall
+    const linked = [...this.#peers.values()].flatMap(({ link }) => link ?? [])
+    this.#postponeWaits()
+    this.#ranAt = { wall: clock.wall(), monotonic: this.#now }
+    this.#dropCopies()
+    if (linked.length === 0) return
+    this.#wokeAt = this.#now
+    for (const peer of this.#peers.values()) {
+      peer.hasLinked = false
+      peer.callsWaitUntil = this.#wokeAt + LINK_WAIT_MS
+    }
+    this.#knownFeeds = new Set(linked.map(({ peer }) => peer.feed))
+    this.#links.reconnect(new SojournError('LINK_TIMEOUT', `this process was paused for ${Math.round(pausedMs)} ms`))
+  }
+
+  /** Takes the time since the replica last ran out of all waits. */
+  #postponeWaits(): void {
+    const ms = this.#now - this.#ranAt.monotonic
+    for (const peer of this.#peers.values()) {
+      this.#changeStanding(peer, { name: 'paused', ms })
+      peer.callsWaitUntil += ms
+    }
+  }
+
+  /** Called when a connection has ended before it became a link. */
+  onHandshakeFailed(region: string): void {
+    const { lastError } = this.#links.historyOf(region)
+    if (isRefusal(lastError) || isWrongAnswer(lastError)) this.#seenRunning.add(region)
+  }
+
   onLinked(link: Link): void {
-    const peer = this.#stateOf(link.peer.region)
-    if (this.#standingOf(peer) === 'alone') this.#fallBehind()
-    this.#review(peer)
+    const { region, feed } = link.peer
+    const peer = this.#peers.get(region)!
     peer.link = link
+    peer.hasLinked = true
     peer.ownHeadAtFirstLink ??= this.#context.store.committed
+    if (peer.received?.feed !== feed) peer.received = { feed, through: link.inbound.position }
     this.linksOpened++
-    this.#isSettled = false
+    this.#seenRunning.add(region)
+    this.#changeStanding(peer, { name: 'linked' })
+    this.#changePhase({ name: 'linked', peer: region })
     this.#wakeWaiters()
+  }
+
+  /** Called with each heartbeat of a peer. The first of a link announces the head that we must reach. */
+  onHeartbeat(link: Link): void {
+    const peer = this.#peers.get(link.peer.region)
+    if (peer?.link !== link || peer.standing.name !== 'behind') return
+    peer.announcement = link.peerHead
+    if (link.heartbeat.rttMs !== undefined) this.#changeStanding(peer, { name: 'answered' })
+    // If neither of two regions has been filled, only the one with fewer commits waits. Otherwise, both would.
+    const hasMore = !link.hasCaughtUp && link.peerHead.target! > peer.ownHeadAtFirstLink!
+    if (hasMore && !this.#hasBeenFilled) this.#changePhase({ name: 'announced', peer: peer.region })
+    this.onProgress()
+  }
+
+  /** Called when commits of a peer have arrived, and when they are stored. */
+  onProgress(): void {
+    for (const peer of this.#peers.values()) {
+      const { link, announcement, received, region } = peer
+      if (announcement?.hasCaughtUp) {
+        peer.announcement = undefined
+        this.#levelWith.add(region)
+        if (announcement === link?.peerHead) this.#changeStanding(peer, { name: 'reached' })
+        this.#changePhase({ name: 'reached', peer: region })
+      }
+      if (peer.standing.name !== 'behind' || link!.inbound.position <= received!.through) continue
+      received!.through = link!.inbound.position
+      // The past of a paused link comes over this one (`sources.ts`).
+      for (const each of this.#peers.values())
+        if (each === peer || each.link?.inbound.isPaused) this.#changeStanding(each, { name: 'progressed' })
+    }
   }
 
   onLinkLost({ peer: { region } }: Link): void {
     this.noticePause()
     const peer = this.#peers.get(region)
     if (peer === undefined) return
-    this.#review(peer)
     peer.link = undefined
-    peer.unlinkedSince = this.#context.clock.monotonic()
-    if (this.#missesCommits) this.#fallBehind()
+    this.#changeStanding(peer, { name: 'lost' })
+    if (this.#missesCommits) this.#dropCopies()
   }
 
-  /**
-   * Brings `wasLevel` up to date, and returns the peer. Nothing tells us when a catch-up ends, so readers call this.
-   */
-  #review(peer: PeerState): PeerState {
-    if (peer.wasLevel) return peer
-    if (peer.link?.peerHead.target !== undefined) peer.announcement = peer.link.peerHead
-    // The commits may also have come through a third region, after the link was lost.
-    peer.wasLevel = peer.announcement?.hasCaughtUp === true
-    if (peer.wasLevel) peer.announcement = undefined
-    return peer
+  /** True if a question to this peer would get no answer, even if there is a link. */
+  isOutOfReach(region: string): boolean {
+    const peer = this.#peers.get(region)
+    return peer === undefined || isOutOfReach(peer.standing, this.#now)
   }
 
-  #standingOf(peer: PeerState): NonNullable<LinkStatus['standing']> {
-    if (peer.link) return peer.link.hasCaughtUp ? 'level' : 'behind'
-    return this.#msUntilAlone(peer) > 0 ? 'behind' : 'alone'
-  }
-
-  #msUntilAlone({ unlinkedSince }: PeerState): number {
-    const { clock, settings } = this.#context
-    return unlinkedSince + settings.linkTimeoutMs - clock.monotonic()
-  }
-
-  /** True if no peer is linked, or expected back. */
+  /** True if no peer can be asked, or is expected back. */
   get isAlone(): boolean {
-    return [...this.#peers.values()].every((peer) => this.#standingOf(peer) === 'alone')
+    return [...this.#peers.keys()].every((region) => this.isOutOfReach(region))
   }
 
-  /** True if there are peers, the start is over, and none of them has linked or evidently runs. */
+  /** True if there are peers, and none of them has answered in any way within `links.timeout`. */
   get hasMetNobody(): boolean {
-    return this.#peers.size > 0 && this.linksOpened === 0 && this.isCaughtUp
+    const hasWaited = this.#peers.size > 0 && this.ageMs >= this.#timeoutMs && this.isAlone && !this.isFilling
+    return hasWaited && this.#seenRunning.size === 0
   }
 
   /** The time since the start, or since the last pause. */
   get ageMs(): number {
-    return this.#context.clock.monotonic() - this.#wokeAt
+    return this.#now - this.#wokeAt
   }
 
   /** True if the local state may be served at once, and copied. Every call checks it, so it must stay cheap. */
   get isSettled(): boolean {
     if (this.#peers.size === 0) return true
-    this.noticePause()
-    this.#isSettled ||= this.linksBehind.length === 0 && !this.#expectsFirstLink && !this.#lacksReports
-    return this.#isSettled && !this.#missesCommits
+    this.#isSettled ||= this.linksBehind.length === 0 && !this.#expectsFirstLink && this.#phase.name !== 'restored'
+    return this.#isSettled && !this.#wasPaused && !this.#missesCommits
   }
 
   /** True while a peer that has had no link since the start or the pause may still connect. */
   get #expectsFirstLink(): boolean {
-    const isMissing = (peer: PeerState) =>
-      !peer.link && this.#msUntilAlone(peer) > 0 && peer.unlinkedSince <= this.#wokeAt
+    const isMissing = ({ hasLinked, region }: PeerState) => !hasLinked && !this.isOutOfReach(region)
     return this.isAwaitingLink || [...this.#peers.values()].some(isMissing)
   }
 
-  /** The links whose peers may have writes that this replica lacks. */
+  /** The links whose peers may have writes that this replica lacks, and can be asked for them. */
   get linksBehind(): Link[] {
-    return [...this.#peers.values()].flatMap(({ link }) => (link && !link.hasCaughtUp ? link : []))
+    return [...this.#peers.values()].flatMap(({ link, standing }) => (isAsked(standing) ? link! : []))
   }
 
   /**
@@ -288,7 +360,7 @@ export class Standings {
    * @throws UNAVAILABLE
    */
   checkMayServe(): void {
-    if (this.#lacksReports)
+    if (this.#phase.name === 'restored')
       throw new SojournError(
         'UNAVAILABLE',
         'this region was restored from a backup, and serves no session until every peer has reported what ended since. Check the links, or remove a peer that is lost',
@@ -309,24 +381,17 @@ export class Standings {
   }
 
   /**
-   * True for a restored store until it has been level with every peer, because any one may be alone in knowing a
-   * logout.
-   */
-  get #lacksReports(): boolean {
-    if (this.#context.settings.isRestored?.() !== true) return false
-    return [...this.#peers.values()].some((peer) => !this.#review(peer).wasLevel)
-  }
-
-  /**
    * For how long calls still wait for a link, because no peer that is likely to be up to date has connected since the
    * start or pause. The loss of a link makes no call wait, or a region's failure would stall all others.
    */
   get #linkWaitMs(): number {
-    const remainingMs = this.#linkWaitEndsAt - this.#context.clock.monotonic()
-    if (remainingMs <= 0 || this.#links.isIsolated) return 0
-    const linked = [...this.#peers.values()].flatMap(({ link }) => (link?.isClosed === false ? link : []))
-    const isUpToDate = ({ peer }: Link) => this.#knownFeeds.size === 0 || this.#knownFeeds.has(peer.feed)
-    return linked.length === this.#peers.size || linked.some(isUpToDate) ? 0 : remainingMs
+    if (this.#links.isIsolated) return 0
+    let until = -Infinity
+    for (const { link, region, callsWaitUntil } of this.#peers.values())
+      if (link?.isClosed !== false) until = Math.max(until, callsWaitUntil)
+      else if ((this.#knownFeeds.size === 0 || this.#knownFeeds.has(link.peer.feed)) && !this.isOutOfReach(region))
+        return 0
+    return Math.max(0, until - this.#now)
   }
 
   get isAwaitingLink(): boolean {
@@ -361,7 +426,10 @@ export class Standings {
   /** For how long a missing link is still expected. */
   get #expectedMs(): number {
     if (this.#links.isIsolated) return 0
-    return Math.max(0, ...[...this.#peers.values()].map((peer) => (peer.link ? 0 : this.#msUntilAlone(peer))))
+    return Math.max(
+      0,
+      ...[...this.#peers.values()].map((peer) => (peer.link ? 0 : absentFrom(peer.standing) - this.#now)),
+    )
   }
 
   async #wait(remainingMs: () => number): Promise<void> {
@@ -378,61 +446,54 @@ export class Standings {
     for (const wake of this.#waiters) wake()
   }
 
-  /** True if a peer has given this replica its sessions, since the start. */
-  get #hasSource(): boolean {
-    return this.#context.store.index.size > 0 && [...this.#peers.values()].some((peer) => this.#review(peer).wasLevel)
-  }
-
-  /**
-   * True while this replica has never been *filled* (has never received the sessions of any peer), and must wait for
-   * this peer's. If neither of two regions has been filled, only the one with fewer commits waits, or each would wait
-   * for the other.
-   */
-  #awaitsFillingBy(peer: PeerState): boolean {
-    if (this.#context.settings.wasFilling?.())
-      return [...this.#peers.values()].every((each) => !this.#review(each).wasLevel)
-    this.#hasBeenFilled ||= this.#hasSource
-    return !this.#hasBeenFilled && (this.#review(peer).announcement?.target ?? 0) > (peer.ownHeadAtFirstLink ?? 0)
-  }
-
   /** True while this replica has never been filled, and knows that a peer has more. */
   get isFilling(): boolean {
-    return [...this.#peers.values()].some((peer) => this.#awaitsFillingBy(peer))
+    return this.#phase.name === 'filling'
   }
 
-  /**
-   * True if the replica should not get users yet because of this peer. That is so if the peer is filling it, has linked
-   * and is not level yet, or evidently runs but refuses the link.
-   */
-  #isAwaited(region: string, peer: PeerState): boolean {
-    if (this.#awaitsFillingBy(peer)) return true
-    if (this.#hasCaughtUp || this.#review(peer).wasLevel) return false
-    if (peer.ownHeadAtFirstLink !== undefined && this.#standingOf(peer) === 'behind') return true
-    // Only the sessions of another peer can stand in for those of one that refuses us.
-    const { lastError } = this.#links.historyOf(region)
-    return !this.#hasSource && (isRefusal(lastError) || (this.#wasEmpty && isWrongAnswer(lastError)))
-  }
-
-  /**
-   * True once the replica has been level with every peer, except those that have been absent since the start. It then
-   * stays true, unless the replica has never been filled and finds a peer that has more.
-   */
+  /** True if the replica serves, and has been level with every peer that has linked during its start. */
   get isCaughtUp(): boolean {
-    const isDone = ([region, peer]: [string, PeerState]) =>
-      this.#review(peer).wasLevel ||
-      (peer.ownHeadAtFirstLink === undefined && this.#standingOf(peer) === 'alone' && !this.#isAwaited(region, peer))
-    this.#hasCaughtUp ||= [...this.#peers].every(isDone)
-    return this.#hasCaughtUp && !this.isFilling
+    return this.#phase.name === 'serving' && this.#phase.owed.length === 0
+  }
+
+  get status() {
+    const { name: phase } = this.#phase
+    const hasOwnUsers = phase === 'serving' && this.#context.store.index.size > 0
+    const past = longestPast([this.#past, hasOwnUsers ? 'unfilled' : 'empty'])
+    return { phase, past, isCaughtUp: this.isCaughtUp, isFilling: this.isFilling || undefined }
   }
 
   statusOf(region: string): Pick<LinkStatus, 'standing' | 'isAwaited'> {
-    const peer = this.#stateOf(region)
-    return { standing: this.#standingOf(peer), isAwaited: this.#isAwaited(region, peer) }
+    const standing = this.#peers.get(region)?.standing
+    const isAbsent = standing === undefined || absentFrom(standing) <= this.#now
+    return {
+      standing: isAbsent ? 'alone' : standing.name === 'level' ? 'level' : 'behind',
+      isAwaited: awaitedIn(this.#phase).includes(region),
+    }
+  }
+
+  /** The facts for the shard's next owner, as if the links closed now. */
+  get briefing(): Briefing {
+    const { verifiedTime } = this.#context.clock
+    const now = this.#now
+    const unlinked = (standing: Standing) => nextStanding(shifted(standing, -now), { name: 'lost' }, 0, this.#timeoutMs)
+    const standings = [...this.#peers].map(([region, { standing }]) => [region, unlinked(standing)] as const)
+    return {
+      verifiedTime,
+      phase: this.#phase,
+      past: this.#past,
+      seenRunning: [...this.#seenRunning],
+      levelWith: [...this.#levelWith],
+      standings,
+    }
   }
 
   close(): void {
     void this.#task.close()
-    this.#ranAt.wall = Number.POSITIVE_INFINITY
+    this.#ranAt.wall = Infinity
     this.#wakeWaiters()
   }
 }
+
+/** True if calls must ask this peer first. */
+const isAsked = (standing: Standing): boolean => standing.name === 'behind' && !standing.isMute

@@ -1,0 +1,69 @@
+/** Says in an operator's words why a region's shards still wait for their peers. */
+import { quoted } from '@sojourn/core/internal'
+import { isRefusal, isWrongAnswer, type LinkStatus, type ReplicaStatus, type ShardStart } from '@sojourn/replica'
+
+export type ShardProgress = Pick<ReplicaStatus, 'links' | 'phase'>
+
+/** The not-ready reason of a restored region that has no peers. Only the operator can resolve it. */
+export const RESTORED_WITHOUT_PEERS =
+  'restored from a backup, and no peer can report what ended since. Run `sojourn end --all` to log everybody out, or accept ended sessions; ' +
+  'then restart with restoredDangerouslyServeAtOnce'
+
+/**
+ * Returns the phase and the awaited peers of a shard, also if its owner cannot tell them: a process of an earlier
+ * version has no phases, and a command does not know the peers of a restored region.
+ */
+export const withPhase = (status: ReplicaStatus, region: Pick<ShardStart, 'phase' | 'past'>): ShardProgress => {
+  const entries = Object.entries(status.links)
+  const isRestored = region.phase === 'restored'
+  if (isRestored && entries.length === 0) return { phase: 'restored', links: {} }
+  if (status.phase) return status
+  const hasNoSessions = status.isFilling || (status.head === 0 && region.past === 'empty')
+  const isAwaited = ({ standing, toReceive, isAwaited }: LinkStatus) => {
+    if (standing ? standing === 'level' : toReceive === 0) return false
+    return isRestored || (status.isCaughtUp === false && (standing !== 'alone' || (hasNoSessions && isAwaited)))
+  }
+  const links = Object.fromEntries(entries.map(([peer, link]) => [peer, { ...link, isAwaited: isAwaited(link) }]))
+  const waitingPhase = isRestored ? 'restored' : status.isFilling ? 'filling' : 'starting'
+  return { links, phase: Object.values(links).some((link) => link.isAwaited) ? waitingPhase : 'serving' }
+}
+
+/**
+ * Returns one reason for each peer that shards wait for.
+ * @param shards those that are not serving; undefined if that is unknown
+ */
+export const waitingReasons = (shards: readonly ShardProgress[] | undefined): string[] => {
+  if (shards === undefined) return ['the other processes have not answered yet']
+  const awaited = shards.flatMap(({ links }) => Object.entries(links).filter(([, link]) => link.isAwaited))
+  if (awaited.length === 0) return shards.length > 0 ? [RESTORED_WITHOUT_PEERS] : []
+  const phase = (['restored', 'filling'] as const).find((name) => shards.some((shard) => shard.phase === name))
+  const linksTo = (peer: string) => awaited.flatMap(([name, link]) => (name === peer ? link : []))
+  return [...new Set(awaited.map(([peer]) => peer))].map((peer) => describeWait(peer, linksTo(peer), phase))
+}
+
+/** Describes the wait for one peer, from the links of the shards that wait. */
+export const describeWait = (peer: string, links: readonly LinkStatus[], phase: ShardProgress['phase']): string => {
+  const name = quoted(peer)
+  const open = links.filter(isOpen)
+  const commits = open.reduce((sum, { toReceive = 0 }) => sum + toReceive, 0)
+  if (open.some(({ standing }) => standing !== 'alone'))
+    return `catching up with ${name}${commits ? `, ${commits} commits to come` : ''}`
+  if (open.length > 0) return `cannot catch up with ${name}, because nothing arrives on the link`
+  const refusal = links.map(refusalOf).find(Boolean)
+  if (refusal) return `cannot catch up with ${name}, because ${refusal}`
+  if (phase === 'restored') return `restored from a backup, and ${name} has not reported what ended since`
+  return phase === 'filling' ? `catching up with ${name}, whose link is down` : `no link to ${name} yet`
+}
+
+export const isOpen = ({ state }: LinkStatus): boolean => state === 'live' || state === 'lagging'
+
+/** Describes why a link fails although its address answers. */
+export const refusalOf = (link: LinkStatus): string | undefined => {
+  const { code, why = '' } = link.lastError ?? {}
+  const remedy = /response: 40[13]/.test(why)
+    ? "A proxy or firewall must allow this region's address"
+    : 'A proxy must pass on the headers Upgrade and Connection'
+  if (isWrongAnswer(link.lastError))
+    return `its address answers, but not with a WebSocket (${why}). Check the address. ${remedy}`
+  return isRefusal(link.lastError) ? `the link is refused: ${code}` : undefined
+}

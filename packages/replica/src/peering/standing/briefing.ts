@@ -1,0 +1,82 @@
+/**
+ * The facts that pass on with a shard, so that a handover is no start (ADR 94). Without them, each deploy would wait
+ * again for a dead peer, doubt a verified clock, and take a serving region out of its balancer.
+ *
+ * The owner leaves a *briefing* in the store when it closes the shard. After a crash there is none, and the new owner
+ * goes by its region and its other shards.
+ */
+
+import type { RecordStore } from '@sojourn/store'
+import type { ShardPast } from '@sojourn/wire'
+import { firstPhase, longestPast, nextPhase, type Phase } from './phase.js'
+import { absentFrom, type Standing } from './standing.js'
+
+/** Raise it when a briefing changes its form. Other versions then ignore it, as after a crash. */
+const VERSION = 1
+
+/** @internal */
+export interface Briefing {
+  /** The wall clock when the briefing was made, if peers had confirmed that clock. */
+  readonly verifiedTime: number | undefined
+  readonly phase: Phase
+  readonly past: ShardPast
+  /** The peers that have linked or refused since the region's start, and so may have sessions. */
+  readonly seenRunning: readonly string[]
+  /** The peers with which the shard has been level since then. */
+  readonly levelWith: readonly string[]
+  /** The standings once the links have closed. Their times count from the briefing. */
+  readonly standings: readonly (readonly [peer: string, standing: Standing])[]
+}
+
+/** @internal The knowledge of a region's process when it opens a shard. */
+export interface ShardStart {
+  /** The phase of the region. */
+  readonly phase: Phase['name']
+  readonly past: ShardPast
+  /** True if this process has seen the shard run. Otherwise, the region may have been off for any time. */
+  readonly isHandover: boolean
+  /** The briefings of the other shards in this process. */
+  readonly siblings: readonly Briefing[]
+}
+
+const COLD_START: ShardStart = { phase: 'starting', past: 'empty', isHandover: false, siblings: [] }
+
+export const encodeBriefing = (briefing: Briefing): string => JSON.stringify([VERSION, briefing])
+
+const decodeBriefing = (text: string | undefined): Briefing | undefined => {
+  const [version, briefing] = text === undefined ? [] : JSON.parse(text)
+  return version === VERSION ? briefing : undefined
+}
+
+/** Returns the facts with which a shard begins. A peer without a standing in them is expected, as at any start. */
+export const firstBriefing = (store: RecordStore, peers: readonly string[], start = COLD_START): Briefing => {
+  const { phase, past, isHandover, siblings } = start
+  const left = isHandover && phase !== 'restored' ? decodeBriefing(store.briefing) : undefined
+  if (left) {
+    const levelWith = left.levelWith.filter((peer) => peers.includes(peer))
+    return { ...left, levelWith, phase: phaseWithPeers(left, peers) }
+  }
+  const wasFilled = store.recovered.progress.vector.some(({ through }) => through > 0)
+  const ownPast = wasFilled ? 'filled' : store.index.size > 0 ? 'unfilled' : 'empty'
+  const isAbsentIn = (peer: string, { standings }: Briefing) =>
+    standings.some(([name, standing]) => name === peer && absentFrom(standing) <= 0)
+  return {
+    verifiedTime: siblings.find(({ verifiedTime }) => verifiedTime !== undefined)?.verifiedTime,
+    phase: firstPhase(phase, peers),
+    // A half-filled store has records and progress, which prove nothing.
+    past: phase === 'filling' ? 'empty' : longestPast([past, ownPast]),
+    seenRunning: siblings.flatMap(({ seenRunning }) => seenRunning),
+    levelWith: [],
+    standings: siblings[0]?.standings.filter(([peer]) => siblings.every((each) => isAbsentIn(peer, each))) ?? [],
+  }
+}
+
+/** Returns the phase of a briefing for this owner's peers. A deploy may have changed them. */
+const phaseWithPeers = ({ phase, standings }: Briefing, peers: readonly string[]): Phase => {
+  const previous = standings.map(([peer]) => peer)
+  const added = peers.filter((peer) => !previous.includes(peer)).map((peer) => ({ name: 'added', peer }) as const)
+  const removed = previous
+    .filter((peer) => !peers.includes(peer))
+    .map((peer) => ({ name: 'removed', peer, wasLast: peers.length === 0 }) as const)
+  return [...added, ...removed].reduce(nextPhase, phase)
+}
