@@ -38,6 +38,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --logouts      worlds of an identity provider's logouts, while keys, regions and the option subject change
   --events       worlds that deliver events to unreliable sinks
   --links        worlds whose thin links fall behind while users keep writing
+  --peers        worlds in which a region deploys, while its peers refuse, stall or have wrong clocks
   --directories  worlds of one real directory, which is opened in every way, and restored
   --jobs N       worlds at one time, each on a thread of its own (the number of cores)
   --keep-going   do not stop at the first failure
@@ -61,6 +62,7 @@ const OPTIONS = {
   moves: { type: 'boolean' },
   events: { type: 'boolean' },
   links: { type: 'boolean' },
+  peers: { type: 'boolean' },
   directories: { type: 'boolean' },
   logins: { type: 'boolean' },
   logouts: { type: 'boolean' },
@@ -101,7 +103,7 @@ const main = async (): Promise<number> => {
   const firstSeed = parseCount(values.from, 'from', values.soak ? 1 + (Math.floor(performance.timeOrigin) % 1e9) : 1)
   if (values.mutations) return runMutations(parseCount(values.jobs, 'jobs', availableParallelism()))
   if (values.plan !== undefined) return replayStoredPlan(values.plan, parseCount(values.seeds, 'seeds', 1))
-  const unplannedKind = (['logins', 'logouts', 'events', 'links', 'directories'] as const).find((kind) => values[kind])
+  const unplannedKind = (Object.keys(UNPLANNED_WORLDS) as UnplannedWorldKind[]).find((kind) => values[kind])
   if (unplannedKind)
     return values.seed === undefined
       ? runUnplannedWorlds(unplannedKind, firstSeed, parseCount(values.seeds, 'seeds', 1_000))

@@ -10,6 +10,7 @@ import { runLogouts } from './logins/logout-world.js'
 import { runLogins } from './logins/world.js'
 import { withMishap } from './moves/mishap-swarm.js'
 import { movePlanOf } from './moves/swarm.js'
+import { runPeers } from './peers/world.js'
 import { withAdminCalls } from './processes/admin-swarm.js'
 import { withBadDay } from './processes/bad-day-swarm.js'
 import { withDrains } from './processes/drain-swarm.js'
@@ -43,6 +44,7 @@ export const UNPLANNED_WORLDS = {
   logouts: runLogouts,
   events: runEvents,
   links: runLinks,
+  peers: runPeers,
   directories: runDirectories,
 } as const
 

@@ -40,6 +40,7 @@ describe('[NEM-2] the outcome of a bad link', () => {
     logoutsMs: [300, 100, 200],
     requests: 5_000,
     failed: 3,
+    slow: 7,
     wrong: 0,
   }
 
@@ -51,7 +52,9 @@ describe('[NEM-2] the outcome of a bad link', () => {
     ]))
 
   it('the row of a situation shows its figures, and the limit of a wait that was given up', () => {
-    expect(rowOf(outcome)).toBe('| cut | 2 | 2 | 4.2 s | 3.0 MB / 0.60 MB (5.0×) | 0.2 s / 0.3 s | 3 of 5,000 | 0 |')
+    expect(rowOf(outcome)).toBe(
+      '| cut | 2 | 2 | 4.2 s | 3.0 MB / 0.60 MB (5.0×) | 0.2 s / 0.3 s | 3 of 5,000 | 7 | 0 |',
+    )
     expect(rowOf({ ...outcome, levelMs: undefined, logoutsMs: [100, 200, Number.POSITIVE_INFINITY] })).toMatch(
       /\| > 60 s \| .* \| 0\.2 s \/ > 60 s \|/,
     )

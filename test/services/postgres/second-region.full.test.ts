@@ -92,7 +92,7 @@ class Shop {
     await writeFile(join(this.#cwd, 'app.mjs'), this.#local(codeOf('The app', 'js')))
   }
 
-  async startProxy(region: RegionName): Promise<void> {
+  async startProxy(region: RegionName, tls = this.#tls): Promise<void> {
     const { proxy, instances } = this.#ports[region]
     const site = codeOf('The proxy', 'nginx')
       .replace(/10\.1\.0\.1([12]):(3000|7400)/g, (_, number: string, port: string) => {
@@ -101,10 +101,10 @@ class Shop {
       })
       .replace('listen 443', `listen 127.0.0.1:${proxy}`)
       .replace('203.0.113.0/24', '127.0.0.1')
-      .replace('/etc/nginx/tls/shop.crt', this.#tls.certFile)
-      .replace('/etc/nginx/tls/shop.key', this.#tls.keyFile)
+      .replace('/etc/nginx/tls/shop.crt', tls.certFile)
+      .replace('/etc/nginx/tls/shop.key', tls.keyFile)
     const directory = join(this.#cwd, region)
-    await mkdir(directory)
+    await mkdir(directory, { recursive: true })
     const places = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`)
     await writeFile(
       join(directory, 'nginx.conf'),
@@ -117,9 +117,9 @@ class Shop {
   }
 
   /** Starts an instance, and waits until it is healthy. */
-  async start(region: RegionName, index: number, file = 'app.mjs'): Promise<void> {
+  async start(region: RegionName, index: number, file = 'app.mjs', moreEnv = {}): Promise<void> {
     const { http, links } = this.#ports[region].instances[index]!
-    const env = { ...this.#envOf(region), PORT: String(http), LINKS_PORT: String(links) }
+    const env = { ...this.#envOf(region), PORT: String(http), LINKS_PORT: String(links), ...moreEnv }
     const child = spawn(process.execPath, [file], { cwd: this.#cwd, env })
     this.#children.set(`${region} ${index}`, child)
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (this.printed += chunk))
@@ -154,6 +154,31 @@ class Shop {
     await until(attempt, () => `${what}. The instances said: ${this.printed}`)
   }
 
+  /** Restarts the instances one at a time, while a logged-in user shops. Returns the wrong answers. */
+  async roll(region: RegionName): Promise<string[]> {
+    const wrong: string[] = []
+    for (const index of [0, 1]) {
+      let isOver = false
+      const restarting = this.stop(`${region} ${index}`, 'SIGTERM').then(() => this.start(region, index))
+      const shop = async () => {
+        while (!isOver) {
+          const page = await this.type(`${region} --insecure https://shop.example/cart/tea -X POST`).catch(String)
+          if (!page.startsWith('{"user":"ada"')) wrong.push(page)
+          await this.type(`${region} --insecure https://shop.example/cart/tea -X DELETE`)
+        }
+      }
+      await Promise.all([restarting.finally(() => (isOver = true)), shop()])
+    }
+    return wrong
+  }
+
+  /** Waits until the status of a region shows this text. */
+  async awaitStatus(region: RegionName, expected: RegExp): Promise<void> {
+    const args = ['status', '--location', this.databaseUrls[region]]
+    const status = () => run('sojourn', args, { cwd: this.#cwd, env: this.#envOf(region) })
+    await this.#poll(async () => expected.test((await status()).stdout), `${expected} in ${region}`)
+  }
+
   /** Resolves with the exit code. */
   async stop(name: string, signal: NodeJS.Signals): Promise<number | null> {
     const child = this.#children.get(name)!
@@ -183,6 +208,15 @@ class Shop {
   }
 }
 
+const openShop = async (certificates: CertificateDirectory): Promise<Shop> => {
+  const [eu, us] = await Promise.all([startDatabase(), startDatabase()])
+  const ports = { eu: await freePorts(), us: await freePorts() }
+  const shop = new Shop(await emptyDirectory(), ports, await certificates.issue('shop'), { eu, us })
+  onTestFinished(() => shop.close())
+  await shop.install()
+  return shop
+}
+
 it('[README-1] the app of the second region differs from the production app only in its marked lines', () => {
   const production = readSource('examples/production/app.js').text.split('\n')
   const lines = codeOf('The app', 'js').split('\n')
@@ -196,13 +230,8 @@ it('[README-1] the app of the second region differs from the production app only
 it.skipIf(!canRun)(
   '[README-1] a second region joins the production app through nginx, serves its users after a crash, and fills it again',
   async () => {
-    const [euUrl, usUrl] = await Promise.all([startDatabase(), startDatabase()])
     await using certificates = await CertificateDirectory.open()
-    const ports = { eu: await freePorts(), us: await freePorts() }
-    const urls = { eu: euUrl, us: usUrl }
-    const shop = new Shop(await emptyDirectory(), ports, await certificates.issue('shop'), urls)
-    onTestFinished(() => shop.close())
-    await shop.install()
+    const shop = await openShop(certificates)
     const crashEu = () => Promise.all([shop.stop('eu 0', 'SIGKILL'), shop.stop('eu 1', 'SIGKILL')])
     const userAt = async (region: RegionName, user: string, path = '') =>
       JSON.parse(await shop.type(`${region} https://shop.example/${path}`, user)).user
@@ -242,6 +271,37 @@ it.skipIf(!canRun)(
     await expectReturn()
 
     expect(shop.printed).not.toContain('SOJOURN_UNSAFE')
+  },
+  TIMEOUT_MS,
+)
+
+it.skipIf(!canRun)(
+  '[HEALTH-2] no request fails in a rolling deploy beside a wrong secret, a wrong clock or expired certificates',
+  async () => {
+    await using certificates = await CertificateDirectory.open()
+    const shop = await openShop(certificates)
+    for (const region of REGIONS) await shop.startProxy(region)
+    await Promise.all([shop.startRegion('eu'), shop.start('us', 0)])
+    await shop.play('See that it works')
+    const restartUs = (env = {}) => shop.stop('us 0', 'SIGTERM').then(() => shop.start('us', 0, 'app.mjs', env))
+    const slowClock = encodeURIComponent('const { now } = Date; Date.now = () => now() - 8000')
+    const faults = {
+      LINK_SECRET: () => restartUs({ SOJOURN_SECRET: randomBytes(32).toString('base64') }),
+      LINK_SKEW: () => restartUs({ NODE_OPTIONS: `--import=data:text/javascript,${slowClock}` }),
+      async LINK_TLS() {
+        const expired = await certificates.issue('expired', { days: -1 })
+        for (const region of REGIONS) {
+          await shop.stop(`proxy of ${region}`, 'SIGTERM')
+          await shop.startProxy(region, expired)
+        }
+        await restartUs()
+      },
+    }
+    for (const [code, cause] of Object.entries(faults)) {
+      await cause()
+      await shop.awaitStatus('eu', new RegExp(code))
+      expect(await shop.roll('eu'), code).toEqual([])
+    }
   },
   TIMEOUT_MS,
 )

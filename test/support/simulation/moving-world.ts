@@ -1,28 +1,13 @@
-/** Regions that move, in virtual time. A location that begins with `db` is a database, and any other a directory. */
-import { type SharedEngine, type SharedStorage, SojournError } from '@sojourn/core/internal'
-import { hostRegion, type Region, type RegionOptions, releaseOldLocation } from '@sojourn/region'
-import { simulatedSockets } from '../../../packages/sim/src/clients/sockets.js'
-import { Disk } from '../../../packages/sim/src/machine/disk.js'
-import { SimulatedProcess } from '../../../packages/sim/src/machine/host.js'
-import { Network } from '../../../packages/sim/src/machine/network.js'
-import { Prng } from '../../../packages/sim/src/machine/prng.js'
-import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
+/** Regions that move, in virtual time. A test can make each step of their storage fail. */
+import { type SharedStorage, SojournError } from '@sojourn/core/internal'
+import { releaseOldLocation } from '@sojourn/region'
+import type { SimulatedProcess } from '../../../packages/sim/src/machine/host.js'
+import { Deployment, type Running } from '../../../packages/sim/src/peers/deployment.js'
 import { SimulatedDatabase } from '../../../packages/sim/src/processes/database.js'
-import { databaseEngine } from '../../../packages/sim/src/processes/database-engine.js'
-import { Directory, directoryEngine } from '../../../packages/sim/src/processes/directory-engine.js'
-import { LINK_PORT } from '../../../packages/sim/src/regions/region.js'
 
-const WIRE = { latencyMs: 0.2, jitterMs: 0.3, bytesPerMs: 100_000, loss: 0, duplication: 0 }
-const SPEED = { writeMs: 0.5, syncMs: 1, appendMs: 0 }
+export type { Running }
+
 const RECORD_ROW = 'r'
-
-export interface Running {
-  readonly name: string
-  readonly host: SimulatedProcess
-  readonly region: Region
-  readonly options: Partial<RegionOptions>
-  readonly faults: string[]
-}
 
 /** An operation that changes a storage. */
 export interface Step {
@@ -31,41 +16,10 @@ export interface Step {
   readonly what: string
 }
 
-export class MovingWorld {
-  readonly time = new WorldTime()
-  readonly random: Prng
-  readonly network: Network
-  readonly places = new Map<string, Directory | SimulatedDatabase>()
-  /** The processes that are open. */
-  readonly running = new Set<Running>()
+export class MovingWorld extends Deployment {
   /** Called before each step. `lost`: it is made, and its answer is an error. */
   stepping: (step: Step) => 'refused' | 'lost' | undefined = () => undefined
   freeBytes: number | undefined
-  readonly #machines: string[] = []
-  readonly #hosts = [] as SimulatedProcess[]
-  #starts = 0
-  #isOver = false
-  readonly #passing: Promise<void>
-
-  constructor(seed: string) {
-    this.random = new Prng(seed)
-    this.network = new Network(this.time, this.random.fork('network'), () => {}, true)
-    this.#passing = (async () => {
-      while (!this.#isOver) await this.time.advance(10)
-    })()
-  }
-
-  after(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.time.schedule(ms, resolve))
-  }
-
-  async until(isTrue: () => boolean, limitMs = 120_000): Promise<void> {
-    for (const end = this.time.now + limitMs; !isTrue(); await this.after(20))
-      if (this.time.now > end)
-        throw new Error(
-          `not in time: ${JSON.stringify([...this.running].map((each) => [each.region.move, each.faults]))}`,
-        )
-  }
 
   /** Waits until the open processes have arrived with so many shards, releases the old place, and waits until it is erased. */
   moved(shards: number): Promise<void> {
@@ -76,78 +30,6 @@ export class MovingWorld {
     return this.until(() => [...this.running].every(isDone))
   }
 
-  #wire(name: string): void {
-    if (this.#machines.includes(name)) return
-    this.#machines.push(name)
-    for (const other of this.#machines) {
-      this.network.setWire(name, other, WIRE)
-      this.network.setWire(other, name, WIRE)
-    }
-  }
-
-  /** @param name `eu-1` is a process of the region `eu`. */
-  async open(name: string, options: Partial<RegionOptions>, isCommand = false): Promise<Running> {
-    const { time, network } = this
-    this.#wire(name)
-    const host = new SimulatedProcess({ name, time, network, clock: new MachineClock(time, 0) })
-    this.#hosts.push(host)
-    const { clock } = host
-    const direct = network.transport(host)
-    const shared = this.#engine(host)
-    const ports: RegionOptions['ports'] = {
-      ...{ clock, shared, movedFrom: shared, random: this.random.fork(`process ${this.#starts++}`) },
-      transport: { ...direct, dial: (url, ...more) => direct.dial(this.#balanced(url), ...more) },
-      processes: {
-        listen: simulatedSockets({ clock, ports: { transport: direct } }, { onSend() {} }),
-        dial: (url, handler, { connectTimeoutMs }) => network.dial(host, url, handler, connectTimeoutMs),
-      },
-    }
-    const processes = { ...options.processes, host: name, port: 7_300 }
-    const listen = options.peers && { listen: { host: name, port: LINK_PORT } }
-    const given = { region: name.split('-')[0]!, location: '', ...options, ...listen, processes, ports }
-    const region = await hostRegion(given, { isCommand, reportsMoves: true, notice() {} })
-    const running = { name, host, region, options, faults: [] as string[] }
-    region.on('fault', ({ code, message }) => running.faults.push(`${code}: ${message}`))
-    if (host.isAlive()) this.running.add(running)
-    return running
-  }
-
-  /** The address of a region leads to one of its processes. */
-  #balanced(url: string): string {
-    const address = new URL(url)
-    const machines = this.#machines.filter((name) => name.startsWith(`${address.hostname}-`))
-    const listening = machines.filter((name) => this.network.hasListener(name, LINK_PORT))
-    address.hostname = this.random.pick(listening.length > 0 ? listening : machines.length > 0 ? machines : ['none'])
-    this.#wire(address.hostname)
-    return address.href
-  }
-
-  async stop(running: Running): Promise<void> {
-    this.running.delete(running)
-    await running.region.close()
-    this.kill(running.host)
-  }
-
-  async restart(running: Running, options: Partial<RegionOptions>): Promise<Running> {
-    await this.stop(running)
-    return this.open(running.name, options)
-  }
-
-  kill(host: SimulatedProcess): void {
-    host.kill(true)
-    for (const running of this.running) if (running.host === host) this.running.delete(running)
-    for (const place of this.places.values()) if (place instanceof Directory) place.releaseLocksOf(host)
-  }
-
-  killAll(): void {
-    for (const host of this.#hosts) if (host.isAlive()) this.kill(host)
-  }
-
-  /** That of the process that was started last. */
-  get lastHost(): SimulatedProcess {
-    return this.#hosts.at(-1)!
-  }
-
   /** The number of rows of sessions in a place. */
   recordsIn(location: string): number {
     const place = this.places.get(location)!
@@ -155,49 +37,8 @@ export class MovingWorld {
     return place.disks.reduce((sum, disk) => sum + (disk.countRows()[RECORD_ROW] ?? 0), 0)
   }
 
-  /** Copies a database with its members and leases, as a dump does. */
-  copyDatabase(from: string, to: string): void {
-    ;(this.#create(to) as SimulatedDatabase).replace(this.places.get(from) as SimulatedDatabase)
-  }
-
-  #create(location: string, shards = 1): Directory | SimulatedDatabase {
-    const { time, network } = this
-    const random = this.random.fork(location)
-    const name = location.split('#')[0]!
-    this.#wire(name)
-    const place = location.startsWith('db')
-      ? new SimulatedDatabase({
-          name,
-          time,
-          network,
-          random,
-          clock: new MachineClock(time, 0),
-          statementMs: 0.05,
-          lagMs: 0,
-        })
-      : new Directory(Array.from({ length: shards }, () => new Disk(time, random, SPEED)))
-    this.places.set(location, place)
-    return place
-  }
-
-  #engine(host: SimulatedProcess): SharedEngine {
-    return {
-      connect: async (location, options) => {
-        const place = this.places.get(location) ?? this.#create(location, options.shards)
-        const common = { host, hasNotes: true, onShardOpened: () => () => {} }
-        const engine =
-          place instanceof SimulatedDatabase
-            ? databaseEngine({ ...common, database: place, timeoutMs: 6_000 })
-            : directoryEngine({ ...common, directory: place, hasStamps: true })
-        return this.#watched(await engine.connect(location, options), host, location)
-      },
-      regionAt: async (location) => (this.places.has(location) ? 'a region' : undefined),
-      splitLocation: (location, shards) => `${location}#${shards}`,
-    }
-  }
-
   /** The same storage, whose changes are steps. */
-  #watched(storage: SharedStorage, host: SimulatedProcess, location: string): SharedStorage {
+  protected override aroundStorage(storage: SharedStorage, host: SimulatedProcess, location: string): SharedStorage {
     const step = async <T>(what: string, make: () => T | Promise<T>): Promise<T> => {
       const fault = this.stepping({ host, location, what })
       if (!host.isAlive() || host.isPaused) await new Promise<void>((resolve) => host.deliver(resolve))
@@ -231,12 +72,5 @@ export class MovingWorld {
         }
       },
     }
-  }
-
-  /** Ends all processes at once. */
-  async close(): Promise<void> {
-    this.killAll()
-    this.#isOver = true
-    await this.#passing
   }
 }

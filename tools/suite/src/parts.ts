@@ -25,6 +25,7 @@ const WORLDS = {
   ' --logins': 200,
   ' --events': 60,
   ' --links': 60,
+  ' --peers': 100,
   ' --directories': 30,
 }
 

@@ -49,6 +49,8 @@ export const whyNotLevel = (survey: Survey, shardCount: number, slack: number): 
     : undefined
 }
 
+export const SLOW_MS = 300
+
 export interface Outcome {
   readonly name: string
   readonly regions: number
@@ -64,6 +66,8 @@ export interface Outcome {
   readonly logoutsMs: readonly number[]
   readonly requests: number
   readonly failed: number
+  /** The requests that took more than {@link SLOW_MS}. Undefined if they were not timed. */
+  readonly slow?: number
   /** Answers that broke a promise, and sessions in which a region differed from the ledger afterwards. */
   readonly wrong: number
 }
@@ -83,6 +87,7 @@ const COLUMNS = [
   'on the wire / changed',
   'logout: median / slowest',
   'failed requests',
+  `over ${SLOW_MS} ms`,
   'wrong',
 ]
 
@@ -99,6 +104,7 @@ export const rowOf = (outcome: Outcome): string => {
     `${megabytes(wireBytes)} / ${megabytes(changedBytes)} (${(wireBytes / changedBytes).toFixed(1)}×)`,
     logoutsMs.length > 0 ? [0.5, 1].map((share) => wait(percentile(logoutsMs, share))).join(' / ') : '–',
     `${outcome.failed} of ${outcome.requests.toLocaleString('en-US')}`,
+    outcome.slow ?? '–',
     outcome.wrong,
   ])
 }

@@ -109,7 +109,8 @@ export class LinksRun {
   }
 
   async play(name: string, situation: Situation): Promise<Outcome> {
-    const { sessions, faultMs, patienceMs, rate } = this.#settings
+    const { sessions, faultMs, patienceMs } = this.#settings
+    const rate = this.#settings.rate * (situation.traffic ?? 1)
     const regions = this.#regions
     const users = this.#users
     const over = newSignal()
@@ -135,7 +136,7 @@ export class LinksRun {
     const { changedBytes } = users.tally
     over.abort()
     const [logoutsMs] = await Promise.all([logouts, shopping])
-    const { requests, failed, wrong } = users.takeTally()
+    const { requests, failed, slow, wrong } = users.takeTally()
 
     await this.#drain()
     const { length } = regions.names
@@ -150,6 +151,7 @@ export class LinksRun {
       logoutsMs,
       requests,
       failed,
+      slow,
       wrong: prepared.wrong + wrong + (await this.audit('new')),
     }
   }

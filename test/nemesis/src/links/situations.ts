@@ -21,6 +21,8 @@ export interface Situation {
   readonly regions?: 3
   /** The share of the usual bandwidth. Default: 1. */
   readonly bandwidth?: number
+  /** The multiple of the usual steady traffic. Default: 1. */
+  readonly traffic?: number
   /** The regions that have users. Default: all. */
   readonly homes?: readonly RegionName[]
   /** The sender and the receiver of the backlog, between which logouts are timed. Default: `eu` and `us`. */
@@ -33,6 +35,8 @@ export interface Situation {
 }
 
 const EU_US = waysBetween('eu', 'us')
+/** These logins write 44 kB/s. */
+const LOGIN_EVERY_MS = 100
 const MAX_HANDOVER_MS = 60_000
 
 /** Lasts as long as a fault, during which the region's users edit as many carts as there are sessions. */
@@ -68,6 +72,10 @@ const keepResetting = async ({ regions, faultMs, signal }: Stage): Promise<void>
   }
 }
 
+const keepLoggingIn = async ({ users, signal }: Stage): Promise<void> => {
+  while (!signal.aborted) await Promise.all([users.logIn('eu', 1), users.logIn('us', 1), pause(LOGIN_EVERY_MS, signal)])
+}
+
 export const SITUATIONS: { readonly [name: string]: Situation } = {
   thin: {
     what: 'Steady traffic, and then a burst of edits, on half the bandwidth',
@@ -78,6 +86,16 @@ export const SITUATIONS: { readonly [name: string]: Situation } = {
     },
   },
   cut: { what: 'The link is cut, misses a burst of edits, and heals', isCut: true, play: cutting(EU_US) },
+  busy: {
+    what: 'A cut on half the bandwidth, while each region has 60 requests a second, and writes 52 kB/s with its logins',
+    bandwidth: 0.5,
+    traffic: 2,
+    isCut: true,
+    play(stage) {
+      void keepLoggingIn(stage)
+      return pause(stage.faultMs).finally(stage.regions.wan.wires.cut(EU_US))
+    },
+  },
   reset: {
     what: 'The connections are reset every 30 s (--seconds), twice just after a wave of logins',
     async play(stage) {

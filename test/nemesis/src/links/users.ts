@@ -5,6 +5,7 @@ import type { RegionName } from '../schedule.js'
 import type { Instance, Request } from '../soak/instance.js'
 import { type Edit, Ledger, type Shown } from '../soak/ledger.js'
 import { newTokens } from '../soak/shoppers.js'
+import { SLOW_MS } from './judge.js'
 
 /** The nominal sizes of changes. They are fixed, so that the product is not measured against itself. */
 export const SESSION_BYTES = 4_500
@@ -37,11 +38,13 @@ interface User {
 export interface Tally {
   requests: number
   failed: number
+  /** The slow requests of users in their own region. */
+  slow: number
   wrong: number
   changedBytes: number
 }
 
-const newTally = (): Tally => ({ requests: 0, failed: 0, wrong: 0, changedBytes: 0 })
+const newTally = (): Tally => ({ requests: 0, failed: 0, slow: 0, wrong: 0, changedBytes: 0 })
 
 const inParallel = async <T>(items: readonly T[], work: (item: T) => Promise<unknown>): Promise<void> => {
   let next = 0
@@ -159,7 +162,9 @@ export class Users {
     const cart = user.ledger.cartIn(user.home)
     const edit = cart.length < MAX_CART ? { add: `item-${++this.#names}` } : { remove: oneOf(cart, this.#random) }
     user.isBusy = true
+    const startedAt = performance.now()
     await this.#request(user, user.home, kind === 'edit' ? edit : {})
+    if (performance.now() - startedAt > SLOW_MS) this.#tally.slow++
     user.isBusy = false
   }
 

@@ -1,0 +1,14 @@
+/** Runs the simulations in which a region deploys beside a sick peer. */
+import { runPeers } from '@sojourn/sim'
+import { expect, it } from 'vitest'
+import { worldSeeds } from '#support/simulation/clean-world.js'
+
+it.each(worldSeeds(100))(
+  '[SIM-13] [HEALTH-2] [CATCH-13] no state of a peer is worse than its absence, from seed $first',
+  async ({ seeds }) => {
+    for (const seed of seeds) {
+      const { violations, transcript } = await runPeers(seed)
+      expect(violations, `npm run sim -- --peers --seed ${seed}\n${transcript.join('\n')}`).toEqual([])
+    }
+  },
+)
