@@ -22,7 +22,7 @@ import { Succession } from './peering/connecting/succession.js'
 import { Links } from './peering/links.js'
 import { Intake } from './peering/receiving/intake.js'
 import { Backlogs } from './peering/sending/backlogs.js'
-import { encodeBriefing, firstBriefing } from './peering/standing/briefing.js'
+import { encodeBriefing, FILLED_WITH_NOTHING, firstBriefing } from './peering/standing/briefing.js'
 import { ReplicationProgress } from './peering/standing/replication-progress.js'
 import { Reaper } from './reaper.js'
 import { endAutomatically } from './subjects/automatic-ends.js'
@@ -124,7 +124,7 @@ export class Runtime implements ReplicaContext {
       failed: (error) => runtime?.reportFault(error),
       fenced: (error) => runtime?.fence(error),
       corrupt: (key) => runtime?.healing.reportCorrupt(key),
-      vector: () => runtime?.progress.vectorEntries() ?? [],
+      vector: () => runtime?.storedVector ?? [],
       handover: () => runtime?.actors.encodeHandover(),
       briefing: () => runtime?.briefing,
     })
@@ -149,6 +149,11 @@ export class Runtime implements ReplicaContext {
     runtime.links.standings.start()
     runtime.links.dialAll()
     return runtime
+  }
+
+  get storedVector() {
+    const entries = this.progress.vectorEntries()
+    return entries.length === 0 && this.links.standings.hasBeenFilled ? FILLED_WITH_NOTHING : entries
   }
 
   addPeer(region: string, url: string | null): void {

@@ -12,3 +12,7 @@ it.each(worldSeeds(100))(
     }
   },
 )
+
+it('[HEALTH-2] an empty shard of a filled region does not wait for a stalled peer after a crash', async () => {
+  expect((await runPeers(144)).violations).toEqual([])
+})

@@ -39,6 +39,12 @@ export interface ShardStart {
   readonly siblings: readonly Briefing[]
 }
 
+/**
+ * Progress on a peer's feed shows that a store has been filled. One whose peers had no commit for it stores this vector
+ * instead, so that it is not taken for a new store after a crash.
+ */
+export const FILLED_WITH_NOTHING = [{ feed: '0'.repeat(32), through: 0 }]
+
 const COLD_START: ShardStart = { phase: 'starting', past: 'empty', isHandover: false, siblings: [] }
 
 export const encodeBriefing = (briefing: Briefing): string => JSON.stringify([VERSION, briefing])
@@ -56,7 +62,7 @@ export const firstBriefing = (store: RecordStore, peers: readonly string[], star
     const levelWith = left.levelWith.filter((peer) => peers.includes(peer))
     return { ...left, levelWith, phase: phaseWithPeers(left, peers) }
   }
-  const wasFilled = store.recovered.progress.vector.some(({ through }) => through > 0)
+  const wasFilled = store.recovered.progress.vector.length > 0
   const ownPast = wasFilled ? 'filled' : store.index.size > 0 ? 'unfilled' : 'empty'
   const isAbsentIn = (peer: string, { standings }: Briefing) =>
     standings.some(([name, standing]) => name === peer && absentFrom(standing) <= 0)

@@ -48,7 +48,7 @@ export class ReplicationProgress {
     this.#context = context
     this.#ownFeed = context.store.actor
     this.#maxFeeds = context.settings.limits.maxVectorFeeds
-    for (const { feed, through } of context.store.recovered.progress.vector) this.#vector.set(feed, through)
+    for (const { feed, through } of context.store.recovered.progress.vector) raiseEntry(this.#vector, feed, through)
   }
 
   get vector(): Vector {

@@ -89,7 +89,9 @@ export class Standings {
     this.#levelWith = new Set(briefing.levelWith)
     this.#ranAt = { wall: Infinity, monotonic: now }
     this.#wokeAt = now
-    this.#knownFeeds = new Set(store.recovered.progress.vector.map(({ feed }) => feed))
+    this.#knownFeeds = new Set(
+      store.recovered.progress.vector.flatMap(({ feed, through }) => (through > 0 ? feed : [])),
+    )
     const standings = new Map(briefing.standings)
     for (const region of settings.peers.keys()) {
       const peer = this.#addState(region, standings.get(region))
@@ -189,12 +191,12 @@ export class Standings {
   #waitEndOf(peer: PeerState): number {
     const { peerWaitMs } = this.#context.settings
     // Without any session, the shard would log out every user of a peer that evidently runs.
-    if (this.#past === 'empty' && !this.#hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
+    if (this.#past === 'empty' && !this.hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
     return peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.standing) : this.#wokeAt + peerWaitMs
   }
 
   /** True once the shard has had the sessions of a peer, or has seen that no peer has any. */
-  get #hasBeenFilled(): boolean {
+  get hasBeenFilled(): boolean {
     const { size } = this.#levelWith
     return this.#past === 'filled' || (size > 0 && (this.#context.store.index.size > 0 || size >= this.#peers.size))
   }
@@ -271,7 +273,7 @@ export class Standings {
     if (link.heartbeat.rttMs !== undefined) this.#changeStanding(peer, { name: 'answered' })
     // If neither of two regions has been filled, only the one with fewer commits waits. Otherwise, both would.
     const hasMore = !link.hasCaughtUp && link.peerHead.target! > peer.ownHeadAtFirstLink!
-    if (hasMore && !this.#hasBeenFilled) this.#changePhase({ name: 'announced', peer: peer.region })
+    if (hasMore && !this.hasBeenFilled) this.#changePhase({ name: 'announced', peer: peer.region })
     this.onProgress()
   }
 
@@ -281,6 +283,8 @@ export class Standings {
       const { link, announcement, received, region } = peer
       if (announcement?.hasCaughtUp) {
         peer.announcement = undefined
+        // The stored progress also says whether the shard has been filled.
+        if (!this.#levelWith.has(region)) this.#context.store.scheduleProgressEntry()
         this.#levelWith.add(region)
         if (announcement === link?.peerHead) this.#changeStanding(peer, { name: 'reached' })
         this.#changePhase({ name: 'reached', peer: region })
