@@ -27,8 +27,8 @@ export interface RegionHost {
   readonly isCommand?: boolean
   /** Set for a command that runs the shards in place of an app. */
   readonly visit?: Visit
-  /** Logs that the region starts empty, and faults that have no listener. Default: a line on standard error. */
-  readonly notice?: (text: string) => void
+  /** Logs that the region starts empty, and its warnings, with their codes. Default: a line on standard error. */
+  readonly notice?: (text: string, code?: string) => void
   /** Called for each shard that this process opens. */
   readonly shardHost?: (shard: number, storage: SharedStorage, failed: (error: unknown) => void) => ShardHost
   /** True if the host logs the event `move`. Default: the region prints the main steps. */

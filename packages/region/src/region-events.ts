@@ -8,7 +8,7 @@ import {
   quoted,
   warnOnce,
 } from '@sojourn/core/internal'
-import { EVENT_NAMES, type Replica, type ReplicaEvents } from '@sojourn/replica'
+import { EVENT_NAMES, type Replica, type ReplicaEvents, UNSENT_LOGOUTS } from '@sojourn/replica'
 import { type MoveStatus, moveText } from '@sojourn/wire'
 import { joinStatuses } from './admin/joined-status.js'
 import type { RegionHost } from './host.js'
@@ -101,7 +101,13 @@ export class RegionEvents {
 
   #print(code: string, message: string): void {
     const { notice = (text) => printWarning(code, text) } = this.#host
-    notice(`region ${quoted(this.#settings.region)}: ${message}`)
+    notice(`region ${quoted(this.#settings.region)}: ${message}`, code)
+  }
+
+  /** Warns if any of the replicas that have closed with this process had logouts that no peer has confirmed. */
+  warnOfUnsentLogouts(closed: readonly Replica[]): void {
+    if (!this.#host.isCommand && closed.some(({ hasUnsentLogouts }) => hasUnsentLogouts))
+      this.#print('SOJOURN_UNSENT_LOGOUTS', UNSENT_LOGOUTS)
   }
 
   close(): void {

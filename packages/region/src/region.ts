@@ -260,8 +260,11 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     // This timer keeps the process alive during the handover, because its connections to the others do not.
     const keepAlive = this.#settings.clock.after(OPEN_TIMEOUT_MS, () => {})
     keepAlive.hold()
+    // A region that failed to open has no shards to ask for.
+    const replicas = this.#healthCheck ? [...this.replicas.values()] : []
     try {
       await this.#placement.close()
+      this.#events.warnOfUnsentLogouts(replicas)
     } finally {
       keepAlive.cancel()
       for (const onClose of this.probes.onClose) onClose()

@@ -100,6 +100,8 @@ export type { LinkChange } from './peering/connecting/link-history.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/connecting/websocket.js'
 /** @internal */
 export { SendWindows } from './peering/sending/send-window.js'
+/** @internal */
+export { UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
 export { isRefusal, isWrongAnswer } from './peering/standing/standings.js'
 export { Replica } from './replica.js'
 /** @internal */

@@ -326,6 +326,11 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     for (const subject of await this.recent.subjects()) subjects.scheduleCheck(logins.hashOf(subject))
   }
 
+  /** @internal True after `close` if no peer has confirmed some logouts. */
+  get hasUnsentLogouts(): boolean {
+    return this.#runtime.hasUnsentLogouts
+  }
+
   /** @internal For moves, and for reading durable events. */
   get runtime(): Runtime {
     return this.#checkedRuntime()

@@ -3,7 +3,7 @@
  * outbox, the reaper and so on), routes notifications between them, and closes them in order. `Replica` is the public
  * API on top of it.
  */
-import { isSojournError, SojournError } from '@sojourn/core/internal'
+import { isSojournError, quoted, SojournError, warnOnce } from '@sojourn/core/internal'
 import { type Commit, RecordStore, Rekey } from '@sojourn/store'
 import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
@@ -22,6 +22,7 @@ import { Succession } from './peering/connecting/succession.js'
 import { Links } from './peering/links.js'
 import { Intake } from './peering/receiving/intake.js'
 import { Backlogs } from './peering/sending/backlogs.js'
+import { hasUnsentLogouts, UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
 import { ReplicationProgress } from './peering/standing/replication-progress.js'
 import { Reaper } from './reaper.js'
 import { endAutomatically } from './subjects/automatic-ends.js'
@@ -64,6 +65,10 @@ export class Runtime implements ReplicaContext {
   /** The peers whose link was refused because of clock skew. */
   readonly #skewedPeers = new Set<string>()
   #isClosing = false
+  /** Set by {@link close}: true if no peer has confirmed some logouts. */
+  hasUnsentLogouts = false
+  /** False for a shard, whose region prints one warning for all, and for a replica that failed to open. */
+  #warnsAtClose = false
   /** Set when another process has taken over the store. This replica must then answer neither calls nor peers. */
   fenced: SojournError | undefined
 
@@ -135,6 +140,7 @@ export class Runtime implements ReplicaContext {
       await runtime.close()
       throw error
     }
+    runtime.#warnsAtClose = !isShard
     runtime.#reportRecovery()
     runtime.healing.confirmLater()
     runtime.reaper.start()
@@ -252,6 +258,13 @@ export class Runtime implements ReplicaContext {
     if (!this.#isClosing) this.events.emit('link', change)
   }
 
+  #checkLogouts(): void {
+    const { region } = this.settings
+    this.hasUnsentLogouts = hasUnsentLogouts(this, this.backlogs)
+    if (this.hasUnsentLogouts && this.#warnsAtClose)
+      warnOnce(`SOJOURN_UNSENT_LOGOUTS: ${region}`, `region ${quoted(region)}: ${UNSENT_LOGOUTS}`)
+  }
+
   async close(): Promise<void> {
     this.#isClosing = true
     this.healing.close()
@@ -263,6 +276,7 @@ export class Runtime implements ReplicaContext {
     await this.links.flush()
     await this.outbox.close()
     await this.links.close()
+    this.#checkLogouts()
     this.writes.close()
     await this.rekey?.close()
     await this.store.close()

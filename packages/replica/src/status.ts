@@ -3,8 +3,7 @@ import type { LinkStatus, ReplicaStatus } from '@sojourn/wire'
 import { newTotals } from './context.js'
 import type { Runtime } from './runtime.js'
 
-const DOWN_LINK = {
-  state: 'down',
+const NO_LINK = {
   rtt: undefined,
   skew: 0,
   bufferedBytes: 0,
@@ -57,7 +56,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
     const history = links.historyOf(region)
-    const status = link?.status ?? { ...DOWN_LINK, ...unackedBy(runtime, region) }
+    const status = link?.status ?? statusWithoutLink(runtime, region)
     return { ...status, behind: status.unacked, ...history, ...links.standings.statusOf(region) }
   }
   return {
@@ -89,14 +88,16 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
   }
 }
 
-/** Describes the commits that a region without a link has not acknowledged. */
-const unackedBy = ({ store, writes, backlogs }: Runtime, region: string) => {
+/** Describes a peer without a link, and the commits that it has not acknowledged. */
+const statusWithoutLink = ({ store, writes, backlogs, links }: Runtime, region: string) => {
   const backlog = backlogs.of(region)
   const acked = Math.min(store.committed, writes.ackedBy(region))
-  // A peer that has not linked since the start had at least the commits that the journal did not keep for it.
-  const peerHasThrough = backlog.feed === undefined ? store.feedLog.start : acked
+  const peerHasThrough = backlogs.heldBy(region)
   const endsHeld = Math.max(acked, backlog.endsStoredThrough)
+  const via = links.relayOf(region)
   return {
+    ...NO_LINK,
+    ...(via === undefined ? { state: 'down' as const } : { state: 'relayed' as const, via }),
     unacked: store.committed - acked,
     unackedBytes: backlog.bytesAfter(peerHasThrough),
     lag: backlog.lagAfter(peerHasThrough),

@@ -3,7 +3,7 @@ import type { Clock, ErrorCode, StorageEngine } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import type { OwnShards } from '@sojourn/region/admin'
 import { reportingLevelEngine } from '@sojourn/store'
-import { type MoveStatus, moveText } from '@sojourn/wire'
+import { isLinkOpen, type MoveStatus, moveText } from '@sojourn/wire'
 import type { Logger } from './log.js'
 import { LogThrottle } from './log-throttle.js'
 
@@ -48,7 +48,7 @@ export const logReplica = (
   }
   /** Each shard has its own link to a peer. The region's status combines them, and reports the worst state. */
   const logCombinedStates = (): void => {
-    for (const [peer, { state }] of Object.entries(replica.status().links)) if (state !== 'down') logMove(peer, state)
+    for (const [peer, link] of Object.entries(replica.status().links)) if (isLinkOpen(link)) logMove(peer, link.state)
   }
   replica.on('link', ({ region: peer, state, code, reason, why }) => {
     const body = { peer, code, reason, why }

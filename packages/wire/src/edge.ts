@@ -2,8 +2,10 @@
 
 export * from './admin/call-rates.js'
 export * from './admin/ends.js'
+export * from './admin/link-states.js'
 export * from './admin/move-text.js'
 export * from './admin/pasted-id.js'
+export * from './admin/verify-text.js'
 export * from './client/json-calls.js'
 export * from './client/json-versions.js'
 export { toTwoCopies } from './client/two-copies.js'

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, systemClock } from '@sojourn/core/internal'
 import { type Fault, openReplica, type Replica, type ReplicaOptions, type StoredSession } from '@sojourn/replica'
+import { isLinkOpen } from '@sojourn/wire'
 import { until } from '../until.js'
 import { door } from './entry-point.js'
 
@@ -111,7 +112,7 @@ export const linkRegions = async <const N extends string>(
     if (!replica) throw new Error(`${name} is not open`)
     return replica
   }
-  const stateOf = (a: N, b: N) => open.get(a)?.status().links[b]?.state ?? 'down'
+  const hasLink = (a: N, b: N) => isLinkOpen(open.get(a)?.status().links[b] ?? { state: 'down' })
 
   const start = async (name: N, more: Partial<ReplicaOptions> = {}): Promise<Replica> => {
     const others = names.filter((other) => other !== name)
@@ -146,7 +147,7 @@ export const linkRegions = async <const N extends string>(
     wires.opened?.(name)
     await replica?.close()
   }
-  const isDown = (a: N, b: N) => stateOf(a, b) === 'down' && stateOf(b, a) === 'down'
+  const isDown = (a: N, b: N) => !hasLink(a, b) && !hasLink(b, a)
   const cutPairs = async (which: readonly (readonly [N, N])[]) => {
     for (const [a, b] of which) wires.cut(a, b)
     await until(() => which.every(([a, b]) => isDown(a, b)), 'the cut links to be seen as down')

@@ -22,6 +22,8 @@ export interface Running {
   readonly region: Region
   readonly options: Partial<RegionOptions>
   readonly faults: string[]
+  /** The warnings that the process has printed. */
+  readonly notices: readonly string[]
 }
 
 /** An operation that changes a storage. */
@@ -105,8 +107,9 @@ export class MovingWorld {
     const processes = { ...options.processes, host: name, port: 7_300 }
     const listen = options.peers && { listen: { host: name, port: LINK_PORT } }
     const given = { region: name.split('-')[0]!, location: '', ...options, ...listen, processes, ports }
-    const region = await hostRegion(given, { isCommand, reportsMoves: true, notice() {} })
-    const running = { name, host, region, options, faults: [] as string[] }
+    const notices: string[] = []
+    const region = await hostRegion(given, { isCommand, reportsMoves: true, notice: (text) => notices.push(text) })
+    const running = { name, host, region, options, notices, faults: [] as string[] }
     region.on('fault', ({ code, message }) => running.faults.push(`${code}: ${message}`))
     if (host.isAlive()) this.running.add(running)
     return running

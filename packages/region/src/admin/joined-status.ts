@@ -1,7 +1,7 @@
 /** Merges the statuses of several shards into one, so that status pages and metrics can treat them as one replica. */
 import { DEFAULT_LIMITS } from '@sojourn/core/internal'
 import { emptyStatus } from '@sojourn/replica'
-import type { LinkStatus, ReplicaStatus } from '@sojourn/wire'
+import { conditionOf, type LinkStatus, type ReplicaStatus } from '@sojourn/wire'
 
 /** How the values of a field merge, if they do not add up. `*` stands for any key, such as the name of a peer. */
 type Rule = ((values: never[]) => unknown) | { readonly [field: string]: Rule }
@@ -27,7 +27,7 @@ const farthestFromZero = (numbers: readonly number[]): number =>
   numbers.reduce((farthest, number) => (Math.abs(number) > Math.abs(farthest) ? number : farthest), 0)
 
 const LINK_RULE: Rule = {
-  state: (states: string[]) => ['down', 'lagging', 'live'].find((state) => states.includes(state)),
+  state: (states: string[]) => ['down', 'relayed', 'lagging', 'live'].find((state) => states.includes(state)),
   standing: (standings: string[]) => ['behind', 'alone', 'level'].find((standing) => standings.includes(standing)),
   isAwaited: some,
   lag: max,
@@ -42,7 +42,18 @@ const LINK_RULE: Rule = {
 const joinLinks = (links: readonly LinkStatus[]): LinkStatus => {
   const newest = links.reduce((last, link) => ((link.lastError?.at ?? 0) > (last.lastError?.at ?? 0) ? link : last))
   const unknown = links.some(({ toReceive }) => toReceive === undefined) && { toReceive: undefined, held: undefined }
-  return { ...addUp(links, LINK_RULE), ...unknown, lastError: newest.lastError, nextTryAt: newest.nextTryAt }
+  const conditions = links.map(conditionOf)
+  // Neither a relayed shard nor one that catches up may hide a shard whose link is dead.
+  const down = conditions.includes('down') && { via: undefined }
+  const stalled = conditions.includes('stalled') && { standing: 'alone' as const }
+  return {
+    ...addUp(links, LINK_RULE),
+    ...unknown,
+    ...down,
+    ...stalled,
+    lastError: newest.lastError,
+    nextTryAt: newest.nextTryAt,
+  }
 }
 
 /** Keeps the JSON pointers with the most conflicts. */

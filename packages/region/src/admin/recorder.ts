@@ -1,6 +1,6 @@
 /** Samples this process's meter every second, so that the console can show recent activity without Prometheus. */
 import { availableMemory, type Timer } from '@sojourn/core/internal'
-import type { Activity, ActivitySample } from '@sojourn/wire'
+import { type Activity, type ActivitySample, shownLagOf } from '@sojourn/wire'
 import { addUp, max } from './joined-status.js'
 import type { Meter } from './meter.js'
 import { directoryOf, diskUsage, processName } from './resources.js'
@@ -89,7 +89,9 @@ export class ActivityRecorder {
       at,
       calls: addUp([this.#options.takeCommands?.() ?? {}, ...calls]),
       lag: Object.fromEntries(
-        Object.entries(ownShards.status().links).map(([peer, { lag }]) => [peer, Math.round(lag)]),
+        Object.entries(ownShards.status().links).flatMap(([peer, link]) =>
+          shownLagOf(link) === undefined ? [] : [[peer, Math.round(link.lag)]],
+        ),
       ),
       created: increaseOfSessions('created'),
       ended: increaseOfSessions('ended'),

@@ -1,5 +1,5 @@
 /** Defines the report that each process gives about itself, and merges these reports into the region's status. */
-import { type Activity, type AdminStatus, connectionsOf } from '@sojourn/wire'
+import { type Activity, type AdminStatus, connectionsOf, withRelayedAs } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { joinStatuses } from './joined-status.js'
 import { processName } from './resources.js'
@@ -20,7 +20,7 @@ export type ProcessCalls = {
 }
 
 export const reportOf = ({ replicas }: Region, status: AdminStatus): ProcessReport => ({
-  status,
+  status: { ...status, replica: withRelayedAs('down', status.replica) },
   host: processName(),
   shards: [...replicas.keys()],
 })
@@ -32,7 +32,7 @@ export const regionStatus = (
   shardCount: number,
 ): AdminStatus => {
   const shards = shardCount > 1 ? shardCount : undefined
-  if (reports.size === 1) return { ...ownStatus, shards }
+  if (reports.size === 1) return { ...ownStatus, replica: withRelayedAs('down', ownStatus.replica), shards }
   const replica = joinStatuses(
     ownStatus.region,
     [...reports.values()].flatMap(({ status, shards }) => (shards.length > 0 ? [status.replica] : [])),

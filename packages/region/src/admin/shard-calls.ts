@@ -1,7 +1,7 @@
 /** The operator calls that each shard answers, such as status and repair. `whole-region.ts` routes them to it. */
 import type { EventKind } from '@sojourn/core/internal'
 import type { EventPage, Replica, ReplicaStatus } from '@sojourn/replica'
-import { DIGEST_SLICES, type EventPosition, type RecentSession } from '@sojourn/wire'
+import { DIGEST_SLICES, type EventPosition, type RecentSession, withRelayedAs } from '@sojourn/wire'
 import { needsRekey } from '../status.js'
 
 /** A shard's number, and the total number of shards. */
@@ -54,7 +54,7 @@ const latestSessions = async (
 
 /** Arguments and results are sent as JSON. */
 export const SHARD_CALLS = {
-  status: async (replica: Replica): Promise<ReplicaStatus> => replica.status(),
+  status: async (replica: Replica): Promise<ReplicaStatus> => withRelayedAs('down', replica.status()),
   digests: async (replica: Replica, { shard, shards }: ShardIdentity, asOf: number): Promise<SliceDigest[]> => {
     const digests: SliceDigest[] = []
     for (let slice = 0; slice < DIGEST_SLICES; slice++)

@@ -1,11 +1,15 @@
 /**
- * Tells an app's operator about a link that stays down or behind. A region keeps serving then, so nothing else would
- * show it. Each such period is printed once, after a minute, and so is its end.
+ * Tells an app's operator about a link that is refused, or stays down or behind. A region keeps serving then, so nothing
+ * else would show it. Each such period is printed once, after a minute, and so is its end. A refusal does not end by
+ * itself, so it is printed earlier, and once for each cause.
  */
 import { type Clock, quoted, Task } from '@sojourn/core/internal'
-import type { LinkStatus } from '@sojourn/wire'
+import { isRefusal, isWrongAnswer } from '@sojourn/replica'
+import { conditionOf, conditionText, isKeepingUp, isLinkOpen, type LinkFailure, type LinkStatus } from '@sojourn/wire'
 
 const NOTICE_AFTER_MS = 60_000
+/** A peer that restarts with new options refuses links for a moment, which is not worth a notice. */
+const REFUSAL_AFTER_MS = 10_000
 const CHECK_INTERVAL_MS = 5_000
 
 export interface LinkNoticeOptions {
@@ -15,11 +19,18 @@ export interface LinkNoticeOptions {
   readonly print: (text: string) => void
 }
 
+/** A period in which a link needs attention. */
+interface Trouble {
+  /** Its beginning (monotonic). */
+  readonly since: number
+  /** The notices so far: the reason of each refusal, and `delay` for the notice after a minute. */
+  readonly printed: Set<string>
+}
+
 export class LinkNotices {
   readonly #options: LinkNoticeOptions
   readonly #task: Task
-  /** The peers whose link is not live, and since when (monotonic). */
-  readonly #troubles = new Map<string, { readonly since: number; isPrinted: boolean }>()
+  readonly #troubles = new Map<string, Trouble>()
 
   constructor(options: LinkNoticeOptions) {
     this.#options = options
@@ -31,26 +42,46 @@ export class LinkNotices {
     if (this.#task.timer === undefined) this.#task.after(CHECK_INTERVAL_MS, () => this.#check())
   }
 
-  /** Prints a notice for each link that has been in trouble for a minute, or that has recovered after such a notice. */
   #check(): void {
-    const { clock, print } = this.#options
     const links = this.#options.links()
-    const now = clock.monotonic()
     for (const peer of this.#troubles.keys()) if (!Object.hasOwn(links, peer)) this.#troubles.delete(peer)
-    for (const [peer, link] of Object.entries(links)) {
-      const trouble = this.#troubles.get(peer) ?? { since: now - CHECK_INTERVAL_MS, isPrinted: false }
-      const seconds = Math.round((now - trouble.since) / 1_000)
-      if (link.state === 'live') {
-        this.#troubles.delete(peer)
-        if (trouble.isPrinted) print(`the link to ${quoted(peer)} is level again, after ${seconds} s`)
-        continue
-      }
-      this.#troubles.set(peer, trouble)
-      if (trouble.isPrinted || now - trouble.since < NOTICE_AFTER_MS) continue
-      trouble.isPrinted = true
-      print(`the link to ${quoted(peer)} has been down or behind for ${seconds} s. ${describe(link)}`)
+    for (const [peer, link] of Object.entries(links)) this.#checkLink(peer, link)
+    // No event reports the end of a relay, or the stall of a catch-up.
+    const mayChange = (link: LinkStatus) => conditionOf(link) !== 'live' || link.standing === 'behind'
+    if (Object.values(links).some(mayChange)) this.watch()
+  }
+
+  /** Prints a notice if a link has been in trouble for long enough, or has recovered after such a notice. */
+  #checkLink(peer: string, link: LinkStatus): void {
+    const { clock, print } = this.#options
+    const now = clock.monotonic()
+    const trouble = this.#troubles.get(peer) ?? { since: now - CHECK_INTERVAL_MS, printed: new Set() }
+    const lastedMs = now - trouble.since
+    const lasted = `${Math.round(lastedMs / 1_000)} s`
+    const refusal = this.#refusalOf(link)
+    const subject = `the link to ${quoted(peer)}`
+    if (isKeepingUp(link) && refusal === undefined) {
+      this.#troubles.delete(peer)
+      if (trouble.printed.size > 0) print(`${subject} has recovered after ${lasted}, and is ${conditionText(link)}`)
+      return
     }
-    if (this.#troubles.size > 0) this.watch()
+    this.#troubles.set(peer, trouble)
+    const printOnce = (kind: string, text: string) => {
+      if (!trouble.printed.has(kind)) print(`${subject} ${text}`)
+      trouble.printed.add(kind)
+    }
+    if (refusal && lastedMs >= REFUSAL_AFTER_MS) printOnce(refusal.reason, describeRefusal(refusal, link))
+    if (!isKeepingUp(link) && lastedMs >= NOTICE_AFTER_MS)
+      printOnce('delay', `has been down or behind for ${lasted}. ${describe(link)}`)
+  }
+
+  /** Returns the failure of a link whose peer answers, but does not link. */
+  #refusalOf(link: LinkStatus): LinkFailure | undefined {
+    const { lastError } = link
+    if (lastError === undefined || isLinkOpen(link)) return undefined
+    // If neither side dials any more, the last failure stays in the status for good.
+    if (link.state === 'relayed' && this.#options.clock.now() - lastError.at > NOTICE_AFTER_MS) return undefined
+    return [isRefusal, isWrongAnswer].some((matches) => matches(lastError)) ? lastError : undefined
   }
 
   close(): void {
@@ -58,12 +89,28 @@ export class LinkNotices {
   }
 }
 
+/** Names the cause of a refusal, and its consequence. */
+const describeRefusal = (failure: LinkFailure, { via }: LinkStatus): string => {
+  const { code } = failure
+  // The other side chooses this text, so it may contain control characters.
+  const why = failure.why.replace(`${code}: `, '').replace(/\p{C}/gu, '?')
+  const cause = isWrongAnswer(failure)
+    ? `its address answers, but not with a WebSocket (${why}). Check the address. A proxy must allow this region, and pass on the headers Upgrade and Connection`
+    : `${code}: ${why}`
+  return `is refused: ${cause}. ${via === undefined ? 'Logouts do not cross it' : `Writes are relayed through ${via} meanwhile`}`
+}
+
 /** Says how much waits on a link, and what the operator can do. */
-const describe = ({ state, lastError, unackedBytes = 0, toReceiveBytes = 0 }: LinkStatus): string => {
+const describe = (link: LinkStatus): string => {
+  const { via, lastError, unackedBytes = 0, toReceiveBytes = 0 } = link
+  const condition = conditionOf(link)
   const megabytes = (bytes: number) => `${(bytes / 1e6).toFixed(1)} MB`
   const toSend = `${megabytes(unackedBytes)} wait to be sent`
   const cause = lastError === undefined ? 'the peer has not dialed' : lastError.reason
-  return state === 'down'
-    ? `It is down (${cause}), and ${toSend}. Logouts do not cross it. Run \`sojourn status\``
-    : `${toSend}, and ${megabytes(toReceiveBytes)} to be received. Logouts go first. If these do not fall, the link needs more bandwidth`
+  if (condition === 'down')
+    return `It is down (${cause}), and ${toSend}. Logouts do not cross it. Run \`sojourn status\``
+  if (condition === 'stalled')
+    return "It is stalled: it is open, but its catch-up makes no progress. Check the peer's storage, and whether the network drops large packets"
+  if (via !== undefined) return `It is ${conditionText(link)}, and ${toSend}. Check the links of ${via}`
+  return `${toSend}, and ${megabytes(toReceiveBytes)} to be received. Logouts go first. If these do not fall, the link needs more bandwidth`
 }

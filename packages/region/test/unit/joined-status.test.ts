@@ -1,4 +1,5 @@
 /** The status of a region, merged from those of its shards. */
+import { conditionOf, type LinkStatus } from '@sojourn/wire'
 import { expect, test } from 'vitest'
 import { endedSessionsOf, joinStatuses } from '../../src/admin/joined-status.js'
 
@@ -7,4 +8,14 @@ test("[MOVE-6] the merged status counts a subject's cutoff once, although every 
   const processes = [joinStatuses('eu', [shard(1), shard(2), shard(0)]), joinStatuses('eu', [shard(3), shard(14)])]
   expect(processes.map(endedSessionsOf)).toEqual([3, 17])
   expect(joinStatuses('eu', processes)).toMatchObject({ tombstones: 24, cutoffs: 4 })
+})
+
+test.each([
+  ['relayed', { state: 'live' }, { state: 'relayed', via: 'ap' }],
+  ['relayed', { state: 'live' }, { state: 'down', via: 'ap' }],
+  ['down', { state: 'relayed', via: 'ap' }, { state: 'down' }],
+  ['stalled', { state: 'lagging', standing: 'behind' }, { state: 'lagging', standing: 'alone' }],
+])('[REPORT-1] the merged link is %s if its shards report %o and %o', (condition, ...links) => {
+  const shards = links.map((us) => ({ ...joinStatuses('eu', []), links: { us: us as LinkStatus } }))
+  expect(conditionOf(joinStatuses('eu', shards).links.us!)).toBe(condition)
 })

@@ -5,9 +5,14 @@ import { expect, it } from 'vitest'
 import { WorldTime } from '../../../sim/src/machine/time.js'
 import { LinkNotices } from '../../src/links/link-notices.js'
 
-it('[LINK-3] a link that is down or behind for a minute is printed once, and so is its recovery', async () => {
+/** Returns a function that keeps a link in a state for some time, and returns the notices of that time. */
+const watchLink = () => {
   const time = new WorldTime()
-  const clock = { monotonic: () => time.now, after: (ms: number, run: () => void) => time.schedule(ms, run) } as Clock
+  const clock = {
+    now: () => time.now,
+    monotonic: () => time.now,
+    after: (ms: number, run: () => void) => time.schedule(ms, run),
+  } as Clock
   const printed: string[] = []
   let link: Partial<LinkStatus> = {}
   const notices = new LinkNotices({
@@ -15,12 +20,16 @@ it('[LINK-3] a link that is down or behind for a minute is printed once, and so 
     links: () => ({ us: link as LinkStatus }),
     print: (text) => printed.push(text),
   })
-  const stay = async (status: Partial<LinkStatus>, seconds: number) => {
+  return async (status: Partial<LinkStatus>, seconds: number, { hasEvent = true } = {}) => {
     link = status
-    notices.watch()
+    if (hasEvent) notices.watch()
     await time.advance(seconds * 1_000)
     return printed.splice(0)
   }
+}
+
+it('[LINK-3] a link that is down or behind for a minute is printed once, and so is its recovery', async () => {
+  const stay = watchLink()
   expect(await stay({ state: 'down' }, 50)).toEqual([])
   expect(await stay({ state: 'live' }, 600)).toEqual([])
   expect(await stay({ state: 'down' }, 40)).toEqual([])
@@ -28,5 +37,40 @@ it('[LINK-3] a link that is down or behind for a minute is printed once, and so 
     expect.stringContaining('"us" has been down or behind for 60 s. 2.5 MB wait to be sent'),
   ])
   expect(await stay({ state: 'down' }, 600)).toEqual([])
-  expect(await stay({ state: 'live' }, 600)).toEqual([expect.stringContaining('"us" is level again, after 124')])
+  expect(await stay({ state: 'live' }, 600)).toEqual([expect.stringContaining('"us" has recovered after 124')])
 })
+
+const RELAYED = { state: 'relayed', via: 'ap', lag: 0 } as const
+
+it('[RELAY-1] a relayed peer causes no notice until the relay ends', async () => {
+  const stay = watchLink()
+  expect(await stay(RELAYED, 600)).toEqual([])
+  expect(await stay({ state: 'down' }, 70, { hasEvent: false })).toEqual([
+    expect.stringContaining('Logouts do not cross'),
+  ])
+  expect(await stay(RELAYED, 10, { hasEvent: false })).toEqual([expect.stringContaining('is relayed through ap')])
+})
+
+it('[REPORT-2] a catch-up that stalls is printed as stalled', async () => {
+  const stay = watchLink()
+  expect(await stay({ state: 'live', standing: 'behind' }, 10)).toEqual([])
+  expect(await stay({ state: 'live', standing: 'alone' }, 70, { hasEvent: false })).toEqual([
+    expect.stringContaining('It is stalled'),
+  ])
+})
+
+it.each([
+  ['LINK_TLS', 'LINK_TLS', 'certificate has\nexpired', 'is refused: LINK_TLS: certificate has?expired'],
+  ['LINK_UNREACHABLE', 'http-status', 'Unexpected server response: 403', 'A proxy must allow this region'],
+] as const)(
+  '[REPORT-2] a lasting refusal is printed once, also if the peer is relayed: %s',
+  async (code, reason, why, text) => {
+    const lastError = { code, reason, why, at: 0 }
+    for (const link of [{ state: 'down' } as const, RELAYED]) {
+      const stay = watchLink()
+      expect(await stay({ ...link, lastError }, 6)).toEqual([])
+      expect(await stay({ ...link, lastError }, 40)).toEqual([expect.stringContaining(text)])
+      expect(await stay({ state: 'live', lastError }, 10)).toEqual([expect.stringContaining('has recovered')])
+    }
+  },
+)

@@ -20,6 +20,7 @@ import { settleAcknowledgements } from './receiving/inbound.js'
 import { linksToPause } from './receiving/sources.js'
 import { StallDetector } from './receiving/stalls.js'
 import { FrameCache } from './sending/segments.js'
+import { relayOf } from './standing/relays.js'
 import { Standings } from './standing/standings.js'
 
 interface LinksContext extends LinkContext {
@@ -159,6 +160,17 @@ export class Links implements LinkHost<Link> {
 
   get(region: string): Link | undefined {
     return this.#links.get(region)
+  }
+
+  /** Returns the region that passes writes on between us and a peer without a link, if there is one. */
+  relayOf(region: string): string | undefined {
+    const linked = Array.from(this, ({ peer }) => peer)
+    return relayOf(region, linked, this.#context.progress)
+  }
+
+  /** True if a peer has no link, but a linked region has one to it. */
+  isRelayed(region: string): boolean {
+    return this.relayOf(region) !== undefined
   }
 
   /** The incoming connections that have not authenticated yet. */

@@ -8,7 +8,7 @@ const START = 1_800_000_000_000
 const SKEW = 5_000
 
 /** A new link on a connection that was opened earlier, and a heartbeat that the peer wrote then. */
-const clockAfterDelay = (waitedMs: number) => {
+const clockAfterDelay = (waitedMs: number, aheadMs = 0) => {
   const raw: Clock = {
     now: () => START + waitedMs,
     monotonic: () => 1_000_000 + waitedMs,
@@ -17,10 +17,10 @@ const clockAfterDelay = (waitedMs: number) => {
     endOfTurn: () => {},
   }
   const clock = new TrustedClock({ clock: raw, maxSkewMs: SKEW, isPeer: () => true, peerCount: () => 1 })
-  const settings = { heartbeatMs: 1_000, linkTimeoutMs: 5_000, maxClockSkewMs: SKEW }
+  const settings = { region: 'eu', heartbeatMs: 1_000, linkTimeoutMs: 5_000, maxClockSkewMs: SKEW }
   const pulse = new LinkHeartbeat({ settings, clock } as never, 'us', waitedMs)
   const first = { type: 'heartbeat', sentAt: 1, echo: 0, echoAge: 0, head: 0, sum: '', vector: [], linked: [] } as const
-  pulse.received({ ...first, clock: START, isClockSure: true })
+  pulse.received({ ...first, clock: START + aheadMs, isClockSure: true })
   return clock
 }
 
@@ -29,3 +29,16 @@ it('[CLOCK-1] a paused process does not distrust its clock because of a heartbea
   expect(clock.isTrusted).toBe(true)
   expect(clock.now()).toBe(clock.wall())
 })
+
+it.each([
+  [40, 8_020, '8.0 s ahead of'],
+  [40, -7_980, '8.0 s behind'],
+  [10_000, -8_000, 'at least 8.0 s behind'],
+])(
+  '[REPORT-1] a refusal names the whole skew and both regions, after a delay of %i ms and for %i ms',
+  (waitedMs, aheadMs, text) => {
+    expect(() => clockAfterDelay(waitedMs, aheadMs)).toThrow(
+      `the clock of "us" is ${text} "eu", and maxClockSkew is 5 s`,
+    )
+  },
+)

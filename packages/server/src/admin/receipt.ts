@@ -17,7 +17,7 @@ export interface ReceiptHost extends EventsHost {
 }
 
 interface Delivery extends Pick<AdminReceipt, 'regions'> {
-  /** True if a pending region is connected, so that waiting for it can succeed. */
+  /** True if a pending region is linked or relayed, so that waiting for it can succeed. */
   readonly isInFlight: boolean
 }
 
@@ -33,9 +33,9 @@ const pollDeliveries = async function* (
     // After a split, the new shards contain all earlier commits, so their heads become the target.
     if (current.size !== baseline.size) baseline = current
     const links = [...current].flatMap(([shard, { head, links }]) =>
-      Object.entries(links).map(([peer, { state, unacked, endsHeld = 0 }]) => ({
+      Object.entries(links).map(([peer, { state, via, unacked, endsHeld = 0 }]) => ({
         peer,
-        state,
+        isReachable: state !== 'down' || via !== undefined,
         // `head` is the shard's last commit, so `head - unacked` is the last one that the peer has acknowledged.
         // Behind a backlog, the ends arrive long before that.
         isHeld: Math.max(head - unacked, endsHeld) >= baseline.get(shard)!.head,
@@ -45,7 +45,7 @@ const pollDeliveries = async function* (
     const regions: Record<string, 'held' | 'pending'> = { [region]: 'held' }
     for (const { peer } of links) regions[peer] = 'held'
     for (const { peer } of pendingLinks) regions[peer] = 'pending'
-    yield { regions, isInFlight: pendingLinks.some(({ state }) => state !== 'down') }
+    yield { regions, isInFlight: pendingLinks.some(({ isReachable }) => isReachable) }
     if (pendingLinks.length === 0 || clock.monotonic() >= deadline) return
     await sleep(clock, POLL_MS)
   }

@@ -53,7 +53,7 @@ export const openServerRegion = async (
       engine: createLoggingEngine(log, clock),
       currentLocation: () => String(readLocation(config.settings) ?? location),
       tls: tls.links,
-      notice: (text) => log.info({}, text),
+      notice: (text, code) => (code === 'SOJOURN_UNSENT_LOGOUTS' ? log.warn({ code }, text) : log.info({}, text)),
       // The server itself keeps clients away from a restored region, and logs moves.
       awaitsRestored: true,
       reportsMoves: true,

@@ -227,12 +227,18 @@ export const ADMIN_ROUTES = {
     path: '/verify',
     request: strictStruct({ repair: maybe(flag), waitMs: maybe(wholeNumber(60_000)) }),
     answer: struct({
+      /** True if every record was proved to be the same in the regions that answered. */
       agree: flag,
+      /** False if a region did not answer, or if some records were neither proved equal nor found to differ. */
       complete: flag,
       records: record(wholeNumber()),
       differ: list(struct({ key: text(), versions: record(text()) })),
-      /** Records that differ because writes are in flight. */
+      /** The number of records that kept changing, and were never the same in all regions. */
       moving: wholeNumber(),
+      /** The keys of those records; undefined if there are none. */
+      movingKeys: maybe(list(text())),
+      /** The number of differing slices that were left out, because too many records differ; undefined if none. */
+      unexamined: maybe(wholeNumber()),
       /** The reason for each region that did not answer. */
       absent: record(text()),
     }),

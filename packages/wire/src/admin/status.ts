@@ -43,8 +43,13 @@ const linkFailure = struct({
 })
 
 const link = struct({
-  /** `live`: commits travel as they are made. `lagging`: one of the two sides is catching up. `down`: no link. */
-  state: oneOf('live', 'lagging', 'down'),
+  /**
+   * `live`: commits travel as they are made. `lagging`: one of the two sides is catching up. `relayed`: no link, but a
+   * third region passes the commits on. `down`: neither. The admin API reports `relayed` as `down` with `via`.
+   */
+  state: oneOf('live', 'lagging', 'relayed', 'down'),
+  /** The region through which the peer is relayed; undefined if it is not. */
+  via: maybe(text()),
   /**
    * `level`: it has what the peer had when the link opened. `behind`: not yet, so calls ask the peer first. `alone`: no
    * link for `links.timeout`. Undefined for earlier versions.

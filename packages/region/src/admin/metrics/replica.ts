@@ -1,6 +1,6 @@
 /** Registers the metrics that come from this process's shards: sessions, memory, replication, links and event sinks. */
 import { CONNECTION_FAULTS, END_REASONS } from '@sojourn/core/internal'
-import type { LinkStatus, SinkStatus } from '@sojourn/wire'
+import { conditionOf, isLinkOpen, type LinkCondition, type LinkStatus, type SinkStatus } from '@sojourn/wire'
 import { endedSessionsOf } from '../joined-status.js'
 import type { OwnShards } from '../own-shards.js'
 import { type Aggregator, byLabel, type Instruments } from './instruments.js'
@@ -147,7 +147,6 @@ const LINK_GAUGES = [
     'max',
   ],
   ['rtt', 'sojourn_link_rtt_seconds', 'Round-trip time of a link, in seconds', 'max'],
-  ['skew', 'sojourn_link_clock_skew_seconds', 'Seconds that the clock of a peer is ahead', 'average'],
   ['bufferedBytes', 'sojourn_link_buffered_bytes', 'Bytes that wait for the socket of a link', 'sum'],
 ] as const
 
@@ -159,8 +158,27 @@ export const addLinkMetrics = (instruments: Instruments, ownShards: OwnShards): 
     read: (link: LinkStatus) => number | undefined,
     aggregator?: Aggregator,
   ) => instruments.gauge(name, help, byLabel('peer', links, read), aggregator)
-  peerGauge('sojourn_link_up', '1 if the peer is linked, else 0', ({ state }) => (state === 'down' ? 0 : 1), 'min')
-  peerGauge('sojourn_link_live', '1 if the link is in step, else 0', ({ state }) => (state === 'live' ? 1 : 0), 'min')
+  const isIn = (condition: LinkCondition) => (link: LinkStatus) => Number(conditionOf(link) === condition)
+  peerGauge(
+    'sojourn_link_up',
+    '1 if the peer is linked or relayed, else 0',
+    ({ state }) => Number(state !== 'down'),
+    'min',
+  )
+  peerGauge('sojourn_link_live', '1 if the link is live, else 0', isIn('live'), 'min')
+  peerGauge(
+    'sojourn_link_relayed',
+    '1 if a third region relays the peer, else 0',
+    ({ state }) => Number(state === 'relayed'),
+    'max',
+  )
+  peerGauge('sojourn_link_stalled', '1 if a catch-up makes no progress, else 0', isIn('stalled'), 'max')
+  peerGauge(
+    'sojourn_link_clock_skew_seconds',
+    'Seconds that the clock of a linked peer is ahead',
+    (link) => (isLinkOpen(link) ? link.skew / 1_000 : undefined),
+    'average',
+  )
   for (const [field, name, help, aggregator] of LINK_GAUGES) {
     const unit = name.endsWith('_seconds') ? 1_000 : 1
     peerGauge(name, help, (link) => link[field] && link[field] / unit, aggregator)

@@ -3,13 +3,17 @@
  * between the two clocks. As in NTP, each heartbeat carries its send time (`sentAt`), echoes that of the last one
  * received (`echo`), and says how long ago that arrived (`echoAge`). All three are monotonic microseconds.
  */
-import { SojournError } from '@sojourn/core/internal'
+import { quoted, SojournError } from '@sojourn/core/internal'
 import type { Heartbeat } from '@sojourn/wire'
 import type { ClockReport } from '../../agreement/trusted-clock.js'
 import type { ReplicaContext } from '../../context.js'
 
 /** Clocks are reported in whole milliseconds. */
 const SKEW_STEP_MS = 1
+/** An older reading of a clock gives only a lower bound of the skew. */
+const MAX_EXACT_AGE_MS = 1_000
+
+const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
 
 export class LinkHeartbeat {
   readonly #context: ReplicaContext
@@ -113,9 +117,16 @@ export class LinkHeartbeat {
     const isContradicted = this.#skew.ms < aheadMs - SKEW_STEP_MS || this.#skew.ms > aheadMs + ageMs + SKEW_STEP_MS
     if (ageMs <= this.#skew.ageMs || isContradicted) this.#skew = { ms: aheadMs + ageMs / 2, ageMs }
     if (aheadMs > maxClockSkewMs || aheadMs + ageMs < -maxClockSkewMs)
-      throw new SojournError(
-        'LINK_SKEW',
-        `the clock of ${this.#region} is off by ${Math.round(aheadMs + ageMs / 2)} ms. The limit maxClockSkew is ${maxClockSkewMs} ms. Run NTP on both machines`,
-      )
+      throw new SojournError('LINK_SKEW', this.#describeSkew(aheadMs, ageMs))
+  }
+
+  /** Names both regions, because both show the text, and either clock may be the wrong one. */
+  #describeSkew(aheadMs: number, ageMs: number): string {
+    const { region, maxClockSkewMs } = this.#context.settings
+    const isAhead = aheadMs > 0
+    const leastMs = isAhead ? aheadMs : -aheadMs - ageMs
+    const amount = ageMs > MAX_EXACT_AGE_MS ? `at least ${seconds(leastMs)}` : seconds(leastMs + ageMs / 2)
+    const skew = `the clock of ${quoted(this.#region)} is ${amount} ${isAhead ? 'ahead of' : 'behind'} ${quoted(region)}`
+    return `${skew}, and maxClockSkew is ${maxClockSkewMs / 1_000} s. Run NTP in both regions`
   }
 }

@@ -131,9 +131,12 @@ export class Backlog {
 export class Backlogs {
   readonly #context: BacklogContext
   readonly #byRegion = new Map<string, Backlog>()
+  /** The position that is assumed for a peer that has not reported since the start: the journal kept the rest for it. */
+  readonly #positionAtStart: number
 
   constructor(context: BacklogContext) {
     this.#context = context
+    this.#positionAtStart = context.store.feedLog.start
     for (const region of context.settings.peers.keys()) this.of(region)
   }
 
@@ -149,9 +152,22 @@ export class Backlogs {
     return backlog
   }
 
+  /** Returns the sequence through which a region has our feed, as far as we know. It needs no link. */
+  heldBy(region: string): number {
+    const { feed, acked } = this.of(region)
+    const relayed = this.#context.progress.ackedByRegion(region)
+    return feed === undefined && relayed === 0 ? this.#positionAtStart : Math.max(acked, relayed)
+  }
+
   /** Each peer's {@link Backlog.journalPosition}. The store keeps the journal for the slowest peer. */
   get journalPositions(): (number | undefined)[] {
-    return [...this.#context.settings.peers.keys()].map((region) => this.of(region).journalPosition)
+    const { settings, progress } = this.#context
+    return [...settings.peers.keys()].map((region) => {
+      const { journalPosition } = this.of(region)
+      // A peer that never links may acknowledge through a third region.
+      const relayed = progress.ackedByRegion(region)
+      return relayed > (journalPosition ?? 0) ? relayed : journalPosition
+    })
   }
 
   forget(region: string): void {

@@ -187,6 +187,12 @@ export class ReplicationProgress {
     return this.#holders.get(holder)?.vector.get(feed) ?? 0
   }
 
+  /** Returns the sequence through which a region has acknowledged our feed, directly or through other regions. */
+  ackedByRegion(region: string): number {
+    const holders = [...this.#holders.values()].filter((holder) => holder.region === region)
+    return Math.max(0, ...holders.map(({ vector }) => heldThrough(vector, this.#ownFeed)))
+  }
+
   /**
    * Yields the progress to report to a peer, which passes it on where regions have no direct link:
    * - Our own progress on each feed. It is omitted if both we and the peer are linked with the feed's writer.
@@ -204,6 +210,8 @@ export class ReplicationProgress {
         yield { region, holder: this.#ownFeed, feed, through }
     for (const [other, holderState] of this.#holders) {
       if (other === peer || peerDirectFeeds.has(other)) continue
+      // A holder without progress is reported too, so that the peer learns which region we relay (`relays.ts`).
+      if (holderState.vector.size === 0) yield { region: holderState.region, holder: other, feed: peer, through: 0 }
       for (const [feed, through] of holderState.vector)
         yield { region: holderState.region, holder: other, feed, through }
     }
@@ -247,7 +255,7 @@ export class AckReporter {
     const holdings = []
     for (const entry of progress.progressToReport(peer.feed, peer.directFeeds, this.#ownDirectFeeds())) {
       const reportKey = `${entry.holder} ${entry.feed}`
-      if ((this.#reported.get(reportKey) ?? 0) >= entry.through) continue
+      if ((this.#reported.get(reportKey) ?? -1) >= entry.through) continue
       this.#reported.set(reportKey, entry.through)
       holdings.push(entry)
     }

@@ -1,0 +1,49 @@
+/** Names the states of links for operators, so that commands, the console, warnings and metrics use the same words. */
+import type { LinkStatus, ReplicaStatus } from './status.js'
+
+/** The conditions of a link, the worst first. */
+export const LINK_CONDITIONS = ['down', 'stalled', 'lagging', 'relayed', 'live'] as const
+
+/** A link's state, or `stalled` for an open link whose catch-up makes no progress. */
+export type LinkCondition = (typeof LINK_CONDITIONS)[number]
+
+/** A relayed peer lags if its acknowledgements take this long. It is the threshold of the alert `SojournLag`. */
+const MAX_RELAYED_LAG_MS = 10_000
+
+/** True if there is a connection with the peer itself. */
+export const isLinkOpen = ({ state }: Pick<LinkStatus, 'state'>): boolean => state === 'live' || state === 'lagging'
+
+export const conditionOf = (link: LinkStatus): LinkCondition => {
+  if (isLinkOpen(link)) return link.standing === 'alone' ? 'stalled' : link.state
+  if (link.via === undefined) return 'down'
+  return link.lag > MAX_RELAYED_LAG_MS ? 'lagging' : 'relayed'
+}
+
+/** Returns the condition in words, such as `live` or `relayed through eu`. */
+export const conditionText = (link: LinkStatus): string =>
+  link.via === undefined ? conditionOf(link) : `${conditionOf(link)} through ${link.via}`
+
+/** True if writes reach the peer as they are made, directly or through a third region. */
+export const isKeepingUp = (link: LinkStatus): boolean => ['live', 'relayed'].includes(conditionOf(link))
+
+/** True if nothing crosses the link. */
+const isDead = (link: LinkStatus): boolean => ['down', 'stalled'].includes(conditionOf(link))
+
+/** True if a region has peers, and exchanges writes with none of them. */
+export const isCutOff = ({ links }: Pick<ReplicaStatus, 'links'>): boolean =>
+  Object.keys(links).length > 0 && Object.values(links).every(isDead)
+
+/** Returns the lag to show. A dead link on which nothing waits has none, because 0 would say that it keeps up. */
+export const shownLagOf = (link: LinkStatus): number | undefined =>
+  isDead(link) && link.lag === 0 ? undefined : link.lag
+
+/**
+ * Sets the state of the relayed links in a status. Version 0.4 refuses a state that it does not know, so they travel
+ * between processes as `down`, and `via` tells them apart.
+ */
+export const withRelayedAs = (state: 'down' | 'relayed', status: ReplicaStatus): ReplicaStatus => ({
+  ...status,
+  links: Object.fromEntries(
+    Object.entries(status.links).map(([peer, link]) => [peer, link.via === undefined ? link : { ...link, state }]),
+  ),
+})
