@@ -184,7 +184,7 @@ class LinkWorld {
   }
 
   get #areLinked(): boolean {
-    return this.#links.every((link) => link !== undefined && link.state !== 'down')
+    return this.#links.every((link) => link?.state === 'live' || link?.state === 'lagging')
   }
 
   get #isLevel(): boolean {

@@ -31,7 +31,11 @@ export class LinkPauses {
       for (const { shard, process, replica } of site.shards) {
         const rangesPerShard = KEY_RANGES / process.opened!.roster.owners.length
         for (const [peer, { state }] of Object.entries(replica.links))
-          for (let range = shard * rangesPerShard; state !== 'down' && range < (shard + 1) * rangesPerShard; range++)
+          for (
+            let range = shard * rangesPerShard;
+            ['live', 'lagging'].includes(state) && range < (shard + 1) * rangesPerShard;
+            range++
+          )
             this.#lastLinkedAt.set(`range ${range} from ${site.name} to ${peer}`, now)
       }
     for (const [link, linkedAt] of this.#lastLinkedAt)

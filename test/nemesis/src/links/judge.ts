@@ -19,7 +19,7 @@ export const whyNotLinked = (survey: Survey, shardCount: number): string | undef
   for (const [region, { length }] of Object.entries(survey))
     if (length !== shardCount) return `${region} runs ${length} of ${shardCount} shards`
   for (const { region, peer, links } of pairsOf(survey)) {
-    const down = links.filter((link) => link === undefined || link.state === 'down').length
+    const down = links.filter((link) => link?.state !== 'live' && link?.state !== 'lagging').length
     if (down > 0) return `${down} of ${shardCount} links from ${region} to ${peer} are down`
   }
   return undefined
