@@ -3,7 +3,7 @@ import { isSojournError } from '@sojourn/core/internal'
 
 export const EXIT = {
   ok: 0,
-  /** The answer is no: no such session, regions that differ or lack a logout, or sessions that failed to import. */
+  /** The answer is no: no such session, a failed check or comparison, a pending logout, or an incomplete import. */
   negative: 1,
   /** Invalid settings or arguments. */
   usage: 2,

@@ -97,7 +97,7 @@ const addEntries = (parent: Parser, entries: readonly CommandEntry[], path: stri
 const HELP_FOOTER = `
 Exit codes:
   0    Success.
-  1    Negative result: no such session or region, regions differ or have not confirmed a logout, or sessions cannot be imported.
+  1    Negative result: no such session or region, a check fails, regions differ or have not confirmed a logout, or sessions cannot be imported.
   2    Invalid settings or arguments.
   3    A store could not be opened, a file could not be written, or a backup is damaged or needs a key that was not given.
   4    The server cannot listen on an address.

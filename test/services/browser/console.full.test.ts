@@ -33,7 +33,7 @@ const enter = async (page: Page, label: string, text: string) => {
 }
 const search = (page: Page, text: string) => enter(page, 'Subject, handle or session id', text)
 /** Not the verdict, which also depends on the free disk of this machine. */
-const inSync = (page: Page) => card(page, 'Links').getByText('in sync').nth(5).waitFor()
+const allLive = (page: Page) => card(page, 'Links').getByText('live', { exact: true }).nth(5).waitFor()
 
 describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () => {
   const open = useChromium()
@@ -46,7 +46,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
   const signedIn = async (options: Parameters<typeof open>[1] = {}) => {
     const page = await open(`${cluster.admin('eu')}/console`, options)
     await enter(page, 'Token', TOKENS.admin)
-    await inSync(page)
+    await allLive(page)
     return page
   }
   const login = (subject: string, device: string) =>
@@ -62,7 +62,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await see(page, 'does not know the token. Enter only the last part')
     await expectAccessible(page)
     await enter(page, 'Token', ` ${TOKENS.read} `)
-    await inSync(page)
+    await allLive(page)
     await expectAccessible(page)
     const { cookies, origins } = await page.context().storageState()
     expect(cookies).toMatchObject([{ name: expect.stringMatching(/^__Host-/), httpOnly: true, sameSite: 'Strict' }])
@@ -91,7 +91,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     const { port } = proxy.address() as AddressInfo
     const page = await open(`https://127.0.0.1:${port}/sojourn/console`, { ignoreHTTPSErrors: true })
     await enter(page, 'Token', TOKENS.read)
-    await inSync(page)
+    await allLive(page)
   })
 
   it('the console does not ask for a token if the browser reports an insecure connection', async () => {
@@ -135,9 +135,9 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     const lag = page.getByText(/^lag [\d.]+\s(s|min)$/).first()
     const first = await lag.textContent()
     await until(async () => (await lag.textContent()) !== first, 'the lag to grow')
-    await see(page, 'The link between eu and us is behind')
+    await see(page, 'The link between eu and us is slow')
     for (const link of links) link.flow()
-    await inSync(page)
+    await allLive(page)
 
     await visit(page, 'Servers')
     await card(page, 'Servers of ap')
@@ -158,7 +158,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
       await see(page, 'eu reaches 2 of 3 regions, so calls that need a majority still work')
       await expectAccessible(page)
       await cluster.start('ap')
-      await inSync(page)
+      await allLive(page)
     }
     console.info(`the killed region was shown after ${Math.round(tookMs)} ms`)
     expect(tookMs).toBeLessThan(3_000)

@@ -1,6 +1,6 @@
 /** Collects the status of each region for commands such as `sojourn status`, or the reason why it is missing. */
 import { SojournError } from '@sojourn/core/internal'
-import type { AdminStatus } from '@sojourn/wire'
+import { type AdminStatus, withRelayedAs } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
 
 export interface RegionReport {
@@ -17,7 +17,8 @@ const errorText = (error: unknown): string => (error instanceof Error ? error.me
 
 const fetchStatus = async (client: AdminClient): Promise<RegionReport & { readonly error?: unknown }> => {
   try {
-    const status = await client.ask('status', {})
+    const answer = await client.ask('status', {})
+    const status = { ...answer, replica: withRelayedAs('relayed', answer.replica) }
     return { region: status.region, client, status, why: undefined }
   } catch (error) {
     return { region: client.name, client, status: undefined, why: errorText(error), error }

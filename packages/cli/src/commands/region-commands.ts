@@ -17,6 +17,7 @@ export const status = adminCommand({
   name: 'status',
   about: 'Show regions, their links and replication lag',
   flags: {
+    check: switchFlag('Exit with 1 unless every region that is asked is ready, and its links are live or relayed'),
     watch: switchFlag('Refresh the status until Ctrl-C'),
     interval: durationFlag({ about: 'With --watch, how often to refresh', default: '2s' }),
     times: countFlag({ about: 'With --watch, how many times to refresh (default: until Ctrl-C)' }),
@@ -25,7 +26,9 @@ export const status = adminCommand({
   run: ({ flags, out }, clients) => {
     if (flags.times !== undefined && !flags.watch)
       throw usageError('times', '--times needs --watch. Give both, or neither')
-    return showStatus(clients, { intervalMs: flags.interval, times: flags.watch ? flags.times : 1 }, out)
+    if (flags.check && flags.watch) throw usageError('check', '--check looks once. Give either --check or --watch')
+    const times = flags.watch ? flags.times : 1
+    return showStatus(clients, { intervalMs: flags.interval, times, isCheck: flags.check }, out)
   },
 })
 
@@ -138,7 +141,7 @@ const regionRemove = command({
   flags: ADMIN_FLAGS,
   example: {
     line: 'sojourn region remove sa',
-    does: 'Disconnect the other regions from sa, and stop counting it in majorities',
+    does: 'After sa has stopped, refuse it in the other regions, and stop counting it in majorities',
   },
   run: (invocation) => changeRegions(invocation, { call: 'remove', region: invocation.args[0]! }),
 })

@@ -1,6 +1,16 @@
 /** The commands `sojourn status` and `sojourn top`, which ask the regions for their status and print it as tables. */
 import { type Clock, isSojournError, systemPause } from '@sojourn/core/internal'
-import { type AdminStatus, connectionsOf, moveText, rangesOf } from '@sojourn/wire'
+import {
+  type AdminStatus,
+  conditionOf,
+  conditionText,
+  connectionsOf,
+  isCutOff,
+  isLinkOpen,
+  moveText,
+  rangesOf,
+  shownLagOf,
+} from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { fetchRegionReports, isLocationClient, type RegionReport } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
@@ -8,6 +18,7 @@ import type { Paint, Style } from '../terminal/colour.js'
 import { formatMegabytes } from '../terminal/counted.js'
 import { type Output, printable } from '../terminal/output.js'
 import { type Cell, formatDuration, formatTable, tableIfAny } from '../terminal/table.js'
+import { failedChecksOf, unownedShardsOf } from './check.js'
 
 const styledCell = (text: string | undefined, style: Style): Cell => text && { text, style }
 
@@ -59,11 +70,15 @@ const sanitize = (text: string): string => text.replace(/\p{C}/gu, '?')
 
 type Link = AdminStatus['replica']['links'][string]
 
+const LINK_STYLES = { live: 'green', relayed: 'green', lagging: 'yellow', stalled: 'red', down: 'red' } as const
+
 /** Returns the state of a link. For a broken link, it adds the reason and the time of the next attempt. */
-const linkStateText = ({ state, lastError, nextTryAt }: Link): string => {
-  if (state !== 'down' || lastError === undefined) return state
+const linkStateText = (link: Link): string => {
+  const { lastError, nextTryAt, via } = link
+  const condition = sanitize(conditionText(link))
+  if (isLinkOpen(link) || lastError === undefined) return condition
   const retryText = nextTryAt === undefined ? '' : `, next try at ${new Date(nextTryAt).toISOString().slice(11, 19)}`
-  return `down: ${lastError.reason} (${sanitize(lastError.why)})${retryText}`
+  return `${condition}${via === undefined ? '' : ', last failure'}: ${lastError.reason} (${sanitize(lastError.why)})${retryText}`
 }
 
 /** A smaller backlog would show as 0.0 MB. */
@@ -79,13 +94,13 @@ const linkTable = (reports: readonly RegionReport[], paint: Paint): string =>
     reports.flatMap(({ region, status }) =>
       Object.entries(status?.replica.links ?? {}).map(([peer, link]) => [
         `${region} → ${peer}`,
-        styledCell(linkStateText(link), link.state === 'live' ? 'green' : link.state === 'down' ? 'red' : 'yellow'),
+        styledCell(linkStateText(link), LINK_STYLES[conditionOf(link)]),
         backlogCell(link.unacked, link.unackedBytes),
-        link.state === 'down' && link.unacked === 0 ? undefined : formatDuration(link.lag),
+        formatDuration(shownLagOf(link)),
         backlogCell(link.toReceive, link.toReceiveBytes),
         formatDuration(link.receiveLag),
         formatDuration(link.rtt),
-        link.state === 'down' ? undefined : formatDuration(link.skew),
+        isLinkOpen(link) ? formatDuration(link.skew) : undefined,
         link.version,
       ]),
     ),
@@ -168,13 +183,15 @@ const encryptionTable = (reports: readonly RegionReport[], paint: Paint): string
 type RegionLines = (region: string, status: AdminStatus, paint: Paint) => string[]
 
 /** Warns of shards that no server runs. */
-const unownedShardLines: RegionLines = (region, { shards = 1, servers }, paint) => {
-  const owned = new Set(servers?.flatMap((server) => server.shards))
-  const unowned = Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !owned.has(shard))
-  return servers && unowned.length > 0
-    ? [paint('yellow', `${region}: no server runs the shards ${rangesOf(unowned)}`)]
-    : []
+const unownedShardLines: RegionLines = (region, status, paint) => {
+  const unowned = unownedShardsOf(status)
+  return unowned.length > 0 ? [paint('yellow', `${region}: no server runs the shards ${rangesOf(unowned)}`)] : []
 }
+
+const cutOffLines: RegionLines = (region, { replica }, paint) =>
+  isCutOff(replica)
+    ? [paint('red', `${region} is cut off: it exchanges no writes or logouts with any other region`)]
+    : []
 
 /** Lists a region's permanent data losses. */
 const lossLines: RegionLines = (region, { replica: { losses = [] } }, paint) =>
@@ -208,10 +225,20 @@ const statusText = (reports: readonly RegionReport[], { paint }: Output): string
     serverTable(reports, paint),
     sectionOf(unownedShardLines),
     linkTable(reports, paint),
+    sectionOf(cutOffLines),
     sinkText(reports, paint),
     encryptionTable(reports, paint),
     ...[differenceLines, oldFormatLines, moveLines, lossLines].map(sectionOf),
   ])
+}
+
+/** Prints why the regions fail `--check`, and returns the exit code. */
+const check = (reports: readonly RegionReport[], out: Output): number => {
+  const failures = reports.flatMap(({ region, client, status }) =>
+    status ? failedChecksOf(status) : client ? `${region} did not answer` : [],
+  )
+  for (const failure of failures) out.notice(`sojourn: check failed: ${sanitize(failure)}`)
+  return exitCodeOfReports(reports) || (failures.length > 0 ? EXIT.negative : EXIT.ok)
 }
 
 /**
@@ -220,7 +247,7 @@ const statusText = (reports: readonly RegionReport[], { paint }: Output): string
  */
 export const showStatus = async (
   clients: readonly AdminClient[],
-  { intervalMs, times }: PollingOptions,
+  { intervalMs, times, isCheck }: PollingOptions & { readonly isCheck?: boolean },
   out: Output,
 ): Promise<number> => {
   for (let round = 1; ; round++) {
@@ -236,6 +263,7 @@ export const showStatus = async (
       if (times === 1) out.text(text)
       else printRefresh(text, round === 1, out)
     }
+    if (isCheck && typeof reports !== 'string') return check(reports, out)
     if (round === times) return typeof reports === 'string' ? EXIT.unreachable : exitCodeOfReports(reports)
     await systemPause(intervalMs)
   }
@@ -281,6 +309,12 @@ interface TopRow {
   readonly rate: ReturnType<typeof computeRates>
 }
 
+/** Returns the longest lag of a region's links, unless a dead link makes that figure misleading. */
+const worstLagCell = ({ replica }: AdminStatus, lagMs: number): Cell => {
+  const dead = Object.values(replica.links).find((link) => shownLagOf(link) === undefined)
+  return dead ? styledCell(conditionOf(dead), 'red') : formatDuration(lagMs)
+}
+
 const topText = (rows: readonly TopRow[], { paint }: Output): string =>
   formatTable(
     ['REGION', 'CALLS/S', 'ERRORS/S', 'MEAN', 'COMMITS/S', 'SENT KB/S', 'RECEIVED KB/S', 'SESSIONS', 'LAG'],
@@ -293,7 +327,7 @@ const topText = (rows: readonly TopRow[], { paint }: Output): string =>
       rate && Math.round(rate.sentBytes / 1_024),
       rate && Math.round(rate.receivedBytes / 1_024),
       report.status?.replica.sessions,
-      rate ? formatDuration(rate.lagMs) : styledCell(report.why, 'red'),
+      rate ? worstLagCell(report.status!, rate.lagMs) : styledCell(report.why, 'red'),
     ]),
     paint,
   )

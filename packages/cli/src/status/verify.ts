@@ -3,7 +3,7 @@
  * is in @sojourn/server, because the console uses it too.
  */
 import { type CompareOptions, compareRegions, differingText } from '@sojourn/server/parts'
-import type { AdminAnswer } from '@sojourn/wire'
+import { type AdminAnswer, incompleteText } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { fetchRegionReports, type RegionReport } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
@@ -14,27 +14,26 @@ import { warnOfSkippedRegions } from './status.js'
 /** The maximum number of differing keys that are listed. The rest are only counted. */
 const MAX_SHOWN_KEYS = 20
 
-const printVerdict = (
-  reports: readonly RegionReport[],
-  { differ, moving, records }: AdminAnswer<'verify'>,
-  out: Output,
-): void => {
+const printVerdict = (reports: readonly RegionReport[], verdict: AdminAnswer<'verify'>, out: Output): void => {
+  const { agree, differ, movingKeys = [], records } = verdict
+  const incomplete = incompleteText(verdict)
   const names = Object.keys(records)
   const rows = reports.map(({ region, why }) => [region, records[region] ?? why])
   out.text(formatTable(['REGION', 'RECORDS'], rows))
   for (const { key, versions } of differ.slice(0, MAX_SHOWN_KEYS))
     out.text(`${key}: ${names.map((region) => `${region} ${versions[region]?.slice(0, 8) ?? 'none'}`).join(', ')}`)
   if (differ.length > MAX_SHOWN_KEYS) out.text(`… and ${differ.length - MAX_SHOWN_KEYS} more`)
-  if (moving > 0) out.text(`${moving} records differ because writes are in flight`)
+  for (const key of movingKeys.slice(0, MAX_SHOWN_KEYS)) out.text(`${key}: kept changing`)
   if (differ.length > 0) out.text(out.paint('red', differingText(differ.length)))
-  else {
+  if (incomplete) out.text(out.paint('red', `${incomplete}. Check the links, or give a longer --wait`))
+  if (agree) {
     const others = reports.length > names.length ? '. The other regions did not answer' : ''
     const same = `${names.map((name) => JSON.stringify(name)).join(', ')} hold the same records`
     out.text(out.paint('green', `${names.length > 1 ? same : 'There was no other region to compare with'}${others}`))
   }
 }
 
-/** Exits with 1 if records differ, and with 5 if the others agree but a region did not answer. */
+/** Exits with 1 unless all records were proved equal, and with 5 if they were but a region did not answer. */
 export const verify = async (
   clients: readonly AdminClient[],
   options: CompareOptions,

@@ -13,7 +13,7 @@ const statusOf = (members: readonly string[], losses?: readonly string[]) => ({
   replica: { sessions: 0, tombstones: 0, head: 0, links: {}, losses },
 })
 
-const show = async (status: object) => {
+const show = async (status: object, { isCheck = false, code = 0 } = {}) => {
   const written = { text: [] as string[], aside: [] as string[] }
   const out = {
     text: (text: string) => void written.text.push(text),
@@ -21,8 +21,8 @@ const show = async (status: object) => {
     paint: (_: string, text: string) => text,
   } as unknown as Output
   const client = { url: new URL('http://eu:7402'), ask: async () => status } as unknown as AdminClient
-  const options = { intervalMs: 1, times: 1 }
-  expect(await showStatus([client], options, out)).toBe(0)
+  const options = { intervalMs: 1, times: 1, isCheck }
+  expect(await showStatus([client], options, out)).toBe(code)
   return { text: written.text.join('\n'), aside: written.aside.join('\n') }
 }
 
@@ -71,4 +71,32 @@ it('[CLI-1] `sojourn top` sums the processes of a region, and shows no rates acr
     { regions: { eu: expect.objectContaining({ requests: 4, commits: 4 }) } },
     { regions: { eu: { error: undefined } } },
   ])
+})
+
+const withLink = (link: object) => {
+  const status = statusOf(['eu', 'us'])
+  return { ...status, replica: { ...status.replica, links: { us: { unacked: 7, lag: 0, skew: 0, ...link } } } }
+}
+
+it('[REPORT-1] `sojourn status` shows no lag of 0 for a dead link, and says that the region is cut off', async () => {
+  const { text } = await show(withLink({ state: 'down' }))
+  expect(text).not.toContain('0.0 ms')
+  expect(text).toContain('eu is cut off')
+  expect((await show(withLink({ state: 'down', lag: 8_000 }))).text).toMatch(/down +7 +8(\.0)? s/)
+  expect((await show(withLink({ state: 'live' }), { isCheck: true })).text).not.toContain('cut off')
+})
+
+const SERVER = { host: 'a', ready: true, reasons: [], shards: [0], uptimeSeconds: 1 }
+
+it.each([
+  ['the link eu → us is down', withLink({ state: 'down' })],
+  ['the link eu → us is lagging', withLink({ state: 'lagging' })],
+  ['the link eu → us is stalled', withLink({ state: 'live', standing: 'alone' })],
+  ['the link eu → us is lagging through ap', withLink({ state: 'down', via: 'ap', lag: 60_000 })],
+  ['eu is not ready: no disk', { ready: false, reasons: ['no disk'] }],
+  ['eu is not ready: it stops', { servers: [SERVER, { ...SERVER, ready: false, reasons: ['it stops'] }] }],
+  ['no process of eu runs the shards 1', { shards: 2, servers: [SERVER] }],
+])('[CLI-12] `sojourn status --check` exits with 1, and says why: %s', async (reason, fault) => {
+  const { aside } = await show({ ...statusOf(['eu']), ...fault }, { isCheck: true, code: 1 })
+  expect(aside.split('\n').at(-1)).toBe(`sojourn: check failed: ${reason}`)
 })

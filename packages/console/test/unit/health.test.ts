@@ -3,7 +3,7 @@
 import { joinActivities } from '@sojourn/region/admin'
 import { type AdminStatus, callRate, updateReceipt } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
-import { findingsOf, type Region } from '../../web/console/health.js'
+import { findingsOf, type Region, regionState } from '../../web/console/health.js'
 
 const LIVE = { state: 'live', lag: 0 }
 const DOWN = { state: 'down', lag: 0 }
@@ -34,7 +34,9 @@ describe('[CON-7] health summary of the console', () => {
   it.each<[string, object]>([
     ['good: Both regions are healthy', { link: { ...LIVE, lag: 1_500 }, samples: [sample(0, 100, 5)] }],
     ['bad: The link between eu and us is down', { link: DOWN }],
-    ['warn: The link between eu and us is behind', { link: { ...LIVE, lag: 5_000 } }],
+    ['bad: The link between eu and us is stalled', { link: { ...LIVE, standing: 'alone' } }],
+    ['warn: The link between eu and us is lagging', { link: { ...LIVE, state: 'lagging' } }],
+    ['warn: The link between eu and us is slow', { link: { ...LIVE, lag: 5_000 } }],
     ['warn: eu and us have different settings', { link: { ...LIVE, differingOptions: ['reuse'] } }],
     ['warn: eu is not ready', { status: { ready: false, reasons: ['the clock jumped'] } }],
     ['bad: eu has lost data', { replica: { losses: ['3 commits'] } }],
@@ -50,6 +52,22 @@ describe('[CON-7] health summary of the console', () => {
     ['warn: The archive of eu is incomplete', sink({}, { purgedUnarchived: 1 })],
   ])('the health summary gives the severity and the cause of a fault, or says that all is well: %s', (title, fault) => {
     expect(titles(region('eu', fault), region('us'))).toEqual([title])
+  })
+
+  it('[REPORT-1] the health summary names a region that is cut off, and only notes a relayed link', () => {
+    const cluster = (toHub: object, toSpoke: object) =>
+      Object.entries({
+        eu: { us: LIVE, sa: toHub },
+        us: { eu: LIVE, sa: toSpoke },
+        sa: { eu: toHub, us: toSpoke },
+      }).map(([name, links]) => ({ ...region('eu', { replica: { links } }), name }))
+    const cut = cluster(DOWN, DOWN)
+    expect(titles(...cut)).toEqual(['bad: sa is cut off'])
+    expect(cut.map((each) => regionState(each, cut)[0])).toEqual(['ready', 'ready', 'cut off'])
+    expect(titles(...cluster(LIVE, { ...DOWN, via: 'eu' }))).toEqual([
+      'good: All 3 regions are healthy',
+      'muted: The link between us and sa is relayed',
+    ])
   })
 
   it('[FORMAT-1] the health summary shows a postponed upgrade of the storage format as a note, not a fault', () => {

@@ -2,8 +2,8 @@
  * Derives the console's health verdict from the status of all regions. It produces findings, each a problem or note
  * with a severity (its tone), for the overview page and the badge in the header.
  */
-import type { Activity, AdminStatus, EventsStatus, LinkStatus } from '@sojourn/wire'
-import { callRate, moveText } from '@sojourn/wire/edge'
+import type { Activity, AdminStatus, EventsStatus, LinkCondition, LinkStatus } from '@sojourn/wire'
+import { callRate, conditionOf, isCutOff, LINK_CONDITIONS, moveText } from '@sojourn/wire/edge'
 import { bytes, count, duration, list, sentence } from './format.js'
 
 /** The console's view of one region: its last status and its recent activity. */
@@ -23,7 +23,7 @@ export interface Finding {
   readonly detail: string
 }
 
-/** The lag at which a link counts as slow. It is well above the heartbeat, which carries an idle peer's acks. */
+/** The lag at which even a live link is reported. It is well above the heartbeat, which carries an idle peer's acks. */
 const SLOW_LINK_MS = 5_000
 const SLOW_SINK_MS = 60_000
 /** The share of a disk or of memory above which it counts as almost full. */
@@ -41,11 +41,9 @@ export const directionsOf = (regions: readonly Region[]): Direction[] =>
     Object.entries(status?.replica.links ?? {}).map(([to, link]) => ({ ...link, from, to })),
   )
 
-export const linkState = (directions: readonly Direction[]): 'up' | 'slow' | 'down' | 'unknown' => {
-  if (directions.length === 0) return 'unknown'
-  if (directions.some(({ state }) => state === 'down')) return 'down'
-  return directions.some(({ state, lag }) => state === 'lagging' || lag >= SLOW_LINK_MS) ? 'slow' : 'up'
-}
+/** Returns the worst condition of the directions of a link. */
+const linkState = (directions: readonly Direction[]): LinkCondition | 'unknown' =>
+  LINK_CONDITIONS.find((condition) => directions.some((each) => conditionOf(each) === condition)) ?? 'unknown'
 
 /** Returns a link for each pair of regions, with the worse figures of its two directions. */
 export const linksOf = (regions: readonly Region[]) => {
@@ -61,8 +59,9 @@ export const linksOf = (regions: readonly Region[]) => {
 
 /** Returns the state of a region. Without a status, it still counts as running if another region is linked to it. */
 export const regionState = ({ name, status }: Region, regions: readonly Region[]): [label: string, Tone] => {
-  if (status) return status.ready ? ['ready', 'good'] : ['not ready', 'warn']
-  const isLinked = directionsOf(regions).some(({ to, state }) => to === name && state !== 'down')
+  if (status && !status.ready) return ['not ready', 'warn']
+  if (status) return isCutOff(status.replica) ? ['cut off', 'bad'] : ['ready', 'good']
+  const isLinked = directionsOf(regions).some((link) => link.to === name && conditionOf(link) !== 'down')
   return isLinked ? ['linked', 'muted'] : ['unreachable', 'bad']
 }
 
@@ -174,8 +173,24 @@ const linkFindings = function* ({
       `${link} is down`,
       'Both regions keep their changes and merge them when they can reach each other.',
     )
-  if (state === 'slow')
-    yield finding('warn', `${link} is behind`, `The oldest unacknowledged change is ${duration(lag)} old.`)
+  if (state === 'stalled')
+    yield finding(
+      'bad',
+      `${link} is stalled`,
+      'It is open, but its catch-up makes no progress. Check the storage of both regions, and whether the network drops large packets.',
+    )
+  if (state === 'relayed')
+    yield finding(
+      'muted',
+      `${link} is relayed`,
+      `They exchange their changes through ${both.find(({ via }) => via)?.via}.`,
+    )
+  if (state === 'lagging' || (state === 'live' && lag >= SLOW_LINK_MS))
+    yield finding(
+      'warn',
+      `${link} is ${state === 'live' ? 'slow' : state}`,
+      `The oldest unacknowledged change is ${duration(lag)} old.`,
+    )
   const options = both[0]?.differingOptions ?? []
   if (options.length > 0)
     yield finding('warn', `${from} and ${to} have different settings`, `Set the same ${list(options)} in all regions.`)
@@ -186,16 +201,18 @@ const majorityText = (regions: readonly Region[]): string => {
   const { name, status, why } = regions[0]!
   if (status === undefined)
     return why ? sentence(why) : `${name}, which serves this console, does not report its links.`
-  const reached = 1 + Object.values(status.replica.links).filter(({ state }) => state !== 'down').length
+  const reached = 1 + Object.values(status.replica.links).filter((link) => conditionOf(link) !== 'down').length
   const outcome = 2 * reached > regions.length ? 'still work' : 'fail'
   return `${name} reaches ${reached} of ${regions.length} regions, so calls that need a majority ${outcome}. Regions catch up when the links are back.`
 }
 
 const ORDER: readonly Tone[] = ['bad', 'warn', 'good', 'muted']
 
-/** Returns at least one finding, most urgent first. The links of an unreachable region are not reported again. */
+/** Returns at least one finding, most urgent first. A region that is unreachable or cut off stands for its links. */
 export const findingsOf = (regions: readonly Region[], now: number): Finding[] => {
-  const unreachable = regions.filter((region) => regionState(region, regions)[1] === 'bad').map(({ name }) => name)
+  const unreachable = regions
+    .filter((region) => regionState(region, regions)[0] === 'unreachable')
+    .map(({ name }) => name)
   const found = regions.flatMap((region, index) => {
     const { name, status, why } = region
     if (status)
@@ -214,7 +231,19 @@ export const findingsOf = (regions: readonly Region[], now: number): Finding[] =
         )
       : []
   })
-  const links = linksOf(regions).filter(({ from, to }) => !unreachable.includes(from) && !unreachable.includes(to))
+  const cutOff = regions.filter(({ status }) => status && isCutOff(status.replica)).map(({ name }) => name)
+  // A region stands out only if two others remain. Otherwise, the findings about the links say more.
+  const singledOut = regions.length - cutOff.length - unreachable.length >= 2 ? cutOff : []
+  for (const name of singledOut)
+    found.push(
+      finding(
+        'bad',
+        `${name} is cut off`,
+        'It exchanges no writes or logouts with any other region. The table of links has the reasons.',
+      ),
+    )
+  const reported = [...unreachable, ...singledOut]
+  const links = linksOf(regions).filter(({ from, to }) => !reported.includes(from) && !reported.includes(to))
   found.push(...links.flatMap((link) => [...linkFindings(link)]))
   if (found.every(({ tone }) => tone === 'muted')) {
     const isKnown = regions.every(({ status }) => status)

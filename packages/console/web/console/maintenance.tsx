@@ -1,5 +1,6 @@
 /** The Maintenance page, where an operator compares the regions' records, downloads a backup, or changes regions. */
 import type { AdminAnswer } from '@sojourn/wire'
+import { incompleteText } from '@sojourn/wire/edge'
 import { useState } from 'preact/hooks'
 import { ask, request } from './api.js'
 import type { Cluster } from './cluster.js'
@@ -14,27 +15,30 @@ const MAX_SHOWN_KEYS = 20
 
 type Verified = AdminAnswer<'verify'> & { readonly at: number }
 
-const Verdict = ({ agree, complete, records, differ, moving, absent, at }: Verified) => {
+const Verdict = (verdict: Verified) => {
+  const { agree, complete, records, differ, moving, movingKeys = [], absent, at } = verdict
+  const incomplete = incompleteText(verdict)
   const names = Object.keys(records).sort()
   const same = names.length > 1 ? `${list(names)} hold the same records.` : 'There was no other region to compare with.'
   return (
     <>
       <p class={`notice ${agree ? (complete ? 'good' : 'warn') : 'bad'}`}>
-        {agree
-          ? same
-          : `The regions differ in ${count(differ.length, 'record')}. Check the links, then verify with repair.`}
+        {agree && same}
+        {differ.length > 0 &&
+          `The regions differ in ${count(differ.length, 'record')}. Check the links, then verify with repair.`}
+        {incomplete && ` ${incomplete}.`}
         {Object.entries(absent).map(([region, why]) => ` ${region} was not compared. ${sentence(why)}`)}
       </p>
       <Facts
         facts={{
           ...Object.fromEntries(names.map((name) => [name, count(records[name]!, 'record')])),
-          'Being written': moving && number(moving),
+          'Kept changing': moving && number(moving),
           Verified: timeOfDay(at),
         }}
       />
       {!agree && (
         <p class="row start">
-          {differ.slice(0, MAX_SHOWN_KEYS).map(({ key }) => (
+          {[...differ.map(({ key }) => key), ...movingKeys].slice(0, MAX_SHOWN_KEYS).map((key) => (
             <HandleLink key={key} handle={key} />
           ))}
         </p>

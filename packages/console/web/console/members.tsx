@@ -51,8 +51,8 @@ const removeAction = (region: string, regions: number, change: Change): Action =
   body: (
     <>
       <p>
-        The other regions close their links to it, so they will not receive changes that only {region} has.{' '}
-        {majorityOf(regions - 1)}
+        Stop {region} first, while its links are live. The other regions refuse it from now on, so they will not receive
+        logouts and changes that only {region} has. {majorityOf(regions - 1)}
       </p>
       <Field label={`Type ${region} to confirm`} name="typed" required />
     </>
@@ -93,7 +93,7 @@ export const Members = ({ regions }: { regions: readonly Region[] }) => {
         </button>
       }
     >
-      <p class="muted">Add or remove one region at a time, and wait until the links are in sync.</p>
+      <p class="muted">Add or remove one region at a time, and wait until the links are live.</p>
       {outcome && (
         <p class={outcome.missed.length > 0 ? 'notice warn' : 'notice good'} role="status">
           {outcome.text} {outcome.missed.length > 0 && `Not informed yet: ${list(outcome.missed)}.`}

@@ -27,10 +27,16 @@ const Charts = ({ samples }: Pick<Region, 'samples'>) => {
     colour,
     values: withGaps(rates.map((rate) => (rate[field] === Infinity ? SLOWEST_MS : rate[field]))),
   })
-  const lags = Object.keys(samples.at(-1)!.lag).map((name, index) => ({
+  // A sample has no lag for a dead link on which nothing waits.
+  const peers = [...new Set(samples.flatMap(({ lag }) => Object.keys(lag)))]
+  const lags = peers.map((name, index) => ({
     name,
     colour: `series-${(index % 3) + 1}`,
-    values: withGaps(windows.map((window) => Math.max(...window.map(({ lag }) => lag[name] ?? 0)))),
+    values: withGaps(
+      windows.map((window) =>
+        window.at(-1)!.lag[name] === undefined ? undefined : Math.max(...window.map(({ lag }) => lag[name] ?? 0)),
+      ),
+    ),
   }))
   return (
     <div class="columns narrow">

@@ -1,33 +1,33 @@
 /** The overview cards that show the regions and the links between them, as a map and as a table. */
+import { conditionOf, conditionText, isLinkOpen, shownLagOf } from '@sojourn/wire/edge'
 import { RegionMap } from '../../shared/region-map.js'
 import { bytes, count, duration, number, relative } from '../format.js'
-import { type Direction, directionsOf, linkState, linksOf, type Region, regionState } from '../health.js'
+import { type Direction, directionsOf, linksOf, type Region, regionState } from '../health.js'
 import { Badge, Card, Table } from '../parts/blocks.js'
 
 /** With more regions, labels on the map would overlap. The table still has all figures. */
 const MAX_LABELLED = 3
 
-const STATES = {
-  up: ['good', 'in sync'],
-  slow: ['warn', 'behind'],
-  down: ['bad', 'down'],
-  unknown: ['muted', 'unknown'],
+/** The tone of each state's badge, and the style of its line on the map. */
+const STYLES = {
+  live: { tone: 'good', line: 'up' },
+  relayed: { tone: 'good', line: 'unknown' },
+  lagging: { tone: 'warn', line: 'slow' },
+  stalled: { tone: 'bad', line: 'down' },
+  down: { tone: 'bad', line: 'down' },
+  unknown: { tone: 'muted', line: 'unknown' },
 } as const
 
-const LinkBadge = ({ state }: { state: keyof typeof STATES }) => (
-  <Badge tone={STATES[state][0]}>{STATES[state][1]}</Badge>
-)
-
-const LinkLabel = ({ from, to, state, lag, rtt, skew }: ReturnType<typeof linksOf>[number]) => (
+const LinkLabel = ({ from, to, both, state, lag, rtt, skew }: ReturnType<typeof linksOf>[number]) => (
   <p class="link-label">
     <span class="visually-hidden">
       {from} and {to}:{' '}
     </span>
-    {state === 'down' || state === 'unknown' ? (
-      <LinkBadge state={state} />
+    {state === 'stalled' || state === 'unknown' || !both.every(isLinkOpen) ? (
+      <Badge tone={STYLES[state].tone}>{state}</Badge>
     ) : (
       <>
-        <strong class={state === 'slow' ? 'warn' : ''}>lag {duration(Math.round(lag))}</strong>
+        <strong class={state === 'lagging' ? 'warn' : ''}>lag {duration(Math.round(lag))}</strong>
         <span class="muted">round trip {duration(rtt)}</span>
         <span class="muted">skew {duration(Math.round(skew))}</span>
       </>
@@ -50,7 +50,11 @@ export const Regions = ({ regions }: { regions: readonly Region[] }) => {
     )
     return { name, content }
   })
-  const links = linksOf(regions).map((link) => ({ ...link, label: isLabelled && <LinkLabel {...link} /> }))
+  const links = linksOf(regions).map((link) => ({
+    ...link,
+    state: STYLES[link.state].line,
+    label: isLabelled && <LinkLabel {...link} />,
+  }))
   return (
     <Card title="Regions" aside={regions.length === 1 && 'No other region has a copy'}>
       <div class={isLabelled ? 'map' : 'map crowded'} style={{ '--regions': regions.length }}>
@@ -60,8 +64,7 @@ export const Regions = ({ regions }: { regions: readonly Region[] }) => {
   )
 }
 
-const whileUp = (name: 'rtt' | 'skew') => (link: Direction) =>
-  link.state === 'down' ? undefined : duration(link[name])
+const whileUp = (name: 'rtt' | 'skew') => (link: Direction) => (isLinkOpen(link) ? duration(link[name]) : undefined)
 
 export const LinkTable = ({ regions }: { regions: readonly Region[] }) => (
   <Card title="Links" aside="Lag is the age of the oldest change that the receiver has not acknowledged">
@@ -71,8 +74,8 @@ export const LinkTable = ({ regions }: { regions: readonly Region[] }) => (
       keyOf={({ from, to }) => `${from} ${to}`}
       columns={{
         Link: ({ from, to }) => `${from} → ${to}`,
-        State: (link) => <LinkBadge state={linkState([link])} />,
-        '#Lag': ({ lag }) => duration(Math.round(lag)),
+        State: (link) => <Badge tone={STYLES[conditionOf(link)].tone}>{conditionText(link)}</Badge>,
+        '#Lag': (link) => (shownLagOf(link) === undefined ? undefined : duration(Math.round(link.lag))),
         '#Unacknowledged': ({ unacked }) => number(unacked),
         '#Backlog': ({ unackedBytes }) => bytes(unackedBytes),
         '#Incoming backlog': ({ toReceiveBytes, receiveLag = 0 }) =>
