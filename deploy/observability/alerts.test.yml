@@ -20,6 +20,132 @@ tests:
       - { eval_time: 8m, alertname: SojournLag, exp_alerts: [] }
 
   - interval: 15s
+    name: A peer that refuses by certificate, secret, clock or options
+    input_series:
+      - series: 'sojourn_link_up{region="eu", peer="us"}'
+        values: '0x40'
+      - series: 'sojourn_link_live{region="eu", peer="us"}'
+        values: '0x40'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_TLS"}'
+        values: '0+3x40'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_CERTIFICATE"}'
+        values: '0+3x40'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_SECRET"}'
+        values: '0+3x40'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_SKEW"}'
+        values: '0+3x40'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="OPTIONS_DIFFER"}'
+        values: '0+3x40'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: SojournLinkDown
+        exp_alerts:
+          - exp_labels: { severity: page, region: eu, peer: us }
+            exp_annotations: { summary: "eu has no link to us" }
+      - eval_time: 9m
+        alertname: SojournLinkFailing
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: eu, peer: us, reason: LINK_TLS }
+            exp_annotations: { summary: "The link from eu to us keeps failing: LINK_TLS" }
+          - exp_labels: { severity: ticket, region: eu, peer: us, reason: LINK_CERTIFICATE }
+            exp_annotations: { summary: "The link from eu to us keeps failing: LINK_CERTIFICATE" }
+          - exp_labels: { severity: ticket, region: eu, peer: us, reason: LINK_SECRET }
+            exp_annotations: { summary: "The link from eu to us keeps failing: LINK_SECRET" }
+          - exp_labels: { severity: ticket, region: eu, peer: us, reason: LINK_SKEW }
+            exp_annotations: { summary: "The link from eu to us keeps failing: LINK_SKEW" }
+          - exp_labels: { severity: ticket, region: eu, peer: us, reason: OPTIONS_DIFFER }
+            exp_annotations: { summary: "The link from eu to us keeps failing: OPTIONS_DIFFER" }
+
+  - interval: 15s
+    name: A refusing peer that is relayed meanwhile
+    input_series:
+      - series: 'sojourn_link_up{region="eu", peer="us"}'
+        values: '1x40'
+      - series: 'sojourn_link_live{region="eu", peer="us"}'
+        values: '0x40'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_TLS"}'
+        values: '0+3x40'
+    alert_rule_test:
+      - { eval_time: 9m, alertname: SojournLinkDown, exp_alerts: [] }
+      - eval_time: 9m
+        alertname: SojournLinkFailing
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: eu, peer: us, reason: LINK_TLS }
+            exp_annotations: { summary: "The link from eu to us keeps failing: LINK_TLS" }
+
+  - interval: 15s
+    name: A peer that is relayed on purpose, until the relay ends
+    input_series:
+      - series: 'sojourn_link_up{region="eu", peer="us"}'
+        values: '1x40 0x20'
+      - series: 'sojourn_link_live{region="eu", peer="us"}'
+        values: '0x60'
+      - series: 'sojourn_link_stalled{region="eu", peer="us"}'
+        values: '0x60'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_TLS"}'
+        values: '0x60'
+    alert_rule_test:
+      - { eval_time: 9m, alertname: SojournLinkDown, exp_alerts: [] }
+      - { eval_time: 9m, alertname: SojournLinkStalled, exp_alerts: [] }
+      - { eval_time: 9m, alertname: SojournLinkFailing, exp_alerts: [] }
+      - eval_time: 13m
+        alertname: SojournLinkDown
+        exp_alerts:
+          - exp_labels: { severity: page, region: eu, peer: us }
+            exp_annotations: { summary: "eu has no link to us" }
+
+  - interval: 15s
+    name: A catch-up that makes no progress
+    input_series:
+      - series: 'sojourn_link_up{region="eu", peer="us"}'
+        values: '1x40'
+      - series: 'sojourn_link_stalled{region="eu", peer="us"}'
+        values: '0x4 1x36'
+    alert_rule_test:
+      - { eval_time: 9m, alertname: SojournLinkDown, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: SojournLinkStalled
+        exp_alerts:
+          - exp_labels: { severity: page, region: eu, peer: us }
+            exp_annotations: { summary: "eu is linked to us, but its catch-up makes no progress" }
+
+  - interval: 15s
+    name: A stalled link that is closed and opened again and again
+    input_series:
+      - series: 'sojourn_link_up{region="eu", peer="us"}'
+        values: '1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0'
+      - series: 'sojourn_link_live{region="eu", peer="us"}'
+        values: '0x40'
+      - series: 'sojourn_link_stalled{region="eu", peer="us"}'
+        values: '0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_TIMEOUT"}'
+        values: '0+1x40'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: SojournLinkStalled
+        exp_alerts:
+          - exp_labels: { severity: page, region: eu, peer: us }
+            exp_annotations: { summary: "eu is linked to us, but its catch-up makes no progress" }
+      - eval_time: 9m
+        alertname: SojournLinkFailing
+        exp_alerts:
+          - exp_labels: { severity: ticket, region: eu, peer: us, reason: LINK_TIMEOUT }
+            exp_annotations: { summary: "The link from eu to us keeps failing: LINK_TIMEOUT" }
+
+  - interval: 15s
+    name: A live link that a load balancer resets, and that once stalls for a moment
+    input_series:
+      - series: 'sojourn_link_live{region="eu", peer="us"}'
+        values: '1x40'
+      - series: 'sojourn_link_stalled{region="eu", peer="us"}'
+        values: '0x27 1 0x12'
+      - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="reset"}'
+        values: '0+1x40'
+    alert_rule_test:
+      - { eval_time: 9m, alertname: SojournLinkStalled, exp_alerts: [] }
+      - { eval_time: 9m, alertname: SojournLinkFailing, exp_alerts: [] }
+
+  - interval: 15s
     name: A peer that is linked and lags
     input_series:
       - series: 'sojourn_link_up{region="eu", peer="us"}'

@@ -23,6 +23,24 @@ groups:
         annotations:
           summary: "{{ $labels.region }} has no link to {{ $labels.peer }}"
 
+      # An average, because a link that stalls may be closed and opened again and again.
+      - alert: SojournLinkStalled
+        expr: max by (region, peer) (avg_over_time(sojourn_link_stalled[2m])) > 0.25
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.region }} is linked to {{ $labels.peer }}, but its catch-up makes no progress"
+
+      # Names the cause, and also covers a link that is relayed meanwhile, or that opens for moments.
+      - alert: SojournLinkFailing
+        expr: >
+          sum by (region, peer, reason) (rate(sojourn_link_failures_total[2m])) > 0
+          and on (region, peer) avg_over_time(sojourn_link_live[2m]) < 0.5
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The link from {{ $labels.region }} to {{ $labels.peer }} keeps failing: {{ $labels.reason }}"
+
       - alert: SojournLag
         expr: sojourn_link_lag_seconds > 10 and sojourn_link_up == 1
         for: 2m
