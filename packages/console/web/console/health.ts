@@ -3,7 +3,7 @@
  * with a severity (its tone), for the overview page and the badge in the header.
  */
 import type { Activity, AdminStatus, EventsStatus, LinkCondition, LinkStatus } from '@sojourn/wire'
-import { callRate, conditionOf, isCutOff, LINK_CONDITIONS, moveText } from '@sojourn/wire/edge'
+import { callRate, conditionOf, isCutOff, isLinkOpen, moveText } from '@sojourn/wire/edge'
 import { bytes, count, duration, list, sentence } from './format.js'
 
 /** The console's view of one region: its last status and its recent activity. */
@@ -41,9 +41,11 @@ export const directionsOf = (regions: readonly Region[]): Direction[] =>
     Object.entries(status?.replica.links ?? {}).map(([to, link]) => ({ ...link, from, to })),
   )
 
+const WORST_FIRST: readonly LinkCondition[] = ['down', 'stalled', 'lagging', 'relayed', 'live']
+
 /** Returns the worst condition of the directions of a link. */
 const linkState = (directions: readonly Direction[]): LinkCondition | 'unknown' =>
-  LINK_CONDITIONS.find((condition) => directions.some((each) => conditionOf(each) === condition)) ?? 'unknown'
+  WORST_FIRST.find((condition) => directions.some((each) => conditionOf(each) === condition)) ?? 'unknown'
 
 /** Returns a link for each pair of regions, with the worse figures of its two directions. */
 export const linksOf = (regions: readonly Region[]) => {
@@ -201,7 +203,7 @@ const majorityText = (regions: readonly Region[]): string => {
   const { name, status, why } = regions[0]!
   if (status === undefined)
     return why ? sentence(why) : `${name}, which serves this console, does not report its links.`
-  const reached = 1 + Object.values(status.replica.links).filter((link) => conditionOf(link) !== 'down').length
+  const reached = 1 + Object.values(status.replica.links).filter(isLinkOpen).length
   const outcome = 2 * reached > regions.length ? 'still work' : 'fail'
   return `${name} reaches ${reached} of ${regions.length} regions, so calls that need a majority ${outcome}. Regions catch up when the links are back.`
 }

@@ -16,7 +16,7 @@ it('[HEALTH-3] each kind of fault is printed once an hour, even if metrics count
   emit('shard 3 has lost writes')
   events.on('fault', () => {})
   emit('shard 4 is heard')
-  expect(notice.mock.calls.flat()).toEqual(
+  expect(notice.mock.calls.map(([text]) => text)).toEqual(
     ['1 was taken', '1 has lost writes', '3 has lost writes'].map((text) => `region "eu": STORE_FENCED: shard ${text}`),
   )
   expect(onFault).toHaveBeenCalledTimes(6)

@@ -1,5 +1,6 @@
 /** Tests quorum reads and the repairs that they trigger. */
 import type { Replica } from '@sojourn/replica'
+import { isLinkOpen } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import { consistency, dataIn, THREE } from '#support/regions/quorum.js'
 import { openRegions, type Regions } from '#support/regions/region.js'
@@ -114,7 +115,7 @@ describe('majority reads', () => {
     await regions.settled('eu', 'ap')
     // Only one side connects, so that no second connection replaces the first.
     regions.proxy('us', 'eu').heal()
-    await until(() => eu.status().links.us!.state !== 'down', 'a link')
+    await until(() => isLinkOpen(eu.status().links.us!), 'a link')
     expect((await eu.get(id, { read: 'majority' }))?.data).toEqual({ n: 1 })
     await until(async () => (await us.get(id))?.data.n === 1, 'the region that lagged to be repaired')
     expect(us.status().vector[eu.status().replica]).toBeLessThan(eu.status().head)

@@ -1,11 +1,8 @@
 /** Names the states of links for operators, so that commands, the console, warnings and metrics use the same words. */
 import type { LinkStatus, ReplicaStatus } from './status.js'
 
-/** The conditions of a link, the worst first. */
-export const LINK_CONDITIONS = ['down', 'stalled', 'lagging', 'relayed', 'live'] as const
-
 /** A link's state, or `stalled` for an open link whose catch-up makes no progress. */
-export type LinkCondition = (typeof LINK_CONDITIONS)[number]
+export type LinkCondition = LinkStatus['state'] | 'stalled'
 
 /** A relayed peer lags if its acknowledgements take this long. It is the threshold of the alert `SojournLag`. */
 const MAX_RELAYED_LAG_MS = 10_000

@@ -1,8 +1,8 @@
 /** Finds the logouts that would be lost if a replica that closes were never started again. */
+import type { SessionKey } from '@sojourn/core/internal'
+import type { RecordStore } from '@sojourn/store'
 import type { ReplicaContext } from '../../context.js'
 import type { Backlogs } from './backlogs.js'
-
-const KEYS_PER_STEP = 256
 
 /** @internal The text of the warning `SOJOURN_UNSENT_LOGOUTS`. */
 export const UNSENT_LOGOUTS =
@@ -11,8 +11,6 @@ export const UNSENT_LOGOUTS =
 
 /**
  * True if a session was ended here, and no peer has confirmed that. One peer is enough, because it passes the end on.
- * A restart forgets where an end came from, so all earlier ones count as ours.
- *
  * Call it after the links have closed, which leave their progress in the backlogs.
  */
 export const hasUnsentLogouts = ({ settings, store }: ReplicaContext, backlogs: Backlogs): boolean => {
@@ -21,7 +19,17 @@ export const hasUnsentLogouts = ({ settings, store }: ReplicaContext, backlogs: 
     Math.max(backlogs.heldBy(region), backlogs.of(region).endsStoredThrough),
   )
   const ends = store.index.snapshotFeed(Math.max(...positions), 'ends')
-  for (let next = 0; next < ends.length; next += KEYS_PER_STEP)
-    if (ends.keys(next, KEYS_PER_STEP).some((key) => store.index.originOf(key) === undefined)) return true
+  for (let index = 0; index < ends.length; index++)
+    if (!cameFromPeer(store, ends.keys(index, 1)[0]!, ends.sequenceAt(index))) return true
   return false
+}
+
+/**
+ * True if a commit is known to have come from a peer. The index knows that only if the whole record did, and the
+ * journal's tail only for recent commits.
+ */
+const cameFromPeer = ({ index, tail }: RecordStore, key: SessionKey, sequence: number): boolean => {
+  if (index.originOf(key)) return true
+  const [commit] = tail.after(sequence - 1)
+  return commit?.sequence === sequence && commit.origin !== undefined
 }
