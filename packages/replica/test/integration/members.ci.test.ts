@@ -111,7 +111,7 @@ describe('[MEM-2] removePeer', () => {
     await regions.settled()
     await regions.cutOff('b')
     regions.a.removePeer('c')
-    await until(() => regions.c.status().links.a!.state === 'down', 'the link to go')
+    await until(() => regions.c.status().links.a!.state === 'relayed', 'the link to go')
     // d relays the write to c, and reports c's acknowledgement to a.
     const write = regions.a.increment(id, '/n', 1, { write: 3, timeout: 500 })
     await expect(write).rejects.toMatchObject({ code: 'QUORUM_UNMET', need: 3, regions: ['a', 'd'] })
