@@ -46,6 +46,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   readonly #phase: RegionPhase
   /** @internal */
   readonly readiness: HealthCheck
+  #hasOpened = false
   #isDraining = false
   #closing: Promise<void> | undefined
 
@@ -92,6 +93,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     try {
       if (!host.isCommand) await region.#desired.fetchKeys()
       await region.#placement.open()
+      region.#hasOpened = true
       region.#phase.watch()
       return region
     } catch (error) {
@@ -266,8 +268,11 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     // This timer keeps the process alive during the handover, because its connections to the others do not.
     const keepAlive = this.#settings.clock.after(OPEN_TIMEOUT_MS, () => {})
     keepAlive.hold()
+    // A region that failed to open has no shards to ask for.
+    const replicas = this.#hasOpened ? [...this.replicas.values()] : []
     try {
       await this.#placement.close()
+      this.#events.warnOfUnsentLogouts(replicas)
     } finally {
       keepAlive.cancel()
       for (const onClose of this.probes.onClose) onClose()

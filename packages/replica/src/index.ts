@@ -102,6 +102,8 @@ export { type WebSocketOptions, webSocketTransport } from './peering/connecting/
 /** @internal */
 export { SendWindows } from './peering/sending/send-window.js'
 /** @internal */
+export { UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
+/** @internal */
 export type { ShardStart } from './peering/standing/briefing.js'
 export { longestPast } from './peering/standing/phase.js'
 export { Replica } from './replica.js'

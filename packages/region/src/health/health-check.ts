@@ -4,7 +4,7 @@
  * certificate, all regions would otherwise leave their balancer together.
  */
 import type { ReplicaStatus } from '@sojourn/replica'
-import { isOpen } from './reasons.js'
+import { isLinkOpen } from '@sojourn/wire'
 
 /** The result of `Region.health`. */
 export type Health = { readonly isHealthy: true } | { readonly isHealthy: false; readonly reason: string }
@@ -54,7 +54,7 @@ export class HealthCheck {
     const { clock, links, isRefusingWrites, vector = {} } = this.#options.replica()
     // Only a waiting peer is certain to try again, and so to end this state.
     const isPeerWaiting = Object.values(links).some(({ state, toReceive, lastError }) =>
-      state === 'down' ? lastError?.code === 'STORE_FAILED' : toReceive !== 0,
+      !isLinkOpen({ state }) ? lastError?.code === 'STORE_FAILED' : toReceive !== 0,
     )
     const peersLinkedToDuplicate = this.#peersLinkedToDuplicate()
     // An app has no member list. It was removed if its former peers all deny knowing it. One alone may be misconfigured.
@@ -85,7 +85,7 @@ export class HealthCheck {
   #peersLinkedToDuplicate(): readonly string[] {
     // `takenAt` lists the peers that refuse this process because of a duplicate.
     const { links, takenAt } = this.#options.replica()
-    const isLinked = Object.entries(links).some(([region, link]) => isOpen(link) && !takenAt.includes(region))
+    const isLinked = Object.entries(links).some(([region, link]) => isLinkOpen(link) && !takenAt.includes(region))
     this.#isNameTaken = takenAt.length > 0 && (this.#isNameTaken || !isLinked)
     return this.#isNameTaken ? takenAt : []
   }

@@ -5,8 +5,9 @@
  */
 import type { Clock } from '@sojourn/core/internal'
 import { isRefusal, isWrongAnswer, type LinkStatus, type ReplicaStatus } from '@sojourn/replica'
+import { isLinkOpen } from '@sojourn/wire'
 import { HealthCheck } from './health-check.js'
-import { describeWait, isOpen, RESTORED_WITHOUT_PEERS } from './reasons.js'
+import { describeWait, RESTORED_WITHOUT_PEERS } from './reasons.js'
 
 export interface ReadinessOptions {
   readonly clock: Clock
@@ -69,7 +70,7 @@ class HostWait {
       bytes.received > 0 || isRefusal(lastError) || isWrongAnswer(lastError)
     // The host's wait for a silent peer replaces the replica's own.
     const isAwaited = (link: LinkStatus) =>
-      (link.isAwaited ?? isOpen(link)) && (peerWaitMs === undefined || isOpen(link) || hasAnswered(link))
+      (link.isAwaited ?? isLinkOpen(link)) && (peerWaitMs === undefined || isLinkOpen(link) || hasAnswered(link))
     return peers.flatMap((peer) => {
       const behind = statuses.flatMap(({ links }, shard) => this.#ifBehind(`${shard} ${peer}`, links[peer]) ?? [])
       const awaited = behind.filter((link) => awaitsAbsent || isAwaited(link))
@@ -84,7 +85,7 @@ class HostWait {
   #ifBehind(name: string, link: LinkStatus | undefined): LinkStatus | undefined {
     const previous = this.#targets.get(name) ?? Number.POSITIVE_INFINITY
     if (previous === 'reached') return undefined
-    if (link?.toReceive === undefined || !isOpen(link)) return link
+    if (link?.toReceive === undefined || !isLinkOpen(link)) return link
     const { toReceive, held = 0, copied = 0 } = link
     // The target drops if the peer has lost its store and started again.
     const target = Math.min(previous, held + copied + toReceive)

@@ -1,6 +1,7 @@
 /** Says in an operator's words why a region's shards still wait for their peers. */
 import { quoted } from '@sojourn/core/internal'
 import { isRefusal, isWrongAnswer, type LinkStatus, type ReplicaStatus, type ShardStart } from '@sojourn/replica'
+import { isLinkOpen } from '@sojourn/wire'
 
 export type ShardProgress = Pick<ReplicaStatus, 'links' | 'phase'>
 
@@ -44,7 +45,7 @@ export const waitingReasons = (shards: readonly ShardProgress[] | undefined): st
 /** Describes the wait for one peer, from the links of the shards that wait. */
 export const describeWait = (peer: string, links: readonly LinkStatus[], phase: ShardProgress['phase']): string => {
   const name = quoted(peer)
-  const open = links.filter(isOpen)
+  const open = links.filter(isLinkOpen)
   const commits = open.reduce((sum, { toReceive = 0 }) => sum + toReceive, 0)
   if (open.some(({ standing }) => standing !== 'alone'))
     return `catching up with ${name}${commits ? `, ${commits} commits to come` : ''}`
@@ -54,8 +55,6 @@ export const describeWait = (peer: string, links: readonly LinkStatus[], phase: 
   if (phase === 'restored') return `restored from a backup, and ${name} has not reported what ended since`
   return phase === 'filling' ? `catching up with ${name}, whose link is down` : `no link to ${name} yet`
 }
-
-export const isOpen = ({ state }: LinkStatus): boolean => state === 'live' || state === 'lagging'
 
 /** Describes why a link fails although its address answers. */
 export const refusalOf = (link: LinkStatus): string | undefined => {

@@ -7,11 +7,11 @@
  */
 import { backoffMs, isSojournError, quoted, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
 import { isRefusal, longestPast, type ReplicaStatus, type ShardStart } from '@sojourn/replica'
-import type { ShardPast } from '@sojourn/wire'
+import { isLinkOpen, type ShardPast } from '@sojourn/wire'
 import type { Membership, RegionContext } from '../membership.js'
 import { checkRestored, forgetRestored } from '../restored-region.js'
 import { collectShardStatuses } from '../status.js'
-import { isOpen, refusalOf, type ShardProgress, withPhase } from './reasons.js'
+import { refusalOf, type ShardProgress, withPhase } from './reasons.js'
 
 /**
  * The name of the note which says that the region's first copy of its peers' sessions is unfinished. Without it, a
@@ -121,7 +121,7 @@ export class RegionPhase {
   #reportRefusals(waitingShards: readonly ShardProgress[]): void {
     if (this.#name === 'starting' && this.#past !== 'empty') return
     for (const [peer, link] of waitingShards.flatMap(({ links }) => Object.entries(links))) {
-      const refusal = link.isAwaited && link.standing === 'alone' && !isOpen(link) && refusalOf(link)
+      const refusal = link.isAwaited && link.standing === 'alone' && !isLinkOpen(link) && refusalOf(link)
       if (!refusal || this.#reportedPeers.has(peer)) continue
       this.#reportedPeers.add(peer)
       const text = `the region cannot catch up with ${quoted(peer)}, and is unhealthy until you correct or remove that peer`

@@ -21,6 +21,7 @@ import { linksToPause } from './receiving/sources.js'
 import { StallDetector } from './receiving/stalls.js'
 import { FrameCache } from './sending/segments.js'
 import type { Briefing } from './standing/briefing.js'
+import { relayOf } from './standing/relays.js'
 import { Standings } from './standing/standings.js'
 
 interface LinksContext extends LinkContext {
@@ -161,6 +162,12 @@ export class Links implements LinkHost<Link> {
 
   get(region: string): Link | undefined {
     return this.#links.get(region)
+  }
+
+  /** Returns the region that passes writes on between us and a peer without a link, if there is one. */
+  relayOf(region: string): string | undefined {
+    const linked = Array.from(this, ({ peer }) => peer)
+    return relayOf(region, linked, this.#context.progress)
   }
 
   /** The incoming connections that have not authenticated yet. */
