@@ -64,6 +64,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   writeId: { caller: '1'.repeat(16), number: 2, settled: 1, isRepeated: true, newId: 'a new id' },
   hasSuccessor: true,
   firstHandle: HANDLE,
+  reopens: true,
   batch: 'a batch',
   shard: 3,
   ifKnown: true,

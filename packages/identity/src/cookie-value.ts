@@ -2,7 +2,7 @@
  * Encodes and decodes the value of a session cookie. It holds the session id and, optionally, the position of the
  * session's last write (so that another region can wait for it), the time of issue, and a signature.
  */
-import { MAX_ID_CHARS, oldKeyCookies, SojournError, sessionKey } from '@sojourn/core/internal'
+import { KEY_DEVICE_PREFIX, MAX_ID_CHARS, oldKeyCookies, SojournError, sessionKey } from '@sojourn/core/internal'
 import { MAC_BYTES, type SecretKeys, sign, signerOf } from './hmac.js'
 import type { SerializeOptions } from './options.generated.js'
 import { isPosition } from './options.js'
@@ -123,6 +123,7 @@ const parseFields = (
   const [signature = '', extraField] = trailingFields
   const id = decodeId(encodedId)
   if (id === undefined || extraField !== undefined || (after !== '' && !isPosition(after))) return undefined
+  if (id.endsWith(KEY_DEVICE_PREFIX, id.length - 1)) return undefined
   if (!timeFields.every((time) => TIME.test(time))) return undefined
   const signer = keys
     ? signerOf(keys, decodeMac(signature), PURPOSE, name, encodeURIComponent(id), after, ...timeFields)

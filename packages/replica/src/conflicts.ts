@@ -2,7 +2,15 @@
  * Reports edits that were lost to concurrent writes. It counts them by field (a JSON pointer), emits `conflict`, and
  * prints one warning for each field (ADR 49).
  */
-import { type Conflict, FORMATS, isAtOrBelow, pointerSet, type SessionKey, warnOnce } from '@sojourn/core/internal'
+import {
+  type Conflict,
+  FORMATS,
+  isAtOrBelow,
+  KEY_EXPIRY_FIELD,
+  pointerSet,
+  type SessionKey,
+  warnOnce,
+} from '@sojourn/core/internal'
 import type { CommitResult } from '@sojourn/store'
 import type { ReplicaContext } from './context.js'
 
@@ -63,14 +71,16 @@ export class Conflicts {
    */
   reportLostEdits(
     key: SessionKey,
-    { decision: { conflicts }, done }: CommitResult,
+    { decision: { conflicts }, entry, done }: CommitResult,
     origin: string,
     merge?: readonly string[],
   ): void {
     if (merge?.length) this.#lastCallMerge = merge
     if (!conflicts?.length) return
+    // The adapters for keys have none of the options that the warning recommends.
+    const hasRemedy = !(entry && KEY_EXPIRY_FIELD in (this.#context.store.viewOf(entry)?.fields ?? {}))
     const report = () => {
-      for (const conflict of conflicts) this.#report(key, conflict, origin)
+      for (const conflict of conflicts) this.#report(key, conflict, origin, hasRemedy)
     }
     // If the commit fails, its caller gets the error and nothing was lost.
     if (done) done.then(report, () => {})
@@ -83,7 +93,7 @@ export class Conflicts {
     return merged !== undefined && isAtOrBelow(merged, pointer)
   }
 
-  #report(key: SessionKey, { pointer, kind }: Conflict, origin: string): void {
+  #report(key: SessionKey, { pointer, kind }: Conflict, origin: string, hasRemedy: boolean): void {
     const { store, events, settings, totals } = this.#context
     const conflict = { pointer: redactPointer(pointer), kind }
     const counts = this.#counts
@@ -92,7 +102,7 @@ export class Conflicts {
       counts.delete([...counts].reduce((rarest, candidate) => (candidate[1] < rarest[1] ? candidate : rarest))[0])
     counts.set(conflict.pointer, count + 1)
     totals.conflicts++
-    warnAboutField(conflict, store.format.current, () => this.#isMerged(pointer))
+    if (hasRemedy) warnAboutField(conflict, store.format.current, () => this.#isMerged(pointer))
     events.emit('conflict', { key, origin, ...conflict })
   }
 }

@@ -21,6 +21,11 @@ export interface SentContext {
   readonly hasSuccessor?: boolean | undefined
   /** For `create`: the session is a step-up's copy, on the device that this handle identifies (first-handle.ts). */
   readonly firstHandle?: string | undefined
+  /**
+   * For `create` with a chosen id and a subject: if the id has a session that has not ended, the call gives it a new
+   * lifetime instead of failing. A live session keeps its data, and an expired one gets the call's (reopen.ts).
+   */
+  readonly reopens?: boolean | undefined
   /** Between the processes of a region: lets the next owner of a shard recognize a retried write. */
   readonly writeId?: WriteId | undefined
   /**

@@ -14,3 +14,9 @@ export const MAX_SUBJECT_CHARS = 256
  * 33). Such a subject is not a user, so it needs no `subjectKey`.
  */
 export const KEY_SUBJECT = '\0key:'
+
+/**
+ * The sessions of unstorage's and Better Auth's keys have ids that end with this and a digit (ADR 109). Anybody who
+ * knows a key can compute such an id, so no cookie may present one.
+ */
+export const KEY_DEVICE_PREFIX = 'sojourn-key-'

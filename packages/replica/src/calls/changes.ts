@@ -3,14 +3,15 @@
  * current data, renews the idle deadline, and commits through `Commits`.
  */
 import type {
-  ActorId,
   Data,
   DataOptions,
+  DecisionOrRefusal,
   DiffOptions,
   DocumentFormat,
   Edit,
   IsAssigned,
   KeyOrder,
+  LiveRecord,
   MaybePromise,
   Refusal,
   Renewal,
@@ -20,6 +21,7 @@ import type {
   TouchOptions,
   Update,
   UpdateOptions,
+  Writer,
 } from '@sojourn/core/internal'
 import {
   assignedFor,
@@ -96,21 +98,41 @@ export class Changes {
     return { idleTimeoutMs, granularityMs, isClockVerified: this.#runtime.clock.isVerified }
   }
 
+  #writerFor(key: SessionKey): Writer {
+    const { store, actors } = this.#runtime
+    return { format: this.format, stamps: store.actor, actorFor: (seen) => actors.actorFor(key, seen) }
+  }
+
+  /** Replaces the data of an expired session that is being reopened. Peers get the whole record, with its lifetime. */
+  decideRefill(key: SessionKey, expired: Entry, reopened: LiveRecord, now: number, data: object): DecisionOrRefusal {
+    const decided = changeSession(reopened, now, {
+      key,
+      edit: (before) => diff(before, data, this.dataOptions({})),
+      reorder: (order, before) => orderAfterWrite(order, before, before, data),
+      view: () => this.#runtime.store.viewOf(expired)!.fields,
+      touch: false,
+      renewal: {},
+      writer: this.#writerFor(key),
+    })
+    return 'refusal' in decided
+      ? decided
+      : { next: decided.next ?? reopened, item: undefined, event: { name: 'updated' } }
+  }
+
   /** The common path of all changes to data: read, edit, commit. */
   change<T extends object>(
     id: string,
     options: UpdateOptions,
     writeFor: (data: Data) => Write,
   ): MaybePromise<Session<T>> {
-    const { store, actors, conflicts } = this.#runtime
+    const { store, conflicts } = this.#runtime
     const resolved = this.#commits.ids.resolve(id)
     const { key } = resolved
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const { maxKeyBytes, maxRecordBytes } = this.#runtime.settings.limits
     const readAt = contextOf(options).unlessAfter
-    const { format } = this
-    const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.actorFor(key, seen) }
+    const writer = this.#writerFor(key)
     let write: Write
     const edit = (data: Data) => {
       write = writeFor(data)

@@ -17,6 +17,7 @@ import type {
   Session,
   SessionHandles,
   SessionKey,
+  SessionRecord,
   SubjectHash,
   WriteOptions,
 } from '@sojourn/core/internal'
@@ -36,6 +37,7 @@ import {
   orderOfValue,
   parseDuration,
   rebindSession,
+  reopenRecord,
   resolveId,
   rotateSecret,
   SojournError,
@@ -97,8 +99,9 @@ export class LoginCalls {
     const document = createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
     const order = orderOfValue(data)
     const scopes = logins.cutoffScopesOf(options)
-    // A later login may extend the absolute lifetime, so reserve time for that.
-    const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
+    const reopens = contextOf(options).reopens && secret === undefined && options.subject !== undefined
+    // A later login or reopening may extend the absolute lifetime, so reserve time for that.
+    const prolongedMs = secret === undefined && !reopens ? 0 : settings.maxLifetimeMs
     const onCreated = this.#commits.order.protectNewSession()
     const { firstHandle } = contextOf(options)
     const commitSession = (writeOptions: WriteOptions) => {
@@ -109,7 +112,13 @@ export class LoginCalls {
       return this.#commits.write(
         resolved,
         writeOptions,
-        (record, now) => {
+        (record, now, entry) => {
+          if (reopens && entry && this.#mayReopen(key, record, scopes[0]!)) {
+            const identity = logins.createIdentity(secret, options, now, record)
+            const next = reopenRecord(record, now, { ...request, identity })
+            if (isVisible(record, now)) return { next, item: undefined, event: { name: 'elevated' } }
+            return this.#changes.decideRefill(key, entry, next, now, data)
+          }
           const decided = createSession(record, now, request)
           // An imported login is refused if a cutoff has ended the subject's sessions since.
           if (options.loggedInAt === undefined || 'refusal' in decided) return decided
@@ -129,6 +138,12 @@ export class LoginCalls {
         commitSession(orderedOptions),
       ),
     )
+  }
+
+  /** Only its own subject reopens a session. One with secrets is never reopened: the caller has shown none of them. */
+  #mayReopen(key: SessionKey, record: SessionRecord | undefined, subject: SubjectHash): record is LiveRecord {
+    if (record?.kind !== 'live' || this.#runtime.subjects.cutoffFor(key, record)) return false
+    return record.identity?.authentication?.subject === subject && record.identity.credentials === undefined
   }
 
   async elevate<T extends object>(id: string, options: ElevateOptions): Promise<Session<T>> {
