@@ -127,7 +127,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     await regions.cut('eu', 'us')
     await Promise.all([eu.set('code', 'eu', 60), us.set('code', 'us', 60)])
     regions.heal('eu', 'us')
-    await until(async () => (await holdersOf('better-auth:code')) === 2, 'both values')
+    await regions.settled()
     expect(await eu.getAndDelete('code')).not.toBe(null)
     expect(await eu.getAndDelete('code')).toBe(null)
   })
@@ -173,7 +173,8 @@ describe('[KV-1] key-value storage in two regions', () => {
 
   it("Better Auth's storage keeps concurrent logins, and a deleted session stays deleted", async () => {
     const storage = secondaryStorage({ sessions: regions.eu })
-    const [first, phone, laptop] = ['a', 'b', 'c'].map((letter) => ({ token: letter.repeat(32), expiresAt: 1 }))
+    const expiresAt = clock.now() + 10 * MINUTE_MS
+    const [first, phone, laptop] = ['a', 'b', 'c'].map((letter) => ({ token: letter.repeat(32), expiresAt }))
     const logIn = async (session: object, list: object[]) => {
       await storage.set('active-sessions-ada', JSON.stringify([...list, session]), 600)
       await storage.set((session as { token: string }).token, '{}', 600)

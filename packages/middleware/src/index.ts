@@ -21,6 +21,7 @@ export {
   watchRequests,
 } from './frameworks/framework-server.js'
 export { checkPeer } from './frameworks/framework-versions.js'
+export type { OnMiss } from './key-values/key-value.js'
 export { KeyValues, warnOfUntimedValue } from './key-values/key-values.js'
 export { type Lockable, runLocked, sectionLockOf, sessionEnded } from './locks/lockable.js'
 export { overwritesAChange, writeUnderLock } from './locks/locked-write.js'

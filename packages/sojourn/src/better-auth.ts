@@ -2,19 +2,32 @@
  * The entry point `sojourn/better-auth`: a secondary storage in which Better Auth keeps its sessions. Better Auth
  * overwrites a user's whole list of sessions. This storage keeps each entry separately, so concurrent logins merge.
  */
-import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
+import { type KeyValueOptions, KeyValues, type OnMiss } from '@sojourn/middleware'
 import { withRegion } from './region-access.js'
 
 /** Better Auth keeps the list of a user's sessions under this key, followed by the user's id. */
 const LIST_PREFIX = 'active-sessions-'
+/** One-time codes, and the states of OAuth. Better Auth deletes some of these keys and sets them again. */
+const VERIFICATION_PREFIX = 'verification:'
+/** The time at which all sessions of a user were revoked. Every request reads it, and few users have it. */
+const REVOCATION_PREFIX = 'revoked-sessions-before-'
 /** Matches a session token, which is the key of its session. Better Auth's other keys contain punctuation. */
 const TOKEN = /^[a-z\d]{32}$/i
 /** How long a plugin's deleted key that looks like a token refuses writes from requests that had already read it. */
 const DELETED_FOR_MS = 60_000
+/** How many of the tokens that a new list lacks are looked up. Deleting a session usually removes its entry itself. */
+const MAX_CHECKED_TOKENS = 4
 
 interface ListEntry {
   readonly token: string
   readonly expiresAt: number
+}
+
+/** Sessions and verifications are asked for, because a browser can be faster than a link. */
+const onMissOf = (key: string): OnMiss => {
+  if (TOKEN.test(key)) return 'ask'
+  if (key.startsWith(VERIFICATION_PREFIX)) return 'ask and wait'
+  return key.startsWith(REVOCATION_PREFIX) ? 'remember' : 'accept'
 }
 
 const readList = async (store: KeyValues, key: string): Promise<string | null> => {
@@ -25,21 +38,18 @@ const readList = async (store: KeyValues, key: string): Promise<string | null> =
 
 /**
  * Merges a user's list of sessions into the stored list. A token that the new list lacks may belong to a concurrent
- * login, so it is removed only if its session was deleted. Otherwise, it stays until its time to live ends.
+ * login, so it is removed only if its session was deleted. Otherwise, it stays until it expires.
  */
-const writeList = async (store: KeyValues, key: string, list: readonly ListEntry[], ttl?: number): Promise<void> => {
-  const stored = await store.entries(key)
+const writeList = async (store: KeyValues, key: string, list: readonly ListEntry[]): Promise<void> => {
+  const stored = await store.list(key)
   const added = new Map<string, number>()
   for (const { token, expiresAt } of list)
-    if (expiresAt > (stored.get(token) ?? Number.NEGATIVE_INFINITY) && !(await store.isDeleted(token)))
-      added.set(token, expiresAt)
-  await store.addEntries(key, added, ttl)
+    if (stored.isExtendedBy(token, expiresAt) && !(await store.isDeleted(token))) added.set(token, expiresAt)
   const listedTokens = new Set(list.map(({ token }) => token))
-  const deleted = new Set<string>()
-  for (const token of stored.keys()) if (!listedTokens.has(token) && (await store.isDeleted(token))) deleted.add(token)
-  // Remove deleted tokens, and the older entries of tokens whose expiry has just been extended.
-  if (deleted.size > 0 || [...added.keys()].some((token) => stored.has(token)))
-    await store.removeEntries(key, (token, expiresAt) => deleted.has(token) || expiresAt < (added.get(token) ?? 0))
+  const unlisted = [...stored.entries.keys()].filter((token) => !listedTokens.has(token))
+  const deleted: string[] = []
+  for (const token of unlisted.slice(0, MAX_CHECKED_TOKENS)) if (await store.isDeleted(token)) deleted.push(token)
+  await stored.change(added, (token) => deleted.includes(token))
 }
 
 /** Returns the user id in a stored session. Plugins may store any text under a key that looks like a token. */
@@ -52,7 +62,7 @@ const parseUserId = (stored: string | null): unknown => {
 }
 
 const deleteSession = async (store: KeyValues, token: string): Promise<void> => {
-  const stored = await store.get(token)
+  const stored = await store.get(token, 'ask')
   const userId = parseUserId(stored)
   // Tokens are never reused, and another region may have the login or have just refreshed it.
   await store.delete(token, stored === null || userId !== undefined ? Number.POSITIVE_INFINITY : DELETED_FOR_MS)
@@ -68,15 +78,17 @@ const deleteSession = async (store: KeyValues, token: string): Promise<void> => 
 export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) => {
   const store = new KeyValues(options, 'better-auth')
   return withRegion(store, {
-    get: (key: string) => (key.startsWith(LIST_PREFIX) ? readList(store, key) : store.get(key)),
+    get: (key: string) => (key.startsWith(LIST_PREFIX) ? readList(store, key) : store.get(key, onMissOf(key))),
     /** @param ttl in seconds. Without one, Better Auth expects the value to last */
-    set: async (key: string, value: string, ttl = options.ttl ?? Number.POSITIVE_INFINITY) =>
-      key.startsWith(LIST_PREFIX) ? writeList(store, key, JSON.parse(value), ttl) : store.set(key, value, ttl),
+    set: async (key: string, value: string, ttl = options.ttl) =>
+      key.startsWith(LIST_PREFIX)
+        ? writeList(store, key, JSON.parse(value))
+        : store.set(key, value, ttl && ttl > 0 ? ttl : Number.POSITIVE_INFINITY),
     delete(key: string) {
       if (key.startsWith(LIST_PREFIX)) return writeList(store, key, [])
       return TOKEN.test(key) ? deleteSession(store, key) : store.delete(key, 0)
     },
-    getAndDelete: (key: string) => store.take(key),
+    getAndDelete: (key: string) => store.take(key, onMissOf(key)),
     increment: (key: string, ttl: number) => store.increment(key, ttl),
   })
 }

@@ -13,14 +13,16 @@ const SESSION_KEY = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/
  */
 export const sojournDriver = (options: KeyValueOptions) => {
   const values = new KeyValues(options, 'unstorage')
+  // A browser can bring the key of a session before its value has arrived. With `deletedFor`, all keys are sessions.
+  const get = (key: string) => values.get(key, values.guardsDeletions || SESSION_KEY.test(key) ? 'ask' : 'accept')
   return withRegion(values, {
     name: 'sojourn',
     options,
-    hasItem: async (key: string) => (await values.get(key)) !== null,
-    getItem: (key: string) => values.get(key),
+    hasItem: async (key: string) => (await get(key)) !== null,
+    getItem: get,
     /** @param itemOptions its `ttl`, in seconds, overrides the driver's */
     setItem: (key: string, value: string, itemOptions?: { readonly ttl?: number }) => {
-      if ((itemOptions?.ttl ?? options.ttl) === undefined && !SESSION_KEY.test(key)) warnOfUntimedValue()
+      if (!(itemOptions?.ttl ?? options.ttl) && !SESSION_KEY.test(key)) warnOfUntimedValue()
       return values.set(key, value, itemOptions?.ttl)
     },
     removeItem: (key: string) => values.delete(key),

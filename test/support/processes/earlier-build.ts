@@ -12,9 +12,10 @@ export const BUILDING_MS = 900_000
 
 /**
  * Builds a commit, unless SOJOURN_EARLIER_BUILDS names a directory that has a built checkout under the commit's name.
+ * @param more further packages to build
  * @returns a function that gives the URL of a package's module
  */
-export const buildOf = async (commit: string): Promise<(name: string) => string> => {
+export const buildOf = async (commit: string, more: string[] = []): Promise<(name: string) => string> => {
   const checkout = join(process.env.SOJOURN_EARLIER_BUILDS ?? inject('scratch'), commit)
   if (!existsSync(checkout)) {
     await mkdir(checkout)
@@ -22,7 +23,7 @@ export const buildOf = async (commit: string): Promise<(name: string) => string>
     await output('tar', ['-xf', `${checkout}.tar`], { cwd: checkout })
     await output('npm', ['ci', '--ignore-scripts', '--no-audit'], { cwd: checkout })
     // The build reads the options of all these.
-    const packages = ['region', 'express', 'identity', 'engines'].map((name) => `packages/${name}`)
+    const packages = ['region', 'express', 'identity', 'engines', ...more].map((name) => `packages/${name}`)
     await output('npm', ['run', 'build', '--', ...packages], { cwd: checkout })
   }
   return (name) => pathToFileURL(join(checkout, `packages/${name}/dist/index.js`)).href

@@ -1,37 +1,39 @@
 /**
- * A key-value store on top of sessions, behind the adapters for unstorage and Better Auth. Those libraries choose their
- * own keys, and may set a key again after deleting it, which a session id does not allow (see `value-sessions.ts`).
+ * A key-value store on top of sessions, behind the adapters for unstorage and Better Auth. It applies their options,
+ * and turns times to live into the lifetimes of sessions. `key-sessions.ts` says how a key finds its sessions.
  */
-import { type Data, isPlainObject, SojournError, warnOnce } from '@sojourn/core/internal'
+import { isSojournError, KEY_EXPIRY_FIELD, SojournError, warnOnce } from '@sojourn/core/internal'
 import { type KeyValueOptions, readKeyValueOptions } from '../options.js'
 import { SessionsSource } from '../store/opening.js'
-import { ignoring } from '../store/store-calls.js'
-import { currentTime, lifetimeFor, type ValueSession, type ValueSessionData, ValueSessions } from './value-sessions.js'
+import type { ResilientSessions } from '../store/store-calls.js'
+import { type Entries, ExpiryList, type IsRemoved } from './expiry-list.js'
+import { currentTime, SessionsOfKey } from './key-sessions.js'
+import { KeyValue, type OnMiss } from './key-value.js'
+import { asFields, asText, decodeValue, type ValueSessionData } from './stored-value.js'
 
 const MAX_LISTED_KEYS = 10_000
-/** How often a counter's session can be ended within one time window before `increment` fails. */
-const MAX_COUNTER_RESTARTS = 32
-
-/** A map of numbers that a key can have instead of a value, such as the expiry time of each of a user's logins. */
-export type Entries = ReadonlyMap<string, number>
-
-/** Converts a value to session data. A JSON object becomes fields, so that changes in different regions merge. */
-const encodeValue = (text: string): ValueSessionData => {
-  try {
-    const fields: unknown = JSON.parse(text)
-    // Fields cannot contain half of a surrogate pair, which JSON escapes.
-    if (isPlainObject(fields) && !/\\ud[89a-f]/i.test(text)) return { fields: fields as Data }
-  } catch {}
-  return { text }
-}
-
-const decodeValue = ({ data }: ValueSession): string | null =>
-  data.fields ? JSON.stringify(data.fields) : (data.text ?? null)
 
 /**
- * Stores each key's value in a session. Concurrent writers that find no value each create such a session. The newest
- * one has the value, and each write ends the others, so that an older value never reappears.
+ * Returns the life of a value in milliseconds, and warns if no session can last that long.
+ * @param ttl in seconds. Without one, the value expires like an unused session
+ * @throws INVALID_OPTION
  */
+const lifeMsOf = (sessions: ResilientSessions, ttl: number | undefined): number => {
+  const { idleTimeoutMs, maxLifetimeMs } = sessions.lifetimes()
+  if (ttl === undefined) return Math.min(idleTimeoutMs, maxLifetimeMs)
+  if (!(ttl > 0)) throw new SojournError('INVALID_OPTION', `ttl: is ${ttl}. Give a positive number of seconds`)
+  const askedMs = Math.ceil(ttl * 1_000)
+  if (askedMs <= maxLifetimeMs) return askedMs
+  const hasTtl = Number.isFinite(ttl)
+  const asked = hasTtl ? `has a ttl of ${ttl} seconds` : 'such as an API key has no ttl'
+  warnOnce(
+    hasTtl ? 'SOJOURN_TTL' : 'SOJOURN_NO_TTL',
+    `a stored value ${asked}, but expires after the region's session.maxLifetime of ${maxLifetimeMs / 1_000} seconds. Raise that, or keep such values in your database`,
+  )
+  return maxLifetimeMs
+}
+
+/** The keys of one adapter. */
 export class KeyValues {
   readonly #settings
   readonly source: SessionsSource
@@ -46,23 +48,23 @@ export class KeyValues {
     this.source = SessionsSource.of(this.#settings.sessions)
   }
 
-  /** Returns the subject (usually a user's id) under which a key's sessions are listed: the key in its namespace. */
-  #subjectOf(key: string): string {
+  /** True if the option `deletedFor` is set. */
+  get guardsDeletions(): boolean {
+    return this.#settings.deletedFor > 0
+  }
+
+  /** Returns the key in its namespace. */
+  #nameOf(key: string): string {
     return `${this.#settings.base}:${key}`
   }
 
-  async #sessionsOf(key: string): Promise<ValueSessions> {
-    return new ValueSessions(await this.source.get(), this.#subjectOf(key))
+  #valueOf(sessions: ResilientSessions, key: string): KeyValue {
+    return new KeyValue(new SessionsOfKey(sessions, this.#nameOf(key)))
   }
 
   /** Returns a key's value, or null. A read renews a value that has no time to live. */
-  async get(key: string): Promise<string | null> {
-    const valueSessions = await this.#sessionsOf(key)
-    const { values, isDeleted } = await valueSessions.read()
-    const newest = values.at(-1)
-    if (newest === undefined || isDeleted) return null
-    if (!newest.data.isTimed) await valueSessions.sessions.touch(newest.id)
-    return decodeValue(newest)
+  async get(key: string, onMiss: OnMiss = 'accept'): Promise<string | null> {
+    return this.#valueOf(await this.source.get(), key).get(onMiss)
   }
 
   /**
@@ -70,104 +72,77 @@ export class KeyValues {
    *
    * It writes nothing, and reports no error, while the key rejects new values after a {@link delete}, or if a
    * concurrent call deletes the value. So a slow request cannot undo a logout.
-   * @param ttl in seconds
+   * @param ttl in seconds. 0 means none
    */
   async set(key: string, value: string, ttl = this.#settings.ttl): Promise<void> {
-    const valueSessions = await this.#sessionsOf(key)
-    const { values, isDeleted } = await valueSessions.read()
-    if (isDeleted) return
-    const keyField = this.#settings.listed && { key: this.#subjectOf(key) }
-    const data: ValueSessionData = { ...encodeValue(value), ...keyField, ...(ttl !== undefined && { isTimed: true }) }
-    const newest = values.at(-1)
-    if (newest && (await valueSessions.replace(newest, data, ttl))) return valueSessions.end(values.slice(0, -1))
-    await valueSessions.create(data, ttl)
-    await valueSessions.end(values)
-    await valueSessions.endSuperseded()
+    const sessions = await this.source.get()
+    const lifeMs = lifeMsOf(sessions, ttl || undefined)
+    const labels = {
+      ...(this.#settings.listed && { key: this.#nameOf(key) }),
+      isTimed: Boolean(ttl),
+      [KEY_EXPIRY_FIELD]: ttl ? currentTime(sessions) + lifeMs : null,
+    }
+    const write = (data: ValueSessionData) => this.#valueOf(sessions, key).set({ ...data, ...labels }, lifeMs)
+    const fields = asFields(value)
+    if (fields === undefined) return write(asText(value))
+    return write(fields).catch((error: unknown) => {
+      // Sessions refuse some JSON, such as very deep objects and reserved or long keys.
+      if (!isSojournError(error, 'INVALID_DATA') && !isSojournError(error, 'SESSION_TOO_LARGE')) throw error
+      return write(asText(value))
+    })
   }
 
   /**
-   * Deletes a key's value.
-   * @param deletedFor how long the key rejects new values, in milliseconds. `Infinity` is for a key that is never used
-   * again: it rejects values for as long as one can live, even if none has reached this region yet
+   * Deletes a key's value, even if it has not reached this region yet.
+   * @param deletedFor how long the key rejects new values, in milliseconds, and at most for `session.maxLifetime`
    */
   async delete(key: string, deletedFor = this.#settings.deletedFor): Promise<void> {
-    const valueSessions = await this.#sessionsOf(key)
-    const { values } = await valueSessions.read()
-    await valueSessions.end(values)
-    const isFinal = deletedFor === Number.POSITIVE_INFINITY
-    if (!isFinal && (deletedFor === 0 || values.length === 0)) return
-    const { sessions } = valueSessions
-    const durationMs = isFinal ? sessions.lifetimes().maxLifetimeMs : deletedFor
-    await valueSessions.create({ deletedUntil: currentTime(sessions) + durationMs }, durationMs / 1_000)
-    await valueSessions.endSuperseded()
+    const sessions = await this.source.get()
+    const deletedForMs = Math.min(deletedFor, sessions.lifetimes().maxLifetimeMs)
+    return this.#valueOf(sessions, key).delete(deletedForMs, lifeMsOf(sessions, this.#settings.ttl))
   }
 
   /** Returns true while a deleted key rejects new values. */
   async isDeleted(key: string): Promise<boolean> {
-    return (await (await this.#sessionsOf(key)).read()).isDeleted
+    return (await this.#valueOf(await this.source.get(), key).find()).isDeleted
   }
 
   /**
    * Returns a value and deletes it. Of several concurrent callers in one region, only one gets it. Callers in different
    * regions can each get it, until the deletion has been replicated.
    */
-  async take(key: string): Promise<string | null> {
-    const valueSessions = await this.#sessionsOf(key)
-    const { values, isDeleted } = await valueSessions.read()
-    const newest = values.at(-1)
-    if (newest === undefined || isDeleted) return null
-    await valueSessions.end(values.slice(0, -1))
-    return (await valueSessions.sessions.end(newest.id)) ? decodeValue(newest) : null
+  async take(key: string, onMiss: OnMiss = 'accept'): Promise<string | null> {
+    return this.#valueOf(await this.source.get(), key).take(onMiss)
   }
 
-  /** Reads a key that has entries instead of a value. If a name was added twice, the larger number wins. */
+  /** Reads a key that has a list instead of a value. */
+  async list(key: string): Promise<ExpiryList> {
+    const sessionsOfKey = new SessionsOfKey(await this.source.get(), this.#nameOf(key))
+    return new ExpiryList(sessionsOfKey, await sessionsOfKey.list())
+  }
+
+  /** Returns the entries of a list that have not expired. */
   async entries(key: string): Promise<Entries> {
-    const entries = new Map<string, number>()
-    for (const { data } of (await (await this.#sessionsOf(key)).read()).values)
-      for (const [name, number] of Object.entries(data.fields ?? {}) as [string, number][])
-        entries.set(name, Math.max(number, entries.get(name) ?? number))
-    return entries
+    return (await this.list(key)).entries
+  }
+
+  /** Adds entries to a list, or extends them. Each lasts until its own expiry, so `_ttl` has no effect. */
+  async addEntries(key: string, added: Entries, _ttl?: number): Promise<void> {
+    const list = await this.list(key)
+    await list.change(new Map([...added].filter((entry) => list.isExtendedBy(...entry))))
+  }
+
+  async removeEntries(key: string, isRemoved: IsRemoved): Promise<void> {
+    await (await this.list(key)).change(new Map(), isRemoved)
   }
 
   /**
-   * Adds entries, or raises their numbers. They are stored in a new session, so that no concurrent write in any region
-   * can drop them or shorten their lifetime.
-   * @param ttl in seconds
-   */
-  async addEntries(key: string, added: Entries, ttl = this.#settings.ttl): Promise<void> {
-    if (added.size === 0) return
-    await (await this.#sessionsOf(key)).create({ fields: Object.fromEntries(added) }, ttl)
-  }
-
-  /** Removes the entries for which `isRemoved` returns true. */
-  async removeEntries(key: string, isRemoved: (name: string, number: number) => boolean): Promise<void> {
-    const valueSessions = await this.#sessionsOf(key)
-    for (const session of (await valueSessions.read()).values) {
-      const entries = Object.entries(session.data.fields ?? {}) as [string, number][]
-      const remaining = entries.filter((entry) => !isRemoved(...entry))
-      if (remaining.length === 0) await valueSessions.end([session])
-      else if (remaining.length < entries.length) await valueSessions.keepFields(session, Object.fromEntries(remaining))
-    }
-  }
-
-  /**
-   * Increments a counter for the current time window, and returns it. The increments of all regions add up.
-   * @param ttl the length of the window, in seconds
+   * Adds 1 to a key's value, and returns the result. The increments of all regions add up.
+   * @param ttl in seconds. It counts only if the key has no value yet
    */
   async increment(key: string, ttl: number): Promise<number> {
     const sessions = await this.source.get()
-    const windowId = `${this.#subjectOf(key)}:${Math.floor(currentTime(sessions) / (ttl * 1_000))}`
-    const incrementCount = (id: string) =>
-      sessions.increment<{ count: number }>(id, '/count', 1, { touch: false }).catch(ignoring('SESSION_NOT_FOUND'))
-    const create = (id: string) =>
-      sessions.create({}, { id, idleTimeout: lifetimeFor(sessions, ttl) }).catch(ignoring('SESSION_EXISTS'))
-    // An ended id cannot be used again, so after `endAll` the window starts over under the next one.
-    for (let restarts = 0; restarts <= MAX_COUNTER_RESTARTS; restarts++) {
-      const id = restarts === 0 ? windowId : `${windowId}#${restarts}`
-      const counter = (await incrementCount(id)) ?? (await create(id).then(() => incrementCount(id)))
-      if (counter) return counter.data.count
-    }
-    throw new SojournError('OVERLOADED', `a counter was ended over ${MAX_COUNTER_RESTARTS} times within its ttl`)
+    return this.#valueOf(sessions, key).increment(lifeMsOf(sessions, ttl))
   }
 
   /** Lists keys by prefix. @throws INVALID_OPTION if key names are not stored, OVERLOADED if there are over 10,000 */
@@ -175,9 +150,11 @@ export class KeyValues {
     if (!this.#settings.listed)
       throw new SojournError('INVALID_OPTION', 'listed: names of keys are not stored; set it to list them')
     const keys = new Set<string>()
-    for await (const { data } of (await this.source.get()).sessions()) {
+    const sessions = await this.source.get()
+    for await (const { data } of sessions.sessions()) {
       const { key } = data as ValueSessionData
-      if (key?.startsWith(this.#subjectOf(prefix))) keys.add(key.slice(this.#subjectOf('').length))
+      if (key?.startsWith(this.#nameOf(prefix)) && decodeValue(data, currentTime(sessions)) !== null)
+        keys.add(key.slice(this.#nameOf('').length))
       if (keys.size > MAX_LISTED_KEYS)
         throw new SojournError('OVERLOADED', `there are more than ${MAX_LISTED_KEYS} keys; list those of a longer base`)
     }

@@ -1,0 +1,154 @@
+/**
+ * Names, finds and creates the sessions of one key (ADR 109). Each has the key as its subject, and the id
+ * `SUBJECT:DEVICE`, because `sessionsOf` lists devices but no ids.
+ *
+ * The *first session* has a fixed device, so one lookup finds it, and peers can be asked for it. It serves until it is
+ * ended, because it is reopened at the end of its lifetime (ADR 110). An ended id cannot be reused, so a key that is
+ * set after a deletion gets a later session, which only a listing finds.
+ */
+import {
+  type Duration,
+  isSojournError,
+  KEY_DEVICE_PREFIX,
+  MAX_SUBJECT_CHARS,
+  readFromPeers,
+  sha256Of,
+  systemClock,
+  systemRandom,
+  withContext,
+} from '@sojourn/core/internal'
+import { getSession, type ResilientSessions } from '../store/store-calls.js'
+import { EarlierWriters } from './earlier-writers.js'
+import { PLACEHOLDER, type ValueSession, type ValueSessionData } from './stored-value.js'
+
+/** The devices that all writers try in this order. */
+const FIXED_DEVICES = Array.from({ length: 8 }, (_, digit) => KEY_DEVICE_PREFIX + digit)
+const FIRST_DEVICE = FIXED_DEVICES[0]!
+const RANDOM_DEVICE_BYTES = 12
+/** The length of the devices that version 0.4 chose, which differs from ours. */
+const EARLIER_DEVICE_CHARS = 22
+/** The most attempts at a listing, which starts over if one of the key's sessions ends meanwhile. */
+const MAX_LISTINGS = 3
+const MAX_PARALLEL_CALLS = 64
+/** A session that lacks less than this of a value's life is not reopened. The write itself takes time. */
+export const LIFETIME_TOLERANCE_MS = 1_000
+
+const randomDevice = (): string => Buffer.from(systemRandom.bytes(RANDOM_DEVICE_BYTES)).toString('base64url')
+
+const mapInBatches = async <T, R>(items: readonly T[], call: (item: T) => Promise<R>): Promise<R[]> => {
+  const results: R[] = []
+  for (let at = 0; at < items.length; at += MAX_PARALLEL_CALLS)
+    results.push(...(await Promise.all(items.slice(at, at + MAX_PARALLEL_CALLS).map(call))))
+  return results
+}
+
+/** Returns the time on the clock by which sessions expire. */
+export const currentTime = (sessions: ResilientSessions): number => sessions.now?.() ?? systemClock.now()
+
+/** A small number without its unit would cause the warning that seconds may have been meant. */
+export const withUnit = (ms: number): Duration => `${ms}ms`
+
+export const isFromEarlierVersion = ({ device }: ValueSession): boolean => device?.length === EARLIER_DEVICE_CHARS
+
+export class SessionsOfKey {
+  readonly sessions: ResilientSessions
+  readonly firstId: string
+  readonly #subject: string
+
+  /** @param name the key in its namespace */
+  constructor(sessions: ResilientSessions, name: string) {
+    this.sessions = sessions
+    this.#subject = name.length > MAX_SUBJECT_CHARS ? sha256Of(name) : name.toWellFormed()
+    this.firstId = this.#idOf(FIRST_DEVICE)
+  }
+
+  get now(): number {
+    return currentTime(this.sessions)
+  }
+
+  #idOf(device: string | number | undefined): string {
+    return `${this.#subject}:${device}`
+  }
+
+  async #get(id: string): Promise<ValueSession | undefined> {
+    return getSession(this.sessions, id)
+  }
+
+  first(): Promise<ValueSession | undefined> {
+    return this.#get(this.firstId)
+  }
+
+  /** Asks the peers for the first session, within the limits for unknown ids (ADR 83). */
+  async askForFirst(): Promise<void> {
+    await readFromPeers((options) => getSession(this.sessions, this.firstId, options))
+  }
+
+  /**
+   * Waits for a round trip to the peers, by asking for an id that none has. Nobody can ask for a later session, but on
+   * a link that keeps up, it arrives meanwhile.
+   */
+  async awaitPeers(): Promise<void> {
+    await readFromPeers((options) => getSession(this.sessions, this.#idOf(randomDevice()), options))
+  }
+
+  /** Returns the increments that version 0.4 has counted in its current window of this length. */
+  async earlierCount(windowMs: number): Promise<number> {
+    return (await this.#get(this.#idOf(Math.floor(this.now / windowMs))))?.data.count ?? 0
+  }
+
+  /** Loads all sessions of the key, which asks every shard. The oldest comes first, for every reader. */
+  async list(attempt = 1): Promise<ValueSession[]> {
+    const ids: string[] = []
+    for await (const { device } of this.sessions.sessionsOf(this.#subject)) ids.push(this.#idOf(device))
+    const found = (await mapInBatches(ids, (id) => this.#get(id))).filter((session) => session !== undefined)
+    // A session has ended, and its successor may be missing from the listing.
+    if (found.length < ids.length && attempt < MAX_LISTINGS) return this.list(attempt + 1)
+    for (const { createdAt } of found.filter(isFromEarlierVersion))
+      EarlierWriters.of(this.sessions).noteWrite(createdAt)
+    return found.sort((a, b) => a.createdAt - b.createdAt || (a.handle < b.handle ? -1 : 1))
+  }
+
+  #create(device: string, data: ValueSessionData, lifeMs: number): Promise<ValueSession> {
+    const options = { id: this.#idOf(device), subject: this.#subject, device, idleTimeout: withUnit(lifeMs) }
+    // A read writes the placeholder, and must not wait for other regions.
+    const level = data === PLACEHOLDER && ({ write: 'local' } as const)
+    return this.sessions.create(data, withContext({ ...options, ...level }, { reopens: true }))
+  }
+
+  /**
+   * Creates or reopens a session. One that is live keeps its data.
+   * @returns undefined if its id can no longer be used
+   */
+  open(data: ValueSessionData, lifeMs: number, device = FIRST_DEVICE): Promise<ValueSession | undefined> {
+    return this.#create(device, data, lifeMs).catch((error: unknown) => {
+      if (!isSojournError(error, 'SESSION_EXISTS')) throw error
+      return error.state === 'live' ? this.#get(this.#idOf(device)) : undefined
+    })
+  }
+
+  /**
+   * Gives a session a new absolute lifetime. If it has just expired, it gets this data.
+   * @returns false if an earlier version runs its shard, so that only another session can live longer
+   */
+  async prolong({ device, auth }: ValueSession, data: ValueSessionData, lifeMs: number): Promise<boolean> {
+    return (await this.open(data, lifeMs, device))?.auth?.time !== auth?.time
+  }
+
+  /** Opens a session that concurrent writers choose, too. @param unfit sessions that must not be chosen */
+  async openShared(data: ValueSessionData, lifeMs: number, unfit: readonly ValueSession[] = []): Promise<ValueSession> {
+    for (const device of FIXED_DEVICES) {
+      const opened = !unfit.some((session) => session.device === device) && (await this.open(data, lifeMs, device))
+      if (opened) return opened
+    }
+    return this.createLater(data, lifeMs)
+  }
+
+  createLater(data: ValueSessionData, lifeMs: number): Promise<ValueSession> {
+    return this.#create(randomDevice(), data, lifeMs)
+  }
+
+  /** Ends sessions that nobody reads any more. That needs no other region, so it cannot fail a read. */
+  async discard(obsolete: readonly ValueSession[]): Promise<void> {
+    await mapInBatches(obsolete, ({ id }) => this.sessions.end(id, { write: 'local' }))
+  }
+}

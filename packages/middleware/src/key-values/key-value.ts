@@ -1,0 +1,185 @@
+/**
+ * Reads and changes the value of one key. Usually, the key has only its first session. Concurrent writers of a reused
+ * key each create a later one. Then the newest has the value, and whoever lists them ends the others, so that an older
+ * value never reappears.
+ */
+import { isSojournError, KEY_EXPIRY_FIELD, SojournError, sameValue } from '@sojourn/core/internal'
+import { ignoring } from '../store/store-calls.js'
+import { EarlierWriters } from './earlier-writers.js'
+import { LIFETIME_TOLERANCE_MS, type SessionsOfKey, withUnit } from './key-sessions.js'
+import {
+  asText,
+  decodeValue,
+  isInteger,
+  isPlaceholder,
+  PLACEHOLDER,
+  type ValueSession,
+  type ValueSessionData,
+  withStoredExpiry,
+} from './stored-value.js'
+
+/** How often a counter's session can end or expire during one `increment`. */
+const MAX_COUNTER_RESTARTS = 8
+
+/**
+ * The next step of a read that finds no value in its region:
+ * - `accept`: none.
+ * - `ask`: it asks the peers, for a key that is used once.
+ * - `ask and wait`: the same for a key that is set again after a deletion.
+ * - `remember`: it stores a placeholder, so that further reads need no listing. Visitors must not choose such keys.
+ */
+export type OnMiss = 'accept' | 'ask' | 'ask and wait' | 'remember'
+
+interface KeyState {
+  /** The session that a write changes. It may be a placeholder, or have a value that has just expired. */
+  readonly current: ValueSession | undefined
+  readonly markers: readonly ValueSession[]
+  /** True while a marker makes the key reject new values. */
+  readonly isDeleted: boolean
+}
+
+const isMarker = ({ data }: ValueSession): boolean => data.deletedUntil !== undefined
+
+/** For work that a read does on the side. If the store refuses it, the read still has its answer. */
+const ignoreRefusal = (error: unknown): undefined => {
+  if (!isSojournError(error)) throw error
+}
+
+export class KeyValue {
+  readonly #key: SessionsOfKey
+
+  constructor(key: SessionsOfKey) {
+    this.#key = key
+  }
+
+  /** Finds the key in this region, with one lookup if its first session has the value. */
+  async find(): Promise<KeyState> {
+    const key = this.#key
+    const current = await key.first()
+    if (current === undefined || isMarker(current)) return this.#settle()
+    const settled = EarlierWriters.of(key.sessions).claimListing(key.now) && (await this.#settle().catch(ignoreRefusal))
+    return settled || { current, markers: [], isDeleted: false }
+  }
+
+  /**
+   * Lists the key's sessions, and ends those that a newer value or a marker has superseded. A writer calls it after
+   * creating a session, so of two racing writers, at least one sees both.
+   */
+  async #settle(): Promise<KeyState> {
+    const all = await this.#key.list()
+    const markers = all.filter(isMarker)
+    const deletedUntil = markers.reduce((latest, { data }) => Math.max(latest, data.deletedUntil!), 0)
+    const isDeleted = this.#key.now < deletedUntil
+    const values = all.filter((session) => !isMarker(session))
+    const valid = isDeleted ? [] : values.filter(({ createdAt, auth }) => (auth?.time ?? createdAt) >= deletedUntil)
+    const current = valid.findLast(({ data }) => !isPlaceholder(data)) ?? valid.at(-1)
+    await this.#key.discard(values.filter((session) => session !== current))
+    return { current, markers, isDeleted }
+  }
+
+  async #read(onMiss: OnMiss): Promise<ValueSession | undefined> {
+    const key = this.#key
+    const { current, isDeleted } = await this.find()
+    if (current || isDeleted || onMiss === 'accept') return current
+    if (onMiss === 'remember') return key.open(PLACEHOLDER, key.sessions.lifetimes().maxLifetimeMs).catch(ignoreRefusal)
+    await Promise.all([key.askForFirst(), onMiss === 'ask and wait' && key.awaitPeers()])
+    return (await this.#settle()).current
+  }
+
+  async get(onMiss: OnMiss): Promise<string | null> {
+    const session = await this.#read(onMiss)
+    if (session && !session.data.isTimed) await this.#key.sessions.touch(session.id)
+    return decodeValue(session?.data, this.#key.now)
+  }
+
+  async take(onMiss: OnMiss): Promise<string | null> {
+    const session = await this.#read(onMiss)
+    const value = decodeValue(session?.data, this.#key.now)
+    return value !== null && (await this.#key.sessions.end(session!.id)) ? value : null
+  }
+
+  async set(data: ValueSessionData, lifeMs: number): Promise<void> {
+    const { current, isDeleted } = await this.find()
+    if (isDeleted || (current && (await this.#replace(current, data, lifeMs)))) return
+    await this.#create(data, lifeMs)
+  }
+
+  /** Stores a value or a marker in the first session, or in a later one if that has ended. */
+  async #create(data: ValueSessionData, lifeMs: number): Promise<void> {
+    const key = this.#key
+    const first = await key.open(data, lifeMs)
+    // A concurrent call may have opened it first. Its value is replaced, but its deletion holds.
+    const isDone = first && (sameValue(first.data, data) || key.now < (first.data.deletedUntil ?? 0))
+    if (!isDone && !(first && (await this.#replace(first, data, lifeMs)))) await key.createLater(data, lifeMs)
+    await this.#settle()
+  }
+
+  /**
+   * Writes the fields that differ, and extends the session's lifetime if the value would outlast it.
+   * @returns false if the session has expired. If a concurrent call has deleted it, that deletion wins
+   */
+  async #replace(session: ValueSession, data: ValueSessionData, lifeMs: number): Promise<boolean> {
+    const key = this.#key
+    const { id, expiresAt } = session
+    const neededUntil = key.now + lifeMs - LIFETIME_TOLERANCE_MS
+    const unrenewed = expiresAt >= neededUntil ? withStoredExpiry(data, session.data, lifeMs) : undefined
+    const written = await key.sessions
+      .replace(id, unrenewed ?? data, unrenewed ? { touch: false } : { idleTimeout: withUnit(lifeMs) })
+      .catch(ignoring('SESSION_NOT_FOUND'))
+    if (written === undefined) return key.now < expiresAt
+    if (written.expiresAt >= neededUntil) return true
+    if (!(await key.prolong(written, data, lifeMs))) await key.createLater(data, lifeMs)
+    await this.#settle()
+    return true
+  }
+
+  /**
+   * @param deletedForMs how long the key rejects new values
+   * @param valueLifeMs how long a value that has not arrived may live
+   */
+  async delete(deletedForMs: number, valueLifeMs: number): Promise<void> {
+    const key = this.#key
+    const { current, markers, isDeleted } = await this.#settle()
+    if (isDeleted) return
+    const wasFound = current ? await key.sessions.end(current.id) : await this.#endElsewhere()
+    if (deletedForMs === 0) return
+    await this.#create(
+      { deletedUntil: key.now + deletedForMs },
+      wasFound ? deletedForMs : Math.max(deletedForMs, valueLifeMs),
+    )
+    await key.discard(markers.filter(({ id }) => id !== key.firstId))
+  }
+
+  /** Ends a value that has not arrived. The end of the first session also reaches a region that is cut off. */
+  async #endElsewhere(): Promise<boolean> {
+    const key = this.#key
+    await Promise.all([key.sessions.end(key.firstId), key.awaitPeers()])
+    const { current } = await this.#settle()
+    return current !== undefined && key.sessions.end(current.id)
+  }
+
+  /** @throws INVALID_DATA if the key has a value that is no integer */
+  async increment(lifeMs: number): Promise<number> {
+    for (let restarts = 0; restarts <= MAX_COUNTER_RESTARTS; restarts++) {
+      const { id } = await this.#openCounter(lifeMs)
+      const counter = await this.#key.sessions
+        .increment<ValueSessionData>(id, '/count', 1, { touch: false })
+        .catch(ignoring('SESSION_NOT_FOUND'))
+      if (counter) return Number(counter.data.text) + counter.data.count!
+    }
+    throw new SojournError('OVERLOADED', `a counter was deleted over ${MAX_COUNTER_RESTARTS} times during an increment`)
+  }
+
+  async #openCounter(lifeMs: number): Promise<ValueSession> {
+    const key = this.#key
+    const { current, markers } = await this.find()
+    const value = decodeValue(current?.data, key.now)
+    if (isInteger(value)) return current!
+    if (value !== null)
+      throw new SojournError('INVALID_DATA', 'increment: the key has a value that is no integer. Use another key')
+    await key.discard(current ? [current, ...markers] : markers)
+    // The session is never renewed, so its own deadline is exact.
+    const start = { ...asText(String(await key.earlierCount(lifeMs))), isTimed: true, [KEY_EXPIRY_FIELD]: null }
+    return key.openShared(start, lifeMs)
+  }
+}

@@ -1,0 +1,293 @@
+/** The keys of Better Auth and unstorage when browsers are faster than links, during cuts, and over months. */
+import { randomUUID } from 'node:crypto'
+import { type SessionApi, withContext } from '@sojourn/core/internal'
+import { sessionCookie } from '@sojourn/identity'
+import { secondaryStorage } from 'sojourn/better-auth'
+import { sojournDriver } from 'sojourn/unstorage'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
+
+const DAY_S = 86_400
+const DAY_MS = 1_000 * DAY_S
+const LIST = 'active-sessions-ada'
+const tokenOf = (number: number) => String(number).padStart(32, 't')
+const TOKEN = tokenOf(0)
+const loginOf = (role: string, renewals = 0) => JSON.stringify({ session: { userId: 'ada', renewals }, user: { role } })
+
+/** Returns a store that lists its calls. A question to the peers is listed as `ask`. */
+const recording = (sessions: SessionApi, calls: string[]) =>
+  new Proxy(sessions, {
+    get(target, name: string) {
+      const member = Reflect.get(target, name)
+      if (typeof member !== 'function') return member
+      return (...args: { after?: string }[]) => {
+        if (name !== 'now' && name !== 'lifetimes') calls.push(args[1]?.after ? 'ask' : name)
+        return member.apply(target, args)
+      }
+    },
+  })
+
+const open = async (names: ('eu' | 'us')[] = ['eu', 'us'], limits = {}) => {
+  const clock = steppedClock()
+  const regions = await openRegions(names, { ports: { clock }, limits })
+  onTestFinished(() => regions.close())
+  const calls: string[] = []
+  const eu = secondaryStorage({ sessions: recording(regions.eu, calls) })
+  const us = secondaryStorage({ sessions: regions[names.at(-1)!] })
+  /** Runs calls during a cut, and waits until the regions agree again. */
+  const apart = async (run: () => Promise<unknown>) => {
+    await regions.settled()
+    await regions.cut('eu', 'us')
+    await run()
+    regions.heal('eu', 'us')
+    await regions.settled()
+  }
+  /** Runs a read while the link holds back a write. */
+  const beforeArrival = async <T>(write: () => Promise<unknown>, read: () => Promise<T>) => {
+    await regions.settled()
+    regions.stall('eu', 'us')
+    await write()
+    clock.after(50, () => regions.flow('eu', 'us'))
+    return read()
+  }
+  /** Stores a session of a key as version 0.4 did. */
+  const storeEarlier = (key: string, data: object) => {
+    const [subject, device] = [`better-auth:${key}`, randomUUID().slice(0, 22)]
+    return regions.eu.create(data, { id: `${subject}:${device}`, subject, device, idleTimeout: '7d' })
+  }
+  return { clock, regions, calls, eu, us, apart, beforeArrival, storeEarlier }
+}
+
+describe('[KV-2] a value that has not arrived', () => {
+  it('is asked for if it is a session of Better Auth', async () => {
+    const { eu, us, beforeArrival } = await open()
+    expect(
+      await beforeArrival(
+        () => eu.set(TOKEN, loginOf('user'), 60),
+        () => us.get(TOKEN),
+      ),
+    ).toBe(loginOf('user'))
+  })
+
+  it('is asked for if it is a verification, also under a key that was used before', async () => {
+    const { eu, us, beforeArrival } = await open()
+    for (const code of ['1', '2', '3'])
+      expect(
+        await beforeArrival(
+          () => eu.set('verification:otp', code, 60),
+          () => us.getAndDelete('verification:otp'),
+        ),
+      ).toBe(code)
+  })
+
+  it.each([
+    ['a session of Astro', randomUUID(), 0],
+    ['any key of a driver with deletedFor', 'sid', 60_000],
+  ])('is asked for if it is %s', async (_, key, deletedFor) => {
+    const { regions, beforeArrival } = await open()
+    const [eu, us] = regions.all.map((sessions) => sojournDriver({ sessions, deletedFor, ttl: 60 }))
+    expect(
+      await beforeArrival(
+        () => eu!.setItem(key, '[1]'),
+        () => us!.getItem(key),
+      ),
+    ).toBe('[1]')
+  })
+
+  it('is not asked for if its key is usually missing', async () => {
+    const { eu, calls } = await open()
+    for (const key of ['127.0.0.1|/sign-in', 'revoked-sessions-before-ada', LIST]) expect(await eu.get(key)).toBe(null)
+    await eu.increment('127.0.0.1|/sign-in', 10)
+    await eu.set(TOKEN, loginOf('user'), 60)
+    expect(calls).not.toContain('ask')
+  })
+
+  it.each([0, 60_000])('stays deleted after a cut, with a deletedFor of %i', async (deletedFor) => {
+    const { regions, clock, apart } = await open()
+    const [eu, us] = regions.all.map((sessions) => sojournDriver({ sessions, deletedFor, ttl: 600 }))
+    await apart(async () => {
+      await eu!.setItem('sid', '[1]')
+      await us!.removeItem('sid')
+      clock.advance(120_000)
+    })
+    expect([await eu!.getItem('sid'), await us!.getItem('sid')]).toEqual([null, null])
+  })
+
+  it('is refused for deletedFor after its deletion, and accepted afterwards', async () => {
+    const { regions, clock } = await open(['eu'])
+    const driver = sojournDriver({ sessions: regions.eu, deletedFor: '1m', ttl: 600 })
+    await driver.removeItem('sid')
+    for (const expected of [null, '[1]']) {
+      await driver.setItem('sid', '[1]')
+      expect(await driver.getItem('sid')).toBe(expected)
+      clock.advance(61_000)
+    }
+  })
+
+  it('is neither hidden nor shortened by a read that has missed it', async () => {
+    const { eu, us, clock, apart } = await open()
+    const key = 'revoked-sessions-before-ada'
+    await apart(async () => {
+      await eu.set(key, '17', 7 * DAY_S)
+      clock.advance(1_000)
+      expect(await us.get(key)).toBe(null)
+    })
+    clock.advance(6 * DAY_MS)
+    expect([await eu.get(key), await us.get(key)]).toEqual(['17', '17'])
+  })
+
+  it.each([
+    ['{"a":1}', 'text'],
+    ['text', '{"a":1}'],
+  ])('loses against a later one: %s, then %s', async (earlier, later) => {
+    const { eu, us, clock, apart } = await open()
+    await apart(async () => {
+      await eu.set('key', earlier, 60)
+      clock.advance(1_000)
+      await us.set('key', later, 60)
+    })
+    expect([await eu.get('key'), await us.get('key')]).toEqual([later, later])
+  })
+})
+
+describe('[KV-3] a renewal beyond the lifetime of the first write', () => {
+  it.each(['this version', 'version 0.4'])(
+    'keeps a concurrent demotion in a login of %s, without a warning',
+    async (writer) => {
+      const warned = vi.spyOn(process, 'emitWarning')
+      onTestFinished(() => warned.mockRestore())
+      const { eu, us, clock, apart, storeEarlier } = await open()
+      const expiry = clock.now() + 30 * DAY_MS
+      if (writer === 'this version') await eu.set(TOKEN, loginOf('admin'), 30 * DAY_S)
+      else await storeEarlier(TOKEN, { fields: JSON.parse(loginOf('admin')), isTimed: true })
+      await apart(async () => {
+        clock.advance(5 * DAY_MS)
+        await eu.set(TOKEN, loginOf('user'), Math.floor((expiry - clock.now()) / 1_000))
+        clock.advance(1_000)
+        await us.set(TOKEN, loginOf('admin', 1), 30 * DAY_S)
+      })
+      clock.advance(29 * DAY_MS)
+      expect([await eu.get(TOKEN), await us.get(TOKEN)]).toEqual([loginOf('user', 1), loginOf('user', 1)])
+      expect(warned.mock.calls.join()).not.toMatch(/was lost/)
+    },
+  )
+
+  it('loses against a concurrent logout', async () => {
+    const { eu, us, clock, apart } = await open()
+    await eu.set(TOKEN, loginOf('user'), 30 * DAY_S)
+    await apart(async () => {
+      await eu.delete(TOKEN)
+      clock.advance(29 * DAY_MS)
+      await us.set(TOKEN, loginOf('user', 1), 30 * DAY_S)
+      clock.advance(20 * DAY_MS)
+    })
+    expect([await eu.get(TOKEN), await us.get(TOKEN)]).toEqual([null, null])
+  })
+
+  it('reopens no session that has ended, or that has another subject', async () => {
+    const { eu } = (await open(['eu'])).regions
+    const reopen = (subject: string) => eu.create({}, withContext({ id: 'chosen', subject }, { reopens: true }))
+    await reopen('ada')
+    await expect(reopen('bob')).rejects.toMatchObject({ code: 'SESSION_EXISTS' })
+    await eu.endSubject('ada')
+    await expect(reopen('ada')).rejects.toMatchObject({ code: 'SESSION_EXISTS' })
+  })
+})
+
+describe('[KV-4] a counter', () => {
+  it('is found by its key, and keeps its first ttl', async () => {
+    const { eu, clock } = await open(['eu'])
+    const counts: number[] = []
+    for (const ttl of [250, 10, 900, 900]) {
+      counts.push(await eu.increment('proof', ttl))
+      clock.advance(100_000)
+    }
+    expect([...counts, await eu.get('proof')]).toEqual([1, 2, 3, 1, '1'])
+  })
+
+  it('counts each concurrent increment once, window after window', async () => {
+    const { eu, clock } = await open(['eu'])
+    for (let window = 0; window < 20; window++) {
+      expect((await Promise.all([1, 2, 3].map(() => eu.increment('limit', 10)))).sort()).toEqual([1, 2, 3])
+      if (window === 10) await eu.delete('limit')
+      clock.advance(11_000)
+    }
+  })
+
+  it('adds up the increments of regions that each begin a window', async () => {
+    const { eu, us, clock, apart } = await open()
+    for (let window = 0; window < 2; window++) {
+      await apart(() => {
+        clock.advance(601_000)
+        return Promise.all([eu, us, us].map((storage) => storage.increment('limit', 600)))
+      })
+      expect(await eu.increment('limit', 600)).toBe(4)
+    }
+  })
+})
+
+describe('[KV-5] the calls of a key', () => {
+  const logIn = async ({ eu, clock, calls }: Awaited<ReturnType<typeof open>>, token: string) => {
+    calls.length = 0
+    const list = [...JSON.parse((await eu.get(LIST)) ?? '[]'), { token, expiresAt: clock.now() + 7 * DAY_MS }]
+    await eu.set(LIST, JSON.stringify(list), 7 * DAY_S)
+    await eu.set(token, loginOf('user'), 7 * DAY_S)
+    return list.length
+  }
+
+  it('do not grow with months of logins', async () => {
+    const site = await open(['eu'])
+    for (let login = 1; login <= 100; login++) {
+      expect(await logIn(site, tokenOf(login))).toBe(Math.min(login, 12))
+      expect(site.calls.length).toBeLessThanOrEqual(15)
+      site.clock.advance(0.6 * DAY_MS)
+    }
+  })
+
+  it('shrink after the first write of a list of version 0.4, which loses no entry to full pages', async () => {
+    const site = await open(['eu'], { maxSessionBytes: 16_384 })
+    for (let login = 1; login <= 500; login++)
+      await site.storeEarlier(LIST, { fields: { [tokenOf(login)]: site.clock.now() + DAY_MS } })
+    expect([await logIn(site, tokenOf(501)), await logIn(site, tokenOf(502))]).toEqual([501, 502])
+    expect(site.calls.length).toBeLessThanOrEqual(20)
+  })
+
+  it("are one lookup for nearly all reads of a busy app's requests", async () => {
+    const { eu, calls } = await open(['eu'])
+    await eu.set(TOKEN, loginOf('user'), 600)
+    for (let request = 0; request < 500; request++)
+      for (const key of [TOKEN, 'revoked-sessions-before-ada']) await eu.get(key)
+    expect(calls.length).toBeLessThan(1_100)
+  })
+})
+
+describe('[KV-6] beside version 0.4', () => {
+  it('its logouts of logins that had not arrived hold, beyond the sampled reads', async () => {
+    const { eu, clock, storeEarlier } = await open(['eu'])
+    const tokens = Array.from({ length: 50 }, (_, number) => tokenOf(number))
+    for (const token of tokens) await eu.set(token, loginOf('user'), 600)
+    for (const token of tokens) await storeEarlier(token, { deletedUntil: clock.now() + DAY_MS })
+    for (const token of tokens) expect(await eu.get(token)).toBe(null)
+  })
+
+  it('a logout during a cut holds for its login, even after deletedFor', async () => {
+    const { regions, eu, clock, apart, storeEarlier } = await open()
+    await apart(async () => {
+      await storeEarlier('sid', { text: '[1]' })
+      await sojournDriver({ sessions: regions.us, base: 'better-auth', deletedFor: '1m' }).removeItem('sid')
+      clock.advance(120_000)
+    })
+    expect(await eu.get('sid')).toBe(null)
+  })
+})
+
+it('[KV-1] no cookie opens the session of a key', async () => {
+  const { eu, regions } = await open(['eu'])
+  await eu.set('verification:otp', '1', 600)
+  const cookie = sessionCookie()
+  const presented = (id: string) =>
+    cookie.read(cookie.serialize({ id, expiresAt: Date.now() + DAY_MS }).split(';')[0])?.id
+  const id = 'better-auth:verification:otp:sojourn-key-0'
+  expect(await regions.eu.get(id)).toBeDefined()
+  expect([presented(id), presented('chosen:0')]).toEqual([undefined, 'chosen:0'])
+})
