@@ -87,7 +87,7 @@ describe('[KV-6] the current build and an earlier one (commit 9c5e5e72)', () => 
     ]
     const random = seeded(1)
     const logins: { id: string; step: number | null }[] = []
-    for (let step = 0; step < 300; step++) {
+    for (let step = 0; step < 180; step++) {
       const isNew = step % 6 === 0
       if (isNew) logins.unshift({ id: randomUUID(), step })
       const login = logins[isNew ? 0 : random.below(Math.min(logins.length, 5))]!

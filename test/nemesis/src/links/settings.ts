@@ -28,7 +28,7 @@ export const USAGE = `Runs examples/production in two and three regions, over ba
 ${Object.entries(SITUATIONS)
   .map(([name, { what }]) => `  ${name.padEnd(10)} ${what}`)
   .join('\n')}
-  ${TRAVEL.padEnd(10)} Browsers change their region between requests, with the middleware and with SojournStore
+  ${TRAVEL.padEnd(10)} Browsers change their region between requests, with the middleware, SojournStore, Better Auth and Astro
 
 Ends with 1 if a region differs from the ledger, or if a link does not get level. A failed request is only counted.`
 

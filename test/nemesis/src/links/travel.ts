@@ -14,6 +14,7 @@ import { openRegion, type Region } from '@sojourn/region'
 import { holdsWithin, pause } from '../pause.js'
 import { oneOf, randomFrom } from '../processes/random.js'
 import { UNLIMITED, Wan, waysBetween } from '../wan.js'
+import { frameworkShops } from './framework-shops.js'
 import type { Outcome } from './judge.js'
 import type { RunSettings } from './run.js'
 import { SESSION_BYTES } from './users.js'
@@ -25,7 +26,8 @@ const MAX_VISIT_REQUESTS = 12
 const APP = new URL('../../travel-app.mjs', import.meta.url).href
 
 type Name = (typeof NAMES)[number]
-type Kind = (typeof KINDS)[number]
+/** One of {@link KINDS}, or of the shops in `framework-shops.ts`. */
+type Kind = string
 
 /** What a page shows: the session as its request has found it. */
 interface Page {
@@ -64,6 +66,7 @@ export class Travel {
   readonly #servers = new Map<`${Name} ${Kind}`, Server>()
   readonly #visits: Visit[] = []
   readonly #tally = { requests: 0, failed: 0, wrong: 0 }
+  readonly #kinds: Kind[] = [...KINDS]
   #wan!: Wan
   #valueCount = 0
 
@@ -87,6 +90,8 @@ export class Travel {
 
   async #open(directory: string): Promise<void> {
     const { createApp } = (await import(APP)) as { createApp(kind: Kind, sessions: Region): RequestListener }
+    const shops = await frameworkShops(directory, this.#note)
+    this.#kinds.push(...Object.keys(shops))
     const secret = randomBytes(32).toString('base64url')
     this.#wan = await Wan.open((name) => this.#regions.get(name as Name)?.address)
     for (const region of NAMES) {
@@ -100,8 +105,8 @@ export class Travel {
         secret,
       })
       this.#regions.set(region, sessions)
-      for (const kind of KINDS) {
-        const server = createServer(createApp(kind, sessions)).listen(0, '127.0.0.1')
+      for (const kind of this.#kinds) {
+        const server = createServer(shops[kind]?.(sessions) ?? createApp(kind, sessions)).listen(0, '127.0.0.1')
         this.#servers.set(`${region} ${kind}`, server)
         await once(server, 'listening')
       }
@@ -123,7 +128,9 @@ export class Travel {
     const wan = this.#wan
     wan.limit(mbit)
     const end = performance.now() + faultMs
-    const browsers = KINDS.flatMap((kind) => Array.from({ length: BROWSERS_PER_KIND }, () => this.#browse(kind, end)))
+    const browsers = this.#kinds.flatMap((kind) =>
+      Array.from({ length: BROWSERS_PER_KIND }, () => this.#browse(kind, end)),
+    )
     const reset = () => wan.wires.cut(waysBetween('eu', 'us'))()
     await pause(faultMs / 4)
     reset()
