@@ -1,13 +1,20 @@
 /** A process that calls the API of a store, without HTTP. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Region, RegionOptions } from '@sojourn/region'
-import { openPgSimple, openRedis, openSojourn, type Store } from './api-stores.js'
+import { openKeys, openPgSimple, openRedis, openSojourn, type Store } from './api-stores.js'
 import { answerCalls } from './child.js'
 import { lastPath, numberedId, sessionData } from './session-data.js'
 import type { Round } from './turns.js'
 
 export type ApiStore =
-  | { readonly kind: 'sojourn'; readonly module: string; readonly options: RegionOptions; readonly hasSink: boolean }
+  | {
+      readonly kind: 'sojourn'
+      readonly module: string
+      readonly options: RegionOptions
+      readonly hasSink: boolean
+      /** True to store the sessions through Better Auth's storage. */
+      readonly hasKeys?: boolean
+    }
   | { readonly kind: 'redis'; readonly port: number }
   | { readonly kind: 'connect-pg-simple'; readonly url: string }
 
@@ -80,7 +87,7 @@ const methods = {
     else if (given.kind === 'connect-pg-simple') store = openPgSimple(given.url)
     else {
       const opened = await openSojourn(given.module, { ...given.options, ...(given.hasSink && { events: [SINK] }) })
-      store = opened
+      store = given.hasKeys ? await openKeys(opened.region) : opened
       region = opened.region
     }
   },

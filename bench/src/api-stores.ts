@@ -31,6 +31,19 @@ export const openSojourn = async (module: string, options: RegionOptions): Promi
   }
 }
 
+/** A session is a JSON string under a token, as in Better Auth. */
+export const openKeys = async (sessions: Region): Promise<Store> => {
+  // The name `sojourn` would mean the last packed build.
+  const { secondaryStorage } = await import('../../packages/sojourn/dist/better-auth.js')
+  const storage = secondaryStorage({ sessions })
+  const write = (token: string, data: object) => storage.set(token, JSON.stringify(data), IDLE_TIMEOUT_MS / 1_000)
+  return {
+    create: (data, token = randomBytes(16).toString('hex')) => write(token, data).then(() => token),
+    read: async (token) => JSON.parse((await storage.get(token)) ?? 'null'),
+    update: (token, lastPath) => write(token, { ...sessionData(0), lastPath }),
+  }
+}
+
 /** A session is a JSON string with a time to live, as in connect-redis. An update reads and writes all of it. */
 export const openRedis = async (port: number): Promise<Store> => {
   const { Redis } = await import('ioredis')

@@ -9,6 +9,7 @@ import type { Run } from './plan.js'
 import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
 import { containers } from './suites/containers.js'
 import { database } from './suites/database.js'
+import { keys } from './suites/keys.js'
 import { links } from './suites/links.js'
 import { million } from './suites/million.js'
 import { oneProcess } from './suites/process.js'
@@ -27,6 +28,7 @@ const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   containers,
   server,
   database,
+  keys,
   regions,
   links,
   million,

@@ -12,6 +12,7 @@ export const SUITE_NAMES = [
   'containers',
   'server',
   'database',
+  'keys',
   'regions',
   'links',
   'million',
