@@ -8,7 +8,7 @@ import { cpuRow } from '../turns.js'
 
 const COLUMNS = ['Redis', 'a session', 'a key']
 /** The share of the plan's sessions that each store gets. */
-const SESSIONS_SHARE = 0.25
+const SESSIONS_SHARE = 0.1
 
 export const keys = async (run: Run): Promise<Table> => {
   const url = await startPostgres(run)
