@@ -18,7 +18,8 @@ export const keys = async (run: Run): Promise<Table> => {
   }
   const filled = async (store: ApiStore, other: Caller[1]): Promise<Caller> => {
     const api = await openApi(run, store)
-    await api.call('seed', run.plan.sessions * SESSIONS_SHARE)
+    // With chosen ids, the sessions are spread over both instances, as keys are.
+    await api.call('seedNumbered', run.plan.sessions * SESSIONS_SHARE)
     await api.call('run', 'read', CALLERS, { ms: run.plan.warmUpMs })
     return [api, other]
   }
