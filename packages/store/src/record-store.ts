@@ -124,6 +124,14 @@ export class RecordStore {
     return this.#parts
   }
 
+  /**
+   * @internal The owner of `peers` saves it. Each checkpoint saves `outbox`, so its stored content is as of the journal
+   * entry `checkpoint`.
+   */
+  get memos(): StoreParts['memos'] {
+    return this.#parts.memos
+  }
+
   /** The last assigned sequence, which may belong to a pending commit. */
   get head(): number {
     return this.#head

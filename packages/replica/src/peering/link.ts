@@ -94,7 +94,8 @@ export class Link {
     this.#connection = connection
     this.dialed = peer.dialed
     this.#agreement = peer.agreement
-    this.peer = { region: peer.region, feed: hello.feed, directFeeds: new Set([hello.feed, ...hello.linked]) }
+    const directFeeds = new Set([hello.feed, ...hello.linked])
+    this.peer = { region: peer.region, feed: hello.feed, lineage: hello.lineage, directFeeds }
     this.heartbeat = new LinkHeartbeat(context, peer.region, helloAgeMs)
     this.heartbeat.checkSkew(hello, helloAgeMs)
 

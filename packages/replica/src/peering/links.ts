@@ -8,8 +8,8 @@ import type { Hello, LinkFailure } from '@sojourn/wire'
 import type { Healing } from '../agreement/healing.js'
 import { SplitGate } from '../moving/split-gate.js'
 import type { Logins } from '../subjects/logins.js'
+import { LinkAdmission } from './connecting/admission.js'
 import { Dialers } from './connecting/dialers.js'
-import { DuplicateRegionDetector } from './connecting/duplicate-regions.js'
 import { FormatGate } from './connecting/format-gate.js'
 import { type LinkChange, LinkHistory } from './connecting/link-history.js'
 import { type ConnectionEnd, PendingLink } from './connecting/pending-link.js'
@@ -35,12 +35,18 @@ const withoutErrorCode = (why: string): string => {
 
 /** A link that has lasted this long counts as steady, and is redialed without backoff. */
 const STEADY_LINK_MS = 100
+/** Refusals that can come later than that, and that the next dial would meet again. */
+const BACKOFF_CODES = new Set<ConnectionEnd['code']>(['LINK_VERSION', 'LINK_REGION', 'LINK_REGION_TAKEN'])
 
 /**
  * A link that has lasted this long shows that the peer accepts us. A peer that is linked with another process of our
  * region may accept us briefly, until that process reconnects.
  */
 const ACCEPTED_LINK_MS = 2_000
+
+/** The link must have a round trip, too: a peer keeps it open in silence while it checks our address. */
+const hasBeenAccepted = (link: Link | undefined): boolean =>
+  link?.heartbeat.rttMs !== undefined && link.heartbeat.ageMs >= ACCEPTED_LINK_MS
 
 /** The longest wait of {@link Links.flush}. */
 const MAX_FLUSH_MS = 1_000
@@ -52,7 +58,7 @@ export class Links implements LinkHost<Link> {
   readonly #links = new Map<string, Link>()
   readonly #dialers: Dialers
   readonly #history = new LinkHistory()
-  readonly #duplicates: DuplicateRegionDetector
+  readonly #admission: LinkAdmission
   readonly #stalls: StallDetector
   readonly standings: Standings
   readonly format: FormatGate
@@ -72,7 +78,7 @@ export class Links implements LinkHost<Link> {
     this.format = new FormatGate(context, this.standings)
     this.split = new SplitGate(context)
     this.#stalls = new StallDetector({ settings, clock, links: this })
-    this.#duplicates = new DuplicateRegionDetector(context)
+    this.#admission = new LinkAdmission(context, (region) => this.#probe(region))
     this.#dialers = new Dialers({
       settings,
       transportOptions: this.#transportOptions,
@@ -124,6 +130,7 @@ export class Links implements LinkHost<Link> {
   add(region: string, url: string | null): void {
     this.#dropDialer(region)
     this.standings.add(region)
+    this.#admission.onAddressChanged(region)
     this.#dialers.add(region, url)
     this.#dialers.dial(region)
   }
@@ -133,7 +140,7 @@ export class Links implements LinkHost<Link> {
     this.standings.remove(region)
     this.#history.forget(region)
     this.#context.backlogs.forget(region)
-    this.#duplicates.forget(region)
+    this.#admission.forget(region)
     this.#links.get(region)?.close(new SojournError('LINK_REGION', `${quoted(region)} was removed from the regions`))
   }
 
@@ -206,9 +213,7 @@ export class Links implements LinkHost<Link> {
 
   /** The peers that refuse us because they are linked with another process of this region. */
   get peersRefusingOurName(): string[] {
-    return this.#history.peersRefusingOurName(
-      (region) => (this.#links.get(region)?.heartbeat.ageMs ?? 0) >= ACCEPTED_LINK_MS,
-    )
+    return this.#history.peersRefusingOurName((region) => hasBeenAccepted(this.#links.get(region)))
   }
 
   dialAll(): void {
@@ -242,7 +247,7 @@ export class Links implements LinkHost<Link> {
 
   #closeAll(error: SojournError): void {
     this.#dialers.reset()
-    for (const { connection } of this.#pendingLinks) connection.close(error.message)
+    for (const pending of [...this.#pendingLinks]) pending.refuse(error)
     for (const link of [...this.#links.values()]) link.close(error)
   }
 
@@ -268,21 +273,18 @@ export class Links implements LinkHost<Link> {
     this.#stalls.close()
     this.format.close()
     this.#closeAll(new SojournError('LINK_CLOSED', 'the replica closes'))
-    await this.#listener?.close()
+    await Promise.all([this.#admission.close(), this.#listener?.close()])
   }
 
   #handleConnection(connection: Connection, dialedRegion: string | undefined): ConnectionHandler {
-    const { settings, clock, succession, logins, reportFault } = this.#context
+    const { settings, clock, succession } = this.#context
     const pending = new PendingLink({
-      connection,
-      dialedRegion,
-      settings,
-      subjectKeyFingerprint: logins.keys?.fingerprint,
-      protocolOffer: this.format.protocolOffer,
+      ...this.#handshakeOptions(connection, dialedRegion),
+      prepareLink: (peer) => this.#admission.prepare(peer),
       createHello: () => this.#createHello(),
       createLink: (peer, helloAgeMs) => {
         this.format.checkAgreement(peer.agreement)
-        this.#resolveDuplicate(peer.region, peer.hello.feed)
+        this.#admission.admit(peer, this.#links.get(peer.region))
         succession.recordHello(peer.region, peer.hello)
         const counted = this.#withTrafficCount(connection, peer.region)
         return this.#register(new Link(this.#context, this, counted, peer, helloAgeMs))
@@ -291,12 +293,10 @@ export class Links implements LinkHost<Link> {
         this.#history.of(region).traffic.received += bytes
         succession.recordResponse(region)
       },
-      onHandshakeOver: (finished) => this.#pendingLinks.delete(finished),
       onClosed: (link, end) => {
         if (link) this.#onLinkLost(link, end)
         else this.#onHandshakeFailed(end, dialedRegion !== undefined)
       },
-      onError: reportFault,
     })
     this.#pendingLinks.add(pending)
     // Refuse on a later tick, because the handler is not attached to an incoming connection yet.
@@ -306,6 +306,40 @@ export class Links implements LinkHost<Link> {
       )
     else if (this.#unauthenticatedIncoming.length > settings.limits.maxHandshakes) this.#refuseOldestHandshake()
     return pending
+  }
+
+  #handshakeOptions(connection: Connection, dialedRegion: string | undefined) {
+    const { settings, logins, reportFault } = this.#context
+    return {
+      connection,
+      dialedRegion,
+      settings,
+      subjectKeyFingerprint: logins.keys?.fingerprint,
+      protocolOffer: this.format.protocolOffer,
+      onHandshakeOver: (finished: PendingLink) => this.#pendingLinks.delete(finished),
+      onError: reportFault,
+    }
+  }
+
+  /** Dials a region's address only to read the hello of the store that answers there. No link changes. */
+  async #probe(region: string): Promise<Hello | undefined> {
+    const url = this.#context.settings.peers.get(region)
+    if (!url || this.#isClosed || this.#isIsolated) return undefined
+    return new Promise((resolve) => {
+      this.#dialers.connect(url, (connection) => {
+        const pending = new PendingLink({
+          ...this.#handshakeOptions(connection, region),
+          createHello: undefined,
+          createLink: ({ hello }) => {
+            resolve(hello)
+            throw new SojournError('LINK_DUPLICATE', 'this connection has only checked the address')
+          },
+          onClosed: () => resolve(undefined),
+        })
+        this.#pendingLinks.add(pending)
+        return pending
+      })
+    })
   }
 
   #createHello(): Hello {
@@ -329,11 +363,17 @@ export class Links implements LinkHost<Link> {
   }
 
   /** Called when a connection ended before it became a link. */
-  #onHandshakeFailed({ region, code, fault, why }: ConnectionEnd, isDialed: boolean): void {
+  #onHandshakeFailed({ region, code, fault, why, isStoreRefused }: ConnectionEnd, isDialed: boolean): void {
     // These failures are expected after closing, isolating, or changing an address.
     if (isDialed && (this.#isClosed || this.#isIsolated || !this.#dialers.has(region))) return
     // Not a failure: both sides dialed at once, or the process behind an existing link is still being probed.
     if (code === 'LINK_DUPLICATE') return
+    // The refusal of a copy must not become the link's last error, which says how the real peer treats us.
+    if (code && isStoreRefused) {
+      this.#history.countFailure(region, code)
+      this.#onChange({ region, state: 'refused', code, reason: code, why })
+      return
+    }
     const failureCode = code ?? (isDialed ? 'LINK_UNREACHABLE' : undefined)
     // An incoming connection that merely closes, such as a port scan, is no failure of a link.
     if (failureCode === undefined || (failureCode === 'LINK_CLOSED' && !isDialed)) return
@@ -369,19 +409,6 @@ export class Links implements LinkHost<Link> {
   }
 
   /**
-   * Keeps out a second process that uses a peer's region name.
-   * @throws LINK_REGION_TAKEN, LINK_DUPLICATE
-   */
-  #resolveDuplicate(region: string, feed: FeedId): void {
-    const current = this.#links.get(region)
-    const duplicateError = current && this.#duplicates.resolveDuplicate(current, feed)
-    if (!duplicateError) return
-    const failure = this.#recordFailure({ region, code: duplicateError.code, why: duplicateError.message })
-    this.#onChange({ region, state: 'refused', ...failure })
-    current.close(duplicateError)
-  }
-
-  /**
    * Registers and starts a new link, replacing any current one. If two regions dial each other at the same time, both
    * keep the connection that the region whose name sorts first opened.
    */
@@ -403,7 +430,6 @@ export class Links implements LinkHost<Link> {
       )
     }
     this.#links.set(region, link)
-    this.#duplicates.recordFeed(region, link.peer.feed)
     this.standings.onLinked(link)
     if (!current) this.#onChange({ region, state: 'up' })
     link.start()
@@ -426,12 +452,13 @@ export class Links implements LinkHost<Link> {
     this.#links.delete(region)
     this.#chooseSources()
     for (const other of this.#links.values()) other.linksChanged({ mustResend: true })
+    if (hasBeenAccepted(link)) this.#history.of(region).isOurNameTaken = false
     const { reason } = this.#recordFailure({ region, code, fault, why })
     this.standings.onLinkLost(link)
     this.#onChange({ region, state: 'down', ...(code && { code }), reason, why })
     // Keep the backoff for a link that fails at once, for example because of a full disk, or it would be redialed in a
     // tight loop.
-    const wasSteady = link.heartbeat.ageMs >= STEADY_LINK_MS && code !== 'LINK_VERSION'
+    const wasSteady = link.heartbeat.ageMs >= STEADY_LINK_MS && !BACKOFF_CODES.has(code)
     this.#dialers.onLinkLost(region, wasSteady)
   }
 }

@@ -2,7 +2,7 @@
  * Describes a linked region to the parts of a replica that send it messages. They cannot import `Link`, which imports
  * them.
  */
-import type { FeedId } from '@sojourn/core/internal'
+import type { Ancestor, FeedId } from '@sojourn/core/internal'
 import type { LinkCapability, Message } from '@sojourn/wire'
 
 /** The other side of an established link. Each link has its own object, so it also identifies the link. */
@@ -10,6 +10,8 @@ export interface Peer {
   readonly region: string
   /** The id of the peer's current feed: the numbered writes of this run of its store. */
   readonly feed: FeedId
+  /** The feeds of its earlier runs, the latest first, and how far its store has each. */
+  readonly lineage: readonly Ancestor[]
   /** The feeds that the peer gets without us: its own, and those of its other links. We do not relay their entries. */
   directFeeds: ReadonlySet<FeedId>
 }

@@ -91,7 +91,7 @@ it('[LINK-2] a server reports options that differ between regions in its log, it
   expect(shown.stdout).toContain('eu and us differ in session.maxPerSubject. Set the same in all regions')
 })
 
-it('[REGION-2] a second server with the same region name stays unready, and logs the reason', async () => {
+it('[REGION-2] [REGION-4] a second server with the same region name logs why it is unready, until an operator admits it', async () => {
   await using servers = await openServers(['eu', 'us'])
   const us = servers.get('us')
   const flags = { peers: `us=${servers.link('us').url}`, 'clients.port': '0' }
@@ -109,6 +109,11 @@ it('[REGION-2] a second server with the same region name stays unready, and logs
     expect.objectContaining({ level: expect.stringMatching('warn|error'), peer: 'us', code: 'LINK_REGION_TAKEN' }),
   )
   await servers.stop('eu')
+  for (const words of [
+    ['remove', 'eu'],
+    ['add', 'eu', 'null'],
+  ])
+    await sojourn(['region', ...words, '--admin', us.url('admin')], { SOJOURN_TOKEN: TOKENS.admin })
   await until(() => second.status().ready && second.status().listeners.clients !== undefined, 'it to take over')
 })
 

@@ -11,6 +11,7 @@ import type { IndexView } from '../index/index-view.js'
 import {
   ERASED_KEY,
   FORMAT_KEY,
+  MEMO_KEYS,
   READERS_KEY,
   recordRowKey,
   STATE_KEY,
@@ -100,6 +101,7 @@ export class Rekey {
     await this.#store.checkpoint()
     // First the rows that are not records. The checkpoint has rewritten the saved index.
     await rows.reencrypt([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
+    await rows.reencrypt(Object.values(MEMO_KEYS))
     for (const sessionKeys of this.#store.index.keys())
       for (let start = 0; start < sessionKeys.length; start += ROWS_PER_TICK)
         await this.#reencryptRecords(sessionKeys.slice(start, start + ROWS_PER_TICK))

@@ -173,6 +173,7 @@ export class StoreCopy {
     await Promise.all(
       successors.map((successor) => {
         const extraWrites = [...store.parts.extraWrites(successor.journal.head), positionsWrite(positionsIn(successor))]
+        extraWrites.push(...store.memos.peers.writes())
         const ownKeys = unverifiedKeys.filter((key) => successor.index.has(key))
         return successor.finish(attempt, state, extraWrites, ownKeys)
       }),

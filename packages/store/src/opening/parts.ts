@@ -15,7 +15,8 @@ import { JournalWriter } from '../journal/writer.js'
 import { checkAndHideMoveMarker, removeMoveMarker } from '../moving/move-marker.js'
 import { WriteGate } from '../moving/write-gate.js'
 import { ERASURE_INTERVAL_MS, Erasure } from '../records/erasure.js'
-import { FORMAT_KEY, putOf, STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
+import { Memo } from '../records/memo.js'
+import { FORMAT_KEY, MEMO_KEYS, putOf, STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
 import { UnverifiedRecords } from '../records/unverified.js'
 import { decodeFormatRow, formatRows, StoreFormat } from './format.js'
 import { consumeHandover, handoverWrites } from './handover.js'
@@ -50,7 +51,10 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
   if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
+  const [peers, outbox] = await Promise.all([Memo.load(rows, MEMO_KEYS.peers), Memo.load(rows, MEMO_KEYS.outbox)])
+  const memos = { peers, outbox, checkpoint: state?.checkpoint ?? 0 }
   const extraWrites = (through: number) => [
+    ...outbox.writes(),
     ...formatRows(format.current).map(putOf),
     ...(isShard ? [writeIds.checkpointWrite(through)] : []),
   ]
@@ -80,7 +84,7 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   const erasure = new Erasure(parts)
   // A new store has nothing to erase until data is replaced.
   if (!isNew) await erasure.start()
-  return { ...parts, storage, gate, erasure, recovered, incarnation, inherited }
+  return { ...parts, storage, gate, erasure, recovered, incarnation, inherited, memos }
 }
 
 /**

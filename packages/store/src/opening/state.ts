@@ -10,8 +10,8 @@ import { ByteReader, ByteWriter, FORMATS, SojournError } from '@sojourn/core/int
 import { STATE_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 import { checkFormat } from './format.js'
 
-/** The maximum length of the lineage. A peer that was offline for more restarts receives the whole feed. */
-const MAX_ANCESTORS = 32
+/** @internal The maximum length of the lineage. A peer that was offline for more restarts receives the whole feed. */
+export const MAX_ANCESTORS = 32
 
 /** The current incarnation of a store, and the earlier ones. */
 export interface Incarnation {

@@ -29,6 +29,7 @@ const KEY_PREFIX = {
   handover: 0x68, // 'h': opening/handover.ts
   index: 0x69, // 'i': index/saved-index.ts
   readers: 0x6a, // 'j': journal/readers.ts
+  memo: 0x6d, // 'm': records/memo.ts
   record: 0x72, // 'r': this file
   state: 0x73, // 's': opening/state.ts
   unverified: 0x75, // 'u': records/unverified.ts
@@ -50,6 +51,8 @@ export const READERS_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.readers)
 
 export const WRITE_IDS_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.writeIds)
 export const UNVERIFIED_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.unverified)
+
+export const MEMO_KEYS = { peers: Uint8Array.of(KEY_PREFIX.memo, 0), outbox: Uint8Array.of(KEY_PREFIX.memo, 1) }
 
 export const HANDOVER_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.handover)
 

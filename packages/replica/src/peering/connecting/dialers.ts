@@ -88,34 +88,39 @@ export class Dialers {
   }
 
   #dial(dialer: Dialer): void {
-    const { settings, shouldDial, handleConnection, transportOptions } = this.#options
+    const { settings, shouldDial, handleConnection } = this.#options
     if (dialer.connection || dialer.nextTry || !shouldDial(dialer.region)) return
     // Peers would keep a link from a former owner whose lease has lapsed, and refuse the shard's next owner.
     if (!settings.isOwner()) {
       this.#scheduleDial(dialer, LEASE_POLL_MS)
       return
     }
+    dialer.connection = this.connect(dialer.url, (connection) => {
+      const handler = handleConnection(connection, dialer.region)
+      return interceptClose(handler, (...closeDetails) => {
+        dialer.connection = undefined
+        handler.closed(...closeDetails)
+        this.#redial(dialer)
+      })
+    })
+  }
+
+  /** Opens one connection, without retries. */
+  connect(url: string, createHandler: (connection: Connection) => ConnectionHandler): Connection {
+    const { settings, transportOptions } = this.#options
     let connection: Connection | undefined
     // The handler must exist before the transport dials, so it gets a proxy for the connection that is created below.
-    const handler = handleConnection(
-      {
-        send: (frame) => connection?.send(frame),
-        get bufferedBytes() {
-          return connection?.bufferedBytes ?? 0
-        },
-        close: (reason) => connection?.close(reason),
-        authenticated: () => connection?.authenticated?.(),
-        refusalOf: (region) => connection?.refusalOf?.(region),
+    const handler = createHandler({
+      send: (frame) => connection?.send(frame),
+      get bufferedBytes() {
+        return connection?.bufferedBytes ?? 0
       },
-      dialer.region,
-    )
-    const redialingHandler = interceptClose(handler, (...closeDetails) => {
-      dialer.connection = undefined
-      handler.closed(...closeDetails)
-      this.#redial(dialer)
+      close: (reason) => connection?.close(reason),
+      authenticated: () => connection?.authenticated?.(),
+      refusalOf: (region) => connection?.refusalOf?.(region),
     })
-    connection = settings.ports.transport.dial(dialer.url, redialingHandler, transportOptions)
-    dialer.connection = connection
+    connection = settings.ports.transport.dial(url, handler, transportOptions)
+    return connection
   }
 
   #redial(dialer: Dialer): void {

@@ -32,8 +32,8 @@ export interface HandshakeOptions {
   /** The region that this side dialed, or undefined for an incoming connection. */
   readonly dialedRegion: string | undefined
   readonly protocolOffer: ProtocolOffer
-  /** Creates our hello after authentication. */
-  readonly createHello: () => Hello
+  /** Creates our hello after authentication. A probe has none, so that the other side opens no link. */
+  readonly createHello: (() => Hello) | undefined
   readonly onReady: (peer: AuthenticatedPeer) => void
 }
 
@@ -155,7 +155,7 @@ export class Handshake {
     const { subjectKeyFingerprint: fingerprint, createHello } = this.#options
     this.#expectedStep = 'hello'
     if (fingerprint !== undefined && this.#comparesSubjectKeys) this.#send({ type: 'subjectKey', fingerprint })
-    this.#send(createHello())
+    if (createHello) this.#send(createHello())
   }
 
   get #comparesSubjectKeys(): boolean {

@@ -41,8 +41,13 @@ export class LinkHistory {
   recordFailure(region: string, failure: LinkFailure): void {
     const history = this.of(region)
     history.lastError = failure
-    history.failures[failure.reason] = (history.failures[failure.reason] ?? 0) + 1
+    this.countFailure(region, failure.reason)
     if (failure.code === 'LINK_REGION_TAKEN') history.isOurNameTaken = true
+  }
+
+  countFailure(region: string, reason: LinkReason): void {
+    const { failures } = this.of(region)
+    failures[reason] = (failures[reason] ?? 0) + 1
   }
 
   /**

@@ -7,22 +7,29 @@ import { isSojournError, parseError, SojournError } from '@sojourn/core/internal
 import type { Link } from '../link.js'
 import { type AuthenticatedPeer, Handshake, type HandshakeOptions } from './handshake.js'
 
+/** The memory that a held frame needs in addition to its bytes. */
+const HELD_FRAME_BYTES = 256
+
 export interface ConnectionEnd {
   readonly region: string
   readonly code?: ErrorCode | undefined
   /** The kind of network failure, if the transport reported one. */
   readonly fault?: ConnectionFault | undefined
   readonly why: string
+  /** True if we have refused the store at the other end, which may be a copy. That says nothing about the region. */
+  readonly isStoreRefused?: boolean
 }
 
 export interface PendingLinkOptions extends Omit<HandshakeOptions, 'onReady'> {
+  /** Returns a promise if {@link createLink} must wait for it. The peer's frames are kept meanwhile. */
+  readonly prepareLink?: (peer: AuthenticatedPeer) => Promise<void> | undefined
   /**
    * Creates the link once the peer is authenticated.
    * @param helloAgeMs the maximum age of the peer's first message
    * @throws an error that refuses the peer
    */
   readonly createLink: (peer: AuthenticatedPeer, helloAgeMs: number) => Link
-  readonly onFrame: (region: string, bytes: number) => void
+  readonly onFrame?: (region: string, bytes: number) => void
   /** Called when the handshake is over: the connection has ended or become a link. */
   readonly onHandshakeOver: (pending: PendingLink) => void
   readonly onClosed: (link: Link | undefined, ended: ConnectionEnd) => void
@@ -36,6 +43,9 @@ export class PendingLink implements ConnectionHandler {
   readonly #handshakeTimer: Timer
   /** True until a connection that we dialed has opened. */
   #isConnecting: boolean
+  /** The frames that have arrived since the peer's hello, while the link is being prepared. */
+  #held: { readonly frames: Uint8Array[]; bytes: number } | undefined
+  #hasHello = false
   #link: Link | undefined
   #refusal: SojournError | undefined
 
@@ -46,8 +56,13 @@ export class PendingLink implements ConnectionHandler {
     this.#isConnecting = dialedRegion !== undefined
     const startedAt = clock.monotonic()
     const onReady = (peer: AuthenticatedPeer) => {
-      this.#finishHandshake()
-      this.#link = options.createLink(peer, clock.monotonic() - startedAt)
+      const openLink = () => this.#openLink(peer, clock.monotonic() - startedAt)
+      const preparing = options.prepareLink?.(peer)
+      this.#hasHello = true
+      if (preparing === undefined) return openLink()
+      this.#handshakeTimer.cancel()
+      this.#held = { frames: [], bytes: 0 }
+      preparing.then(() => this.#held && openLink()).catch((error: unknown) => this.refuse(error))
     }
     this.#handshake = new Handshake({ ...options, onReady })
     this.#handshakeTimer = clock.after(settings.linkTimeoutMs, () => {
@@ -66,7 +81,26 @@ export class PendingLink implements ConnectionHandler {
     return this.#options.dialedRegion === undefined
   }
 
+  #openLink(peer: AuthenticatedPeer, helloAgeMs: number): void {
+    const frames = this.#held?.frames ?? []
+    this.#finishHandshake()
+    this.#link = this.#options.createLink(peer, helloAgeMs)
+    for (const frame of frames) this.received(frame)
+  }
+
+  /** @throws LINK_OVERLOADED */
+  #hold(frame: Uint8Array): void {
+    const held = this.#held!
+    const { maxBufferedBytes, maxFrameBytes } = this.#options.settings.limits
+    const limit = maxBufferedBytes + maxFrameBytes
+    held.bytes += HELD_FRAME_BYTES + frame.length
+    if (held.bytes > limit)
+      throw new SojournError('LINK_OVERLOADED', `${limit} bytes have arrived before the link is open`, { limit })
+    held.frames.push(new Uint8Array(frame))
+  }
+
   #finishHandshake(): void {
+    this.#held = undefined
     this.#handshakeTimer.cancel()
     this.#options.onHandshakeOver(this)
   }
@@ -81,9 +115,10 @@ export class PendingLink implements ConnectionHandler {
     if (this.#refusal || this.#link?.isClosed) return
     try {
       if (this.#link) {
-        this.#options.onFrame(this.#link.peer.region, frame.length)
+        this.#options.onFrame?.(this.#link.peer.region, frame.length)
         this.#link.received(frame)
-      } else this.#handshake.received(frame)
+      } else if (this.#held) this.#hold(frame)
+      else this.#handshake.received(frame)
     } catch (error) {
       this.refuse(error)
     }
@@ -117,6 +152,7 @@ export class PendingLink implements ConnectionHandler {
       code,
       fault: connectionFault,
       why: ownError?.message ?? why,
+      isStoreRefused: this.#hasHello && !this.#link && (code === 'LINK_REGION_TAKEN' || code === 'LINK_REGION'),
     })
   }
 }

@@ -1,0 +1,233 @@
+/**
+ * Decides which store may link as a region (ADR 97). The secret cannot decide that, because a *copy* of a region, such as
+ * staging, inherits it. A copy does not inherit the region's address in our `peers`, so there are three rules:
+ *
+ * 1. Of two stores that claim a name, the one that answers at the address wins. Otherwise, the one that linked first.
+ * 2. A store that has run beside the real one stays refused, until it answers at the address.
+ * 3. A store that has started empty under the name of a known region must answer at the address, if there is one.
+ *
+ * Every restart and handover also brings a new feed, often while the previous link is still open. So a store counts as a
+ * copy only if the other one keeps running for longer than a former owner of the shard would.
+ */
+import type { FeedId } from '@sojourn/core/internal'
+import { quoted, SojournError, Task } from '@sojourn/core/internal'
+import type { Link } from '../link.js'
+import type { LinkContext } from '../link-host.js'
+import type { AuthenticatedPeer } from './handshake.js'
+import { feedsOf, KnownStores, type StoreRun } from './known-stores.js'
+
+/** How long a linked process may take to show that it runs, in addition to the heartbeat interval. */
+const ANSWER_MARGIN_MS = 1_000
+/** A store is a copy if another one answers at the address this long after its claim. */
+const OVERLAP_AT_ADDRESS_MS = 3_000
+/** The same if only the link shows that the other one runs. It is longer, because no address would undo a mistake. */
+const OVERLAP_ON_LINK_MS = 60_000
+/** How long an answer at the address counts. An address that leads to two stores in turn then decides for neither. */
+const ANSWER_LIFETIME_MS = 60_000
+/** The longest wait of an outdated store for a probe. It is below the time for which its calls wait for a link. */
+const OUTDATED_WAIT_MS = 1_000
+/** The maximum number of claims, and of answers, that are remembered for each region. */
+const MAX_CLAIMANTS = 16
+
+/** The attempts of one store to link, while another store has the link. */
+interface Claim {
+  readonly linkedFeed: FeedId
+  /** The time of the first attempt (monotonic). */
+  readonly since: number
+  isAddressChecked: boolean
+}
+
+/** The evidence about the stores that currently claim one region's name. */
+interface Evidence {
+  readonly claims: Map<FeedId, Claim>
+  /** When each feed last answered at the address (monotonic). */
+  readonly answeredAt: Map<FeedId, number>
+  /** The store that last answered at the address. Undefined if a probe has failed since. */
+  atAddress?: StoreRun | undefined
+  probing?: Promise<void> | undefined
+}
+
+/** Dials a region without linking. Resolves with the store that answers, if any. */
+type AddressProbe = (region: string) => Promise<StoreRun | undefined>
+
+const setBounded = <T>(map: Map<FeedId, T>, feed: FeedId, value: T): void => {
+  map.delete(feed)
+  if (map.set(feed, value).size > MAX_CLAIMANTS) map.delete(map.keys().next().value!)
+}
+
+const nameTakenError = (region: string) =>
+  new SojournError(
+    'LINK_REGION_TAKEN',
+    `another process runs as region ${quoted(region)}. Stop one of them, or rename it`,
+  )
+
+/** Makes the other side dial again, and counts as no failure. */
+const undecidedError = (region: string) =>
+  new SojournError('LINK_DUPLICATE', `a link with ${region} is open, and its process was asked for a sign of life`)
+
+export class LinkAdmission {
+  readonly #context: LinkContext
+  readonly #probe: AddressProbe
+  readonly #known: KnownStores
+  readonly #evidence = new Map<string, Evidence>()
+  readonly #task: Task
+
+  constructor(context: LinkContext, probe: AddressProbe) {
+    this.#context = context
+    this.#probe = probe
+    this.#known = new KnownStores(context)
+    this.#task = new Task(context.clock)
+  }
+
+  /**
+   * Checks the address before {@link admit}, if an empty or outdated store has dialed us. Its connection waits meanwhile,
+   * so a region that has lost its disk, or was restored, sees no refusal. Returns undefined if no check is needed.
+   */
+  prepare(peer: AuthenticatedPeer): Promise<void> | undefined {
+    const { region, hello } = peer
+    if (!this.#isDoubtful(peer) || this.#known.isCopy(region, hello)) return undefined
+    const maxMs = this.#context.settings.linkTimeoutMs / 2
+    const waitMs = this.#known.isStranger(region, hello) ? maxMs : Math.min(maxMs, OUTDATED_WAIT_MS)
+    // An earlier answer may be from a run that has ended since.
+    this.#evidenceOf(region).atAddress = undefined
+    return Promise.race([this.#checkAddress(region), this.#task.sleep(waitMs)])
+  }
+
+  /**
+   * Returns if the peer may link, and replace the current link. Call it before creating the link, which retires feeds.
+   * @throws LINK_REGION_TAKEN, LINK_REGION; LINK_DUPLICATE until it is known whether the linked process still runs
+   */
+  admit(peer: AuthenticatedPeer, current: Link | undefined): void {
+    const { region, hello, dialed } = peer
+    if (dialed) this.#recordAnswer(this.#evidenceOf(region), hello)
+    if (!this.#hasAnswered(region, hello.feed) && this.#known.isCopy(region, hello)) this.#refuseCopy(region, hello)
+    if (current && !current.isClosed && current.peer.feed !== hello.feed) this.#contest(current, hello)
+    if (this.#isDoubtful(peer)) {
+      if (this.#evidenceOf(region).atAddress) throw nameTakenError(region)
+      if (this.#known.isStranger(region, hello))
+        throw new SojournError(
+          'LINK_REGION',
+          `${quoted(region)} has a new store, so it must answer at its address in the \`peers\` of ${quoted(this.#context.settings.region)}`,
+        )
+    }
+    this.#known.addLinked(region, hello)
+  }
+
+  /** True if a store does not simply continue its region, and has yet to answer at the region's address. */
+  #isDoubtful({ region, hello, dialed }: AuthenticatedPeer): boolean {
+    if (dialed || !this.#context.settings.peers.get(region) || this.#hasAnswered(region, hello.feed)) return false
+    return this.#known.isOutdated(region, hello)
+  }
+
+  #refuseCopy(region: string, run: StoreRun): never {
+    // Note each run of the copy, because its lineage drops the oldest.
+    this.#known.addCopy(region, run)
+    // The address may lead to this store by now, which then links at its next attempt.
+    void this.#checkAddress(region)
+    throw new SojournError(
+      'LINK_REGION_TAKEN',
+      `this store is a copy: it has run beside the real ${quoted(region)}. Give it its own \`secret\` and \`peers\``,
+    )
+  }
+
+  /**
+   * Decides between the linked store and another one. Returns if the other one wins. Usually the linked process is dead:
+   * its region has restarted, and the link has not timed out yet.
+   */
+  #contest(link: Link, run: StoreRun): void {
+    const { clock, settings } = this.#context
+    const { peer, heartbeat } = link
+    const { region } = peer
+    const feedAtAddress = this.#evidenceOf(region).atAddress?.feed
+    const isLinkAtAddress = this.#hasAnswered(region, peer.feed)
+    if (feedAtAddress === run.feed && !isLinkAtAddress) return
+
+    const claim = this.#claimOf(link, run)
+    void this.#checkClaim(region, run, claim)
+    if (!heartbeat.answeredSince(claim.since)) {
+      const silentMs = Math.min(clock.monotonic() - claim.since, heartbeat.ageMs)
+      if (silentMs <= settings.heartbeatMs + ANSWER_MARGIN_MS) throw undecidedError(region)
+      // A full link can delay the answer of a process that runs.
+      if (!this.#hasAnswered(region, peer.feed, claim.since)) return
+    }
+    if (!claim.isAddressChecked) throw undecidedError(region)
+
+    const isTie = isLinkAtAddress === this.#hasAnswered(region, run.feed)
+    if (isTie && this.#known.hasLinkedBefore(region, run.feed, peer.feed)) return
+    if (heartbeat.answeredSince(claim.since + OVERLAP_ON_LINK_MS) && this.#known.hasBranchedOff(region, run, peer))
+      this.#noteCopy(region, run, peer)
+    throw nameTakenError(region)
+  }
+
+  /** Returns a store's claim. A new claim asks the linked process for a sign of life. */
+  #claimOf(link: Link, run: StoreRun): Claim {
+    const { region, feed: linkedFeed } = link.peer
+    const { claims } = this.#evidenceOf(region)
+    const earlier = claims.get(run.feed)
+    if (earlier?.linkedFeed === linkedFeed) return earlier
+    const claim = { linkedFeed, since: this.#context.clock.monotonic(), isAddressChecked: false }
+    setBounded(claims, run.feed, claim)
+    link.sendHeartbeat()
+    // The claimant's backoff may delay its next attempt until the real region is down.
+    void this.#task.sleep(OVERLAP_AT_ADDRESS_MS).then(() => {
+      if (!link.isClosed) void this.#checkClaim(region, run, claim)
+    })
+    return claim
+  }
+
+  /** Checks the address, and notes the claimant as a copy if the linked store keeps answering there. */
+  async #checkClaim(region: string, run: StoreRun, claim: Claim): Promise<void> {
+    await this.#checkAddress(region)
+    claim.isAddressChecked = true
+    const { atAddress } = this.#evidenceOf(region)
+    if (atAddress && this.#hasAnswered(region, claim.linkedFeed, claim.since + OVERLAP_AT_ADDRESS_MS))
+      this.#noteCopy(region, run, atAddress)
+  }
+
+  #noteCopy(region: string, run: StoreRun, real: StoreRun): void {
+    // A note about an earlier run of the real store would also refuse all its later runs.
+    if (this.#task.isClosed || this.#hasAnswered(region, run.feed) || feedsOf(real).includes(run.feed)) return
+    this.#known.addCopy(region, run)
+  }
+
+  /** Finds out which store answers at a region's address. Concurrent calls share one probe. */
+  #checkAddress(region: string): Promise<void> {
+    const evidence = this.#evidenceOf(region)
+    evidence.probing ??= this.#probe(region).then((run) => {
+      evidence.probing = undefined
+      this.#recordAnswer(evidence, run)
+    })
+    return evidence.probing
+  }
+
+  #recordAnswer(evidence: Evidence, run: StoreRun | undefined): void {
+    evidence.atAddress = run
+    if (run) setBounded(evidence.answeredAt, run.feed, this.#context.clock.monotonic())
+  }
+
+  /** True if a feed has answered at its region's address since a time (monotonic). */
+  #hasAnswered(region: string, feed: FeedId, since = this.#context.clock.monotonic() - ANSWER_LIFETIME_MS): boolean {
+    return (this.#evidenceOf(region).answeredAt.get(feed) ?? Number.NEGATIVE_INFINITY) >= since
+  }
+
+  #evidenceOf(region: string): Evidence {
+    const evidence = this.#evidence.get(region) ?? { claims: new Map(), answeredAt: new Map() }
+    this.#evidence.set(region, evidence)
+    return evidence
+  }
+
+  onAddressChanged(region: string): void {
+    this.#evidence.delete(region)
+  }
+
+  /** Forgets a removed region. If it is added again, any store may link under its name. */
+  forget(region: string): void {
+    this.#evidence.delete(region)
+    this.#known.forget(region)
+  }
+
+  close(): Promise<void> {
+    void this.#task.close()
+    return this.#known.flush()
+  }
+}
