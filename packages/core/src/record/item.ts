@@ -112,6 +112,9 @@ export const encodeRecordItem = (
 export const keyOfItem = (bytes: Uint8Array): SessionKey =>
   Buffer.from(bytes.buffer, bytes.byteOffset + 1, KEY_BYTES).toString('hex')
 
+/** True if an encoded item is a whole record, and no delta. */
+export const isRecordItem = (bytes: Uint8Array): boolean => TYPES[bytes[0]!] === 'record'
+
 /** Decodes an item. Its byte strings are views of `bytes`. @throws FRAME_INVALID */
 export const decodeItem = (bytes: Uint8Array): Item => {
   const reader = new ByteReader(bytes, 'FRAME_INVALID')

@@ -13,6 +13,9 @@ it.each(worldSeeds(40))(
   },
 )
 
-it.each([649752440, 649752734])('[CATCH-6] a question passes backlogs in both directions, in seed %d', async (seed) => {
-  expect((await runLinks(seed)).violations).toEqual([])
-})
+it.each([649752440, 649752734, 649754498])(
+  '[CATCH-6] a question passes backlogs in both directions, in seed %d',
+  async (seed) => {
+    expect((await runLinks(seed)).violations).toEqual([])
+  },
+)

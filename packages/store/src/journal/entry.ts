@@ -29,6 +29,8 @@ export interface JournalCommit {
   readonly item: Uint8Array | undefined
   /** The peer's feed and sequence, if the record contains nothing but that peer's changes. */
   readonly origin: Origin | undefined
+  /** The peer's feed and sequence, if the item came from there unchanged. Default: `origin`. */
+  readonly itemOrigin?: Origin | undefined
 }
 
 /** Opaque bytes that are stored with an entry, such as the events of its commits. See `notes.ts`. */
@@ -97,6 +99,35 @@ const decodeWriteId = (key: SessionKey): WriteId => {
   }
 }
 
+/**
+ * The origin of an item alone is stored like that of a record, with this number added to its sequence, and its feed
+ * inverted. Earlier versions would refuse a new kind of part. This way, they read a feed that no peer has, and so send
+ * the record to all peers, as they do without an origin.
+ */
+const ITEM_ORIGIN_OFFSET = 2 ** 48
+
+/** The last result of {@link invertFeed}, which is called for runs of commits from one peer. */
+let lastInversion = { feed: '', inverted: '' }
+
+const invertFeed = (feed: string): string => {
+  if (feed !== lastInversion.feed)
+    lastInversion = { feed, inverted: Buffer.from(Buffer.from(feed, 'hex').map((byte) => ~byte)).toString('hex') }
+  return lastInversion.inverted
+}
+
+const storedOriginOf = ({ origin, itemOrigin }: JournalCommit): Origin | undefined =>
+  origin || !itemOrigin || itemOrigin.sequence >= ITEM_ORIGIN_OFFSET
+    ? origin
+    : { feed: invertFeed(itemOrigin.feed), sequence: itemOrigin.sequence + ITEM_ORIGIN_OFFSET }
+
+const originsIn = (stored: Origin | undefined): Pick<JournalCommit, 'origin' | 'itemOrigin'> =>
+  stored === undefined || stored.sequence < ITEM_ORIGIN_OFFSET
+    ? { origin: stored }
+    : {
+        origin: undefined,
+        itemOrigin: { feed: invertFeed(stored.feed), sequence: stored.sequence - ITEM_ORIGIN_OFFSET },
+      }
+
 const WRITE_NUMBER_BYTES = 6
 const writeIdScratch = Buffer.alloc(KEY_BYTES - CALLER_BYTES)
 const writer = new ByteWriter(16 * 1024)
@@ -107,7 +138,9 @@ export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array =>
   writer.uint(format)
   if (incarnation) writeIncarnation(writer.u8(PART.incarnation), incarnation)
   let previousFeed: string | undefined
-  for (const { key, sequence, base, item, origin } of commits) {
+  for (const commit of commits) {
+    const { key, sequence, base, item } = commit
+    const origin = storedOriginOf(commit)
     // The base is stored as its distance from the sequence, which takes fewer bytes.
     const baseDistance = base === 0 ? 0 : sequence - base
     if (item === undefined) writer.u8(PART.purge).uint(Math.max(1, sequence)).hex(key)
@@ -162,7 +195,7 @@ export const decodeEntry = (bytes: Uint8Array): EntryContent => {
         origin = { feed: previousFeed ?? reader.fail('an item names no feed'), sequence: originSequence }
       }
       const item = reader.bytes(reader.left)
-      commits.push({ key: keyOfItem(item), sequence, base, item, origin })
+      commits.push({ key: keyOfItem(item), sequence, base, item, ...originsIn(origin) })
     } else reader.fail('an entry has an unknown part')
   }
   return { format, incarnation, commits, writeIds, progress }

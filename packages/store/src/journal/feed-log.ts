@@ -112,11 +112,11 @@ export class FeedLog {
   #count(entry: number, commits: readonly JournalCommit[]): void {
     const end = this.#end
     end.entry = entry
-    for (const { sequence, item, origin } of commits) {
+    for (const { sequence, item, origin, itemOrigin = origin } of commits) {
       if (item === undefined) continue
       end.sequence = sequence
       end.allBytes += item.length
-      if (origin === undefined) end.ownBytes += item.length
+      if (itemOrigin === undefined) end.ownBytes += item.length
     }
   }
 
