@@ -348,7 +348,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
 
   /**
    * Re-encrypts the store with a new data key under the ring's active key, while the replica runs. Afterwards, the
-   * other keys are no longer needed.
+   * other keys are no longer needed. It waits for undelivered events, and fails with SINK_FAILED if a sink is stuck.
    * @param encryption the new key ring; default: the current one
    * @throws INVALID_OPTION for a store without encryption; ENCRYPTION_KEY, STORE_FAILED, STORE_CORRUPT, REPLICA_CLOSED
    */

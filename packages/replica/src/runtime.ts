@@ -72,7 +72,9 @@ export class Runtime implements ReplicaContext {
     this.settings = settings
     this.clock = clock
     this.store = store
-    this.rekey = storage.encryption && new Rekey(storage.encryption, store, clock)
+    const sinks = { head: () => store.notes.head, whenDelivered: (entry: number) => this.outbox.whenDelivered(entry) }
+    const hasSinks = settings.events.sinks.length > 0
+    this.rekey = storage.encryption && new Rekey(storage.encryption, store, clock, hasSinks ? sinks : undefined)
     this.succession = new Succession(this)
     this.actors = new Actors(store, this.succession)
     this.events = new Events(clock)

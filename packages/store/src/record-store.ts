@@ -457,13 +457,14 @@ export class RecordStore {
 
   /**
    * Writes the whole journal to the rows and drops it, even if readers still need it.
+   * @param releasedThrough the last entry that readers and peers lose. Default: the journal's last one
    * @throws REPLICA_CLOSED, STORE_FAILED, STORE_FENCED, STORE_CORRUPT
    */
-  async checkpoint(): Promise<void> {
+  async checkpoint(releasedThrough?: number): Promise<void> {
     const { readers, writer, checkpoint } = this.#parts
     // An append that timed out may be in the journal, or still arrive. Only a successful append rules that out.
     await writer.write()
-    await readers.release(writer.head)
+    await readers.release(releasedThrough ?? writer.head)
     await checkpoint.runNow()
   }
 

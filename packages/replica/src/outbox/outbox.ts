@@ -6,13 +6,14 @@
  *    they take over its events if it goes silent.
  */
 import type { EndedRecord, EventKind, EventSink, Item, SessionKey, Timer } from '@sojourn/core/internal'
-import { quoted, quotedList, refuseOption } from '@sojourn/core/internal'
+import { quoted, quotedList, refuseOption, SojournError, sleep } from '@sojourn/core/internal'
 import type { Entry, Origin, RecordRead } from '@sojourn/store'
 import type { DeliveryReport, EventsStatus } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { PeerLink } from '../peering/peer.js'
 import type { ReplicationProgress } from '../peering/standing/replication-progress.js'
 import type { Logins } from '../subjects/logins.js'
+import { AnnouncedSessions } from './announced.js'
 import { Courier } from './courier.js'
 import type { Delivery } from './delivery.js'
 import { EnvelopeBuilder } from './envelopes.js'
@@ -36,6 +37,8 @@ const FLUSH_TIMEOUT_MS = 1_000
 const RECORD_AFTER_READ_MS = 60_000
 /** How many times per `retainFor` old entries are dropped from the journal. */
 const TRIMS_PER_RETENTION = 16
+/** How long a rekey waits for a sink that makes no progress. */
+const REKEY_STALL_MS = 10_000
 const REPLAY_ATTEMPTS = 3
 /** The name of the journal reader that retains entries for replays. No sink can have this name. */
 const HISTORY_READER = '(history)'
@@ -52,6 +55,7 @@ const progressOf = ({ sequence, expiredThrough }: JournalPosition) => ({
 
 export class Outbox {
   readonly #context: OutboxContext
+  readonly #announced: AnnouncedSessions
   readonly #recorder: Recorder
   readonly #envelopes: EnvelopeBuilder
   readonly #history: EventReader
@@ -68,7 +72,8 @@ export class Outbox {
 
   constructor(context: OutboxContext) {
     this.#context = context
-    this.#recorder = new Recorder(context)
+    this.#announced = new AnnouncedSessions(context)
+    this.#recorder = new Recorder(context, this.#announced)
     this.#envelopes = new EnvelopeBuilder(context)
     this.#history = new EventReader(context, this.#envelopes)
     this.#reports = new PeerReports(context)
@@ -79,6 +84,7 @@ export class Outbox {
     const { settings, store } = this.#context
     const { region, events, ports } = settings
     store.notes.annotator = this.#recorder.recordCommit
+    await this.#announced.load()
     store.readers.forgetAbsent([HISTORY_READER, ...events.sinks.map(readerName)])
     const historyReader = await store.readers.follow(HISTORY_READER)
     const commonOptions = { ...events, ...ports, region, store, onError: this.#onError }
@@ -115,6 +121,7 @@ export class Outbox {
 
   #tick(): void {
     this.#reports.tick()
+    this.#announced.prune()
     this.wake()
     this.#reportToAll()
     const sentCount = this.#deliveries.reduce(
@@ -240,6 +247,22 @@ export class Outbox {
     return page
   }
 
+  /**
+   * Resolves when the sinks have the events of all regions through a journal entry, so that a rekey can drop it.
+   * @throws SINK_FAILED if a sink makes no progress; REPLICA_CLOSED
+   */
+  async whenDelivered(entry: number): Promise<void> {
+    const { clock } = this.#context
+    for (const delivery of this.#deliveries.filter((each) => each instanceof TransitionDelivery))
+      for (let stalledMs = 0; delivery.deliveredByAll.entry < entry; ) {
+        const before = delivery.deliveredByAll.entry
+        if (stalledMs >= REKEY_STALL_MS) throw undeliveredError(delivery, entry)
+        await sleep(clock, LINGER_MS, /* keepsAlive */ true)
+        delivery.courier.throwIfClosed()
+        stalledMs = delivery.deliveredByAll.entry > before ? 0 : stalledMs + LINGER_MS
+      }
+  }
+
   /** Gives healthy sinks a moment to receive the last events, and reports the result to the peers. */
   async flush(): Promise<void> {
     if (this.#deliveries.length === 0 || this.#isClosed) return
@@ -264,6 +287,14 @@ export class Outbox {
     for (const timer of Object.values(this.#timers)) timer?.cancel()
     await Promise.all([this.#saving, ...this.#deliveries.map(({ courier }) => courier.close())])
   }
+}
+
+const undeliveredError = ({ courier, delivered }: TransitionDelivery, entry: number): SojournError => {
+  const whose = delivered.entry < entry || courier.lastError ? 'this region' : 'another region'
+  return new SojournError(
+    'SINK_FAILED',
+    `the sessions have the new key, but the journal keeps its old data key, because the sink ${quoted(courier.sink.name)} lacks events of ${whose}. Repeat the rekey when it has them, or remove the sink`,
+  )
 }
 
 /** Names the journal reader of a sink. A sink that switches between records and transitions starts afresh. */

@@ -7,7 +7,7 @@ import type { EndedRecord, EventKind, FeedId, Item, LiveRecord, SessionKey } fro
 import { applyItem, dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
 import type { Commit, Entry, Origin, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
-import { AnnouncedSessions } from './announced.js'
+import type { AnnouncedSessions } from './announced.js'
 import { writeFact } from './fact-codec.js'
 import { expiryFact, type Fact, factOf, laterStateOf, type Sender, stateOf, transitionFacts } from './facts.js'
 import { OvertakenSessions } from './overtaken.js'
@@ -28,7 +28,7 @@ export class Recorder {
   readonly #overtaken: OvertakenSessions
   #recentReuses = { period: 0, keys: new Set<SessionKey>() }
 
-  constructor(context: ReplicaContext) {
+  constructor(context: ReplicaContext, announced: AnnouncedSessions) {
     const { store, settings } = context
     // Data that no reader's filter allows is not recorded.
     const filters = [settings.events, ...settings.events.sinks.filter(({ records }) => !records)]
@@ -38,7 +38,7 @@ export class Recorder {
     )
     this.#ownFeeds = new Set([store.actor, ...store.lineage.map(({ feed }) => feed)])
     this.#overtaken = new OvertakenSessions(settings.limits.maxRecentBytes)
-    this.#announced = new AnnouncedSessions(context)
+    this.#announced = announced
     this.#expiredKeys = store.lineage.length === 0 && store.committed === 0 ? new Set() : undefined
   }
 

@@ -160,7 +160,7 @@ export class TransitionDelivery extends Delivery {
     events.push(gapEvent)
     courier.totals.gaps++
     courier.warn(
-      `has missed events since ${gapEvent.data.since}, which the journal does not have (events.retainBytes, events.retainFor, or a rekey)`,
+      `has missed events since ${gapEvent.data.since}, which the journal does not have (events.retainBytes, events.retainFor)`,
     )
   }
 

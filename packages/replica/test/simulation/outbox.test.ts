@@ -268,6 +268,83 @@ it.each([
   },
 )
 
+it.each([[['stop']], [['kill']], [['kill', 'stop', 'kill']]] as const)(
+  '[EVENT-13] the last event has the latest data although the region restarts within the backlog: %j',
+  async (restarts) => {
+    const sink = memorySink()
+    const options = { ...hastyWith(sink), purgeGrace: '5m' } as const
+    const regions = await open({ eu: options, us: hastyWith(memorySink()) }, { bytesPerMs: 10 })
+    const { us, run, pass, restart, cut, heal } = regions
+    const { id, handle } = await run(us().create({ n: 0 }, { idleTimeout: '10s' }))
+    const shown = () => sink.events.findLast(({ subject }) => subject === handle)?.data.session
+    await pass(2_000)
+    cut()
+    await run(us().touch(id, { idleTimeout: '1h' }))
+    await run(Promise.all(Array.from({ length: 40 }, () => us().create({ token: 'x'.repeat(4_000) }))))
+    await run(us().update(id, { n: 1 }))
+    await pass(15_000)
+    heal()
+    await pass(8_000)
+    cut()
+    for (const how of restarts) await restart(options, how)
+    expect(shown()).toEqual({ n: 0 })
+    heal()
+    await pass(30_000)
+    expect(shown()).toEqual({ n: 1 })
+
+    // The next backlog has nothing to correct.
+    cut()
+    await run(us().update(id, { n: 2 }))
+    await restart(options)
+    heal()
+    await pass(10_000)
+    expect(shown()).toEqual({ n: 1 })
+  },
+)
+
+const OLD_RING = { keys: { old: Buffer.alloc(32, 1) }, active: 'old' }
+const NEW_RING = { keys: { next: Buffer.alloc(32, 2) }, active: 'next' }
+/** Makes sinks read the journal from the disk. */
+const ENCRYPTED = { encryption: OLD_RING, limits: { maxRecentBytes: 1 } }
+
+it('[CRYPT-9] a rekey waits for a sink that is behind', async () => {
+  const sink = memorySink()
+  const { eu, run, pass } = await open({ eu: { ...ENCRYPTED, events: [sink] } })
+  sink.state = 'down'
+  const { id } = await run(eu().create({}))
+  await pass(500)
+  await run(eu().end(id))
+  const rekeying = eu().rekey(NEW_RING)
+  await pass(3_000)
+  sink.state = 'up'
+  await run(rekeying)
+  expect(sink.kinds()).toEqual(['created', 'ended'])
+  expect(eu().status().encryption).toMatchObject({ ringKeys: ['next'], dataKeys: 1 })
+})
+
+it.each([
+  ['eu', 'this region'],
+  ['us', 'another region'],
+] as const)('[CRYPT-9] a rekey keeps the events that %s cannot deliver, and names the sink', async (name, whose) => {
+  const sinks = { eu: memorySink(), us: memorySink() }
+  const regions = await open({ eu: { ...ENCRYPTED, events: [sinks.eu] }, us: { events: [sinks.us] } })
+  const { world, eu, run, pass, restart } = regions
+  sinks[name].state = 'down'
+  await run(regions[name]().create({}))
+  await pass(500)
+  await expect(run(eu().rekey(NEW_RING))).rejects.toMatchObject({
+    code: 'SINK_FAILED',
+    message: expect.stringContaining(`"memory" lacks events of ${whose}`),
+  })
+  world.regions.get('us')!.kill()
+  const repaired = memorySink()
+  await restart({ encryption: NEW_RING, events: [repaired] }, 'kill')
+  await pass(70_000)
+  expect(repaired.kinds()).toEqual(['created'])
+  await run(eu().rekey())
+  expect(eu().status().encryption).toMatchObject({ dataKeys: 1, failure: undefined })
+})
+
 it.each([false, true])(
   '[EVENT-14] a region sends nothing for a session that its peer created during a long partition (restart: %s)',
   async (restarts) => {

@@ -4,6 +4,8 @@
  * 2. Checkpoint, which drops the journal entries under the older data keys.
  * 3. Re-encrypt all rows.
  * 4. Delete the older data keys, and compact the files.
+ *
+ * A journal cannot be re-encrypted. So with sinks, its entries stay until step 4, which waits for their delivery.
  */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
@@ -28,7 +30,15 @@ const ROWS_PER_TICK = 64
 /** The part of the store that a rekey needs. */
 export interface RekeyableStore {
   readonly index: Pick<IndexView, 'keys' | 'size'>
-  checkpoint(): Promise<void>
+  checkpoint(releasedThrough?: number): Promise<void>
+}
+
+/** The sinks whose events wait in the store's journal. */
+export interface JournalSinks {
+  /** Returns the number of the journal's last entry. */
+  head(): number
+  /** Resolves when no sink needs the entries through this one. Rejects if a sink is stuck. */
+  whenDelivered(entry: number): Promise<void>
 }
 
 export interface EncryptionStatus extends KeysInUse {
@@ -49,12 +59,14 @@ export class Rekey {
   readonly #encryption: StoreEncryption
   readonly #store: RekeyableStore
   readonly #clock: Clock
+  readonly #sinks: JournalSinks | undefined
   #running: Promise<void> | undefined
   #reencryptedCount = 0
   #failure: string | undefined
   #isClosed = false
 
-  constructor(encryption: StoreEncryption, store: RekeyableStore, clock: Clock) {
+  constructor(encryption: StoreEncryption, store: RekeyableStore, clock: Clock, sinks?: JournalSinks) {
+    this.#sinks = sinks
     this.#encryption = encryption
     this.#store = store
     this.#clock = clock
@@ -71,7 +83,7 @@ export class Rekey {
    * Resolves when the older keys are no longer needed and the files contain nothing that they decrypt. A call during a
    * rekey joins it, or, with a new ring, starts another afterwards. A failure or crash leaves all data readable.
    * @param encryption the new ring; default: the current one
-   * @throws ENCRYPTION_KEY, STORE_FAILED, STORE_CORRUPT, REPLICA_CLOSED
+   * @throws ENCRYPTION_KEY, SINK_FAILED, STORE_FAILED, STORE_CORRUPT, REPLICA_CLOSED
    */
   run(encryption?: Encryption): Promise<void> {
     return this.#start(encryption && new Ring(encryption))
@@ -98,17 +110,34 @@ export class Rekey {
     await keys.rotate(ring)
     const { current } = keys
     this.#checkOpen()
-    await this.#store.checkpoint()
+    await this.#store.checkpoint(this.#sinks ? 0 : undefined)
     // First the rows that are not records. The checkpoint has rewritten the saved index.
     await rows.reencrypt([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
     await rows.reencrypt(Object.values(MEMO_KEYS))
     for (const sessionKeys of this.#store.index.keys())
       for (let start = 0; start < sessionKeys.length; start += ROWS_PER_TICK)
         await this.#reencryptRecords(sessionKeys.slice(start, start + ROWS_PER_TICK))
+    if (this.#sinks) await this.#dropDeliveredEntries(this.#sinks)
     await keys.deleteKeysBefore(current)
     // Without compaction, the replaced rows would stay in the files, where the old ring key could decrypt them.
     this.#checkOpen()
     await rows.compact()
+  }
+
+  /**
+   * Drops the journal's entries under older keys, once the sinks have them. It takes two rounds, because an engine may
+   * drop only whole files: the first round ends the current file, and the second covers its last entries.
+   */
+  async #dropDeliveredEntries(sinks: JournalSinks): Promise<void> {
+    for (let round = 0; round < 2; round++) {
+      const through = sinks.head()
+      await sinks.whenDelivered(through).catch(async (error: unknown) => {
+        // The replaced rows must leave the files even if a sink never recovers.
+        if (isSojournError(error, 'SINK_FAILED')) await this.#encryption.rows.compact()
+        throw error
+      })
+      await this.#store.checkpoint(through)
+    }
   }
 
   /** Re-encrypts one batch. Records that are added or changed during a rekey already use the new key. */

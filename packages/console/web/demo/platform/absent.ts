@@ -15,7 +15,9 @@ function absent(): never {
 type RealOutbox = Replica['runtime']['outbox']
 
 /** A no-op, like the real outbox without the option `events`. */
-export class Outbox implements Omit<RealOutbox, 'start' | 'status' | 'purgeGate' | 'read' | 'replay' | 'flush'> {
+export class Outbox
+  implements Omit<RealOutbox, 'start' | 'status' | 'purgeGate' | 'read' | 'replay' | 'flush' | 'whenDelivered'>
+{
   wake(): void {}
   greet(): void {}
   received(): void {}
