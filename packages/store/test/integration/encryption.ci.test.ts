@@ -8,6 +8,7 @@ import { completeStorage, levelEngine } from '@sojourn/store'
 import { describe, expect, test } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { refuses } from '#support/regions/replica.js'
+import { memorySink } from '#support/services/memory-sink.js'
 import { emptyPlace, filesWith, putAll, raw, ringOf, rowsOf } from '#support/stores/encrypted.js'
 import { until } from '#support/until.js'
 
@@ -84,6 +85,26 @@ describe('[CRYPT-4] key rotation', () => {
     await replica.rekey({ ...ring, active: 'new' })
     expect(await filesWith(location, ...before)).toEqual([])
     expect(replica.status()).toMatchObject({ sessions: 300 })
+  })
+
+  test('[CRYPT-9] a rekey with a sink leaves no previous journal entry in any file, while writes continue', async () => {
+    const ring = ringOf('old', 'new')
+    const options = { region: 'a', location: await emptyPlace(), encryption: only(ring, 'old'), events: [memorySink()] }
+    const filled = await openReplica(options)
+    await filled.create({})
+    await filled.close()
+    const before = await raw(options.location, async ({ journal }) => {
+      const entries = []
+      for await (const chunk of journal.read(0)) entries.push(...chunk.map(({ bytes }) => Buffer.from(bytes!)))
+      return entries
+    })
+    expect(await filesWith(options.location, ...before)).not.toEqual([])
+    await using replica = await openReplica(options)
+    const rekeying = replica.rekey(only(ring, 'new'))
+    await until(() => replica.create({}).then(() => !replica.status().encryption!.isRekeying), 'the rekey')
+    await rekeying
+    expect(await filesWith(options.location, ...before)).toEqual([])
+    expect(replica.status().events!.sinks.memory!.gaps).toBe(0)
   })
 
   test('[CRYPT-4] a rekey fails and changes nothing if the region is unencrypted or the key ring is unusable', async () => {
