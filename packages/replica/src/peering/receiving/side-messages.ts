@@ -9,7 +9,6 @@
  * file passes each message to its part, and sends the reply in the right lane, or drops it if the link is too full.
  */
 import { andThen, quoted, SojournError } from '@sojourn/core/internal'
-import type { Origin } from '@sojourn/store'
 import type { Heartbeat, Lane, Message, Records, VersionQuery, Versions } from '@sojourn/wire'
 import { answerQuestion } from '../../agreement/record-repair.js'
 import { differingOptions, type OptionHashes } from '../connecting/shared-options.js'
@@ -67,13 +66,12 @@ export class SideMessages {
 
   /** Tells the peer which records its backlog changes. Without that list, it only has to ask more. */
   async #sendBacklogKeys(after: number): Promise<BacklogKeys | undefined> {
-    const { progress, store } = this.#context
+    const { store } = this.#context
     const { link } = this.#options
-    const isAtPeer = (origin: Origin) =>
-      origin.feed === link.peer.feed || progress.ackedBy(link.peer.feed, origin.feed) >= origin.sequence
+    const range = { after, holder: link.peer.feed, isAborted: () => link.isClosed }
     const hasBacklog = after < store.committed
     // The sender of the feed reads the same commits, and reports it if that fails.
-    const keys = await listBacklog(this.#context, { after, isAtPeer, isAborted: () => link.isClosed }).catch(() => {})
+    const keys = await listBacklog(this.#context, range).catch(() => {})
     if (keys && hasBacklog)
       link.send({ type: 'keys', keys: keys.bytes }, keys.bytes.length > SMALL_LIST_BYTES ? 'bulk' : undefined)
     return keys ?? undefined

@@ -10,7 +10,7 @@
  * - `holds`: the peer has no link to these feeds, but with this segment it has them as far as we do.
  */
 import type { FeedId, Timer, VectorEntry } from '@sojourn/core/internal'
-import { isRecordItem, yieldToLoop } from '@sojourn/core/internal'
+import { yieldToLoop } from '@sojourn/core/internal'
 import type { JournalCommit, Origin } from '@sojourn/store'
 import type { Segment } from '@sojourn/wire'
 import type { LinkContext } from '../link-host.js'
@@ -305,23 +305,9 @@ export class Outbound {
     if (this.#items.length > 0) this.#sendSegment(writes.pending > 0 ? 'prompt' : 'live')
   }
 
-  #addCommit({ sequence, item, origin, itemOrigin = origin }: Omit<JournalCommit, 'base'>): void {
-    this.#position = sequence
-    // A whole record may come from a scan, and be later than its sequence says. Its writer may have lost that state.
-    const source = itemOrigin && !isRecordItem(item!) ? this.#inCurrentFeed(itemOrigin) : itemOrigin
-    if (!this.#tryLeaveOut(sequence, source)) this.#addItem(item!)
-  }
-
-  /**
-   * Translates the origin of a delta whose writer has restarted. The writer's new feed continues the earlier ones with
-   * the same sequences, as far as its store has kept them. A delta that it has lost keeps its origin, and so is sent.
-   */
-  #inCurrentFeed(origin: Origin): Origin {
-    if (this.#options.peer.directFeeds.has(origin.feed)) return origin
-    for (const { peer } of this.#context.links)
-      if (peer.lineage.some(({ feed, through }) => feed === origin.feed && through >= origin.sequence))
-        return { feed: peer.feed, sequence: origin.sequence }
-    return origin
+  #addCommit(commit: Omit<JournalCommit, 'base'>): void {
+    this.#position = commit.sequence
+    if (!this.#tryLeaveOut(commit.sequence, this.#context.progress.sourceOf(commit))) this.#addItem(commit.item!)
   }
 
   #addItem(item: Uint8Array): void {
@@ -437,7 +423,7 @@ export class Outbound {
     if (origin === undefined) return false
     const { peer } = this.#options
     const { progress } = this.#context
-    if (origin.feed === peer.feed || progress.ackedBy(peer.feed, origin.feed) >= origin.sequence) return true
+    if (progress.isHeldBy(peer.feed, origin)) return true
     if (!peer.directFeeds.has(origin.feed)) return false
     this.#needs.add(sequence, origin)
     return true

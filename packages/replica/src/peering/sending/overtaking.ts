@@ -195,8 +195,7 @@ export class Overtaking {
       if (bytes >= lanes.frameBytes) break
       waiting.next++
       const origin = store.index.originOf(key)
-      const isAtPeer =
-        origin && (origin.feed === peer.feed || progress.ackedBy(peer.feed, origin.feed) >= origin.sequence)
+      const isAtPeer = origin && progress.isHeldBy(peer.feed, origin)
       const item = isAtPeer ? undefined : await this.#wholeRecord(key)
       if (item) items.push(item)
       bytes += item?.length ?? 0

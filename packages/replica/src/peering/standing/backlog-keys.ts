@@ -5,10 +5,11 @@
  * all its users would wait for a full link, although most have never left their region. So each side begins a link with
  * this list. It has four bytes of each key, and so may also match a few other records, which only costs a question.
  */
-import type { SessionKey } from '@sojourn/core/internal'
+import type { FeedId, SessionKey } from '@sojourn/core/internal'
 import { SojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { Origin } from '@sojourn/store'
 import type { ReplicaContext } from '../../context.js'
+import type { ReplicationProgress } from './replication-progress.js'
 
 const SHORT_KEY_BYTES = 4
 /** With more records, no list is sent. The peer then asks once about each session that it serves. */
@@ -49,8 +50,8 @@ export class BacklogKeys {
 export interface BacklogRange {
   /** The sequence through which the peer has our feed. */
   readonly after: number
-  /** Returns true if the peer has a commit that came from this place in another feed. */
-  readonly isAtPeer: (origin: Origin) => boolean
+  /** The peer's own feed. */
+  readonly holder: FeedId
   readonly isAborted: () => boolean
 }
 
@@ -62,21 +63,21 @@ export interface BacklogRange {
  * @throws STORE_FAILED
  */
 export const listBacklog = async (
-  { store, clock, settings }: Pick<ReplicaContext, 'store' | 'clock' | 'settings'>,
-  { after, isAtPeer, isAborted }: BacklogRange,
+  { store, clock, settings, progress }: ReplicaContext & { readonly progress: ReplicationProgress },
+  { after, holder, isAborted }: BacklogRange,
 ): Promise<BacklogKeys | undefined> => {
   const { tail, feedLog, index, committed: head } = store
   const maxKeys = Math.min(MAX_LISTED_KEYS, settings.limits.maxFrameBytes / SHORT_KEY_BYTES / 2)
   if (after === 0 && index.size > maxKeys) return undefined
   const shortKeys = new Set<number>()
   const add = (key: SessionKey, origin: Origin | undefined) =>
-    (origin && isAtPeer(origin)) || shortKeys.add(shortKeyOf(key))
+    (origin && progress.isHeldBy(holder, origin)) || shortKeys.add(shortKeyOf(key))
   let listedThrough = after
   let entryCount = 0
   // A peer without anything gets a scan. It may also lack records that were copied here, and have no journal entry.
   const entries = after === 0 ? [] : tail.covers(after) ? [[...tail.after(after)]] : feedLog.read(after)
   for await (const commits of entries) {
-    for (const { key, origin } of commits) add(key, origin)
+    for (const commit of commits) add(commit.key, progress.sourceOf(commit))
     listedThrough = commits.at(-1)?.sequence ?? listedThrough
     if (shortKeys.size > maxKeys || isAborted()) return undefined
     if (++entryCount % ENTRIES_PER_TICK === 0) await yieldToLoop(clock)

@@ -6,7 +6,8 @@
  * we know. It is identified by the id of its own feed, so a region that restarts becomes a new holder.
  */
 import type { Ancestor, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
-import { heldThrough, quoted, raiseEntry, SojournError } from '@sojourn/core/internal'
+import { heldThrough, isRecordItem, quoted, raiseEntry, SojournError } from '@sojourn/core/internal'
+import type { JournalCommit, Origin } from '@sojourn/store'
 import type { FeedProgress } from '@sojourn/wire'
 import type { WriteQuorum } from '../../agreement/write-quorum.js'
 import type { ReplicaContext } from '../../context.js'
@@ -66,11 +67,28 @@ export class ReplicationProgress {
 
   /** True if this replica has a commit of a peer, also one from before that peer's latest restarts. */
   hasCommit(feed: FeedId, sequence: number): boolean {
-    if (this.through(feed) >= sequence) return true
-    const [region, ancestor] = this.#ancestorOf(feed) ?? []
-    return (
-      ancestor !== undefined && Math.min(ancestor.through, this.through(this.#currentFeeds.get(region!)!)) >= sequence
-    )
+    return this.through(this.#inCurrentFeed({ feed, sequence }).feed) >= sequence
+  }
+
+  /** True if a peer, identified by its own feed, has a commit that we got from another feed. */
+  isHeldBy(holder: FeedId, { feed, sequence }: Origin): boolean {
+    return feed === holder || this.ackedBy(holder, feed) >= sequence
+  }
+
+  /** Returns the place in a peer's feed from which one of our commits came, if any. */
+  sourceOf({ item, origin, itemOrigin = origin }: Omit<JournalCommit, 'base'>): Origin | undefined {
+    // A whole record may come from a scan, and be later than its sequence says. Its writer may have lost that state.
+    return itemOrigin && !isRecordItem(item!) ? this.#inCurrentFeed(itemOrigin) : itemOrigin
+  }
+
+  /**
+   * Translates the place of a commit whose writer has restarted. The writer's new feed continues the earlier ones with
+   * the same sequences, as far as its store has kept them. A commit that it has lost keeps its place.
+   */
+  #inCurrentFeed(origin: Origin): Origin {
+    const [region, ancestor] = (!this.#vector.has(origin.feed) && this.#ancestorOf(origin.feed)) || []
+    const isKept = ancestor !== undefined && ancestor.through >= origin.sequence
+    return isKept ? { feed: this.#currentFeeds.get(region!)!, sequence: origin.sequence } : origin
   }
 
   #ancestorOf(feed: FeedId): [region: string, ancestor: Ancestor] | undefined {
