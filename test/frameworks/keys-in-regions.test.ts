@@ -281,6 +281,79 @@ describe('[KV-6] beside version 0.4', () => {
   })
 })
 
+const dateOf = (seconds: number) => new Date(seconds * 1_000).toISOString()
+
+describe("[KV-8] a user's row", () => {
+  const OTHER = tokenOf(1)
+  const rowOf = (role: string, changedAt: number, loginAt = 1) =>
+    JSON.stringify({
+      session: { userId: 'ada', createdAt: dateOf(loginAt) },
+      user: { role, updatedAt: dateOf(changedAt) },
+    })
+
+  it.each([0, 2])('reaches a login that had not arrived, despite a later write of row %i', async (before) => {
+    const { eu, us, clock, apart } = await open()
+    await eu.set(TOKEN, rowOf('admin', before), 600)
+    await apart(async () => {
+      await eu.set(TOKEN, rowOf('user', 4), 600)
+      clock.advance(1_000)
+      await us.set(OTHER, rowOf('admin', 3), 7 * DAY_S)
+    })
+    clock.advance(6 * DAY_MS)
+    for (const storage of [eu, us]) expect(await storage.get(OTHER)).toBe(rowOf('user', 4))
+  })
+
+  it('loses a role whose grant had not arrived', async () => {
+    const { eu, us, clock, apart } = await open()
+    await eu.set(TOKEN, rowOf('user', 0), 600)
+    await apart(async () => {
+      await us.set(TOKEN, rowOf('admin', 2), 600)
+      clock.advance(1_000)
+      await eu.set(TOKEN, rowOf('user', 3), 600)
+    })
+    for (const storage of [eu, us]) expect(await storage.get(TOKEN)).toBe(rowOf('user', 3))
+  })
+
+  it.each([0, 4, 5])('follows the database when its updatedAt goes from 5 to %i', async (changedAt) => {
+    const { eu } = await open(['eu'])
+    await eu.set(TOKEN, rowOf('admin', 5), 600)
+    await eu.set(TOKEN, rowOf('user', changedAt), 600)
+    expect(await eu.get(TOKEN)).toBe(rowOf('user', changedAt))
+  })
+
+  it('is erased when the user is deleted', async () => {
+    const { eu, regions } = await open(['eu'])
+    await eu.set(TOKEN, rowOf('admin', 2), 600)
+    await eu.set('revoked-sessions-before-ada', '3000', 600)
+    await eu.delete(TOKEN)
+    const stored = []
+    for await (const { data } of regions.eu.sessions()) stored.push(data)
+    expect(JSON.stringify(stored)).not.toContain('admin')
+  })
+})
+
+describe('[KV-9] a code that was mistyped during a cut', () => {
+  const KEY = 'verification:otp'
+  const codeOf = (attempts: number, sentAt = 0) =>
+    JSON.stringify({ value: `123:${attempts}`, createdAt: dateOf(sentAt), expiresAt: dateOf(sentAt + 300) })
+
+  it.each([
+    ['is refused if the other region has used it', null],
+    ['still works if it was mistyped in both regions', codeOf(1)],
+  ])('%s, and the next code works', async (_, writtenBack) => {
+    const { eu, us, apart } = await open()
+    await eu.set(KEY, codeOf(0), 300)
+    await apart(async () => {
+      for (const storage of [eu, us]) expect(await storage.getAndDelete(KEY)).toBe(codeOf(0))
+      await eu.set(KEY, codeOf(1), 300)
+      if (writtenBack) await us.set(KEY, writtenBack, 300)
+    })
+    expect([await eu.get(KEY), await us.getAndDelete(KEY)]).toEqual([writtenBack, writtenBack])
+    await us.set(KEY, codeOf(0, 1), 300)
+    expect(await us.getAndDelete(KEY)).toBe(codeOf(0, 1))
+  })
+})
+
 it('[KV-1] no cookie opens the session of a key', async () => {
   const { eu, regions } = await open(['eu'])
   await eu.set('verification:otp', '1', 600)

@@ -3,6 +3,8 @@
  * overwrites a user's whole list of sessions. This storage keeps each entry separately, so concurrent logins merge.
  */
 import { type KeyValueOptions, KeyValues, type OnMiss } from '@sojourn/middleware'
+import { forgetUser, parseLogin, saveUser, withNewestUser } from './better-auth-users.js'
+import { readVerification, takeVerification, writeVerification } from './better-auth-verifications.js'
 import { withRegion } from './region-access.js'
 
 /** Better Auth keeps the list of a user's sessions under this key, followed by the user's id. */
@@ -23,10 +25,9 @@ interface ListEntry {
   readonly expiresAt: number
 }
 
-/** Sessions and verifications are asked for, because a browser can be faster than a link. */
+/** Sessions are asked for, because a browser can be faster than a link. */
 const onMissOf = (key: string): OnMiss => {
   if (TOKEN.test(key)) return 'ask'
-  if (key.startsWith(VERIFICATION_PREFIX)) return 'ask and wait'
   return key.startsWith(REVOCATION_PREFIX) ? 'remember' : 'accept'
 }
 
@@ -52,18 +53,27 @@ const writeList = async (store: KeyValues, key: string, list: readonly ListEntry
   await stored.change(added, (token) => deleted.includes(token))
 }
 
-/** Returns the user id in a stored session. Plugins may store any text under a key that looks like a token. */
-const parseUserId = (stored: string | null): unknown => {
-  try {
-    return JSON.parse(stored ?? '{}').session?.userId
-  } catch {
-    return undefined
-  }
+const read = async (store: KeyValues, key: string): Promise<string | null> => {
+  if (key.startsWith(LIST_PREFIX)) return readList(store, key)
+  if (key.startsWith(VERIFICATION_PREFIX)) return readVerification(store, key)
+  const stored = await store.get(key, onMissOf(key))
+  return TOKEN.test(key) ? withNewestUser(store, stored) : stored
+}
+
+const write = async (store: KeyValues, key: string, value: string, ttl: number): Promise<void> => {
+  if (key.startsWith(LIST_PREFIX)) return writeList(store, key, JSON.parse(value))
+  if (key.startsWith(VERIFICATION_PREFIX)) return writeVerification(store, key, value, ttl)
+  const login = TOKEN.test(key) ? parseLogin(value) : undefined
+  // A merge of two rows could keep a role that the later one has taken away.
+  await store.set(key, value, ttl, login && ['/user'])
+  if (login) await saveUser(store, login)
+  // No login needs the row after a revocation, which is also how Better Auth deletes a user.
+  if (key.startsWith(REVOCATION_PREFIX)) await forgetUser(store, key.slice(REVOCATION_PREFIX.length))
 }
 
 const deleteSession = async (store: KeyValues, token: string): Promise<void> => {
   const stored = await store.get(token, 'ask')
-  const userId = parseUserId(stored)
+  const userId = parseLogin(stored)?.session.userId
   // Tokens are never reused, and another region may have the login or have just refreshed it.
   await store.delete(token, stored === null || userId !== undefined ? Number.POSITIVE_INFINITY : DELETED_FOR_MS)
   if (userId !== undefined) await store.removeEntries(`${LIST_PREFIX}${userId}`, (listedToken) => listedToken === token)
@@ -78,17 +88,16 @@ const deleteSession = async (store: KeyValues, token: string): Promise<void> => 
 export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) => {
   const store = new KeyValues(options, 'better-auth')
   return withRegion(store, {
-    get: (key: string) => (key.startsWith(LIST_PREFIX) ? readList(store, key) : store.get(key, onMissOf(key))),
+    get: (key: string) => read(store, key),
     /** @param ttl in seconds. Without one, Better Auth expects the value to last */
-    set: async (key: string, value: string, ttl = options.ttl) =>
-      key.startsWith(LIST_PREFIX)
-        ? writeList(store, key, JSON.parse(value))
-        : store.set(key, value, ttl && ttl > 0 ? ttl : Number.POSITIVE_INFINITY),
+    set: (key: string, value: string, ttl = options.ttl) =>
+      write(store, key, value, ttl && ttl > 0 ? ttl : Number.POSITIVE_INFINITY),
     delete(key: string) {
       if (key.startsWith(LIST_PREFIX)) return writeList(store, key, [])
       return TOKEN.test(key) ? deleteSession(store, key) : store.delete(key, 0)
     },
-    getAndDelete: (key: string) => store.take(key, onMissOf(key)),
+    getAndDelete: (key: string) =>
+      key.startsWith(VERIFICATION_PREFIX) ? takeVerification(store, key) : store.take(key, onMissOf(key)),
     increment: (key: string, ttl: number) => store.increment(key, ttl),
   })
 }

@@ -47,9 +47,12 @@ const ignoreRefusal = (error: unknown): undefined => {
 
 export class KeyValue {
   readonly #key: SessionsOfKey
+  readonly #mergeOptions: { readonly atomic?: string[] }
 
-  constructor(key: SessionsOfKey) {
+  /** @param atomic JSON pointers of objects in the value that are written whole */
+  constructor(key: SessionsOfKey, atomic?: readonly string[]) {
     this.#key = key
+    this.#mergeOptions = atomic ? { atomic: atomic.map((pointer) => `/fields${pointer}`) } : {}
   }
 
   /** Finds the key in this region, with one lookup if its first session has the value. */
@@ -123,8 +126,9 @@ export class KeyValue {
     const { id, expiresAt } = session
     const neededUntil = key.now + lifeMs - LIFETIME_TOLERANCE_MS
     const unrenewed = expiresAt >= neededUntil ? withStoredExpiry(data, session.data, lifeMs) : undefined
+    const renewal = unrenewed ? { touch: false } : { idleTimeout: withUnit(lifeMs) }
     const written = await key.sessions
-      .replace(id, unrenewed ?? data, unrenewed ? { touch: false } : { idleTimeout: withUnit(lifeMs) })
+      .replace(id, unrenewed ?? data, { ...renewal, ...this.#mergeOptions })
       .catch(ignoring('SESSION_NOT_FOUND'))
     if (written === undefined) return key.now < expiresAt
     if (written.expiresAt >= neededUntil) return true
@@ -159,11 +163,11 @@ export class KeyValue {
   }
 
   /** @throws INVALID_DATA if the key has a value that is no integer */
-  async increment(lifeMs: number): Promise<number> {
+  async increment(lifeMs: number, by: number): Promise<number> {
     for (let restarts = 0; restarts <= MAX_COUNTER_RESTARTS; restarts++) {
       const { id } = await this.#openCounter(lifeMs)
       const counter = await this.#key.sessions
-        .increment<ValueSessionData>(id, '/count', 1, { touch: false })
+        .increment<ValueSessionData>(id, '/count', by, { touch: false })
         .catch(ignoring('SESSION_NOT_FOUND'))
       if (counter) return Number(counter.data.text) + counter.data.count!
     }

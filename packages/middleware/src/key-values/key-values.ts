@@ -58,8 +58,8 @@ export class KeyValues {
     return `${this.#settings.base}:${key}`
   }
 
-  #valueOf(sessions: ResilientSessions, key: string): KeyValue {
-    return new KeyValue(new SessionsOfKey(sessions, this.#nameOf(key)))
+  #valueOf(sessions: ResilientSessions, key: string, atomic?: readonly string[]): KeyValue {
+    return new KeyValue(new SessionsOfKey(sessions, this.#nameOf(key)), atomic)
   }
 
   /** Returns a key's value, or null. A read renews a value that has no time to live. */
@@ -73,8 +73,9 @@ export class KeyValues {
    * It writes nothing, and reports no error, while the key rejects new values after a {@link delete}, or if a
    * concurrent call deletes the value. So a slow request cannot undo a logout.
    * @param ttl in seconds. 0 means none
+   * @param atomic JSON pointers of objects in the value that do not merge by field
    */
-  async set(key: string, value: string, ttl = this.#settings.ttl): Promise<void> {
+  async set(key: string, value: string, ttl = this.#settings.ttl, atomic?: readonly string[]): Promise<void> {
     const sessions = await this.source.get()
     const lifeMs = lifeMsOf(sessions, ttl || undefined)
     const labels = {
@@ -82,7 +83,7 @@ export class KeyValues {
       isTimed: Boolean(ttl),
       [KEY_EXPIRY_FIELD]: ttl ? currentTime(sessions) + lifeMs : null,
     }
-    const write = (data: ValueSessionData) => this.#valueOf(sessions, key).set({ ...data, ...labels }, lifeMs)
+    const write = (data: ValueSessionData) => this.#valueOf(sessions, key, atomic).set({ ...data, ...labels }, lifeMs)
     const fields = asFields(value)
     if (fields === undefined) return write(asText(value))
     return write(fields).catch((error: unknown) => {
@@ -137,12 +138,12 @@ export class KeyValues {
   }
 
   /**
-   * Adds 1 to a key's value, and returns the result. The increments of all regions add up.
+   * Adds to a key's value, and returns the result. The increments of all regions add up.
    * @param ttl in seconds. It counts only if the key has no value yet
    */
-  async increment(key: string, ttl: number): Promise<number> {
+  async increment(key: string, ttl: number, by = 1): Promise<number> {
     const sessions = await this.source.get()
-    return this.#valueOf(sessions, key).increment(lifeMsOf(sessions, ttl))
+    return this.#valueOf(sessions, key).increment(lifeMsOf(sessions, ttl), by)
   }
 
   /** Lists keys by prefix. @throws INVALID_OPTION if key names are not stored, OVERLOADED if there are over 10,000 */

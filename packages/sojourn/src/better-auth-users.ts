@@ -1,0 +1,67 @@
+/**
+ * Carries a change of a user to logins that had not reached its region (KV-8).
+ *
+ * Better Auth copies the user's row into each session, and after a change it rewrites only the sessions that it finds.
+ * So a changed row also gets a key, and a read prefers it to an older copy. That key has a field for each `updatedAt`:
+ * if regions write it concurrently, both rows stay, and a late renewal cannot displace the newer one.
+ */
+import type { KeyValues } from '@sojourn/middleware'
+
+/** The value of a session's token. */
+export interface Login {
+  readonly session: { readonly userId: string | number; readonly createdAt?: string }
+  readonly user?: { readonly updatedAt?: string } | null
+}
+
+/** Rows as JSON, by the time of their change. */
+type Rows = Readonly<Record<string, string>>
+type UserId = Login['session']['userId']
+
+const keyOf = (userId: UserId): string => `sojourn-user:${userId}`
+
+/** Returns NaN for a missing date, which is neither before nor after another. */
+const timeOf = (date: string | undefined): number => Date.parse(date ?? '')
+
+const readRows = async (store: KeyValues, userId: UserId): Promise<Rows> =>
+  JSON.parse((await store.get(keyOf(userId), 'remember')) ?? '{}')
+
+/** The rows outlast every older copy, because a renewal stores the row that it has read. */
+const writeRows = async (store: KeyValues, userId: UserId, rows: Rows): Promise<void> => {
+  const { maxLifetimeMs } = (await store.source.get()).lifetimes()
+  await store.set(keyOf(userId), JSON.stringify(rows), Math.floor(maxLifetimeMs / 1_000))
+}
+
+/** Returns undefined for other values. Plugins may store any text under a key that looks like a token. */
+export const parseLogin = (stored: string | null): Login | undefined => {
+  try {
+    const login = JSON.parse(stored ?? '{}')
+    return login.session?.userId === undefined ? undefined : login
+  } catch {
+    return undefined
+  }
+}
+
+/** Stores the row of a user who has changed. It replaces the rows that this region knows, even if a clock was wrong. */
+export const saveUser = async (store: KeyValues, { session, user }: Login): Promise<void> => {
+  if (!user?.updatedAt) return
+  const stored = await readRows(store, session.userId)
+  const hasChanged = Object.keys(stored).length > 0 || timeOf(user.updatedAt) > timeOf(session.createdAt)
+  const row = JSON.stringify(user)
+  if (hasChanged && stored[user.updatedAt] !== row) await writeRows(store, session.userId, { [user.updatedAt]: row })
+}
+
+/** Erases a user's row. The key stays, because its deletion would also drop a later change in another region. */
+export const forgetUser = async (store: KeyValues, userId: UserId): Promise<void> => {
+  if (Object.keys(await readRows(store, userId)).length > 0) await writeRows(store, userId, {})
+}
+
+/** Returns a token's value with the newest row of its user. A login has read all earlier changes from the database. */
+export const withNewestUser = async (store: KeyValues, stored: string | null): Promise<string | null> => {
+  const login = parseLogin(stored)
+  if (!login?.user?.updatedAt) return stored
+  const knownUntil = Math.max(timeOf(login.user.updatedAt), timeOf(login.session.createdAt))
+  const [newest] = Object.entries(await readRows(store, login.session.userId))
+    .filter(([updatedAt]) => timeOf(updatedAt) > knownUntil)
+    .sort(([a], [b]) => timeOf(b) - timeOf(a))
+  return newest ? JSON.stringify({ ...login, user: JSON.parse(newest[1]) }) : stored
+}
