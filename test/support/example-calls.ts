@@ -64,6 +64,8 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   writeId: { caller: '1'.repeat(16), number: 2, settled: 1, isRepeated: true, newId: 'a new id' },
   hasSuccessor: true,
   firstHandle: HANDLE,
+  keptForMs: 60_000,
+  renewsExpired: true,
   batch: 'a batch',
   shard: 3,
   ifKnown: true,

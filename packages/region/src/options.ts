@@ -7,6 +7,7 @@ import {
   type Level,
   type Lifetimes,
   type Limits,
+  maxLifetimeOf,
   type Random,
   refuseOption,
   settingsReader,
@@ -106,7 +107,7 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     maxFormat: settings.links.maxVersion < LINK_DIALECT.capabilities.format ? FORMATS.first : settings.maxFormat,
     lifetimes: {
       ...idleLifetimeOf(session.idleTimeout, givenOptions.session?.idleTimeout),
-      maxLifetimeMs: session.maxLifetime,
+      ...maxLifetimeOf(session.maxLifetime, givenOptions.session?.maxLifetime),
       ...(session.atomic.length > 0 && { atomic: session.atomic }),
     },
     session,

@@ -7,6 +7,7 @@ import {
   checkOption,
   choiceRule,
   DEFAULT_IDLE_TIMEOUT,
+  DEFAULT_MAX_LIFETIME,
   DURATION_OR_ZERO_RULE,
   DURATION_RULE,
   FORMATS,
@@ -95,7 +96,7 @@ export const SESSION_OPTIONS = {
   maxLifetime: shared(
     option(
       DURATION_RULE,
-      '30d',
+      DEFAULT_MAX_LIFETIME,
       'A session expires after this, even if in use. Regions remember ended sessions as long',
     ),
   ),

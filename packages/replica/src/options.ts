@@ -9,6 +9,7 @@ import {
   type InputOf,
   idleLifetimeOf,
   type Limits,
+  maxLifetimeOf,
   newSessionId,
   optionalDuration,
   parseDuration,
@@ -234,7 +235,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     sharedOptions: hashSharedOptions(REPLICA_OPTIONS, settings),
     certificates,
     ...idleLifetimeOf(session.idleTimeout, options.session?.idleTimeout),
-    maxLifetimeMs: session.maxLifetime,
+    ...maxLifetimeOf(session.maxLifetime, options.session?.maxLifetime),
     /** If undefined, a share of each session's idle timeout. */
     touchGranularityMs: session.touchGranularity,
     atomic: session.atomic,

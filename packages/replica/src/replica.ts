@@ -112,11 +112,12 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
 
   /** The default timeouts of sessions. */
   lifetimes(): Lifetimes {
-    const { idleTimeoutMs, isDefaultChosen, maxLifetimeMs, atomic } = this.#runtime.settings
+    const { idleTimeoutMs, isDefaultChosen, maxLifetimeMs, isDefaultLifetimeChosen, atomic } = this.#runtime.settings
     return {
       idleTimeoutMs,
       ...(isDefaultChosen && { isDefaultChosen }),
       maxLifetimeMs,
+      ...(isDefaultLifetimeChosen && { isDefaultLifetimeChosen }),
       ...(atomic.length > 0 && { atomic }),
     }
   }

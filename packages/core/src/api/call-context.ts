@@ -21,6 +21,16 @@ export interface SentContext {
   readonly hasSuccessor?: boolean | undefined
   /** For `create`: the session is a step-up's copy, on the device that this handle identifies (first-handle.ts). */
   readonly firstHandle?: string | undefined
+  /**
+   * For `create`: the session is a copy of an entry that a previous store may have for this many milliseconds. Its
+   * record is kept that long, even if it expires, so that the outdated entry cannot be copied again (ADR 106).
+   */
+  readonly keptForMs?: number | undefined
+  /**
+   * For `create`: a previous store still has the session, so it has been used there. If it has passed its idle deadline
+   * here, it is renewed with the data that it had, instead of failing the call (ADR 105).
+   */
+  readonly renewsExpired?: boolean | undefined
   /** Between the processes of a region: lets the next owner of a shard recognize a retried write. */
   readonly writeId?: WriteId | undefined
   /**

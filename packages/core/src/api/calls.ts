@@ -164,6 +164,9 @@ const ROWS = {
       batch: BATCH_FIELD,
       // An older server counts the copy as another device. From this version on, answers have first handles, too.
       firstHandle: sentContext('hex', HANDLE_RULE, omittedBefore(15, 'firstHandles')),
+      // An older server purges the record soon after it has expired.
+      keptForMs: sentContext('number', wholeNumberRule(0), omittedBefore(16, 'keptCopies')),
+      renewsExpired: sentContext('flag', FLAG_RULE, refusedBefore(16, 'syncedCopies', 'copies for `syncWith`')),
     },
   },
 

@@ -102,6 +102,8 @@ export interface Lifetimes {
   readonly isDefaultChosen?: true
   /** `session.maxLifetime`, in milliseconds, which only a login extends. */
   readonly maxLifetimeMs: number
+  /** @internal Like `isDefaultChosen`, for `session.maxLifetime`. */
+  readonly isDefaultLifetimeChosen?: true
 }
 
 /** A function that changes a draft or returns the new data, or a JSON merge patch (RFC 7396). */

@@ -1,7 +1,7 @@
-/** Tells the default idle timeout from the same time that an app has chosen, so that only the former causes a warning. */
+/** Tells the default lifetimes from the same times that an app has chosen, so that only the former cause a warning. */
 import type { Lifetimes } from '../api/session.js'
 import { parseDuration } from './duration.js'
-import { DEFAULT_IDLE_TIMEOUT } from './limits.js'
+import { DEFAULT_IDLE_TIMEOUT, DEFAULT_MAX_LIFETIME } from './limits.js'
 
 export const DEFAULT_IDLE_TIMEOUT_MS = parseDuration(DEFAULT_IDLE_TIMEOUT, 'session.idleTimeout')
 
@@ -13,3 +13,14 @@ export const idleLifetimeOf = (
   given !== undefined && idleTimeoutMs === DEFAULT_IDLE_TIMEOUT_MS
     ? { idleTimeoutMs, isDefaultChosen: true }
     : { idleTimeoutMs }
+
+export const DEFAULT_MAX_LIFETIME_MS = parseDuration(DEFAULT_MAX_LIFETIME, 'session.maxLifetime')
+
+/** Like {@link idleLifetimeOf}, for the maximum lifetime. */
+export const maxLifetimeOf = (
+  maxLifetimeMs: number,
+  given: unknown,
+): Pick<Lifetimes, 'maxLifetimeMs' | 'isDefaultLifetimeChosen'> =>
+  given !== undefined && maxLifetimeMs === DEFAULT_MAX_LIFETIME_MS
+    ? { maxLifetimeMs, isDefaultLifetimeChosen: true }
+    : { maxLifetimeMs }

@@ -73,6 +73,8 @@ export const LIMITS = {
 
 /** The default of `session.idleTimeout`. */
 export const DEFAULT_IDLE_TIMEOUT = '30m'
+/** The default of `session.maxLifetime`. */
+export const DEFAULT_MAX_LIFETIME = '30d'
 
 export const DEFAULT_LIMITS: { readonly [Name in keyof Limits]-?: number } = defaultsOf(LIMITS)
 

@@ -85,6 +85,9 @@ export const NO_SESSION: Decision = { ...UNCHANGED, wasVisible: false }
 
 export const notFound = (): Refusal => ({ refusal: sessionNotFound() })
 
+/** The bound of `keptForMs`: 400 days, after which browsers drop any cookie. */
+const MAX_KEPT_MS = 34_560_000_000
+
 export const createSession = (
   current: SessionRecord | undefined,
   now: number,
@@ -97,12 +100,20 @@ export const createSession = (
     readonly lifetimeMs: number
     /** How far a login in another region could extend the lifetime, in milliseconds. */
     readonly prolongedMs?: number
+    /** The record is not purged for this many milliseconds, even if the session expires or ends. */
+    readonly keptForMs?: number | undefined
+    /** True to renew a session with this id that has passed only its idle deadline. It keeps its data and its login. */
+    readonly renewsExpired?: boolean | undefined
     readonly identity?: NewIdentity
     readonly stamps: ActorId
   },
 ): DecisionOrRefusal => {
   if (current !== undefined) {
     const state = current.kind === 'ended' ? 'ended' : isVisible(current, now) ? 'live' : 'expired'
+    if (request.renewsExpired && current.kind === 'live' && state === 'expired' && now < current.limit.deadline) {
+      const idle = renewIdleDeadline(current.idle, now, request.stamps, { idleTimeoutMs: request.idleTimeoutMs })
+      return { next: withIdleDeadline(current, idle), item: undefined, event: { name: 'updated' }, isRevived: true }
+    }
     const message =
       state === 'live'
         ? 'a session lives under this id. Read it, or give another id'
@@ -111,9 +122,11 @@ export const createSession = (
   }
   const { document, order = SORTED, idleTimeoutMs, lifetimeMs, prolongedMs = 0, identity, stamps } = request
   const deadline = now + lifetimeMs
+  const keptUntil = now + Math.min(request.keptForMs ?? 0, MAX_KEPT_MS)
+  const idle = newIdleDeadline(idleTimeoutMs, now, stamps)
   const next = new CompactRecord(document, {
-    idle: newIdleDeadline(idleTimeoutMs, now, stamps),
-    limit: { createdAt: now, deadline, horizon: deadline + prolongedMs },
+    idle: keptUntil > idle.horizon ? { ...idle, horizon: keptUntil } : idle,
+    limit: { createdAt: now, deadline, horizon: Math.max(deadline + prolongedMs, keptUntil) },
     identity: identity && newIdentity(identity, undefined, now, stamps),
     others: order === SORTED ? undefined : partsOfCreation(order),
   })

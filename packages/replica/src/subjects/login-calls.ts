@@ -100,12 +100,22 @@ export class LoginCalls {
     // A later login may extend the absolute lifetime, so reserve time for that.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
     const onCreated = this.#commits.order.protectNewSession()
-    const { firstHandle } = contextOf(options)
+    const { firstHandle, keptForMs, renewsExpired } = contextOf(options)
     const commitSession = (writeOptions: WriteOptions) => {
       // Stamp the login only now, so that it is later than the logouts that this call has waited for.
       const login = logins.createIdentity(secret, options, clock.now())
       const identity = firstHandle === undefined ? login : { ...login, firstHandle }
-      const request = { document, order, idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps: store.actor }
+      const request = {
+        document,
+        order,
+        idleTimeoutMs,
+        lifetimeMs,
+        prolongedMs,
+        keptForMs,
+        renewsExpired,
+        identity,
+        stamps: store.actor,
+      }
       return this.#commits.write(
         resolved,
         writeOptions,
