@@ -31,10 +31,10 @@ const warnAboutField = ({ pointer, kind }: Conflict, format: number, isMerged: (
   warnedPointers.add(pointer)
   const sentences = [
     `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSE_TEXTS[kind]}.`,
+    'If fields depend on each other, as a stored total does on its items, declare their object in `atomic`, or run requests one at a time with `lock`: `merge` would make them disagree more often.',
     isMerged()
-      ? 'It already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
-      : 'To keep both edits, declare an array in `merge`, or a number in `counters`. An array that you assign always needs `merge`.',
-    'If fields depend on each other, declare their object in `atomic`, or run requests one at a time with `lock`.',
+      ? 'This field already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
+      : 'To keep both edits of independent data, declare an array in `merge`, or a number in `counters`. An array that you assign always needs `merge`.',
     format < FORMATS.newest && `No array merges while the store has format ${format}; its status says why.`,
     warnedPointers.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',
   ]

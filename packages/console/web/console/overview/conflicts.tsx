@@ -28,8 +28,8 @@ export const Conflicts = ({ regions }: { regions: readonly Region[] }) => {
         }}
       />
       <p class="muted">
-        To keep both edits, declare an array in <code>merge</code> or a number in <code>counters</code>. For fields that
-        depend on each other, use <code>atomic</code> or <code>lock</code>.
+        For fields that depend on each other, use <code>atomic</code> or <code>lock</code>. To keep both edits of
+        independent data, declare an array in <code>merge</code> or a number in <code>counters</code>.
       </p>
     </Card>
   )
