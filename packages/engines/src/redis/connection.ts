@@ -9,6 +9,7 @@ import { codeOf, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared
 import type { DatabaseSession, DriverOptions } from '../shared/reconnecting-connection.js'
 import type { RedisLocation } from './location.js'
 import type { Script } from './scripts.js'
+import { sentinelFault, sentinelOptions } from './sentinel.js'
 
 export type RedisDriver = typeof Redis
 
@@ -60,10 +61,11 @@ export class RedisConnection implements DatabaseSession {
   readonly #location: RedisLocation
   /** Why the connection failed. The driver only emits that cause, and rejects its calls with a generic error. */
   #connectionError: unknown
+  #isAborted = false
 
   private constructor(host: DatabaseHost, { driver, location, limits }: ConnectionOptions) {
     this.host = host
-    this.#name = `Redis at ${formatHosts([host])}`
+    this.#name = `Redis ${location.sentinel ? 'behind the sentinel ' : ''}at ${formatHosts([host])}`
     this.#location = location
     this.#client = new driver({
       ...host,
@@ -76,6 +78,12 @@ export class RedisConnection implements DatabaseSession {
       family: 0,
       // The engine reconnects and retries by itself, because it must know about every attempt.
       ...{ lazyConnect: true, retryStrategy: null, enableOfflineQueue: false, enableReadyCheck: false },
+      ...(location.sentinel && {
+        ...sentinelOptions(location, [host], limits.connectTimeoutMs),
+        // Leave the primary as soon as the sentinel announces another, because it accepts writes for some more seconds.
+        failoverDetector: true,
+        disconnectTimeout: 0,
+      }),
     })
     this.#client.on('error', (error) => {
       this.#connectionError ??= error
@@ -104,7 +112,7 @@ export class RedisConnection implements DatabaseSession {
     // INFO is used because managed services forbid CONFIG.
     const info = await this.#client.info()
     if (/^redis_mode:sentinel/m.test(info))
-      throw storeError(this.#name, 'is a sentinel. List the primary and its replicas instead')
+      throw storeError(this.#name, 'is a sentinel. Add the name of its primary, as in ?sentinel=mymaster')
     if (/^role:slave/m.test(info) && !/^cluster_enabled:1/m.test(info))
       throw storeError(this.#name, 'is a replica', true)
     // The volatile-… policies are safe: they never evict keys without an expiry, and the engine sets none.
@@ -156,6 +164,8 @@ export class RedisConnection implements DatabaseSession {
   #translateError(thrown: unknown): SojournError {
     if (isSojournError(thrown)) return thrown
     const error = (this.#connectionError ?? thrown) as Error
+    const fault = sentinelFault(error.message)
+    if (fault) return storeError(this.#name, fault.reason, fault.isTransient)
     // Strip the arguments that the server quotes for an unknown command, because they contain data.
     const message = error.message.replace(/, with args.*/s, '') || codeOf(error)
     const isTransient = TRANSIENT.test(message) || NETWORK_ERROR.test(codeOf(error))
@@ -173,5 +183,8 @@ export class RedisConnection implements DatabaseSession {
 
   abort(): void {
     this.#client.stream?.destroy()
+    // This also closes the connection to the sentinel.
+    if (this.#location.sentinel && !this.#isAborted) this.#client.disconnect()
+    this.#isAborted = true
   }
 }

@@ -5,8 +5,11 @@ import { createSharedEngine } from '../shared/region.js'
 import { loadDriver } from './connection.js'
 import { RedisDatabase } from './database.js'
 import { parseLocation } from './location.js'
+import { sentinelFault, sentinelOptions } from './sentinel.js'
 
 export type { EngineOptions }
+/** @internal For `sojourn import`, which reads the same addresses. */
+export const sentinelAccess = { parseLocation, sentinelOptions, sentinelFault }
 
 /**
  * Creates a Redis engine with custom options.

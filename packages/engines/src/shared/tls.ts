@@ -6,8 +6,11 @@ import { type Address, type DatabaseHost, locationError } from './address.js'
 /** Paths of files: the trusted authorities, and this client's certificate and key. */
 export const TLS_PARAMETERS = ['ca', 'cert', 'key'] as const
 
-/** Returns the options for a host, or undefined without TLS. It rereads the files, because certificates are renewed. */
-export type TlsOptionsProvider = (host: string) => ConnectionOptions | undefined
+/**
+ * Returns the options for a host, or undefined without TLS. It rereads the files, because certificates are renewed.
+ * @param host undefined if the driver finds the host
+ */
+export type TlsOptionsProvider = (host?: string) => ConnectionOptions | undefined
 
 /** @throws INVALID_OPTION if the URL has TLS parameters, but not the scheme `tlsScheme` that turns TLS on */
 export const parseTlsParameters = (
@@ -22,11 +25,11 @@ export const parseTlsParameters = (
     return () => undefined
   }
   const listedNames = listedHosts.map(({ host }) => host)
-  return (host) => ({
+  return (host = '') => ({
     ...Object.fromEntries(presentParameters.map((name) => [name, readText(parameters.get(name)!, name)])),
     // A cluster may redirect to addresses that are not in its certificate, so also accept the listed names.
     ...(!listedNames.includes(host) && { checkServerIdentity: checkIdentityOr(listedNames) }),
     // The SNI server name must not be an IP address.
-    ...(!/^[\d.]+$|:/.test(host) && { servername: host }),
+    ...(!/^[\d.]*$|:/.test(host) && { servername: host }),
   })
 }

@@ -1,0 +1,35 @@
+/** Has the driver ask Redis Sentinel for the primary. */
+import type { DatabaseHost } from '../shared/address.js'
+import type { RedisLocation } from './location.js'
+
+/** Returns the options of ioredis with which it asks each of these sentinels once, and connects to their primary. */
+export const sentinelOptions = (
+  { sentinel, tls }: RedisLocation,
+  sentinels: readonly DatabaseHost[],
+  timeoutMs: number,
+) => ({
+  sentinels: sentinels.map((host) => ({ ...host })),
+  name: sentinel!.name,
+  ...(sentinel!.user && { sentinelUsername: sentinel!.user }),
+  ...(sentinel!.password && { sentinelPassword: sentinel!.password }),
+  ...(tls() && { tls: tls()!, sentinelTLS: tls()!, enableTLSForSentinelMode: true }),
+  sentinelCommandTimeout: timeoutMs,
+  sentinelRetryStrategy: () => null,
+  updateSentinels: false,
+})
+
+/** The start of the driver's error if no sentinel has named a primary. */
+const NO_PRIMARY = /^All sentinels are unreachable and retry is disabled\.(?: Last error: (.*))?/s
+
+/** Explains the driver's error if it comes from the sentinels. A wrong name or password is not transient. */
+export const sentinelFault = (message: string): { reason: string; isTransient: boolean } | undefined => {
+  const [isFromSentinel, cause] = NO_PRIMARY.exec(message) ?? []
+  if (!isFromSentinel) return undefined
+  if (cause === undefined)
+    return { reason: 'the sentinel knows no primary of this name. Check ?sentinel=', isTransient: false }
+  if (/WRONGPASS|NOAUTH|NOPERM/.test(cause))
+    return { reason: 'the sentinel refuses the login. Check ?sentinelUser= and ?sentinelPassword=', isTransient: false }
+  if (/unknown command/i.test(cause))
+    return { reason: 'the server is no sentinel. List the sentinels, or remove ?sentinel=', isTransient: false }
+  return { reason: `the sentinel does not answer (${cause})`, isTransient: true }
+}
