@@ -3,7 +3,7 @@ import { refuseOption, SojournError, VERSION } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { Meter } from './meter.js'
-import { exposeMetrics, type MetricsRegistry } from './metrics/registry.js'
+import { checkRegistry, exposeMetrics, type MetricsRegistry } from './metrics/registry.js'
 import { ActivityRecorder } from './recorder.js'
 import { type ProcessCalls, reportOf } from './report.js'
 import { WholeRegion } from './whole-region.js'
@@ -85,8 +85,7 @@ export class AppProcess {
 export const registerMetrics = (sessions: Region, registry: MetricsRegistry): void => {
   if (sessions?.probes === undefined)
     refuseOption('sessions', 'give the result of `await openRegion(…)`. For a client, read /metrics of its server')
-  if (typeof registry?.registerMetric !== 'function')
-    refuseOption('registry', 'give a Registry of prom-client or @prometheus-io/client, such as its `register`')
+  checkRegistry(registry)
   const { instruments } = AppProcess.of(sessions).meter
   sessions.probes.onClose.push(exposeMetrics(registry, sessions.region, instruments.all))
 }

@@ -8,6 +8,12 @@ export interface MetricsRegistry {
   getSingleMetric(name: string): unknown
 }
 
+/** @throws INVALID_OPTION */
+export const checkRegistry = (registry: MetricsRegistry): void => {
+  if (typeof registry?.registerMetric !== 'function')
+    refuseOption('registry', 'give a Registry of prom-client or @prometheus-io/client, such as its `register`')
+}
+
 /** Returns one metric for all regions in this process, in the shape that a registry expects. */
 const createFamily = ({ name, help, type, aggregator }: Metric) => ({
   // An OpenMetrics registry changes the name.
@@ -20,7 +26,10 @@ const createFamily = ({ name, help, type, aggregator }: Metric) => ({
   sources: new Map<string, Metric>(),
   async get() {
     const labelled = [...this.sources].map(async ([region, metric]) =>
-      (await metric.samples()).map((sample) => ({ ...sample, labels: { ...sample.labels, region } })),
+      (await metric.samples()).map((sample) => ({
+        ...sample,
+        labels: { ...sample.labels, ...(region && { region }) },
+      })),
     )
     return { name: this.name, help, type, aggregator, values: (await Promise.all(labelled)).flat() }
   },
@@ -29,7 +38,7 @@ const createFamily = ({ name, help, type, aggregator }: Metric) => ({
 })
 
 /**
- * Adds metrics with the label `region`. They replace those of a region with the same name.
+ * Adds metrics with the label `region`, unless that is empty. They replace those of a region with the same name.
  * @returns a function that removes their values
  * @throws INVALID_OPTION if the registry has another metric with one of the names
  */
