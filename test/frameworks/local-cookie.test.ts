@@ -1,4 +1,6 @@
 /** The cookie of an app in development that has configured none. */
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
 import type { MiddlewareOptions } from '@sojourn/middleware'
 import { sessionHandler } from 'sojourn/fetch'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -56,4 +58,35 @@ it('[COOKIE-3] no request relaxes a configured cookie, or any cookie in producti
     warn.mockRestore()
   })
   expect(await cookieFor('http://localhost')).toMatch(SECURE)
+})
+
+describe('[COOKIE-3] behind a proxy that hides itself on some routes', () => {
+  const FORWARDED = { 'x-forwarded-proto': 'https' }
+
+  it.each([
+    ['1.0', 'Accept: */*', SECURE],
+    ['1.1', 'X-Forwarded-Proto: https', SECURE],
+    ['1.1', 'Sec-Fetch-Site: same-origin\r\nOrigin: https://shop.invalid', SECURE],
+    ['1.1', 'Sec-Fetch-Site: same-origin\r\nReferer: https://shop.invalid/', SECURE],
+    ['1.1', 'Sec-Fetch-Site: same-origin\r\nOrigin: null', PLAIN],
+    ['1.1', 'Sec-Fetch-Site: cross-site\r\nReferer: https://provider.invalid/', PLAIN],
+  ])('after one request of HTTP/%s with %j, cookies match %s', async (version, headers, expected) => {
+    const { url } = await sessionApp({}, { cookie: undefined })
+    const socket = connect(Number(new URL(url).port), '127.0.0.1')
+    socket.write(`GET / HTTP/${version}\r\nHost: localhost\r\nConnection: close\r\n${headers}\r\n\r\n`)
+    await text(socket)
+    expect((await fetch(`${url}/login`)).headers.get('set-cookie')).toMatch(expected)
+  })
+
+  it.each(['/destroy', '/forget'])('a logout by %s ends the sessions of both cookies', async (path) => {
+    const { url, sessions } = await sessionApp(
+      { '/destroy': (req) => req.session.destroy(), '/forget': (req) => delete req.session.user },
+      { cookie: undefined },
+    )
+    const browser = new Browser()
+    for (const headers of [{}, FORWARDED]) await browser.request('GET', `${url}/login`, undefined, headers)
+    expect(await sessions.count()).toBe(2)
+    await browser.request('GET', url + path, undefined, FORWARDED)
+    expect(await sessions.count()).toBe(0)
+  })
 })

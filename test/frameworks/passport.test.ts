@@ -158,3 +158,27 @@ describe('[WEB-13] a request that goes on after keepSessionInfo', () => {
     expect(data).toEqual({ passport: { user: 'bob' } })
   })
 })
+
+describe('[WEB-31] the lifetime of a session whose user logs in again', () => {
+  const WEEK_MS = 604_800_000
+  const DEFAULT_MS = 1_800_000
+
+  it.each([
+    [WEEK_MS, true, WEEK_MS],
+    [null, true, null],
+    [WEEK_MS, false, DEFAULT_MS],
+    [null, false, DEFAULT_MS],
+  ])('a maxAge of %s with keepSessionInfo: %s becomes %s', async (maxAge, keepSessionInfo, expected) => {
+    const { url } = await sessionApp(
+      {
+        '/enter': (req) => promisify(req.login).call(req, 'ada', { keepSessionInfo }),
+        '/remember': (req) => void Object.assign(req.session.cookie, { maxAge }),
+        '/age': (req) => [req.user, req.session.cookie.maxAge],
+      },
+      { use: [passport.session()], subject: (data) => data.passport?.user },
+    )
+    const browser = new Browser()
+    for (const path of ['/enter', '/remember', '/enter']) await browser.json('GET', url + path)
+    expect(await browser.json('GET', `${url}/age`)).toEqual(['ada', expected])
+  })
+})

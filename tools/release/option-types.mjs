@@ -6,7 +6,7 @@ import { optionsOfGroup } from '../../packages/core/dist/options/option-table.js
 import { POSTGRES_OPTIONS } from '../../packages/engines/dist/postgres/options.js'
 import { ENGINE_OPTIONS } from '../../packages/engines/dist/shared/options.js'
 import { SINK_TABLES } from '../../packages/events/dist/sinks/options.js'
-import { LOCK_OPTIONS, STORE_OPTIONS } from '../../packages/express/dist/options.js'
+import { FOLLOW_OPTIONS, LOCK_OPTIONS, STORE_OPTIONS } from '../../packages/express/dist/options.js'
 import { LOGOUT_OPTIONS } from '../../packages/identity/dist/logout-options.js'
 import {
   CHECK_CSRF_OPTIONS,
@@ -147,10 +147,11 @@ const PACKAGES = [
     about: 'The options of a `SojournStore`',
     imports: [
       "import type { AnyData, Clock, Duration } from '@sojourn/core/internal'",
+      "import type { SyncedStore } from './store/previous-store.js'",
       "import type { SaveFailure } from './store/save-failure.js'",
       "import type { AuthOf, LegacyStore, SessionsOption, SubjectOf } from '@sojourn/middleware'",
     ],
-    tables: { SojournStoreOptions: STORE_OPTIONS, LockOptions: LOCK_OPTIONS },
+    tables: { SojournStoreOptions: STORE_OPTIONS, LockOptions: LOCK_OPTIONS, FollowOptions: FOLLOW_OPTIONS },
   },
   {
     path: 'packages/middleware/src',

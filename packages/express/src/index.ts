@@ -11,7 +11,16 @@ export {
 } from '@sojourn/middleware'
 export { endSignal } from './end-signal.js'
 export { session } from './middleware/session.js'
-export { LOCK_OPTIONS, type LockOptions, type SojournStoreOptions, STORE_OPTIONS } from './options.js'
+export {
+  FOLLOW_OPTIONS,
+  type FollowOptions,
+  LOCK_OPTIONS,
+  type LockOptions,
+  type SojournStoreOptions,
+  STORE_OPTIONS,
+} from './options.js'
+export type { SyncedStore } from './store/previous-store.js'
 export type { SaveFailure } from './store/save-failure.js'
 export { SojournStore } from './store/sojourn-store.js'
+export type { SyncCounts } from './store/store-sync.js'
 export { withLock } from './with-lock.js'

@@ -1,4 +1,4 @@
-/** Declares and validates the options of `SojournStore` and `store.lock`, with hints for options of other stores. */
+/** Declares and validates the options of `SojournStore`, `store.lock` and `store.follow`, with hints for mistakes. */
 import {
   type AnyData,
   DURATION_RULE,
@@ -6,12 +6,15 @@ import {
   type InputOf,
   option,
   optional,
+  portRule,
+  refuseOption,
   required,
   type SessionApi,
   SojournError,
   settingsReader,
   systemClock,
   systemRandom,
+  textRule,
   typedOption,
 } from '@sojourn/core/internal'
 import {
@@ -23,10 +26,12 @@ import {
   SESSIONS_RULE,
   SessionsSource,
 } from '@sojourn/middleware'
+import type { SyncedStore } from './store/previous-store.js'
 import type { SaveFailure } from './store/save-failure.js'
+import { type StoreSource, StoreSync } from './store/store-sync.js'
 import { Warnings } from './store/warnings.js'
 
-export type { LockOptions, SojournStoreOptions } from './options.generated.js'
+export type { FollowOptions, LockOptions, SojournStoreOptions } from './options.generated.js'
 
 const MIN_TIMEOUT_MS = 5_000
 /**
@@ -50,12 +55,17 @@ export const STORE_OPTIONS = {
     'Called with `{ handle, error }` when a save or a renewal fails. The response may have begun by then',
     'none',
   ),
-  adoptFrom: optional(
-    LEGACY_STORE_RULE,
-    'The previous store. Sessions that only it has are taken over when they are used',
+  syncWith: optional(
+    typedOption<SyncedStore>('SyncedStore', portRule('get', 'set', 'destroy')),
+    'The previous store of express-session. It is kept current, so that old instances can run beside this one',
     'none',
   ),
-  adoptTimeout: option(DURATION_RULE, '2s', 'How long a request waits for `adoptFrom` before it fails'),
+  adoptFrom: optional(
+    LEGACY_STORE_RULE,
+    'The previous store, which is only read. Sessions that only it has are taken over when they are used',
+    'none',
+  ),
+  adoptTimeout: option(DURATION_RULE, '2s', 'How long a request waits for `syncWith` or `adoptFrom` before it fails'),
   timeout: optional(
     DURATION_RULE,
     'A call that takes longer fails with `TIMEOUT`',
@@ -75,12 +85,23 @@ export const LOCK_OPTIONS = {
 
 export const readLockOptions = settingsReader(LOCK_OPTIONS, 'store.lock')
 
+export const FOLLOW_OPTIONS = {
+  cookie: option(
+    textRule('a name of 1 to 64 letters, digits, dots, hyphens and underscores', (name) => /^[\w.-]{1,64}$/.test(name)),
+    'sojourn.follow',
+    'The name of the cookie with the position of the last write',
+  ),
+}
+
+export const readFollowOptions = settingsReader(FOLLOW_OPTIONS, 'store.follow')
+
 const LIFETIME_HINT = "The middleware's cookie.maxAge says how long a session lives"
 const MIDDLEWARE_HINT = 'It is an option of the middleware'
 const SESSIONS_HINT = 'Give `sessions`, which connect or openReplica opens'
 
 const readStoreOptions = settingsReader(STORE_OPTIONS, 'SojournStore', {
   lock: 'Wrap the middleware of express-session: app.use(store.lock(session({ store, … })))',
+  follow: 'Wrap the middleware of express-session: app.use(store.follow(session({ store, … })))',
   ttl: LIFETIME_HINT,
   maxAge: LIFETIME_HINT,
   cookie: MIDDLEWARE_HINT,
@@ -105,11 +126,15 @@ export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
   const isValueOfSessions = SESSIONS_RULE.takes(options, 'options', 'SojournStore')
   if (isValueOfSessions)
     return rejectSessionsOption(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
-  const { sessions, timeout, clock = systemClock, ...settings } = readStoreOptions(options)
+  const { sessions, syncWith, timeout, clock = systemClock, ...settings } = readStoreOptions(options)
   checkLogins(settings)
-  const source = SessionsSource.of(sessions)
+  if (syncWith && settings.adoptFrom)
+    refuseOption('adoptFrom', 'is not needed with syncWith, which also adopts sessions. Remove it')
+  const opened = SessionsSource.of(sessions)
+  const sync = syncWith && new StoreSync(opened, syncWith, { ...settings, clock })
+  const source: StoreSource = sync ?? opened
   const timeoutMs = () => timeout ?? defaultTimeoutMs(source.store)
-  return { ...settings, source, timeoutMs, clock, random: systemRandom, warnings: new Warnings() }
+  return { ...settings, source, sync, timeoutMs, clock, random: systemRandom, warnings: new Warnings() }
 }
 
 export type StoreSettings = ReturnType<typeof checkOptions>

@@ -8,7 +8,10 @@ export const warnIgnored = (limit: 'maxHeaderBytes' | 'maxSameName'): void =>
     `a request was treated as logged out, because its Cookie header exceeds limits.${limit} of the session cookie. If browsers really send such headers, raise that limit`,
   )
 
-/** Returns the raw values of all cookies with this name, in order, or undefined if they exceed `maxSameName`. */
+/**
+ * @internal Returns the raw values of all cookies with this name, in order, or undefined if they exceed `maxSameName`.
+ * @example findCookieValues('a=1; b=2', 'b', 4) // ['2']
+ */
 export const findCookieValues = (header: string, name: string, maxSameName: number): string[] | undefined => {
   const values: string[] = []
   for (let start = 0; start < header.length; ) {
@@ -58,7 +61,8 @@ export interface CookieAttributes {
 const SAME_SITE = { lax: 'Lax', strict: 'Strict', none: 'None' } as const
 
 /**
- * Formats the value of a Set-Cookie header.
+ * @internal Formats the value of a Set-Cookie header.
+ * @example formatSetCookie('theme', 'dark', attributes, undefined, now) // 'theme=dark; Path=/; …'
  * @param livesForMs the remaining lifetime; 0 deletes the cookie, and undefined lets it end with the browser
  */
 export const formatSetCookie = (

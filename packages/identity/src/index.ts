@@ -2,7 +2,7 @@
 
 export type { RequestHeaders } from '@sojourn/core'
 export { isHttpLocalhost } from './cookie-checks.js'
-export type { CookiePlace } from './cookie-header.js'
+export { type CookiePlace, findCookieValues, formatSetCookie } from './cookie-header.js'
 export { type CookieValue, standInMark } from './cookie-value.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'
 export type { SecretKey, SecretKeys } from './hmac.js'

@@ -3,11 +3,36 @@
  * adapters and `SojournStore` are built. A name after `as` is a former one, for adapters outside this repository.
  */
 
-export { type Adopter, Adoption, type FormerSessions, type LegacyStore } from './adoption/adoption.js'
+export {
+  type Adopter,
+  Adoption,
+  type FormerSessions,
+  idleTimeoutOf,
+  isUnstorable,
+  type LegacyStore,
+  reasonOf,
+} from './adoption/adoption.js'
 export { formerSessionOf } from './adoption/former-entry.js'
 export { formerSessions } from './adoption/former-sessions.js'
-export { warnOfDefaultTimeout } from './adoption/shorter-timeout.js'
+export { warnOfDefaultLifetime, warnOfDefaultTimeout } from './adoption/shorter-timeout.js'
+export {
+  bareCookieOf,
+  checksumOf,
+  DETACH_PATCH,
+  type EntryTag,
+  hasTag,
+  isAttached,
+  isEntryAhead,
+  isSyncable,
+  markOf,
+  type SyncMark,
+  tagFor,
+  versionOfEntry,
+  withMark,
+} from './adoption/sync-marks.js'
+export { createCopy, keptWithEntry, overwriteCopy } from './adoption/synced-copies.js'
 export { isRenewal } from './cookies/browser-cookies.js'
+export { type FollowCookieScope, formatFollowCookie, LOGGED_OUT, readFollowCookie } from './cookies/follow-cookie.js'
 export type { IncomingRequest, IncomingRequest as VisitedRequest } from './cookies/other-sites.js'
 export { makePrivate, shouldSkipCookies, warnCachedRoute } from './cookies/shared-caches.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
@@ -47,7 +72,7 @@ export {
   warnOfMaxAge,
 } from './request/app-session.js'
 export type { RequestSession, RequestSession as Visit } from './request/request-session.js'
-export { withStatus } from './responses/error-status.js'
+export { withOutageStatus, withStatus } from './responses/error-status.js'
 export { refusal, respond, withCookies } from './responses/fetch-response.js'
 export { addCookies, answerFailure, hasSentHeaders, headersOf, holdResponse } from './responses/held-response.js'
 export { savingAtEnd, warnNoLateSave, warnNoSaveInAfter } from './responses/late-saves.js'
@@ -67,6 +92,7 @@ export {
   loginIn,
   type SubjectOf,
   subjectIn,
+  userIdOf,
 } from './saving/subject.js'
 export { ownSuccessor, successorOf } from './saving/successor.js'
 export { changeTracked, createTracked, type Tracked, writeTracked } from './saving/tracked-writes.js'
@@ -78,6 +104,7 @@ export {
   Sources,
   snapshotOf,
 } from './snapshots/snapshot.js'
+export { getFollowedSession } from './store/followed-read.js'
 export {
   isBuilding,
   openOnce,

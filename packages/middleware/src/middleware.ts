@@ -16,11 +16,10 @@ import {
   rejectOnThrow,
   type Session,
   SojournError,
-  sessionKey,
 } from '@sojourn/core/internal'
 import { type CookieValue, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
-import { localCookie, needsLocalCookie, warnOfHiddenProxy } from './cookies/local-cookie.js'
-import { guardWrite, type IncomingRequest, isRead } from './cookies/other-sites.js'
+import { LocalRequests, localCookie } from './cookies/local-cookie.js'
+import { guardWrite, type IncomingRequest } from './cookies/other-sites.js'
 import { isAborted, RequestLock } from './locks/request-lock.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings, PLACEHOLDER_KEY } from './options.js'
 import { BaseSession, type SessionClass, withOverridableMembers } from './request/app-session.js'
@@ -29,6 +28,7 @@ import { withStatus } from './responses/error-status.js'
 import { type RequestSessionState, VISITOR } from './saving/session-state.js'
 import { boundToUser } from './saving/subject.js'
 import { plainFields } from './snapshots/plain.js'
+import { getFollowedSession } from './store/followed-read.js'
 import { PRERENDER_HEADER, SessionsSource } from './store/opening.js'
 import { getPresentedSession, getSession, type OpenSessions, type ResilientSessions } from './store/store-calls.js'
 
@@ -58,6 +58,7 @@ export class SessionMiddleware {
   readonly #settings: MiddlewareSettings
   /** The settings for requests to http://localhost, if those get another cookie (local-cookie.ts). */
   readonly #localSettings: MiddlewareSettings | undefined
+  readonly #localRequests = new LocalRequests()
   /** The names of the cookies that it may set. */
   readonly cookieNames: readonly string[]
   /** Opens and closes the region or client. */
@@ -118,9 +119,8 @@ export class SessionMiddleware {
 
   /** Returns the settings for a request. They differ only in the cookie. */
   #settingsFor(request: IncomingRequest): MiddlewareSettings {
-    if (!this.#localSettings || !needsLocalCookie(request, this.cookieName)) return this.#settings
-    warnOfHiddenProxy(request)
-    return this.#localSettings
+    const local = this.#localSettings
+    return local && this.#localRequests.needsLocalCookie(request, this.cookieName) ? local : this.#settings
   }
 
   /** @deprecated Use {@link tagOnce}. */
@@ -190,6 +190,7 @@ export class SessionMiddleware {
       Session: this.#Session,
       request,
       values: cookies,
+      unusedCookie: settings === this.#settings ? this.#localSettings?.cookie : undefined,
       state,
       expose,
       send,
@@ -281,21 +282,7 @@ export class SessionMiddleware {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isPositionToken(after))
         return getPresentedSession(sessions, id, () => isAborted(request as object))
-      return sessions.get(id, { after }).catch(async (error: unknown) => {
-        if (!isSojournError(error, 'QUORUM_UNMET')) throw error
-        const local = await sessions.get(id, { read: 'local' })
-        // The error has a time limit only if the read has waited for a linked region. Without a link to the region
-        // that made the write, settle for this region's state, so that it can serve alone.
-        const isWriterLinked = error.limit !== undefined
-        if (!isWriterLinked) return local
-        // The write is on its way, so the request fails, with one exception. If the session is live here but the
-        // cookie's id does not open it, the missing write is a login that changed the id. A request that writes may be
-        // the user's logout, and failing it would leave them logged in. So it goes on as a visitor's, whose logout
-        // still ends the session of its cookie.
-        const mayBeLogoutOfMissingLogin = !local && !isRead(request) && (await sessions.isLive(sessionKey(id)))
-        if (!mayBeLogoutOfMissingLogin) throw error
-        return undefined
-      })
+      return getFollowedSession(sessions, id, after, request)
     })
   }
 }

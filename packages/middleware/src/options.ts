@@ -64,7 +64,7 @@ export const DATA_OPTIONS = {
   ),
   subject: optional(
     typedOption<SubjectOf>('SubjectOf', FUNCTION_RULE),
-    "Returns the user's id from the session's data, such as `(session) => session.passport?.user`. `sessionsOf`, `endSubject` and `endOthers` need it",
+    "Returns the user's id from the session's data, such as `(session) => session.passport?.user`. Of an object, its `id` or `_id` counts. `sessionsOf`, `endSubject` and `endOthers` need it",
     'none',
   ),
   auth: optional(

@@ -12,6 +12,7 @@ import {
   Task,
   type Timer,
 } from '@sojourn/core/internal'
+import { withOutageStatus } from '@sojourn/middleware'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
@@ -83,7 +84,7 @@ export class ResultDelivery {
         return value
       },
       (error: unknown) => {
-        this.#invokeDetached(callback, error)
+        this.#invokeDetached(callback, withOutageStatus(error))
         return undefined as T
       },
     )

@@ -6,7 +6,7 @@
  * until the id is certain, and take the cookie of an ended session out of it.
  */
 import type { ServerResponse } from 'node:http'
-import { andThen, type MaybePromise } from '@sojourn/core/internal'
+import type { MaybePromise } from '@sojourn/core/internal'
 import { answerFailure, holdResponse } from '@sojourn/middleware'
 import type { SessionRequest } from './requests.js'
 
@@ -25,15 +25,18 @@ interface HookedResponse extends ServerResponse {
   [HEADER_HOOK]?: HeaderHook
 }
 
-/** Holds the response back until `settle` is done. If that fails, the app's error handler answers instead. */
-export const holdUntilSettled = (request: SessionRequest, settle: () => MaybePromise<void>): void => {
+/**
+ * Holds the response back until `settle` is done. If that fails, the app's error handler answers instead.
+ * @param settle returns further `Set-Cookie` headers
+ */
+export const holdUntilSettled = (request: SessionRequest, settle: () => MaybePromise<readonly string[]>): void => {
   const response: HookedResponse | undefined = request.res
   // The stub of a socket library cannot be held.
   if (typeof response?.flushHeaders !== 'function' || response[HEADER_HOOK]?.isHeld) return
   // Install the header hook before the hold, because the hold replays its calls on the methods that it finds now.
   hookOf(response).isHeld = true
   const onFailure = (error: unknown) => (request.next ? request.next(error) : answerFailure(response, error))
-  holdResponse(response, (isLate) => andThen(isLate ? undefined : settle(), () => []), onFailure)
+  holdResponse(response, (isLate) => (isLate ? [] : settle()), onFailure)
 }
 
 /** Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. */

@@ -15,6 +15,7 @@ import {
   fieldsOf,
   isPlainObject,
   type MaybePromise,
+  refuseOption,
   rejectOnThrow,
   type Session as StoredSession,
   sameValue,
@@ -22,30 +23,47 @@ import {
 import {
   Adoption,
   boundToUser,
+  DETACH_PATCH,
   type DeviceLogin,
+  getFollowedSession,
   getPresentedSession,
   getSession,
+  isAttached,
   isReauthenticated,
+  isSyncable,
+  LOGGED_OUT,
+  markOf,
   NO_DATA,
   RecentIds,
   type ResilientSessions,
   type Snapshot,
   Sources,
   touchSession,
+  userIdOf,
+  warnOfDefaultLifetime,
+  withMark,
 } from '@sojourn/middleware'
 import session, { type Session, type SessionData } from 'express-session'
 import { useDictionaryMode } from '../dictionary-mode.js'
-import { checkOptions, type LockOptions, type SojournStoreOptions, type StoreSettings } from '../options.js'
+import {
+  checkOptions,
+  type FollowOptions,
+  type LockOptions,
+  type SojournStoreOptions,
+  type StoreSettings,
+} from '../options.js'
 import { type CallbackOptions, pollForChange, ResultDelivery, type StoreCallback } from './answers.js'
 import { capKoaCookie, createDefaultCookie, isCookieExpired, toStoredCookie } from './cookie.js'
 import { holdUntilSettled, omitCookie } from './cookie-hooks.js'
+import { type FollowedRead, StoreFollowing } from './follow.js'
 import { withChangeableId } from './id-changes.js'
 import { capCookieExpiry, idleTimeoutFor, isRenewed, maxExpiryOf } from './lifetimes.js'
 import { StoreLocks } from './locks.js'
 import { isFastifySession, type KoaCall, koaContextIn, requestOf, type SessionRequest } from './requests.js'
 import { createErrorReporter } from './save-failure.js'
-import { fillSession, hasOnlyCookie, snapshotOf } from './snapshot.js'
+import { fillSession, hasOnlyCookie, snapshotOf, withoutCookie } from './snapshot.js'
 import { corkForTick } from './socket-cork.js'
+import type { SyncCounts } from './store-sync.js'
 import { TrackedRequest } from './tracked-request.js'
 import { newResultObject, RequestTracker } from './tracker.js'
 import { warnIfCookieNotSent } from './warnings.js'
@@ -71,6 +89,9 @@ export class SojournStore extends session.Store {
   readonly #delivery: ResultDelivery
   readonly #tracker: RequestTracker
   readonly #locks: StoreLocks
+  readonly #following: StoreFollowing
+  /** With `syncWith`, counts the changes of old instances that this process has found. */
+  readonly sync: Readonly<SyncCounts> | undefined
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
   /** By the id of a new session: the unknown id in the cookie that it replaces. A logout ends both. */
@@ -87,6 +108,8 @@ export class SojournStore extends session.Store {
     const { timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
     this.#tracker = new RequestTracker(this.#settings)
     this.#locks = new StoreLocks(this, this.#tracker, this.#settings)
+    this.#following = new StoreFollowing(this.#tracker)
+    this.sync = this.#settings.sync?.counts
     this.#delivery = new ResultDelivery(clock, timeoutMs)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)
     // express-session assigns `generate`, and calls it for each new session. That is the store's only chance to see
@@ -127,25 +150,45 @@ export class SojournStore extends session.Store {
     const secondArgument = callback as SecondArgument<SessionData | null>
     const toResult = (found?: StoredSession, data?: Data) =>
       this.#toSessionData(sid, found, koaContextIn(callback) ?? koaContextIn(call), data)
-    const lockedRead = this.#locks.readUnderLock(() => this.#runAndDeliver(undefined, () => this.#findOrAdopt(sid)))
+    const followed = this.#following.takeRead(sid)
+    const find = () => this.#findOrAdopt(sid, followed)
+    const lockedRead = this.#locks.readUnderLock(() => this.#runAndDeliver(undefined, find))
     if (lockedRead)
       return this.#delivery.deliver(
         secondArgument as StoreCallback<SessionData | null>,
         () => lockedRead.then(({ found, data }) => toResult(found, data)),
         { isTimed: false },
       )
-    return this.#runAndDeliver(secondArgument, () => andThen(this.#findOrAdopt(sid), toResult), { isNextTick: true })
+    return this.#runAndDeliver(secondArgument, () => andThen(find(), toResult), { isNextTick: true })
   }
 
   /** Reads a session, or adopts it from the previous store. A new id that is still being saved is waited for. */
-  #findOrAdopt(sid: string): MaybePromise<StoredSession | undefined> {
+  #findOrAdopt(sid: string, followed: FollowedRead | undefined): MaybePromise<StoredSession | undefined> {
+    if (followed?.position === LOGGED_OUT) return undefined
     const saving = this.#tracker.pendingIds.outcomeOf(sid)
-    if (saving) return saving.then(() => this.#findOrAdopt(sid))
+    if (saving) return saving.then(() => this.#findOrAdopt(sid, followed))
     const { clock, subject, auth } = this.#settings
     const adopt = () => this.adoption.take(sid, { clock, subject, auth, dataOf, sessions: this.#sessions })
-    return andThen(getPresentedSession(this.#sessions, sid), (found) =>
+    return andThen(this.#read(sid, followed), (found) =>
       found ? boundToUser(found, this.#sessions, this.#settings) : adopt(),
     )
+  }
+
+  #read(sid: string, followed: FollowedRead | undefined): MaybePromise<StoredSession | undefined> {
+    const sessions = this.#sessions
+    if (this.#settings.sync) return sessions.get(sid)
+    const read = followed
+      ? getFollowedSession(sessions, sid, followed.position, followed.request)
+      : getPresentedSession(sessions, sid)
+    return andThen(read, (found) => (found && isAttached(markOf(fieldsOf(found))) ? this.#detach(found) : found))
+  }
+
+  /**
+   * Records that a session no longer depends on the previous store. This instance does not renew its entry there, so an
+   * instance with `syncWith` would otherwise take the entry's expiry for a logout. After a failure, the next read retries.
+   */
+  #detach(found: StoredSession): Promise<StoredSession> {
+    return this.#sessions.update<Data>(found.id, DETACH_PATCH, { touch: false, write: 'local' }).catch(() => found)
   }
 
   /**
@@ -164,6 +207,16 @@ export class SojournStore extends session.Store {
    */
   lock<Middleware>(middleware: Middleware, options?: LockOptions): Middleware {
     return this.#locks.wrapMiddleware(middleware, options)
+  }
+
+  /**
+   * Wraps the middleware of express-session, so that a browser reads its own writes in every region. A response then
+   * waits for its save, and carries the position of that write in a second cookie.
+   * @example app.use(store.follow(session({ store, secret })))
+   * @throws INVALID_OPTION
+   */
+  follow<Middleware>(middleware: Middleware, options?: FollowOptions): Middleware {
+    return this.#following.wrapMiddleware(middleware, options)
   }
 
   /**
@@ -202,6 +255,7 @@ export class SojournStore extends session.Store {
     this.#tracker.transfer(data, sessionObject)
     const found = this.#tracker.find(sessionObject.id, sessionObject)?.saver.live
     if (startsRequest) this.#renewAtRequestStart(found)
+    if (found) warnOfDefaultLifetime(this.#sessions, found)
     this.#tracker.rememberFound(request, found)
     if (found && this.#settings.auth) this.#rememberLogin(found)
     capCookieExpiry(this.#settings, sessionObject.cookie, found?.createdAt)
@@ -215,27 +269,49 @@ export class SojournStore extends session.Store {
     if (subject !== undefined) this.#readLogins.set(found.id, { subject, handle, firstHandle })
   }
 
-  /** Makes the response wait for {@link #settleId}. Without `subject`, no save changes an id, so there is no need. */
+  /**
+   * Returns true if every change must be saved before the response: `follow` needs the position of the write, and with
+   * `syncWith`, a failure of either store must fail the request.
+   */
+  #savesBeforeResponse(request: Request): boolean {
+    return this.#settings.sync !== undefined || this.#following.isFollowed(request)
+  }
+
+  /** Makes the response wait for {@link #settle}, unless no save can change its cookies or its status. */
   #settleBeforeResponse(request: Request): void {
-    if (this.#settings.subject) holdUntilSettled(request as SessionRequest, () => this.#settleId(request))
+    if (!this.#settings.subject && !this.#savesBeforeResponse(request)) return
+    const sessionRequest = request as SessionRequest
+    holdUntilSettled(sessionRequest, () =>
+      andThen(this.#settle(request), () => this.#following.cookiesFor(sessionRequest)),
+    )
+  }
+
+  /** Saves a request's session now. After a failure, the request saves nothing more. */
+  #saveNow(request: Request): Promise<void> {
+    const { session } = request
+    const tracked = this.#tracker.findOrCreate(session.id, session)
+    return promisify(session.save)
+      .call(session)
+      .then(noop, (error: unknown) => {
+        tracked.isAbandoned = true
+        if (!tracked.data) omitCookie(request, session.id)
+        throw error
+      })
   }
 
   /**
    * Makes sure that the response's cookie names a live session. A login or logout is saved now, as it changes the id.
    */
-  #settleId(request: Request): MaybePromise<void> {
+  #settle(request: Request): MaybePromise<void> {
     const { session } = request
-    const tracked = session && this.#tracker.find(session.id, session)
-    const saving = tracked && this.#tracker.pendingIds.outcomeOf(tracked.sid)
-    if (saving) return saving.then(() => this.#settleId(request))
-    if (!tracked?.data) return
-    if (hasUnsavedLoginChange(session, tracked))
-      return promisify(session.save)
-        .call(session)
-        .then(noop, (error: unknown) => {
-          tracked.isAbandoned = true
-          throw error
-        })
+    if (!session) return
+    const tracked = this.#tracker.find(session.id, session)
+    const savesAll = this.#savesBeforeResponse(request)
+    const saving = tracked && (this.#tracker.pendingIds.outcomeOf(tracked.sid) ?? (savesAll && tracked.queue.saving))
+    if (saving) return saving.then(() => this.#settle(request))
+    if (savesAll && hasUnsavedChanges(session, tracked)) return this.#saveNow(request)
+    if (!tracked?.data || !this.#settings.subject) return
+    if (hasUnsavedLoginChange(session, tracked)) return this.#saveNow(request)
     // express-session may send a cookie with a lifetime again. If its session has ended meanwhile, it would overwrite
     // the cookie of a concurrent login, so check that.
     if (!session.cookie?.expires) return
@@ -263,6 +339,7 @@ export class SojournStore extends session.Store {
    */
   #set(sid: string, data: SessionData, koaMaxAge: unknown, koaContext: object | undefined): MaybePromise<void> {
     const settings = this.#settings
+    if (settings.sync && koaContext) refuseOption('syncWith', 'needs express-session. With koa-session, use adoptFrom')
     const tracked = this.#tracker.findOrCreate(sid, data, koaContext)
     if (tracked.isAbandoned) return
     const { saver, queue } = tracked
@@ -324,6 +401,16 @@ export class SojournStore extends session.Store {
     const { base, live } = tracked.saver
     if (live === undefined) return
     const cookie = toStoredCookie(data.cookie, base.data.cookie)
+    const { sync } = this.#settings
+    // With `syncWith`, a write would replace the whole session, which a request without changes must never do.
+    if (sync)
+      return sync.previous
+        .touch(live.id, { ...base.data, cookie } as Data)
+        .then(() =>
+          andThen(touchSession(this.#sessions, live.id, { idleTimeout }), (renewed) =>
+            this.#restoreIdleTimeout(renewed, base.data.cookie),
+          ),
+        )
     if (cookie !== undefined && !sameValue(cookie, base.data.cookie))
       return this.#write(tracked, { ...base, data: { ...base.data, cookie } as Data }, live.id, idleTimeout)
     if (isRenewed(live, idleTimeout)) return
@@ -358,6 +445,15 @@ export class SojournStore extends session.Store {
       this.adoption.end(sid, this.#sessions, this.#readLogins.get(sid)),
       unknownId !== undefined && this.adoption.end(unknownId, this.#sessions),
     ])
+    this.#following.onEnded(sid)
+  }
+
+  /** express-session starts a new session even if it could not end the present one. The browser then keeps its cookie. */
+  override regenerate(request: Request, callback: (error?: unknown) => void): void {
+    super.regenerate(request, (error) => {
+      if (error && this.#settings.sync) omitCookie(request, request.sessionID)
+      callback(error)
+    })
   }
 
   /** Returns the data of all live sessions, without ids, which the store does not keep. */
@@ -380,8 +476,9 @@ export class SojournStore extends session.Store {
   /** Ends all sessions in this region. The timeout restarts as long as their number falls. */
   override clear(callback?: SecondArgument<void>): Promise<void> {
     return this.#runAndDeliver(callback, async (onProgress) => {
-      if (this.adoption.from) this.#settings.warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
-      const { clock, timeoutMs } = this.#settings
+      const { clock, timeoutMs, sync, warnings } = this.#settings
+      const leavesEntries = sync ? !(await sync.previous.clear()) : this.adoption.from
+      if (leavesEntries) warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
       const stop = pollForChange(clock, timeoutMs() / 2, () => this.#sessions.count(), onProgress)
       await this.#sessions.endAll({ reason: 'revoked' }).finally(stop)
     })
@@ -400,8 +497,17 @@ export class SojournStore extends session.Store {
 
 const noop = () => {}
 
-/** Converts a session of the previous store to the stored form. */
-const dataOf = (legacy: object): Data => snapshotOf(legacy as SessionData).data
+/** Converts a session of the previous store to the stored form. Its mark lets the app change to `syncWith` later. */
+const dataOf = (legacy: object): Data => {
+  const { data } = snapshotOf(legacy as SessionData)
+  return isSyncable(data) ? withMark(data) : data
+}
+
+/** Returns true if the app's fields differ from those that the request has read, or has last tried to save. */
+const hasUnsavedChanges = (session: object, tracked: TrackedRequest | undefined): boolean => {
+  const { data } = snapshotOf(session as SessionData, tracked?.saver.base)
+  return !sameValue(withoutCookie(tracked?.latestSaveData ?? tracked?.data ?? {}), withoutCookie(data))
+}
 
 /** Returns true if the app has given the cookie a lifetime that is over, which ends the session. */
 const isExpired = (idleTimeoutMs: number | undefined): boolean => idleTimeoutMs !== undefined && idleTimeoutMs <= 0
@@ -411,7 +517,7 @@ const hasUnsavedLoginChange = (session: object, { saver, settings, latestSaveDat
   const base = saver.base.data
   try {
     // Most requests keep their user, and need no snapshot.
-    const isSameUser = settings.subject!(session) === settings.subject!(base)
+    const isSameUser = userIdOf(settings.subject!(session)) === userIdOf(settings.subject!(base))
     if (isSameUser && !isReauthenticated(session as Data, base, settings, saver.live)) return false
     if (saver.loginChangeTo(snapshotOf(session as SessionData).data) === 'none') return false
   } catch {

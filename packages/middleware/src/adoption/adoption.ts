@@ -13,6 +13,7 @@ import {
   type SessionApi,
   SojournError,
   warnOnce,
+  withContext,
 } from '@sojourn/core/internal'
 import { type LoginOptions, loginIn } from '../saving/subject.js'
 import { type DeviceLogin, endDevice, endSession, ignoring } from '../store/store-calls.js'
@@ -51,8 +52,9 @@ export interface Adopter extends LoginOptions {
   readonly dataOf: (legacy: object) => Data
 }
 
-/** Errors that concern just one session. Its request continues without it, instead of failing. */
-const UNSTORABLE_CODES = ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'] as const
+/** Returns true if Sojourn has refused this one session. A request or an import then continues without it. */
+export const isUnstorable = (error: unknown): error is SojournError =>
+  isSojournError(error) && ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'].includes(error.code)
 
 /** Adopts sessions from the previous store on demand, and counts the results. */
 export class Adoption {
@@ -121,7 +123,7 @@ export class Adoption {
     } catch (error) {
       // Another process has just adopted it, or it has ended since.
       if (isSojournError(error, 'SESSION_EXISTS')) return error.state === 'live' ? adopter.sessions.get(sid) : undefined
-      if (UNSTORABLE_CODES.some((code) => isSojournError(error, code))) return this.#skipSession(error)
+      if (isUnstorable(error)) return this.#skipSession(error)
       throw error
     }
   }
@@ -181,7 +183,7 @@ export class Adoption {
 }
 
 /** Returns an error's code or name, but not its message, which may quote session data. */
-const reasonOf = (error: unknown): unknown => {
+export const reasonOf = (error: unknown): unknown => {
   const { code, name } = Object(error) as { readonly code?: unknown; readonly name?: unknown }
   return code ?? name
 }
@@ -195,15 +197,18 @@ const storeAdopted = async (
   if (idleTimeout !== undefined && idleTimeout <= 0) return undefined
   if (idleTimeout === undefined) warnOfDefaultTimeout(sessions.lifetimes?.())
   const data = dataOf(former.data)
-  return sessions.create(data, {
+  const options = {
     id: former.id,
     idleTimeout,
     ...loginIn(data, { ...loginOptions, clock }),
     // The login time is unknown, so it counts as earlier than any logout of this user that Sojourn has recorded.
     loggedInAt: 0,
     // No other region has to confirm the write, because the previous store still has the session.
-    write: 'local',
-  })
+    write: 'local' as const,
+  }
+  // The entry stays as it is now, for a time that only its store knows. It must not be adopted a second time.
+  const keptForMs = Math.max(idleTimeout ?? 0, sessions.lifetimes?.().maxLifetimeMs ?? 0)
+  return sessions.create(data, withContext(options, { keptForMs }))
 }
 
 /**

@@ -17,7 +17,7 @@ import { RecentIds } from '../store/recent-ids.js'
 import { getPresentedSession, ignoring } from '../store/store-calls.js'
 import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
 import { formerSessionOf } from './former-entry.js'
-import { warnOfDefaultTimeout } from './shorter-timeout.js'
+import { warnOfDefaultLifetime, warnOfDefaultTimeout } from './shorter-timeout.js'
 
 const readFormerOptions = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
@@ -44,10 +44,14 @@ class SignedSessions extends Adoption implements FormerSessions {
       this.#noteCookie(id, legacy)
       return adopter.dataOf(legacy)
     }
-    return andThen(getPresentedSession(adopter.sessions, id), (found) => {
+    const moved = andThen(getPresentedSession(adopter.sessions, id), (found) => {
       if (found === undefined) return this.take(id, { ...adopter, dataOf })
       this.#noteCookie(id, found.data)
       return completeMigration(found, adopter)
+    })
+    return andThen(moved, (session) => {
+      if (session) warnOfDefaultLifetime(adopter.sessions, session)
+      return session
     })
   }
 

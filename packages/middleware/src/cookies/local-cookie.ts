@@ -18,36 +18,58 @@ const LOOPBACK_ADDRESS = /^(?:(?:::ffff:)?127(?:\.\d+){3}|::1)$/
 
 const isLocalUrl = (url: string): boolean => URL.canParse(url) && isHttpLocalhost(url)
 
+type Header = (name: string) => string | undefined
+
+/** The fields that only a request of Node.js has, and the URL. */
+type RawRequest = IncomingRequest & { url?: string; httpVersion?: string; socket?: { encrypted?: boolean } }
+
+const PROXY_TEXT =
+  "the app is behind a proxy, and some requests look like those to http://localhost. From now on, they get a Secure session cookie, too. Set NODE_ENV=production, or give the app's address as cookie: { url }"
+
 /**
- * True if a request came over plain HTTP to localhost, and shows no sign of a proxy. Next.js adds a proxy's headers by
- * itself, so they count only if they name another host, protocol or client.
- * @param secureName a browser that already has the `Secure` cookie of this name keeps it
+ * Decides which requests of an app get the plain cookie. A proxy may hide itself on some routes and not on others, so
+ * its first sign ends plain cookies for all requests.
  */
-export const needsLocalCookie = (request: IncomingRequest, secureName: string): boolean => {
-  const { headers, url = '', socket } = request as IncomingRequest & { url?: string; socket?: { encrypted?: boolean } }
-  const header = (name: string) => headerOf(headers, name)
-  if (headerOf(headers, 'cookie', '; ')?.includes(secureName)) return false
-  // Only Node.js shows this header of HTTP/2. `Headers` would refuse its name.
-  const host = header('host') ?? (headers as { readonly ':authority'?: string })[':authority']
-  const isLocalHost = isLocalUrl(host === undefined ? url : `http://${host}`)
-  const isEncrypted = socket?.encrypted || url.startsWith('https:')
-  return isLocalHost && !isEncrypted && !showsProxy(header)
+export class LocalRequests {
+  #hasSeenProxy = false
+  #hasSeenLocalRequest = false
+
+  /** @param secureName a browser that already has the `Secure` cookie of this name keeps it */
+  needsLocalCookie(request: RawRequest, secureName: string): boolean {
+    const header: Header = (name) => headerOf(request.headers, name)
+    const isToLocalhost = isPlainToLocalhost(request, header)
+    const isForwarded = hasProxyHeaders(header)
+    const looksLocal = isToLocalhost && !isForwarded
+    this.#hasSeenLocalRequest ||= looksLocal
+    this.#hasSeenProxy ||= looksLocal ? hasHiddenProxy(request, header) : isForwarded && !isFromNetwork(header)
+    if (this.#hasSeenProxy && this.#hasSeenLocalRequest) warnOnce('SOJOURN_HIDDEN_PROXY', PROXY_TEXT)
+    return looksLocal && !this.#hasSeenProxy && !headerOf(request.headers, 'cookie', '; ')?.includes(secureName)
+  }
 }
 
-/** Returns true if a request's headers show a proxy, or a client, protocol or host that is not the local one. */
-const showsProxy = (header: (name: string) => string | undefined): boolean =>
+const isPlainToLocalhost = ({ headers, url = '', socket }: RawRequest, header: Header): boolean => {
+  // Only Node.js shows this header of HTTP/2. `Headers` would refuse its name.
+  const host = header('host') ?? (headers as { readonly ':authority'?: string })[':authority']
+  return isLocalUrl(host === undefined ? url : `http://${host}`) && !socket?.encrypted && !url.startsWith('https:')
+}
+
+/** Next.js adds a proxy's headers by itself, so they count only if they name another host, protocol or client. */
+const hasProxyHeaders = (header: Header): boolean =>
   (header('forwarded') ?? header('via')) !== undefined ||
   !LOOPBACK_ADDRESS.test(header('x-real-ip') ?? '::1') ||
   !LOOPBACK_ADDRESS.test(header('x-forwarded-for') ?? '::1') ||
   (header('x-forwarded-proto') ?? 'http') !== 'http' ||
   !isLocalUrl(`http://${header('x-forwarded-host') ?? 'localhost'}`)
 
-/** Warns if one of the app's own pages shows that a proxy has hidden the app's address. */
-export const warnOfHiddenProxy = ({ headers }: IncomingRequest): void => {
-  const page = headerOf(headers, 'sec-fetch-site') === 'same-origin' && headerOf(headers, 'referer')
-  if (page && !isLocalUrl(page))
-    warnOnce(
-      'SOJOURN_HIDDEN_PROXY',
-      "the session cookie lacks Secure, because a proxy makes requests look like those to http://localhost. Set NODE_ENV=production, or give the app's address as cookie: { url }",
-    )
-}
+/** Returns true for the headers that Next.js adds when another device, such as a phone, calls it over plain HTTP. */
+const isFromNetwork = (header: Header): boolean =>
+  header('x-forwarded-proto') === 'http' && header('x-forwarded-host') === (header('host') ?? '')
+
+/**
+ * Recognizes a proxy that adds no header. No browser speaks HTTP/1.0, but nginx does by default. And a request from one
+ * of the app's own pages may name that page's real address.
+ */
+const hasHiddenProxy = ({ httpVersion }: RawRequest, header: Header): boolean =>
+  httpVersion === '1.0' ||
+  (header('sec-fetch-site') === 'same-origin' &&
+    [header('origin'), header('referer')].some((page) => page && page !== 'null' && !isLocalUrl(page)))

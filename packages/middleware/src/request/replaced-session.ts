@@ -61,6 +61,8 @@ export class ReplacedSession {
   readonly #fields: Map<string, unknown>
   /** Copies of the objects that the app has read since the replacement, to detect changes inside them. */
   readonly #snapshots = new Map<string, Data>()
+  /** The fields that the app has read before the successor had them, with their values. */
+  readonly #readValues = new Map<string, unknown>()
 
   constructor(object: Fields, successor: Fields, next: NextSession) {
     this.#oldSession = object
@@ -110,8 +112,14 @@ export class ReplacedSession {
   /** Returns a field. The app may change an object in place, so a copy is kept to compare it with. */
   #get(key: string): unknown {
     const value = this.#fields.get(key)
+    if (!this.#readValues.has(key) && !this.#successorFields.has(key)) this.#readValues.set(key, value)
     if (typeof value === 'object' && !this.#snapshots.has(key)) this.#snapshots.set(key, this.#snapshotField(key))
     return value
+  }
+
+  /** Returns true if the app has copied this field from the old object to the successor. */
+  isCopied(key: string): boolean {
+    return this.#readValues.has(key) && this.#successorFields.get(key) === this.#readValues.get(key)
   }
 
   #snapshotField(key: string): Data {

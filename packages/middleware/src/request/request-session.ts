@@ -61,7 +61,23 @@ export interface RequestSessionOptions extends SentCookies {
   readonly send: SendCookies | undefined
   /** The request's lock, with the option `lock`. */
   readonly lock: RequestLock | undefined
+  /** The plain cookie for localhost, if this request does not use it. A logout still ends its session. */
+  readonly unusedCookie: MiddlewareSettings['cookie'] | undefined
 }
+
+/** The lifetime of the session that `regenerate` has ended. */
+interface PreviousLifetime {
+  readonly idleTimeoutMs: number | undefined
+  readonly endsWithBrowser: boolean
+  /** Returns true once the new session has all fields of that one. */
+  readonly isDataKept: () => boolean
+}
+
+/** Describes the logout of a session that a request knows only by a cookie. The state `away` allows that. */
+const logoutOf = ({ id }: { readonly id: string }): SessionToEnd => ({
+  state: { name: 'away', find: () => ({ id }) },
+  reason: 'logout',
+})
 
 export class RequestSession implements SessionOwner, SaverContext {
   readonly sessions: OpenSessions
@@ -80,6 +96,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   #replacedSessions: readonly ReplacedSession[] | undefined
   /** True after `regenerate`, which apps call to log in. */
   #isRegenerated = false
+  #previousLifetime: PreviousLifetime | undefined
   /** The id that the session had before `destroy`. */
   #endedId: string | undefined
   /** The last result of {@link lastingId}, and whether that call was the one that reserved it. */
@@ -120,7 +137,7 @@ export class RequestSession implements SessionOwner, SaverContext {
    * Gives the app a session object with only the listed fields of the previous one. Without `expose`, the app could not
    * get a new object, so the previous one is emptied and reused.
    */
-  #replaceSessionObject(keep: readonly string[]): void {
+  #replaceSessionObject(keep: readonly string[]): ReplacedSession | undefined {
     const { Session, expose } = this.#options
     const previous = this.#session
     const keptFields = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
@@ -128,7 +145,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const isChangeable = Object.isExtensible(previous)
     this.#session = createAppSession(Session, this, keptFields, expose || !isChangeable ? undefined : previous)
     expose?.(this.#session)
-    if (!expose || !isChangeable) return
+    if (!expose || !isChangeable) return undefined
     const saver = this.#saver
     const user = saver.userIn(saver.base.data)
     const replaced = new ReplacedSession(previous, this.#session, {
@@ -137,6 +154,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       onDropped: () => reportDrop('ended', this.settings.onDropped),
     })
     this.#replacedSessions = [...(this.#replacedSessions ?? []), replaced].slice(-MAX_REPLACED)
+    return replaced
   }
 
   /** Gives the same session a new object with these fields. The previous object stays as it is. */
@@ -147,6 +165,18 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Takes over the changes that the app has made to session objects from before a `regenerate`. */
   #forwardReplacedChanges(): void {
     if (this.#replacedSessions) for (const replaced of this.#replacedSessions) replaced.forwardChanges()
+    this.#inheritLifetime()
+  }
+
+  /**
+   * Gives a regenerated session the lifetime of the previous one if it has got all of its data, as with Passport's
+   * `keepSessionInfo`. In express-session, the lifetime is one of the fields. The app's own choice comes first.
+   */
+  #inheritLifetime(): void {
+    const previous = this.#previousLifetime
+    if (previous === undefined || this.#saver.idleTimeout !== undefined || !previous.isDataKept()) return
+    this.#saver.idleTimeout = previous.idleTimeoutMs
+    this.#browserCookies.chooseEnd(previous.endsWithBrowser)
   }
 
   get session(): AppSession {
@@ -325,7 +355,13 @@ export class RequestSession implements SessionOwner, SaverContext {
       : (this.id ?? this.#endedId ?? previousSaver.ids.idFor(previousSaver.base.data))
     this.#forwardReplacedChanges()
     this.#isRegenerated = isRegenerated
-    this.#replaceSessionObject(keep ?? [])
+    const fields = Object.keys(this.#session)
+    const replaced = this.#replaceSessionObject(keep ?? [])
+    this.#previousLifetime = keep && {
+      idleTimeoutMs: previousSaver.live && this.idleTimeoutMs,
+      endsWithBrowser: this.endsWithBrowser,
+      isDataKept: () => fields.length > 0 && fields.every((key) => keep.includes(key) || replaced?.isCopied(key)),
+    }
     this.#saver = new Saver(this, ENDED)
     if (isRegenerated) this.#saver.idleTimeout = previousSaver.idleTimeout
     this.#browserCookies.onLogout(isRegenerated)
@@ -352,8 +388,11 @@ export class RequestSession implements SessionOwner, SaverContext {
     const discarded = isRegenerated && foundAt >= 0 ? values.slice(0, foundAt) : values
     // An empty id stands for a cookie that could not be verified.
     const others = discarded.filter(({ id }) => id !== '' && id !== this.found?.id)
-    // The state `away` makes the queue end a session that the request knows only by its id.
-    return others.map(({ id }) => ({ state: { name: 'away', find: () => ({ id }) }, reason: 'logout' }))
+    return [...others.map(logoutOf), ...this.#unusedCookies()]
+  }
+
+  #unusedCookies(): SessionToEnd[] {
+    return this.#options.unusedCookie?.readAll(this.request).map(logoutOf) ?? []
   }
 
   /** Writes the changes, or only renews the session if there are none. @param isLate true after the headers */
@@ -370,7 +409,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     return this.queue.write(() => {
       // Compare again when this save's turn comes, because the saves before it may have stored the same data.
       const isStored = !id && (isLate || !isIdle) && hasSameData(next.data, saver.base.data)
-      return isStored ? renew() : this.#writeUnderLock(saver, next.data, () => saver.write(next, id, isLate))
+      if (isStored) return renew()
+      const isLogout = this.#options.unusedCookie && saver.loginChangeTo(next.data) === 'logout'
+      const written = this.#writeUnderLock(saver, next.data, () => saver.write(next, id, isLate))
+      return isLogout ? andThen(written, () => this.queue.endAll(this.#unusedCookies())) : written
     })
   }
 

@@ -26,8 +26,20 @@ import {
 } from '@sojourn/core/internal'
 import { withStatus } from '../responses/error-status.js'
 
-/** Returns the user's id, or undefined, null, false or '' if nobody is logged in. */
-export type SubjectOf = (session: AnyData) => string | number | false | null | undefined
+/** Returns the user's id or an object that has it as `id`, or undefined, null, false or '' if nobody is logged in. */
+export type SubjectOf = (
+  session: AnyData,
+) => string | number | { readonly id: string | number } | false | null | undefined
+
+/**
+ * Returns the `id` of a user object, such as the `{ id, username }` that Passport's example stores, or the `_id` of a
+ * MongoDB document. Returns any other value as it is.
+ */
+export const userIdOf = (user: unknown): unknown => {
+  if (typeof user !== 'object' || user === null) return user
+  const { id, _id } = user as { readonly id?: unknown; readonly _id?: unknown }
+  return [id, _id].find((value) => (typeof value === 'string' && value !== '') || typeof value === 'number') ?? user
+}
 
 /** Warns if `subject` misses a login of Passport, whose variants store the user in different places. */
 const warnOfMissedLogin = ({ passport }: Data): undefined => {
@@ -38,13 +50,13 @@ const warnOfMissedLogin = ({ passport }: Data): undefined => {
     )
 }
 
-/** Returns the user in the data. @throws INVALID_OPTION if the function returns neither a string nor a number */
+/** Returns the user in the data. @throws INVALID_OPTION if the function returns something that names no user */
 export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string | undefined => {
-  const subject: unknown = subjectOf?.(data)
+  const subject = userIdOf(subjectOf?.(data))
   if (subject === undefined || subject === null || subject === false || subject === '')
     return subjectOf && warnOfMissedLogin(data)
   if (typeof subject === 'string' || typeof subject === 'number') return String(subject)
-  const message = `subject: the function returned ${formatValue(subject)}; return the id of the user, as a string or a number`
+  const message = `subject: the function returned ${formatValue(subject)}; return the id of the user, as a string or a number, or an object with such an \`id\``
   throw withStatus(new SojournError('INVALID_OPTION', message, { option: 'subject' }), 500)
 }
 

@@ -1,7 +1,7 @@
 /** Correcting a stored login beside processes of an earlier version. */
 import { type AnyData, type Session, SojournError } from '@sojourn/core/internal'
 import { expect, it, vi } from 'vitest'
-import { boundToUser } from '../../src/saving/subject.js'
+import { boundToUser, subjectIn } from '../../src/saving/subject.js'
 
 it('[WEB-30] after an earlier version has refused to bind a `sid`, requests try again only after a minute', async () => {
   let now = 0
@@ -14,4 +14,10 @@ it('[WEB-30] after an earlier version has refused to bind a `sid`, requests try 
     attempts.push(sessions.elevate.mock.calls.length)
   }
   expect(attempts).toEqual([1, 1, 2])
+})
+
+it('[EXPR-21] the user of an object is its id, and an object without one is refused', () => {
+  const userOf = (user: AnyData) => subjectIn({ user }, (data) => data.user)
+  expect([{ id: 0, username: 'ada' }, { _id: 'b' }, { id: 'a', _id: 'b' }].map(userOf)).toEqual(['0', 'b', 'a'])
+  expect(() => userOf({ username: 'ada' })).toThrow('an object with such an `id`')
 })

@@ -1,0 +1,221 @@
+/**
+ * Implements `syncWith`, which keeps an app's previous store current while old and new instances run together (ADR 105).
+ *
+ * It stands between `SojournStore` and the region, so the saver logs users in and out as it always does. A write goes to
+ * the previous store's *entry* first, and then to Sojourn's *copy*, whole. A read asks both in the opposite order, and
+ * brings the one that is behind up to date. So a write that is cut off in the middle is completed by the next read.
+ */
+import {
+  andThen,
+  type Clock,
+  type CreateOptions,
+  type Data,
+  type EndOptions,
+  isSojournError,
+  type ReplaceOptions,
+  type Session,
+  sameInOrder,
+  sessionNotFound,
+  warnOnce,
+} from '@sojourn/core/internal'
+import {
+  checksumOf,
+  createCopy,
+  formerSessionOf,
+  getPresentedSession,
+  idleTimeoutOf,
+  isAttached,
+  isEntryAhead,
+  isUnstorable,
+  keptWithEntry,
+  type LoginOptions,
+  loginIn,
+  markOf,
+  overwriteCopy,
+  type ResilientSessions,
+  reasonOf,
+  type SessionsSource,
+  versionOfEntry,
+  withMark,
+} from '@sojourn/middleware'
+import { PreviousStore, type SyncedStore } from './previous-store.js'
+
+/** The events that one process has seen since it started, with `syncWith`. */
+export interface SyncCounts {
+  /** Sessions that only the previous store had. */
+  adopted: number
+  /** Sessions that an old instance had changed. */
+  changed: number
+  /** Sessions that were gone from the previous store, as after a logout at an old instance. */
+  removed: number
+  /** Failed calls of the previous store, and sessions that Sojourn could not store. */
+  failed: number
+}
+
+/** The part of a source that a store uses. */
+export type StoreSource = Pick<SessionsSource, 'get' | 'store'>
+
+type SyncSettings = LoginOptions & { readonly clock: Clock; readonly adoptTimeout: number }
+
+/** How often a read starts, if other requests keep changing its session. The last attempt overwrites the copy anyway. */
+const MAX_READ_ATTEMPTS = 4
+
+export class StoreSync implements StoreSource {
+  readonly counts: SyncCounts = { adopted: 0, changed: 0, removed: 0, failed: 0 }
+  readonly previous: PreviousStore
+  readonly #source: StoreSource
+  readonly #settings: SyncSettings
+  /** The region or client, with the calls that must reach both stores replaced. */
+  readonly #syncedSessions: ResilientSessions
+
+  constructor(source: StoreSource, store: SyncedStore, settings: SyncSettings) {
+    this.#source = source
+    this.#settings = settings
+    this.previous = new PreviousStore(store, settings.clock, settings.adoptTimeout, () => this.counts.failed++)
+    const calls = {
+      get: (id: string) => this.#read(id),
+      create: this.#create.bind(this),
+      replace: this.#replace.bind(this),
+      end: this.#end.bind(this),
+      // These synchronous variants would bypass the previous store.
+      getNow: undefined,
+      replaceNow: undefined,
+    }
+    this.#syncedSessions = new Proxy({} as ResilientSessions, {
+      get: (_, name) => {
+        if (Object.hasOwn(calls, name)) return Reflect.get(calls, name)
+        const member = Reflect.get(this.#sessions, name)
+        return typeof member === 'function' ? member.bind(this.#sessions) : member
+      },
+    })
+  }
+
+  readonly get = () => andThen(this.#source.get(), () => this.#syncedSessions)
+
+  get store(): ResilientSessions | undefined {
+    return this.#source.store && this.#syncedSessions
+  }
+
+  get #sessions(): ResilientSessions {
+    return this.#source.store!
+  }
+
+  /** Returns the session, once both stores agree about it. */
+  async #read(id: string, attempt = 1): Promise<Session | undefined> {
+    const isLastAttempt = attempt === MAX_READ_ATTEMPTS
+    const found = await getPresentedSession(this.#sessions, id)
+    const entry = await this.previous.get(id)
+    try {
+      const copy = found ?? (entry && (await this.#adopt(id, entry)))
+      return copy && (await this.#reconcile(copy, entry, isLastAttempt))
+    } catch (error) {
+      if (isUnstorable(error)) return this.#skip(error)
+      if (isLastAttempt || !isOvertaken(error)) throw error
+      return this.#read(id, attempt + 1)
+    }
+  }
+
+  /** Copies an entry that has no live copy. If its session has ended in Sojourn, the entry is deleted instead. */
+  async #adopt(id: string, entry: Data): Promise<Session | undefined> {
+    const options = { id, idleTimeout: this.#idleTimeoutOf(id, entry), ...loginIn(entry, this.#settings) }
+    try {
+      const copy = await createCopy(this.#sessions, this.#marked(entry), options)
+      this.counts.adopted++
+      return copy
+    } catch (error) {
+      if (!isSojournError(error, 'SESSION_EXISTS') || error.state === 'live') throw error
+      await this.previous.destroy(id)
+      return undefined
+    }
+  }
+
+  /** Brings the store that is behind up to date. Returns undefined if the session has ended. */
+  async #reconcile(copy: Session, entry: Data | undefined, isForced: boolean): Promise<Session | undefined> {
+    const { id, data } = copy
+    const mark = markOf(data)
+    const version = entry && versionOfEntry(entry)
+    if (!entry && isAttached(mark)) {
+      if (await this.#sessions.end(id, { reason: 'logout' })) this.counts.removed++
+      return undefined
+    }
+    if (version && isEntryAhead(mark, version)) {
+      const idleTimeout = this.#idleTimeoutOf(id, entry)
+      const followed = await overwriteCopy(this.#sessions, isForced ? { id } : copy, this.#marked(entry), idleTimeout)
+      if (version.tag === undefined) this.counts.changed++
+      return followed
+    }
+    const checksum = checksumOf(data)
+    if (isAttached(mark) && checksum === version?.checksum && checksum === mark.sojournChecksum) return copy
+    // An instance without `syncWith`, or a call of the session API, has used only the copy.
+    if (checksum === version?.checksum) await this.previous.touch(id, data)
+    else await this.previous.set(id, data, 'repair')
+    return this.#attach(id, data)
+  }
+
+  /** Counts a session that Sojourn cannot store. Its request goes on without it. */
+  #skip(error: unknown): undefined {
+    this.counts.failed++
+    warnOnce(
+      'SOJOURN_NOT_ADOPTED',
+      `a session of syncWith could not be taken over (${reasonOf(error)}), and its request went on without it. \`failed\` counts these`,
+    )
+  }
+
+  /**
+   * Stores a new session. No request knows its id yet, so the copy comes first, and a session that Sojourn refuses
+   * leaves no entry. The copy is attached only once the entry is there, or `sojourn import` could end it.
+   */
+  async #create(data: Data, options: CreateOptions): Promise<Session> {
+    const detached = withMark(data)
+    const { id } = await this.#sessions.create(detached, keptWithEntry(options, detached))
+    await this.previous.set(id, data, 'save')
+    return this.#attach(id, data)
+  }
+
+  /** Records that the entry has this data. It changes only the mark, and so undoes no concurrent write. */
+  #attach(id: string, data: Data): Promise<Session> {
+    return this.#sessions.update(id, { cookie: markOf(this.#marked(data)) }, { touch: false, write: 'local' })
+  }
+
+  /** Saves a session whole, as old instances do. It reads first, so that the save cannot undo a logout. */
+  async #replace(id: string, data: Data, { base, idleTimeout }: ReplaceOptions): Promise<Session> {
+    const current = await this.#read(id)
+    if (current === undefined) throw sessionNotFound()
+    // A save without changes, as with `resave`, only renews the session, unless the store renews only by saves.
+    if (this.previous.canTouch && sameInOrder(data, base)) {
+      await this.previous.touch(id, current.data)
+      return (await this.#sessions.touch(id, { idleTimeout })) ?? current
+    }
+    await this.previous.set(id, data, 'save')
+    try {
+      return await this.#sessions.replace(id, this.#marked(data), { idleTimeout })
+    } catch (error) {
+      if (isSojournError(error, 'SESSION_NOT_FOUND')) await this.previous.destroy(id)
+      else if (isUnstorable(error)) await this.previous.set(id, current.data, 'repair')
+      throw error
+    }
+  }
+
+  /** Ends a session. The read gives it a copy, because Sojourn records the end only of a session that it has. */
+  async #end(id: string, options: EndOptions): Promise<boolean> {
+    await this.#read(id)
+    // A login has copied this session. A concurrent read would take the missing entry for a logout, which undoes a step-up.
+    if (options.reason === 'rotated') return this.#sessions.end(id, options).finally(() => this.previous.destroy(id))
+    await this.previous.destroy(id)
+    return this.#sessions.end(id, options)
+  }
+
+  #marked(data: Data): Data {
+    return withMark(data, Math.floor(this.#settings.clock.now()))
+  }
+
+  /** Returns the idle timeout that an entry's cookie asks for. A fixed end that has passed gives the shortest one. */
+  #idleTimeoutOf(id: string, entry: Data): number | undefined {
+    const idleTimeoutMs = idleTimeoutOf(formerSessionOf(id, entry), this.#settings.clock.now())
+    return idleTimeoutMs === undefined ? undefined : Math.max(1, Math.ceil(idleTimeoutMs))
+  }
+}
+
+/** Returns true if another request has created, changed or ended the copy since it was read. */
+const isOvertaken = (error: unknown): boolean =>
+  isSojournError(error) && ['SESSION_EXISTS', 'SESSION_CHANGED', 'SESSION_NOT_FOUND'].includes(error.code)

@@ -1,0 +1,108 @@
+/**
+ * Decides which of two stores is right about a session, while an app moves with `syncWith` (ADR 105). The previous
+ * store has an *entry*, and Sojourn has a *copy*. Old instances change only the entry, instances with `syncWith` change
+ * both, and instances without it change only the copy.
+ *
+ * So a copy has a *mark*: the checksum of the entry that it last agreed with. An entry that Sojourn has written has a
+ * *tag*, which the next save of an old instance removes. Both are attributes of express-session's `cookie` object,
+ * which is the one part of a session that does not belong to the app.
+ */
+import { createHash } from 'node:crypto'
+import { types } from 'node:util'
+import { type Data, isPlainObject } from '@sojourn/core/internal'
+
+export interface SyncMark {
+  /** The checksum of the entry that the copy last agreed with. */
+  readonly sojournChecksum?: string
+  /**
+   * The time of that agreement, in ms since the epoch. An instance without `syncWith` removes it, because it does not
+   * renew the entry. The copy is then *detached*, and a missing entry no longer means a logout.
+   */
+  readonly sojournSyncedAt?: number
+}
+
+/** The cause of Sojourn's write of an entry: a request's save, or the repair of an entry that was behind its copy. */
+export type EntryTag = 'save' | 'repair'
+
+export interface EntryVersion {
+  readonly checksum: string
+  /** Undefined if an old instance has written the entry. */
+  readonly tag: EntryTag | undefined
+}
+
+type WithCookie = { readonly cookie?: unknown }
+
+const cookieIn = ({ cookie }: WithCookie): Data => (isPlainObject(cookie) ? (cookie as Data) : {})
+
+/** Returns the mark of a copy. It is empty if the session has never had an entry. */
+export const markOf = (data: WithCookie): SyncMark => {
+  const { sojournChecksum, sojournSyncedAt } = cookieIn(data)
+  if (typeof sojournChecksum !== 'string') return {}
+  return typeof sojournSyncedAt === 'number' ? { sojournChecksum, sojournSyncedAt } : { sojournChecksum }
+}
+
+/** Returns true if the session ends with its entry. */
+export const isAttached = (mark: SyncMark): boolean => mark.sojournSyncedAt !== undefined
+
+/** The merge patch that detaches a copy. */
+export const DETACH_PATCH = { cookie: { sojournSyncedAt: null } }
+
+/** Returns the attributes of a session's cookie, without a mark or a tag. */
+export const bareCookieOf = (data: WithCookie): Data => {
+  const { sojournChecksum: _checksum, sojournSyncedAt: _syncedAt, sojournTag: _tag, ...cookie } = cookieIn(data)
+  return cookie
+}
+
+/** Marks data as equal to its entry. @param syncedAt undefined for a detached copy */
+export const withMark = (data: Data, syncedAt?: number): Data => ({
+  ...data,
+  cookie: {
+    originalMaxAge: null,
+    ...bareCookieOf(data),
+    sojournChecksum: checksumOf(data),
+    ...(syncedAt !== undefined && { sojournSyncedAt: syncedAt }),
+  },
+})
+
+/** Returns true for a session of express-session, whose `cookie` always has a path. Only such a one is ever synced. */
+export const isSyncable = (data: WithCookie): boolean => 'path' in cookieIn(data)
+
+/** Sorts keys, because a `jsonb` column does not keep their order, and writes bytes as an app's `Buffer` would be. */
+const toCanonical = (_key: string, value: unknown): unknown => {
+  const json = types.isUint8Array(value) ? Buffer.from(value).toJSON() : value
+  return isPlainObject(json) ? Object.fromEntries(Object.entries(json).sort(([a], [b]) => (a < b ? -1 : 1))) : json
+}
+
+/** The length of a checksum in Base64, which is 96 bits. */
+const CHECKSUM_CHARS = 16
+
+/** Returns a checksum of the app's fields and the cookie's lifetime. No renewal changes it, and no trip through JSON. */
+export const checksumOf = (data: Data): string => {
+  // session-file-store and connect-mongo add the time of their last renewal to the session.
+  const { cookie: _cookie, __lastAccess: _lastAccess, ...fields } = data as Record<string, unknown>
+  if (types.isDate(fields.lastModified)) delete fields.lastModified
+  const { originalMaxAge, expires } = cookieIn(data)
+  const lifetime = typeof originalMaxAge === 'number' ? originalMaxAge : expires || null
+  const text = JSON.stringify([fields, lifetime], toCanonical)
+  return createHash('sha256').update(text).digest('base64url').slice(0, CHECKSUM_CHARS)
+}
+
+/** Returns the cookie attribute that tags an entry. It names the data, so it is void once another writer changes that. */
+export const tagFor = (data: Data, tag: EntryTag) => ({ sojournTag: `${tag} ${checksumOf(data)}` })
+
+/** Returns true if an app with `syncWith` has written this entry. */
+export const hasTag = (entry: Data): boolean => 'sojournTag' in cookieIn(entry)
+
+export const versionOfEntry = (entry: Data): EntryVersion => {
+  const checksum = checksumOf(entry)
+  const { sojournTag } = cookieIn(entry)
+  return { checksum, tag: (['save', 'repair'] as const).find((tag) => sojournTag === `${tag} ${checksum}`) }
+}
+
+/** Returns true if an entry has a change that its copy lacks. Read the copy first, because it is written last. */
+export const isEntryAhead = (mark: SyncMark, { checksum, tag }: EntryVersion): boolean => {
+  if (checksum === mark.sojournChecksum) return false
+  // A save that has reached only the entry is still running, has failed, or has overlapped another. It must not undo
+  // the later writes of an instance without `syncWith`. A repair never has anything new.
+  return tag === undefined || (tag === 'save' && isAttached(mark))
+}

@@ -1,0 +1,53 @@
+/**
+ * The cookie that carries the position of a browser's last write, where other middleware owns the session cookie (ADR
+ * 107). Its value starts with a part of the session's handle, so that it says nothing about any other session. It opens
+ * nothing, and so is not signed.
+ */
+import { headerOf, isPositionToken, type RequestHeaders, sessionKey } from '@sojourn/core/internal'
+import { findCookieValues, formatSetCookie } from '@sojourn/identity'
+
+/** Takes the place of a position after a logout, because express-session leaves its own cookie in the browser. */
+export const LOGGED_OUT = 'ended'
+
+const HANDLE_CHARS = 12
+/** The number of cookies with the name that are read. Apps on other paths or a parent domain may each set one. */
+const MAX_COOKIES = 16
+
+/** The attributes of express-session's cookie, which the follow cookie shares. */
+export interface FollowCookieScope {
+  readonly domain?: string | undefined
+  readonly path?: string | undefined
+  readonly sameSite?: unknown
+  readonly secure?: unknown
+  readonly partitioned?: unknown
+  readonly originalMaxAge?: unknown
+}
+
+const prefixFor = (id: string): string => `${sessionKey(id).slice(0, HANDLE_CHARS)}.`
+
+/** Returns the position or {@link LOGGED_OUT} that a request carries for this session. Anything else is ignored. */
+export const readFollowCookie = (headers: RequestHeaders, name: string, id: string): string | undefined => {
+  const prefix = prefixFor(id)
+  const values = findCookieValues(headerOf(headers, 'cookie', '; ') ?? '', name, MAX_COOKIES)
+  const position = values?.find((value) => value.startsWith(prefix))?.slice(prefix.length) ?? ''
+  const isValid = isPositionToken(position) && Number.isSafeInteger(Number.parseInt(position.split('.')[1]!, 36))
+  return isValid || position === LOGGED_OUT ? position : undefined
+}
+
+/** Returns the `Set-Cookie` header with a session's position. */
+export const formatFollowCookie = (
+  name: string,
+  { id, position }: { readonly id: string; readonly position: string },
+  { domain, path, sameSite, secure, partitioned, originalMaxAge }: FollowCookieScope,
+  now: number,
+): string => {
+  const attributes = {
+    domain: domain || undefined,
+    path: path || '/',
+    sameSite: String(sameSite).toLowerCase() === 'none' ? ('none' as const) : ('lax' as const),
+    partitioned: Boolean(partitioned),
+    isSecure: Boolean(secure),
+  }
+  const livesForMs = typeof originalMaxAge === 'number' && originalMaxAge > 0 ? originalMaxAge : undefined
+  return formatSetCookie(name, prefixFor(id) + position, attributes, livesForMs, now)
+}
