@@ -20,7 +20,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   region: ['core', 'wire', 'net', 'store', 'engines', 'events', 'client', 'replica', 'gateway'],
   protocols: ['core', 'wire', 'net', 'region'],
   server: ['protocols', 'console', 'core', 'wire', 'net', 'store', 'events', 'replica', 'region', 'identity'],
-  cli: ['core', 'wire', 'net', 'store', 'events', 'client', 'middleware', 'region', 'server'],
+  cli: ['core', 'wire', 'net', 'store', 'engines', 'events', 'client', 'middleware', 'region', 'server'],
   automerge: ['core'],
   console: ['net'],
   identity: ['core'],

@@ -10,6 +10,7 @@ import {
   usageError,
   valueFlag,
 } from '../flags/flags.js'
+import { SyncFinish } from '../import/finish-sync.js'
 import { importSessions } from '../import/import-sessions.js'
 import { openJsonLines } from '../import/json-lines.js'
 import { openMongo } from '../import/mongodb.js'
@@ -17,6 +18,7 @@ import { openPostgres } from '../import/postgres.js'
 import { openRedis } from '../import/redis.js'
 import type { ImportSource } from '../import/source.js'
 import { openTarget, readAppLimits, TARGET_FLAGS } from '../import/target.js'
+import { isStream } from '../terminal/counted.js'
 import { argumentOrStdin } from '../terminal/standard-input.js'
 import { command, type Invocation } from './command.js'
 
@@ -36,6 +38,17 @@ const FLAGS = {
   idleTimeout: durationFlag({
     about: 'The idle timeout for sessions that have no expiry. Default: session.idleTimeout',
   }),
+  finish: switchFlag(
+    'Finish a move with syncWith: also take over the changes of old instances, and end the sessions that are gone from the source',
+  ),
+  maxRemoved: valueFlag(
+    { about: 'With --finish: the most sessions that it may end. Default: half of those that came from the source' },
+    '<count>',
+    (text, name) => {
+      if (/^\d{1,15}$/.test(text)) return Number(text)
+      throw invalidFlagError(name, text, 'a number of sessions, such as 500')
+    },
+  ),
   dryRun: switchFlag('Read, check and count the sessions without writing anything'),
   ...JSON_FLAG,
   ...QUIET_FLAG,
@@ -44,7 +57,7 @@ const FLAGS = {
 const HELP_FOOTER = `
 With --subject and --location, set SOJOURN_SUBJECT_KEY to the app's subjectKey.
 Sessions keep their ids, data and remaining lifetimes, so existing cookies stay valid.
-The import is safe to rerun: it does not overwrite sessions that are already in Sojourn, or revive those that ended there.
+The import is safe to rerun: it never revives sessions that ended in Sojourn, and changes existing ones only with --finish.
 Exits with 1 if any session cannot be imported.`
 
 const MAX_ADDRESS_CHARS = 4_096
@@ -63,12 +76,44 @@ const readAddress = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, 
   throw usageError('address', 'the address is not a URL for this type of database. `--help` shows an example')
 }
 
+/** Runs `--finish`. Even its dry run opens the target, to compare the two. */
+const runFinish = async (
+  { flags, env, out }: Invocation<typeof FLAGS>,
+  openSource: () => Promise<ImportSource>,
+  exportedAt: number | undefined,
+): Promise<number> => {
+  const { subject, idleTimeout, maxRemoved, dryRun, location } = flags
+  if (location !== undefined && !(await (await import('@sojourn/region')).regionAt(location)))
+    throw usageError('location', '--finish needs the location of the app that has syncWith, and this one has no region')
+  const target = await openTarget({ flags, env })
+  try {
+    const limits = await readAppLimits(location)
+    const options = {
+      subject,
+      idleTimeout,
+      limits,
+      maxRemoved,
+      exportedAt,
+      isDryRun: Boolean(dryRun),
+      clock: systemClock,
+    }
+    return await new SyncFinish(openSource, target.sessions, options, out).run()
+  } finally {
+    await target.close()
+  }
+}
+
 /** Imports from a source into the target that the flags name, and closes both. */
 const runImport = async (
-  { flags, env, out }: Invocation<typeof FLAGS>,
-  pendingSource: Promise<ImportSource>,
+  invocation: Invocation<typeof FLAGS>,
+  openSource: () => Promise<ImportSource>,
+  exportedAt?: number,
 ): Promise<number> => {
-  const source = await pendingSource
+  const { flags, env, out } = invocation
+  if (flags.finish) return runFinish(invocation, openSource, exportedAt)
+  if ((flags.maxRemoved ?? exportedAt) !== undefined)
+    throw usageError('finish', '--max-removed and --exported-at have an effect only with --finish')
+  const source = await openSource()
   try {
     const target = flags.dryRun ? undefined : await openTarget({ flags, env })
     try {
@@ -96,8 +141,10 @@ const redis = command({
     does: 'Copy all sessions from Redis to the server, leaving Redis unchanged',
   },
   helpFooter: HELP_FOOTER,
-  run: async (invocation) =>
-    runImport(invocation, openRedis(await readAddress(invocation, /^rediss?:\/\//), invocation.flags.prefix)),
+  run: async (invocation) => {
+    const address = await readAddress(invocation, /^rediss?:\/\//)
+    return runImport(invocation, () => openRedis(address, invocation.flags.prefix))
+  },
 })
 
 const postgres = command({
@@ -110,8 +157,10 @@ const postgres = command({
     does: 'Report how many sessions can be imported, and why the rest cannot',
   },
   helpFooter: HELP_FOOTER,
-  run: async (invocation) =>
-    runImport(invocation, openPostgres(await readAddress(invocation, /^postgres(ql)?:\/\//), invocation.flags.table)),
+  run: async (invocation) => {
+    const address = await readAddress(invocation, /^postgres(ql)?:\/\//)
+    return runImport(invocation, () => openPostgres(address, invocation.flags.table))
+  },
 })
 
 const mongodb = command({
@@ -124,11 +173,10 @@ const mongodb = command({
     does: 'Copy all sessions from MongoDB to the data directory of an app',
   },
   helpFooter: HELP_FOOTER,
-  run: async (invocation) =>
-    runImport(
-      invocation,
-      openMongo(await readAddress(invocation, /^mongodb(\+srv)?:\/\//), invocation.flags.collection),
-    ),
+  run: async (invocation) => {
+    const address = await readAddress(invocation, /^mongodb(\+srv)?:\/\//)
+    return runImport(invocation, () => openMongo(address, invocation.flags.collection))
+  },
 })
 
 const jsonl = command({
@@ -137,6 +185,15 @@ const jsonl = command({
   arguments: [{ name: 'file', about: 'The file to read (plain or gzipped), or - for standard input', files: 'file' }],
   flags: {
     prefix: textFlag({ about: "A key prefix to remove from the ids that have it; '' for none", default: 'sess:' }),
+    exportedAt: valueFlag(
+      { about: 'With --finish: the time at which the export began. Sessions that were saved later are left alone' },
+      '<time>',
+      (text, name) => {
+        const time = /^\d{4}-.*(Z|[+-]\d\d:?\d\d)$/.test(text) ? Date.parse(text) : Number.NaN
+        if (time <= systemClock.now()) return time
+        throw invalidFlagError(name, text, 'a past time with its offset, such as 2026-01-31T18:00:00Z')
+      },
+    ),
     ...FLAGS,
   },
   example: {
@@ -149,7 +206,14 @@ ${HELP_FOOTER.trimStart()}`,
   run: (invocation) => {
     const { args, input, flags, out } = invocation
     const ids = { prefix: flags.prefix, notice: (text: string) => out.notice(text) }
-    return runImport(invocation, openJsonLines(args[0]!, input, ids))
+    if (flags.finish && flags.exportedAt === undefined)
+      throw usageError(
+        'exportedAt',
+        '--finish needs --exported-at, or it would end the sessions that began after the export',
+      )
+    if (flags.finish && isStream(args[0]!))
+      throw usageError('file', '--finish reads the sessions twice, so it needs a file')
+    return runImport(invocation, () => openJsonLines(args[0]!, input, ids), flags.exportedAt)
   },
 })
 

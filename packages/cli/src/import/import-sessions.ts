@@ -12,7 +12,9 @@ import {
   type SessionApi,
   SojournError,
   sessionKey,
+  withContext,
 } from '@sojourn/core/internal'
+import { hasTag, isSyncable, isUnstorable, withMark } from '@sojourn/middleware'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
 import { type ImportedSession, normalizeSession } from './imported-session.js'
@@ -44,44 +46,79 @@ const DAY_MS = 86_400_000
  */
 type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'failed'
 
+/** The number of sessions with each outcome, and the first problems. */
+export interface ImportTally<Name extends string> {
+  readonly counts: Record<Name | 'expired' | 'failed', number>
+  readonly problems: string[]
+}
+
+interface PassOptions extends ImportOptions {
+  readonly out: Output
+  /** Says in the progress line what happens to the sessions. */
+  readonly verb: string
+  readonly onFailed?: (entry: ForeignSession) => void
+}
+
+/**
+ * Passes each live session of a source to `handle`, many at a time, and counts the outcomes. An error that concerns only
+ * one session is counted, too.
+ */
+export const tallySessions = async <Name extends string>(
+  { total, sessions }: ImportSource,
+  { counts, problems }: ImportTally<Name>,
+  { subject, clock, out, verb, onFailed }: PassOptions,
+  handle: (session: ImportedSession) => Promise<Name>,
+): Promise<void> => {
+  const outcomeOf = async (entry: ForeignSession) => {
+    try {
+      const session = normalizeSession(entry, subject, clock.now())
+      return session.remainingMs !== undefined && session.remainingMs <= 0 ? 'expired' : await handle(session)
+    } catch (error) {
+      if (!isUnstorable(error)) throw error
+      const { position = typeof entry.id === 'string' ? `session ${sessionKey(entry.id)}` : 'a session' } = entry
+      if (problems.length < MAX_SHOWN_PROBLEMS) problems.push(`${position}: ${messageOf(error)}`)
+      onFailed?.(entry)
+      return 'failed'
+    }
+  }
+  const progress = out.progress()
+  let readCount = 0
+  await forEachConcurrently(sessions, async (entry) => {
+    readCount++
+    progress.report(() => `${readCount}${total === undefined ? '' : ` of about ${total}`} sessions ${verb}`)
+    const outcome: Name | 'expired' | 'failed' = await outcomeOf(entry)
+    counts[outcome]++
+  })
+}
+
 /**
  * Creates each session with its id, data and remaining lifetime, and skips those that the region already has.
  * @param sessions the target; undefined for a dry run
  * @returns the exit code
  */
 export const importSessions = async (
-  { total, sessions: foreignSessions }: ImportSource,
+  source: ImportSource,
   sessions: SessionApi | undefined,
-  { subject, idleTimeout, isLifetimeGuessed, limits, clock }: ImportOptions,
+  options: ImportOptions,
   out: Output,
 ): Promise<number> => {
+  const { idleTimeout, isLifetimeGuessed, limits, clock } = options
   const counts = { imported: 0, shortened: 0, existing: 0, ended: 0, expired: 0, failed: 0 }
   const problems: string[] = []
-  const importOne = async (entry: ForeignSession): Promise<Outcome> => {
-    try {
-      const session = normalizeSession(entry, subject, clock.now())
-      if (session.remainingMs !== undefined && session.remainingMs <= 0) return 'expired'
-      if (sessions === undefined) return checkDryRun(session, limits)
-      const lifetimeMs = session.remainingMs ?? idleTimeout
-      if (isLifetimeGuessed) await checkLifetime(sessions, session.id, lifetimeMs)
-      return await createSession(sessions, session, lifetimeMs && Math.ceil(lifetimeMs))
-    } catch (error) {
-      if (!isSojournError(error) || !PER_SESSION_ERRORS.includes(error.code)) throw error
-      const { position = typeof entry.id === 'string' ? `session ${sessionKey(entry.id)}` : 'a session' } = entry
-      if (problems.length < MAX_SHOWN_PROBLEMS) problems.push(`${position}: ${messageOf(error)}`)
-      return 'failed'
-    }
+  let isSynced = false
+  const importOne = async (session: ImportedSession): Promise<Outcome> => {
+    isSynced ||= hasTag(session.data)
+    // With the mark, an app that starts `syncWith` after this import notices the changes and logouts in between.
+    const data = isSyncable(session.data) ? withMark(session.data, Math.floor(clock.now())) : session.data
+    if (sessions === undefined) return checkDryRun(data, limits)
+    const lifetimeMs = session.remainingMs ?? idleTimeout
+    if (isLifetimeGuessed) await checkLifetime(sessions, session.id, lifetimeMs)
+    const outcome = await createSession(sessions, { ...session, data }, lifetimeMs && Math.ceil(lifetimeMs))
+    if (outcome === 'shortened') counts.imported++
+    return outcome
   }
-  const progress = out.progress()
-  let readCount = 0
   try {
-    await forEachConcurrently(foreignSessions, async (entry) => {
-      readCount++
-      progress.report(() => `${readCount}${total === undefined ? '' : ` of about ${total}`} sessions read`)
-      const outcome = await importOne(entry)
-      counts[outcome]++
-      if (outcome === 'shortened') counts.imported++
-    })
+    await tallySessions(source, { counts, problems }, { ...options, out, verb: 'read' }, importOne)
   } catch (error) {
     if (counts.imported > 0 && sessions)
       out.notice(
@@ -89,6 +126,10 @@ export const importSessions = async (
       )
     throw error
   }
+  if (isSynced)
+    out.notice(
+      'An app with syncWith has written to this store. Run this command with --finish before you remove that option, or the last changes and logouts at old instances are undone',
+    )
   out.result({ dryRun: sessions === undefined, ...counts, problems }, () =>
     summaryText(counts, problems, sessions === undefined),
   )
@@ -96,7 +137,10 @@ export const importSessions = async (
 }
 
 /** Calls `call` for each value, with bounded concurrency. @throws the first error, once running calls have ended */
-const forEachConcurrently = async <T>(values: AsyncIterable<T>, call: (value: T) => Promise<void>): Promise<void> => {
+export const forEachConcurrently = async <T>(
+  values: AsyncIterable<T> | Iterable<T>,
+  call: (value: T) => Promise<void>,
+): Promise<void> => {
   let inFlight = 0
   let wake = () => {}
   const errors: unknown[] = []
@@ -124,9 +168,6 @@ const forEachConcurrently = async <T>(values: AsyncIterable<T>, call: (value: T)
   if (errors.length > 0) throw errors[0]
 }
 
-/** Errors that concern only one session, so the import continues. */
-const PER_SESSION_ERRORS: readonly string[] = ['INVALID_DATA', 'SESSION_TOO_LARGE', 'SUBJECT_LIMIT']
-
 /** @throws INVALID_DATA if the region would shorten a session that it does not have yet */
 const checkLifetime = async (sessions: SessionApi, id: string, lifetimeMs = 0): Promise<void> => {
   const { maxLifetimeMs } = sessions.lifetimes()
@@ -141,12 +182,14 @@ const checkLifetime = async (sessions: SessionApi, id: string, lifetimeMs = 0): 
 
 const createSession = async (
   sessions: SessionApi,
-  { id, data, subject }: ImportedSession,
+  { id, data, subject, remainingMs }: ImportedSession,
   idleTimeout: number | undefined,
 ): Promise<Outcome> => {
   try {
     // `loggedInAt: 0` dates the login before any logout of this user in Sojourn, so such a logout also applies.
-    const created = await sessions.create(data, { id, subject, idleTimeout, loggedInAt: 0, write: 'local' })
+    const options = { id, subject, idleTimeout, loggedInAt: 0, write: 'local' } as const
+    const keptForMs = Math.ceil(remainingMs ?? sessions.lifetimes().maxLifetimeMs)
+    const created = await sessions.create(data, withContext(options, { keptForMs }))
     return created.expiresAt - created.createdAt < (idleTimeout ?? 0) ? 'shortened' : 'imported'
   } catch (error) {
     if (!isSojournError(error, 'SESSION_EXISTS')) throw error
@@ -155,28 +198,30 @@ const createSession = async (
 }
 
 /** Checks a session as a region with these limits would, for a dry run. @throws INVALID_DATA, SESSION_TOO_LARGE */
-const checkDryRun = ({ data }: ImportedSession, limits: ImportOptions['limits']): Outcome => {
+export const checkDryRun = (data: object, limits: ImportOptions['limits']): 'imported' => {
   const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = { ...DEFAULT_LIMITS, ...limits }
   const { length } = createDocument(data, DRY_RUN_ACTOR, { maxDepth, maxKeyBytes, maxBytes })
   if (length <= maxBytes) return 'imported'
   throw new SojournError('SESSION_TOO_LARGE', `it has ${length} bytes, and limits.maxSessionBytes is ${maxBytes}`)
 }
 
-const summaryText = (
-  { imported, shortened, existing, ended, expired, failed }: { readonly [outcome in Outcome]: number },
-  problems: readonly string[],
-  isDryRun: boolean,
-): string => {
-  const unlisted = failed - problems.length
-  return [
-    isDryRun ? `can be imported: ${imported}. Nothing was written` : `imported: ${imported}`,
-    shortened > 0 && `  of these, shortened to session.maxLifetime: ${shortened}`,
-    existing > 0 && `there already: ${existing}`,
+/** Returns the lines of a summary about the sessions that were skipped. */
+export const skippedLines = ({ counts: { ended, expired, failed }, problems }: ImportTally<'ended'>): string[] =>
+  [
     ended > 0 && `ended or expired in Sojourn since, and left so: ${ended}`,
     expired > 0 && `expired: ${expired}`,
     failed > 0 && `not possible: ${failed}`,
     ...problems.map((problem) => `  ${printable(problem)}`),
-    unlisted > 0 && `  … and ${unlisted} more`,
+    failed > problems.length && `  … and ${failed - problems.length} more`,
+  ].filter((line) => line !== false)
+
+const summaryText = (counts: Record<Outcome, number>, problems: string[], isDryRun: boolean): string => {
+  const { imported, shortened, existing } = counts
+  return [
+    isDryRun ? `can be imported: ${imported}. Nothing was written` : `imported: ${imported}`,
+    shortened > 0 && `  of these, shortened to session.maxLifetime: ${shortened}`,
+    existing > 0 && `there already: ${existing}`,
+    ...skippedLines({ counts, problems }),
   ]
     .filter((line) => line !== false)
     .join('\n')

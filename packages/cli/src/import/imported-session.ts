@@ -4,6 +4,7 @@
  */
 import {
   boundedId,
+  type Data,
   isDate,
   isPlainObject,
   keysOf,
@@ -11,13 +12,13 @@ import {
   SojournError,
   SUBJECT_RULE,
 } from '@sojourn/core/internal'
-import { formerSessionOf, toPlain } from '@sojourn/middleware'
+import { formerSessionOf, toPlain, userIdOf } from '@sojourn/middleware'
 import { tryParseJson } from '@sojourn/net'
 import type { ForeignSession } from './source.js'
 
 export interface ImportedSession {
   readonly id: string
-  readonly data: object
+  readonly data: Data
   readonly subject: string | undefined
   /** The remaining lifetime in milliseconds; undefined if neither the store nor the cookie has one. */
   readonly remainingMs: number | undefined
@@ -55,7 +56,7 @@ export const normalizeSession = (
   return {
     id,
     // Drop `cookie.expires`. Stores do not renew it, so it may have passed although the session is live.
-    data: typeof cookie.originalMaxAge !== 'number' ? data : { ...data, cookie },
+    data: (typeof cookie.originalMaxAge !== 'number' ? data : { ...data, cookie }) as Data,
     subject: subjectPointer === undefined ? undefined : subjectAt(data, subjectPointer),
     remainingMs: expiresAt === undefined ? idleTimeoutMs : expiresAt - now,
   }
@@ -65,8 +66,9 @@ const subjectAt = (data: unknown, pointer: string): string | undefined => {
   let value = data
   for (const key of keysOf(pointer))
     value = value && typeof value === 'object' && Object.hasOwn(value, key) ? Reflect.get(value, key) : undefined
-  if (value === undefined || value === null || value === '') return undefined
-  const subject = typeof value === 'number' ? String(value) : value
+  if (value === undefined || value === null || value === false || value === '') return undefined
+  const userId = userIdOf(value)
+  const subject = typeof userId === 'number' ? String(userId) : userId
   return SUBJECT_RULE.takes(subject, 'subject', 'import')
     ? (subject as string)
     : refuse(`${pointer} is not the id of a user`)

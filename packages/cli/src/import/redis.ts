@@ -3,6 +3,7 @@
  * the keys with the prefix, on every primary if the server is a cluster.
  */
 import { systemClock } from '@sojourn/core/internal'
+import { sentinelAccess } from '@sojourn/engines/redis'
 import { checkIdentityOr } from '@sojourn/net'
 import type { Redis } from 'ioredis'
 import { type ForeignSession, hostOf, type ImportSource, loadDriver, rethrowAsUnavailable } from './source.js'
@@ -20,6 +21,23 @@ interface RedisNode {
   readonly onError: (error: unknown) => never
 }
 
+const SENTINEL_TIMEOUT_MS = 5_000
+
+/** Returns a client that has not connected yet. An address with `?sentinel=` is read as a region's location is. */
+const clientFor = (Driver: typeof Redis, address: string): Redis => {
+  const options = { lazyConnect: true, retryStrategy: () => null }
+  if (!/[?&]sentinel/.test(address)) return new Driver(address, options)
+  const location = sentinelAccess.parseLocation(address)
+  const { user: username, password, database: db, hosts } = location
+  return new Driver({
+    ...options,
+    username,
+    password,
+    db,
+    ...sentinelAccess.sentinelOptions(location, hosts, SENTINEL_TIMEOUT_MS),
+  })
+}
+
 export const openRedis = async (address: string, prefix: string): Promise<ImportSource> => {
   const { Redis } = await loadDriver('ioredis', import('ioredis'))
   const connections: Redis[] = []
@@ -34,11 +52,14 @@ export const openRedis = async (address: string, prefix: string): Promise<Import
     redis.on('error', (error) => {
       lastError = error
     })
-    await redis.connect().catch((error) => onError(lastError ?? error))
+    await redis.connect().catch((error) => {
+      const fault = sentinelAccess.sentinelFault(error.message)
+      onError(fault ? new Error(fault.reason) : (lastError ?? error))
+    })
     return { redis, onError }
   }
   try {
-    const seed = await connect(new Redis(address, { lazyConnect: true, retryStrategy: () => null }), hostOf(address))
+    const seed = await connect(clientFor(Redis, address), hostOf(address))
     const ranges = await fetchSlotRanges(seed, prefix)
     // A cluster may announce addresses that its certificate lacks, so also accept the host name that was given.
     const tls = seed.redis.options.tls && { checkServerIdentity: checkIdentityOr([seed.redis.options.host!]) }

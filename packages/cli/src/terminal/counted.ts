@@ -1,5 +1,5 @@
 /** Helpers for commands that copy files: they count bytes, format progress, and wrap I/O errors. */
-import { createReadStream } from 'node:fs'
+import { createReadStream, statSync } from 'node:fs'
 import { SojournError } from '@sojourn/core/internal'
 
 /** Passes chunks through, and reports the running total of bytes. */
@@ -32,3 +32,7 @@ export const rethrowIoError =
     if (cause instanceof SojournError) throw cause
     throw new SojournError('STORE_FAILED', `${description} (${cause.message})`, { cause })
   }
+
+/** Returns true for standard input or a pipe, which can be read only once. */
+export const isStream = (file: string): boolean =>
+  file === '-' || statSync(file, { throwIfNoEntry: false })?.isFile() === false

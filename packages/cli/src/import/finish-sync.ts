@@ -1,0 +1,192 @@
+/**
+ * Implements `sojourn import --finish`, which does for every session what a request with `syncWith` does for one (ADR
+ * 105). Afterwards, Sojourn has all changes and logouts of the old instances.
+ *
+ * The app keeps running, so the order matters. The copies are listed before the source is read, and a copy that a request
+ * has synced since then is left alone. The source is read twice, because nothing may be written before it is clear that
+ * this is the right source.
+ */
+import {
+  isSojournError,
+  type Session,
+  type SessionApi,
+  type SessionKey,
+  sameValue,
+  sessionKey,
+} from '@sojourn/core/internal'
+import {
+  boundToUser,
+  createCopy,
+  isAttached,
+  isEntryAhead,
+  markOf,
+  overwriteCopy,
+  type SyncMark,
+  versionOfEntry,
+  withMark,
+} from '@sojourn/middleware'
+import { EXIT } from '../exit-codes.js'
+import { usageError } from '../flags/flags.js'
+import type { Output } from '../terminal/output.js'
+import {
+  checkDryRun,
+  forEachConcurrently,
+  type ImportOptions,
+  type ImportTally,
+  skippedLines,
+  tallySessions,
+} from './import-sessions.js'
+import type { ImportedSession } from './imported-session.js'
+import type { ForeignSession, ImportSource } from './source.js'
+
+export interface FinishOptions extends ImportOptions {
+  readonly isDryRun: boolean
+  /** The most sessions that may be ended. Default: half of those that depend on the source. */
+  readonly maxRemoved: number | undefined
+  /** For a file: the time at which its export began, in ms since the epoch. Copies that are newer are left alone. */
+  readonly exportedAt: number | undefined
+}
+
+/** `changed`: an old instance had changed it. `ended`: it has ended in Sojourn, and stays so. */
+type Outcome = 'imported' | 'changed' | 'existing' | 'ended'
+
+/** A copy is renewed only if its entry lives longer by more than this, because stores round to seconds. */
+const EXPIRY_TOLERANCE_MS = 2_000
+
+export class SyncFinish {
+  readonly #openSource: () => Promise<ImportSource>
+  readonly #sessions: SessionApi
+  readonly #options: FinishOptions
+  readonly #out: Output
+  /** The mark of each live session at the start. It takes about 200 bytes for each session of the region. */
+  readonly #marks = new Map<SessionKey, SyncMark>()
+  /** The sessions that end with their entry, and whose entry has not been seen. */
+  readonly #missing = new Set<SessionKey>()
+
+  constructor(openSource: () => Promise<ImportSource>, sessions: SessionApi, options: FinishOptions, out: Output) {
+    this.#openSource = openSource
+    this.#sessions = sessions
+    this.#options = options
+    this.#out = out
+  }
+
+  /** @returns the exit code @throws INVALID_OPTION if the source lacks too many sessions */
+  async run(): Promise<number> {
+    const { isDryRun } = this.#options
+    await this.#listCopies()
+    const attachedCount = this.#missing.size
+    const forecast = await this.#readSource('compared', async (session) => this.#forecast(session))
+    const objection = this.#objectionTo(attachedCount, forecast)
+    if (objection && !isDryRun) throw usageError('maxRemoved', `${objection}. Nothing was written`)
+    if (objection) this.#out.notice(objection)
+    const tally = isDryRun ? forecast : await this.#readSource('synced', (session) => this.#sync(session))
+    const removed = isDryRun ? this.#missing.size : await this.#endMissing()
+    const { counts, problems } = tally
+    this.#out.result({ dryRun: isDryRun, ...counts, removed, problems }, () =>
+      [
+        ...(isDryRun ? ['Nothing was written. Without --dry-run:'] : []),
+        `imported: ${counts.imported}`,
+        `updated, because an old instance has changed them: ${counts.changed}`,
+        `ended, because they are gone from the source: ${removed}`,
+        `up to date: ${counts.existing}`,
+        ...skippedLines(tally),
+      ].join('\n'),
+    )
+    return counts.failed > 0 || objection ? EXIT.negative : EXIT.ok
+  }
+
+  async #listCopies(): Promise<void> {
+    const progress = this.#out.progress()
+    for await (const { key, data } of this.#sessions.sessions()) {
+      const mark = markOf(data)
+      this.#marks.set(key, mark)
+      if (isAttached(mark) && !this.#isAfterExport(mark)) this.#missing.add(key)
+      progress.report(() => `${this.#marks.size} sessions of Sojourn listed`)
+    }
+    if (this.#marks.size === 0)
+      this.#out.notice('Sojourn has no sessions here. If your app has users, check --location or --url')
+  }
+
+  #isAfterExport({ sojournSyncedAt = 0 }: SyncMark): boolean {
+    return sojournSyncedAt >= (this.#options.exportedAt ?? Number.POSITIVE_INFINITY)
+  }
+
+  async #readSource(
+    verb: string,
+    handle: (session: ImportedSession) => Promise<Outcome>,
+  ): Promise<ImportTally<Outcome>> {
+    const tally = { counts: { imported: 0, changed: 0, existing: 0, ended: 0, expired: 0, failed: 0 }, problems: [] }
+    // An entry that cannot be imported is still there, so its user has not logged out.
+    const onFailed = ({ id }: ForeignSession) => typeof id === 'string' && this.#missing.delete(sessionKey(id))
+    const source = await this.#openSource()
+    await tallySessions(source, tally, { ...this.#options, out: this.#out, verb, onFailed }, handle).finally(
+      source.close,
+    )
+    return tally
+  }
+
+  /** Notes that the source has a session, and returns what the second pass will do with it. */
+  #forecast({ id, data }: ImportedSession): Outcome {
+    this.#missing.delete(sessionKey(id))
+    const mark = this.#marks.get(sessionKey(id))
+    if (mark === undefined) return this.#options.isDryRun ? checkDryRun(data, this.#options.limits) : 'imported'
+    return this.#isBehind(mark, data) ? 'changed' : 'existing'
+  }
+
+  #isBehind(mark: SyncMark, entry: ImportedSession['data']): boolean {
+    return !this.#isAfterExport(mark) && isEntryAhead(mark, versionOfEntry(entry))
+  }
+
+  /** Returns the reason to doubt that this is the app's previous store, if there is one. */
+  #objectionTo(attachedCount: number, { counts }: ImportTally<Outcome>): string | undefined {
+    const { size } = this.#missing
+    if (size <= (this.#options.maxRemoved ?? attachedCount / 2)) return undefined
+    const total = counts.imported + counts.changed + counts.existing
+    return `the source has ${total} live sessions, and lacks ${size} of the ${attachedCount} that Sojourn has from it. Check its address, and the prefix, table or collection. If these sessions have really ended, add --max-removed ${size}`
+  }
+
+  async #sync(session: ImportedSession): Promise<Outcome> {
+    const { id, data, subject, remainingMs } = session
+    const sessions = this.#sessions
+    const lifetimeMs = remainingMs ?? this.#options.idleTimeout
+    const idleTimeout = lifetimeMs && Math.ceil(lifetimeMs)
+    const marked = withMark(data, Math.floor(this.#options.clock.now()))
+    try {
+      const found = await sessions.get(id)
+      if (found && !sameValue(markOf(found.data), this.#marks.get(found.handle))) return 'existing'
+      const copy = found ?? (await createCopy(sessions, marked, { id, subject, idleTimeout }))
+      const isBehind = this.#isBehind(markOf(copy.data), data)
+      const current = isBehind
+        ? await overwriteCopy(sessions, copy, marked, idleTimeout)
+        : await this.#extend(copy, session)
+      // An old instance may have logged a user in without changing the id.
+      if (isBehind && subject !== undefined) await boundToUser(current, sessions, { subject: () => subject })
+      if (!found) return 'imported'
+      return isBehind ? 'changed' : 'existing'
+    } catch (error) {
+      // In each of these cases, a request has come first.
+      if (isSojournError(error, 'SESSION_EXISTS')) return error.state === 'live' ? 'existing' : 'ended'
+      if (isSojournError(error, 'SESSION_NOT_FOUND')) return 'ended'
+      if (isSojournError(error, 'SESSION_CHANGED')) return 'existing'
+      throw error
+    }
+  }
+
+  /** Gives a copy the renewals that only its entry has had. */
+  async #extend(copy: Session, { remainingMs = 0 }: ImportedSession): Promise<Session | undefined> {
+    if (this.#options.clock.now() + remainingMs <= copy.expiresAt + EXPIRY_TOLERANCE_MS) return copy
+    return this.#sessions.touch(copy.id, { idleTimeout: Math.ceil(remainingMs), write: 'local' })
+  }
+
+  /** Ends the sessions whose entries are gone, and returns their number. */
+  async #endMissing(): Promise<number> {
+    const progress = this.#out.progress()
+    let count = 0
+    await forEachConcurrently(this.#missing, async (handle) => {
+      const { ended } = await this.#sessions.endHandle(handle, { reason: 'logout', write: 'local' })
+      count += ended
+      progress.report(() => `${count} of ${this.#missing.size} sessions ended`)
+    })
+    return count
+  }
+}
