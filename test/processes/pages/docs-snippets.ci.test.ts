@@ -309,7 +309,7 @@ describe.runIf(hasRedis)("[README-1] the manual's migration from Redis", () => {
   const [, command] = marked('run: import from redis')[0]!
 
   it("sessions from Redis that have no maxAge get connect-redis's default idle timeout of one day", () => {
-    expect(app.code).toContain("session: { idleTimeout: '1d' }")
+    expect(app.code).toContain("session: { idleTimeout: '1d',")
   })
 
   it('sessions from Redis keep working in the app, and stay ended after a logout', async () => {

@@ -2,6 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { SojournStore } from '@sojourn/express'
 import { openRegion } from '@sojourn/region'
 import MongoStore from 'connect-mongo'
 import { RedisStore } from 'connect-redis'
@@ -11,7 +12,7 @@ import { MongoClient } from 'mongodb'
 import { createClient } from 'redis'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { closeOpened, login, MINUTE_MS, regionsOf, serve, show } from '#support/adapters/express-app.js'
+import { closeOpened, login, MINUTE_MS, regionsOf, serve, show, view } from '#support/adapters/express-app.js'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { hasService, startService } from '#support/services/services.js'
@@ -83,6 +84,21 @@ describe.each([
   ['connect-pg-simple', await hasPostgres(), postgres],
   ['connect-mongo', await hasService('mongod'), mongodb],
 ] as const)('migrating from %s', (_, isInstalled, start) => {
+  it.runIf(isInstalled)('[EXPR-17] an instance with syncWith and an old one show the same session', async () => {
+    await using former = await start()
+    const { eu } = await regionsOf(['eu'])
+    const store = new SojournStore({ sessions: eu, syncWith: former.store })
+    const routes = { ...ROUTES, '/view': view }
+    const old = await serve(eu, routes, { session: { store: former.store } })
+    const canary = await serve(eu, routes, { session: { store } })
+    const browser = await loggedIn(store)
+    for (const { url } of [canary, old, canary, canary]) await browser.json('GET', `${url}/view`)
+    expect(await browser.json('GET', old.url)).toMatchObject({ user: 'ada', views: 4 })
+    await browser.json('GET', `${old.url}/logout`)
+    expect(await browser.json('GET', canary.url)).not.toHaveProperty('user')
+    expect(store.sync).toEqual({ adopted: 0, changed: 1, removed: 1, failed: 0 })
+  })
+
   it.runIf(isInstalled)(
     '[EXPR-15] [CLI-10] sessions move from the previous store on first use or by a bulk import, and a logout stays final',
     async () => {

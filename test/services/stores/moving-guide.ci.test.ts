@@ -1,0 +1,124 @@
+/** Follows docs/moving.md with its own code and commands: forwards, backwards, and forwards again. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '#support/free-port.js'
+import { Fleet, Shopper } from '#support/pages/moving-fleet.js'
+import { snippetsOfPage } from '#support/pages/snippets.js'
+import { sojourn } from '#support/processes/sojourn-process.js'
+import { openProxy } from '#support/regions/proxy.js'
+import { EVERYTHING } from '#support/runs.js'
+import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
+import { hasService, startService } from '#support/services/services.js'
+import { ROOT } from '#support/sources.js'
+import { until } from '#support/until.js'
+
+const codeUnder = (title: string) =>
+  snippetsOfPage('docs/moving.md')
+    .filter(({ heading }) => heading.endsWith(title))
+    .map(({ code }) => code)
+
+const REDIS_APP = codeUnder('The app')[0]!
+const POSTGRES_APP = REDIS_APP.replace(/^const openPrevious.*\n/m, codeUnder('From other stores')[0]!)
+
+const startPostgres = async () => {
+  const server = await PostgresServer.start()
+  await server.query(readFileSync(join(ROOT, 'node_modules/connect-pg-simple/table.sql'), 'utf8'))
+  await server.query('CREATE TABLE other (LIKE session)')
+  return server
+}
+
+/** Returns another address of a database, which the test can cut. */
+const pathTo = async (url: string) => {
+  const { host, port } = new URL(url)
+  const proxy = await openProxy({ host: '127.0.0.1', port: Number(port) })
+  onTestFinished(() => proxy.close())
+  return { proxy, url: url.replace(host, new URL(proxy.url).host) }
+}
+
+describe.each([
+  ['redis', await hasService('redis'), () => startService('redis'), REDIS_APP, '--prefix'],
+  ['postgres', EVERYTHING && (await hasPostgres()), startPostgres, POSTGRES_APP, '--table'],
+] as const)('the guide, from a store in %s', (source, isRun, startDatabase, app, placeFlag) => {
+  const setUp = async () => {
+    const database = await startDatabase()
+    onTestFinished(() => database[Symbol.asyncDispose]())
+    const paths = { previous: await pathTo(database.url), sessions: await pathTo(database.url) }
+    const secrets = { SOJOURN_SECRET: 'thirty-two or more characters for this test', COOKIE_SECRET: 'as before' }
+    const env: Record<string, string> = {
+      ...secrets,
+      PREVIOUS_URL: paths.previous.url,
+      SESSIONS_URL: paths.sessions.url,
+    }
+    /** Runs a line of the guide, without its `npx sojourn import redis`. */
+    const command = (line: string, ...flags: string[]) => {
+      const words = line.trim().split(' ').slice(4)
+      return sojourn(['import', source, ...words.map((word) => env[word.slice(2, -1)] ?? word), ...flags], secrets)
+    }
+    return { paths, env, command }
+  }
+
+  it.runIf(isRun)('[EXPR-17] [EXPR-19] [EXPR-20] random browsers lose no login, write or logout', async () => {
+    const { env, command } = await setUp()
+    await using fleet = new Fleet()
+    const shoppers: Shopper[] = []
+    /** Users shop during a step and after it. Each takes part in two steps, and then stays away until the last check. */
+    const during = async <T>(step: Promise<T>): Promise<T> => {
+      for (let count = 0; count < 3; count++) shoppers.push(new Shopper(fleet, shoppers.length + 1))
+      const shop = async (shopper: Shopper) => {
+        for (let count = 0; count < 4; count++) await shopper.act()
+        await step
+        for (let count = 0; count < 6; count++) await shopper.act()
+      }
+      await Promise.all(shoppers.slice(-6).map(shop))
+      return step
+    }
+    const deploy = async (STORE: string) => {
+      for (const place of [0, 1]) await during(fleet.deploy(place, app, { ...env, STORE }))
+    }
+    await fleet.deploy(0, app, { ...env, STORE: 'previous' })
+    await during(fleet.deploy(1, app, { ...env, STORE: 'previous' }))
+    expect(await command(codeUnder('Prepare')[0]!)).toMatchObject({ code: 0 })
+    for (const mode of ['both', 'previous', 'both']) await deploy(mode)
+
+    const [dryRun, finish] = codeUnder('Finish the sync')[0]!.split('\n') as [string, string]
+    expect((await command(finish, placeFlag, 'other')).stderr).toContain('Nothing was written')
+    // These users log in and out so often that about half of their sessions may have ended at old instances.
+    const confirmation = /--max-removed \d+/.exec((await command(dryRun)).stderr)?.[0] ? ['--max-removed', '100'] : []
+    expect(await during(command(finish, ...confirmation))).toMatchObject({ code: 0, stderr: '' })
+    const changed = await fleet.metric('sojourn_sync_changed_total')
+    await during(Promise.resolve())
+    expect([changed > 0, await fleet.metric('sojourn_sync_changed_total')]).toEqual([true, changed])
+    await deploy('sojourn')
+    await Promise.all(shoppers.map((shopper) => shopper.check()))
+    if (!EVERYTHING) return
+
+    const [options, middleware] = codeUnder('Add a second region') as [string, string]
+    const linkedApp = app.replace("region: 'eu',", options).replace('app.use(withSession)', middleware)
+    const [euPort, otherEuPort, usPort] = [await freePort(), await freePort(), await freePort()]
+    await using second = await startDatabase()
+    const eu = { ...env, STORE: 'sojourn', REGION: 'eu', PEER: 'us', PEER_URL: `ws://127.0.0.1:${usPort}` }
+    const us = { ...eu, REGION: 'us', PEER: 'eu', PEER_URL: `ws://127.0.0.1:${euPort}`, SESSIONS_URL: second.url }
+    await during(fleet.deploy(0, linkedApp, { ...eu, LINKS_PORT: String(euPort) }))
+    await during(fleet.deploy(1, linkedApp, { ...eu, LINKS_PORT: String(otherEuPort) }))
+    await during(fleet.deploy(2, linkedApp, { ...us, LINKS_PORT: String(usPort) }))
+    await Promise.all(shoppers.map((shopper) => shopper.check()))
+  })
+
+  it.runIf(isRun && EVERYTHING)('[EXPR-18] an outage of either store fails requests, and logs nobody out', async () => {
+    const { paths, env } = await setUp()
+    await using fleet = new Fleet()
+    await fleet.deploy(0, app, { ...env, STORE: 'both' })
+    const shopper = new Shopper(fleet, 1)
+    await shopper.logIn()
+    const { browser } = shopper
+    for (const { proxy } of Object.values(paths)) {
+      proxy.cut()
+      const failed = await browser.request('POST', `${fleet.url}/cart/tea`)
+      expect([failed.status, failed.headers.getSetCookie()]).toEqual([expect.toBeOneOf([503, 504]), []])
+      proxy.heal()
+      await until(async () => (await browser.request('GET', fleet.url)).ok, 'the store to be back')
+      expect(await browser.json('GET', fleet.url)).toMatchObject({ user: 'user1' })
+    }
+  })
+})
