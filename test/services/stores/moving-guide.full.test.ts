@@ -7,7 +7,6 @@ import { Fleet, Shopper } from '#support/pages/moving-fleet.js'
 import { snippetsOfPage } from '#support/pages/snippets.js'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { openProxy } from '#support/regions/proxy.js'
-import { EVERYTHING } from '#support/runs.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { hasService, startService } from '#support/services/services.js'
 import { ROOT } from '#support/sources.js'
@@ -38,8 +37,8 @@ const pathTo = async (url: string) => {
 
 describe.each([
   ['redis', await hasService('redis'), () => startService('redis'), REDIS_APP, '--prefix'],
-  ['postgres', EVERYTHING && (await hasPostgres()), startPostgres, POSTGRES_APP, '--table'],
-] as const)('the guide, from a store in %s', (source, isRun, startDatabase, app, placeFlag) => {
+  ['postgres', await hasPostgres(), startPostgres, POSTGRES_APP, '--table'],
+] as const)('the guide, from a store in %s', (source, isInstalled, startDatabase, app, placeFlag) => {
   const setUp = async () => {
     const database = await startDatabase()
     onTestFinished(() => database[Symbol.asyncDispose]())
@@ -58,7 +57,7 @@ describe.each([
     return { paths, env, command }
   }
 
-  it.runIf(isRun)('[EXPR-17] [EXPR-19] [EXPR-20] random browsers lose no login, write or logout', async () => {
+  it.runIf(isInstalled)('[EXPR-17] [EXPR-19] [EXPR-20] random browsers lose no login, write or logout', async () => {
     const { env, command } = await setUp()
     await using fleet = new Fleet()
     const shoppers: Shopper[] = []
@@ -84,15 +83,16 @@ describe.each([
     const [dryRun, finish] = codeUnder('Finish the sync')[0]!.split('\n') as [string, string]
     expect((await command(finish, placeFlag, 'other')).stderr).toContain('Nothing was written')
     // These users log in and out so often that about half of their sessions may have ended at old instances.
-    const confirmation = /--max-removed \d+/.exec((await command(dryRun)).stderr)?.[0] ? ['--max-removed', '100'] : []
+    const confirmation = (await command(dryRun)).stderr.includes('--max-removed') ? ['--max-removed', '100'] : []
     expect(await during(command(finish, ...confirmation))).toMatchObject({ code: 0, stderr: '' })
     const changed = await fleet.metric('sojourn_sync_changed_total')
     await during(Promise.resolve())
     expect([changed > 0, await fleet.metric('sojourn_sync_changed_total')]).toEqual([true, changed])
     await deploy('sojourn')
     await Promise.all(shoppers.map((shopper) => shopper.check()))
-    if (!EVERYTHING) return
 
+    // The previous store plays no part in the last step, so one run of it is enough.
+    if (source !== 'redis') return
     const [options, middleware] = codeUnder('Add a second region') as [string, string]
     const linkedApp = app.replace("region: 'eu',", options).replace('app.use(withSession)', middleware)
     const [euPort, otherEuPort, usPort] = [await freePort(), await freePort(), await freePort()]
@@ -105,7 +105,7 @@ describe.each([
     await Promise.all(shoppers.map((shopper) => shopper.check()))
   })
 
-  it.runIf(isRun && EVERYTHING)('[EXPR-18] an outage of either store fails requests, and logs nobody out', async () => {
+  it.runIf(isInstalled)('[EXPR-18] an outage of either store fails requests, and logs nobody out', async () => {
     const { paths, env } = await setUp()
     await using fleet = new Fleet()
     await fleet.deploy(0, app, { ...env, STORE: 'both' })
