@@ -9,7 +9,7 @@ import { codeOf, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared
 import type { DatabaseSession, DriverOptions } from '../shared/reconnecting-connection.js'
 import type { RedisLocation } from './location.js'
 import type { Script } from './scripts.js'
-import { sentinelFault, sentinelOptions } from './sentinel.js'
+import { ignoreSubscriptionErrors, sentinelFault, sentinelOptions } from './sentinel.js'
 
 export type RedisDriver = typeof Redis
 
@@ -107,6 +107,7 @@ export class RedisConnection implements DatabaseSession {
 
   async #connectAndCheck(): Promise<void> {
     await this.#client.connect()
+    ignoreSubscriptionErrors(this.#client)
     // An idle connection must not keep the process alive. Pending calls do that with their timers.
     this.#client.stream.unref()
     // INFO is used because managed services forbid CONFIG.

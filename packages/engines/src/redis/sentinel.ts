@@ -33,3 +33,18 @@ export const sentinelFault = (message: string): { reason: string; isTransient: b
     return { reason: 'the server is no sentinel. List the sentinels, or remove ?sentinel=', isTransient: false }
   return { reason: `the sentinel does not answer (${cause})`, isTransient: true }
 }
+
+/** The private part of an ioredis client that has its subscriptions to sentinels. */
+interface WithFailoverDetector {
+  readonly connector?: {
+    readonly failoverDetector?: {
+      readonly sentinels?: readonly { readonly client?: { on(event: 'error', listener: () => void): unknown } }[]
+    }
+  }
+}
+
+/** Keeps the driver from printing each error of its subscription to a sentinel. It reconnects by itself. */
+export const ignoreSubscriptionErrors = (connected: object): void => {
+  for (const { client } of (connected as WithFailoverDetector).connector?.failoverDetector?.sentinels ?? [])
+    client?.on('error', () => {})
+}
