@@ -55,11 +55,6 @@ export const STORE_OPTIONS = {
     'Called with `{ handle, error }` when a save or a renewal fails. The response may have begun by then',
     'none',
   ),
-  syncWith: optional(
-    typedOption<SyncedStore>('SyncedStore', portRule('get', 'set', 'destroy')),
-    'The previous store of express-session. It is kept current, so that old instances can run beside this one',
-    'none',
-  ),
   adoptFrom: optional(
     LEGACY_STORE_RULE,
     'The previous store, which is only read. Sessions that only it has are taken over when they are used',
@@ -72,6 +67,11 @@ export const STORE_OPTIONS = {
     `${MIN_TIMEOUT_MS / 1_000}s, or a second more than \`sessions.answersWithinMs\` if that is longer; ${OPENING_TIMEOUT_MS / 1_000}s while \`sessions\` opens`,
   ),
   clock: { ...MIDDLEWARE_OPTIONS.clock, about: 'Time and timers' },
+  syncWith: optional(
+    typedOption<SyncedStore>('SyncedStore', portRule('get', 'set', 'destroy')),
+    'The previous store of express-session. It is kept current, so that old instances can run beside this one',
+    'none',
+  ),
 }
 
 export const LOCK_OPTIONS = {

@@ -12,7 +12,6 @@ import {
   Task,
   type Timer,
 } from '@sojourn/core/internal'
-import { withOutageStatus } from '@sojourn/middleware'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
@@ -48,9 +47,14 @@ const invokeCallback = <T>(callback: StoreCallback<T>, error: unknown, value?: T
 export class ResultDelivery {
   readonly #clock: Clock
   readonly #timeoutMs: () => number
+  readonly #prepareError: (error: unknown) => unknown
 
-  /** @param timeoutMs a call fails with TIMEOUT after this long without progress */
-  constructor(clock: Clock, timeoutMs: () => number) {
+  /**
+   * @param timeoutMs a call fails with TIMEOUT after this long without progress
+   * @param prepareError is applied to an error before a callback gets it
+   */
+  constructor(clock: Clock, timeoutMs: () => number, prepareError = (error: unknown) => error) {
+    this.#prepareError = prepareError
     this.#clock = clock
     this.#timeoutMs = timeoutMs
   }
@@ -84,7 +88,7 @@ export class ResultDelivery {
         return value
       },
       (error: unknown) => {
-        this.#invokeDetached(callback, withOutageStatus(error))
+        this.#invokeDetached(callback, this.#prepareError(error))
         return undefined as T
       },
     )

@@ -42,6 +42,7 @@ import {
   userIdOf,
   warnOfDefaultLifetime,
   withMark,
+  withOutageStatus,
 } from '@sojourn/middleware'
 import session, { type Session, type SessionData } from 'express-session'
 import { useDictionaryMode } from '../dictionary-mode.js'
@@ -110,7 +111,7 @@ export class SojournStore extends session.Store {
     this.#locks = new StoreLocks(this, this.#tracker, this.#settings)
     this.#following = new StoreFollowing(this.#tracker)
     this.sync = this.#settings.sync?.counts
-    this.#delivery = new ResultDelivery(clock, timeoutMs)
+    this.#delivery = new ResultDelivery(clock, timeoutMs, this.sync && withOutageStatus)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)
     // express-session assigns `generate`, and calls it for each new session. That is the store's only chance to see
     // such a session before its cookie is sent.

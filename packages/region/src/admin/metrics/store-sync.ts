@@ -23,7 +23,8 @@ export const registerSyncMetrics = (
   store: { readonly sync: Readonly<Record<CounterName, number>> | undefined },
   registry: MetricsRegistry,
 ): void => {
-  if (!('sync' in Object(store))) refuseOption('store', 'give the SojournStore that has syncWith')
+  if (!('sync' in Object(store)))
+    refuseOption('syncWith', 'give registerSyncMetrics the SojournStore that has this option')
   checkRegistry(registry)
   const { sync } = store
   if (sync === undefined) return
