@@ -65,6 +65,8 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   hasSuccessor: true,
   firstHandle: HANDLE,
   reopens: true,
+  keptForMs: 60_000,
+  renewsExpired: true,
   batch: 'a batch',
   shard: 3,
   ifKnown: true,

@@ -166,6 +166,9 @@ const ROWS = {
       firstHandle: sentContext('hex', HANDLE_RULE, omittedBefore(15, 'firstHandles')),
       // An older server fails with SESSION_EXISTS, and the caller takes another id.
       reopens: sentContext('flag', FLAG_RULE, omittedBefore(16, 'reopenedKeys')),
+      // An older server purges the record soon after it has expired.
+      keptForMs: sentContext('number', wholeNumberRule(0), omittedBefore(16, 'keptCopies')),
+      renewsExpired: sentContext('flag', FLAG_RULE, refusedBefore(16, 'syncedCopies', 'copies for `syncWith`')),
     },
   },
 
