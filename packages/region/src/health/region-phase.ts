@@ -102,31 +102,39 @@ export class RegionPhase {
     if (this.#name === 'starting' || this.#name === 'serving') {
       this.#past = longestPast([this.#past, ...[...this.#statuses.values()].map(({ past }) => past)])
       for (const standings of this.#ownStandings) standings.learnPast(this.#past)
-      if (this.#past !== 'filled' && this.#shards?.some(({ phase }) => phase === 'filling')) {
+      if (this.#lacksFirstCopy) {
         await storage.notes?.write(FILLING_NOTE, '1')
         this.#name = 'filling'
       }
     }
-    const { waitingShards } = this
-    if (waitingShards?.length !== 0) return this.#reportRefusals(waitingShards ?? [])
+    if (this.waitingShards?.length !== 0) return this.#reportRefusals()
     if (this.#name === 'restored') await forgetRestored(storage)
     if (this.#name === 'filling') await storage.notes?.write(FILLING_NOTE, undefined)
     this.#name = 'serving'
   }
 
-  /**
-   * Reports each peer whose refusal keeps a new or restored region waiting. It waits until the peer counts as absent,
-   * because one that restarts with new options refuses links for a moment.
-   */
-  #reportRefusals(waitingShards: readonly ShardProgress[]): void {
-    if (this.#name === 'starting' && this.#past !== 'empty') return
-    for (const [peer, link] of waitingShards.flatMap(({ links }) => Object.entries(links))) {
-      const refusal = link.isAwaited && link.standing === 'alone' && !isLinkOpen(link) && refusalOf(link)
-      if (!refusal || this.#reportedPeers.has(peer)) continue
+  /** An empty region that is refused counts, too. Otherwise, one stray session and a restart would make it healthy. */
+  get #lacksFirstCopy(): boolean {
+    if (this.#past === 'empty' && this.#refusedLinks.length > 0) return true
+    return this.#past !== 'filled' && this.#shards?.some(({ phase }) => phase === 'filling') === true
+  }
+
+  /** The awaited links that have been refused for `links.timeout`. A peer that restarts may refuse them for a moment. */
+  get #refusedLinks() {
+    return (this.waitingShards ?? [])
+      .flatMap(({ links }) => Object.entries(links))
+      .filter(([, link]) => link.isAwaited && link.standing === 'alone' && !isLinkOpen(link) && refusalOf(link))
+  }
+
+  /** Reports each peer whose refusal keeps a new or restored region waiting. */
+  #reportRefusals(): void {
+    if (this.#name !== 'filling' && this.#name !== 'restored') return
+    for (const [peer, link] of this.#refusedLinks) {
+      if (this.#reportedPeers.has(peer)) continue
       this.#reportedPeers.add(peer)
       const text = `the region cannot catch up with ${quoted(peer)}, and is unhealthy until you correct or remove that peer`
       const { code, why } = link.lastError!
-      this.#context.onError(new SojournError(code, `${text}: ${isRefusal(link.lastError) ? why : refusal}`))
+      this.#context.onError(new SojournError(code, `${text}: ${isRefusal(link.lastError) ? why : refusalOf(link)}`))
     }
   }
 
