@@ -13,12 +13,14 @@ const {
 } = process.env
 
 const sessions = await openRegion({ region: 'eu', location: './data/eu', subjectKey: SECRET })
+const storage = secondaryStorage({ sessions })
 const auth = betterAuth({
   baseURL: APP_URL,
   secret: SECRET,
   database: memoryAdapter({ user: [], account: [] }), // your database of users
   emailAndPassword: { enabled: true },
-  secondaryStorage: secondaryStorage({ sessions }),
+  secondaryStorage: storage,
+  databaseHooks: storage.databaseHooks,
 })
 
 createServer(toNodeHandler(auth)).listen(PORT, () => console.log(`eu ${APP_URL}/api/auth/get-session`))

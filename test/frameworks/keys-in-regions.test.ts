@@ -303,6 +303,16 @@ describe("[KV-8] a user's row", () => {
     for (const storage of [eu, us]) expect(await storage.get(OTHER)).toBe(rowOf('user', 4))
   })
 
+  it('reaches the only login of a user, although the changing region has never seen it', async () => {
+    const { eu, us, apart } = await open()
+    const demoted = { id: 'ada', role: 'user', updatedAt: new Date(dateOf(4)) }
+    await apart(async () => {
+      await us.set(TOKEN, rowOf('admin', 0), 600)
+      await eu.databaseHooks.user.update.after(demoted)
+    })
+    for (const storage of [eu, us]) expect(JSON.parse((await storage.get(TOKEN))!).user.role).toBe('user')
+  })
+
   it('loses a role whose grant had not arrived', async () => {
     const { eu, us, clock, apart } = await open()
     await eu.set(TOKEN, rowOf('user', 0), 600)

@@ -50,6 +50,18 @@ export const saveUser = async (store: KeyValues, { session, user }: Login): Prom
   if (hasChanged && stored[user.updatedAt] !== row) await writeRows(store, session.userId, { [user.updatedAt]: row })
 }
 
+/** A user's row, as Better Auth passes it to a hook. */
+export interface UserRow {
+  readonly id: UserId
+  readonly updatedAt?: Date | string
+}
+
+/** Stores a change of a user even if this region has none of their logins, in which case Better Auth writes nothing. */
+export const saveChangedUser = async (store: KeyValues, user: UserRow | null | undefined): Promise<void> => {
+  // After an update of many rows, the hook gets their number.
+  if (user?.updatedAt) await writeRows(store, user.id, { [new Date(user.updatedAt).toJSON()]: JSON.stringify(user) })
+}
+
 /** Erases a user's row. The key stays, because its deletion would also drop a later change in another region. */
 export const forgetUser = async (store: KeyValues, userId: UserId): Promise<void> => {
   if (Object.keys(await readRows(store, userId)).length > 0) await writeRows(store, userId, {})

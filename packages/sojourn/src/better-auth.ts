@@ -3,7 +3,7 @@
  * overwrites a user's whole list of sessions. This storage keeps each entry separately, so concurrent logins merge.
  */
 import { type KeyValueOptions, KeyValues, type OnMiss } from '@sojourn/middleware'
-import { forgetUser, parseLogin, saveUser, withNewestUser } from './better-auth-users.js'
+import { forgetUser, parseLogin, saveChangedUser, saveUser, type UserRow, withNewestUser } from './better-auth-users.js'
 import { readVerification, takeVerification, writeVerification } from './better-auth-verifications.js'
 import { withRegion } from './region-access.js'
 
@@ -99,5 +99,7 @@ export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) =
     getAndDelete: (key: string) =>
       key.startsWith(VERIFICATION_PREFIX) ? takeVerification(store, key) : store.take(key, onMissOf(key)),
     increment: (key: string, ttl: number) => store.increment(key, ttl),
+    /** For Better Auth's option of this name. They carry a change of a user to logins that have not arrived here. */
+    databaseHooks: { user: { update: { after: (user: UserRow) => saveChangedUser(store, user) } } },
   })
 }
