@@ -33,7 +33,7 @@ export const RESTORED_WITHOUT_PEERS =
  * A replica is ready once it has caught up with the peers that it could reach at startup. Peers that go offline later
  * do not make it unready, because after a long partition all regions would become unready together. Only its own faults
  * do: an untrusted clock, another process with its name, being refused by all of several peers, a storage that refuses
- * its peers' writes, or never having been filled while a peer has more.
+ * writes, or never having been filled while a peer has more.
  *
  * The replica says which peers it waits for (`isAwaited`). This class adds the host's wait for absent peers: a server
  * waits for `readyPeerWait`, and a restored region without limit.
@@ -79,11 +79,7 @@ export class Readiness {
 
   /** Returns this replica's own faults, which make it unready even after it has caught up. */
   #ownFaults(): string[] {
-    const { clock, links, isRefusingWrites, isFilling } = this.#options.replica()
-    // Only a waiting peer is certain to try again, and so to end this state.
-    const isPeerWaiting = Object.values(links).some(({ state, toReceive, lastError }) =>
-      state === 'down' ? lastError?.code === 'STORE_FAILED' : toReceive !== 0,
-    )
+    const { clock, isRefusingWrites, isFilling } = this.#options.replica()
     const peersLinkedToDuplicate = this.#peersLinkedToDuplicate()
     const refusals = this.#refusals()
     const clockOffset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
@@ -92,9 +88,7 @@ export class Readiness {
         ? []
         : [`another process runs as this region, and is linked with ${peersLinkedToDuplicate.join(', ')}`]),
       ...(clock.isTrusted ? [] : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
-      ...(isRefusingWrites && isPeerWaiting
-        ? ['its storage refuses writes, so it misses the logouts of other regions']
-        : []),
+      ...(isRefusingWrites ? ['its storage refuses writes, and may be full'] : []),
       ...(isFilling && this.#isCaughtUp ? ['it has never been filled, and a peer has more sessions'] : []),
       // With a single peer, nobody can tell which side is misconfigured.
       ...(refusals.length < 2 ? [] : [`all links fail: ${refusals.join(', ')}`]),
