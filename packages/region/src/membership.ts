@@ -242,7 +242,7 @@ export class Membership {
         ...links.optionsOf(shard),
         region: settings.region,
         location: `${located.location.pathOrUrl}`,
-        limits: limitsOfShard(settings.limits, fairShare),
+        limits: limitsOfShard(settings.limits, fairShare, this.shards.count),
         ports: {
           ...settings.replica.ports,
           storage: around({ open: async () => shardStorage }),

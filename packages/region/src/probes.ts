@@ -36,7 +36,8 @@ export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Pr
     async open(location, region) {
       const storage = completeStorage(await engine.open(location, region))
       const { journal, rows } = storage
-      const append: typeof journal.append = (after, bytes) => timed('append', () => journal.append(after, bytes))
+      const append: typeof journal.append = (after, bytes, isEssential) =>
+        timed('append', () => journal.append(after, bytes, isEssential))
       const write: typeof rows.write = (writes, sync) => timed('rows', () => rows.write(writes, sync))
       return withOverrides(storage, { append, sync: () => timed('sync', () => journal.sync()) }, { write })
     },

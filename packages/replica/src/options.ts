@@ -218,7 +218,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
   const certificates = tls && certificatesOf(tls, region, peers.keys())
   return {
     region,
-    shard,
+    ...{ shard, shards },
     events: eventSettings(settings, archive, shards),
     entryOffset: ((move?.moves ?? 0) % MAX_OFFSETS) * ENTRIES_PER_MOVE,
     location: rest.location,

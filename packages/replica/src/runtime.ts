@@ -105,6 +105,7 @@ export class Runtime implements ReplicaContext {
       location,
       region: settings.region,
       isShard,
+      shards: settings.shards,
       move: settings.move,
       clock: ports.clock,
       random: ports.random,

@@ -29,6 +29,8 @@ export interface RecordStoreOptions {
   readonly region?: string | undefined
   /** True for a shard of a region. Its checkpoints keep the ids of writes from other processes. Default: false. */
   readonly isShard?: boolean | undefined
+  /** The number of stores that share the free space of the storage. Default: 1. */
+  readonly shards?: number | undefined
   /** Undefined if the store is not a shard, and so cannot take part in a move. */
   readonly move?: StoreMove | undefined
   readonly clock: Clock

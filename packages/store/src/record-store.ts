@@ -116,6 +116,7 @@ export class RecordStore {
     store = new RecordStore(options, parts)
     // The recovered commits may already exceed the limit.
     parts.checkpoint.poll()
+    parts.reclaimer.start()
     return store
   }
 
@@ -147,9 +148,10 @@ export class RecordStore {
     return this.#parts.writer.pending
   }
 
-  /** True if the storage has refused the latest write, as when it is full. */
+  /** True if the storage is full, or has refused the latest write for another reason than a takeover. */
   get isRefusing(): boolean {
-    return this.#parts.writer.isRefusing
+    const { writer, room, checkpoint } = this.#parts
+    return !writer.fenceError && (writer.isRefusing || room.isFull || checkpoint.isStuck)
   }
 
   /** Sizes and counters for the replica's status. */
@@ -282,6 +284,9 @@ export class RecordStore {
       const bytes = entry?.size ?? 0
       return { key, decision, entry, sequence, bytes, done: this.whenJournaled(key) }
     }
+    // `lease` is the item type of a renewal.
+    const isEssential = next.kind === 'ended' || decision.item?.type === 'lease'
+    if (!isEssential) this.#parts.room.admit()
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1, options.bytes)
     options.checkSize?.(encoded.length, next, reading, entry.view)
     // A session that had expired here and is live again has no origin, so that every peer receives it.
@@ -300,6 +305,7 @@ export class RecordStore {
       event: decision.event,
       source: options.source ?? 'local',
       isCatchUp: options.isCatchUp ?? false,
+      isEssential,
       bookmark: options.bookmark,
       done: undefined,
     }

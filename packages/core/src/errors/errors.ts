@@ -105,7 +105,7 @@ export interface ErrorDetails {
   readonly session?: unknown
   /**
    * CSRF_REFUSED, TOKEN_INVALID: the reason as a short code, listed in @sojourn/identity. STORE_FAILED: `unanswered`
-   * if a database is away.
+   * if a database is away, and `full` if the storage has no space.
    */
   readonly reason?: string
   readonly cause?: unknown

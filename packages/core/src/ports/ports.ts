@@ -54,12 +54,14 @@ export interface Journal {
   readonly bytes: number
   /**
    * Appends an entry atomically. `after` must be the head, which detects a second writer.
+   * @param isEssential true for an entry that adds no data, such as a logout or a purge. A full storage should accept it
+   * if it can, because the store needs such entries to open and to free space
    * @returns undefined if the entry is written, or a promise if that takes longer. A written entry survives the end of
    * the process
    * @throws STORE_FENCED if `after` is not the head; STORE_FAILED, with `mayHaveApplied` if the entry may have been
    * written
    */
-  append(after: number, bytes: Uint8Array): Promise<void> | undefined
+  append(after: number, bytes: Uint8Array, isEssential?: boolean): Promise<void> | undefined
   /** Resolves when all earlier entries survive a power failure. @throws STORE_FAILED */
   sync(): Promise<void>
   /** Yields the entries after a number, in order and in chunks. After the first append, it needs `readsAnytime`. */
@@ -97,9 +99,15 @@ export interface Rows {
   /**
    * Removes replaced and deleted data from the files while reads and writes continue. Ends early if the storage is
    * closed. An engine that never keeps such data may omit it.
+   * @param liveBytes an estimate of the rows that will remain, given when the storage is full
    * @throws STORE_FAILED
    */
-  compact?(): Promise<void>
+  compact?(liveBytes?: number): Promise<void>
+  /**
+   * The space that is left for the rows and journals of all shards: 0 while the storage is full, and undefined if it is
+   * unknown. It is called often, so a database returns its latest measurement.
+   */
+  freeBytes?(): number | undefined
   /** Sets how many bytes of writes an engine may buffer in memory: `limits.maxWriteBufferBytes`. */
   limitBuffer?(maxBytes: number): void
   /** The memory that the engine's buffers take now, in bytes. */

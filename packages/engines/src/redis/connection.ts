@@ -37,13 +37,15 @@ const WAIT_MS = 1_000
 const TRANSIENT =
   /\b(LOADING|BUSY|READONLY|MASTERDOWN|CLUSTERDOWN|TRYAGAIN|ASK|NOREPLICAS|UNBLOCKED)\b|Connection is closed|Stream isn't writeable|max number of clients|with replica instances/
 
+export const FULL_ADVICE = 'the memory of the server is full. Raise its maxmemory'
+
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/WRONGPASS|NOAUTH/, 'the password is wrong or missing. Check the location'],
   [
     /NOPERM|can't (run|access)/,
     'the user lacks a right. Allow +@scripting +@hash +@sortedset +@connection +info +time on the keys with the prefix',
   ],
-  [/\bOOM\b/, 'the memory of the server is full. Raise its maxmemory'],
+  [/\bOOM\b/, FULL_ADVICE],
   [/WRONGTYPE/, 'another program uses keys with this prefix. Set ?prefix='],
   [/unknown command .eval/i, 'Sojourn needs Lua scripts. Allow EVAL and EVALSHA'],
   [/unknown command .wait/i, 'this service has no WAIT. Remove ?wait='],

@@ -3,6 +3,7 @@
  * and each shard has its own hash tag, so shards spread over a cluster. Leases use heartbeats.
  */
 import type { JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
+import { asUncertain } from '@sojourn/core/internal'
 import { formatHosts } from '../shared/address.js'
 import { asBuffer } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
@@ -16,6 +17,7 @@ import type {
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
+import { storeError } from '../shared/failure.js'
 import { fencingErrorOf } from '../shared/fencing.js'
 import { groupBy } from '../shared/group-by.js'
 import {
@@ -27,14 +29,20 @@ import {
 import type { DatabaseContext } from '../shared/login.js'
 import { paginate } from '../shared/pages.js'
 import { withMayHaveApplied } from '../shared/reconnecting-connection.js'
-import { isCrossSlot, type RedisDriver, type ScriptCall } from './connection.js'
+import { FULL_ADVICE, isCrossSlot, type RedisDriver, type ScriptCall } from './connection.js'
 import type { RedisLocation } from './location.js'
 import { SCRIPTS, type Script } from './scripts.js'
 import { RedisSession, type Routes } from './session.js'
 
 type ScriptArguments = ScriptCall['values']
 type StoredEnd = readonly [run: Buffer | null, head: Buffer | null, written: Buffer | null]
-type PostReply = readonly [now: number, primarySince: number, heartbeats: Buffer[], ends: StoredEnd[]]
+type PostReply = readonly [
+  now: number,
+  primarySince: number,
+  heartbeats: Buffer[],
+  ends: StoredEnd[],
+  freeBytes: number,
+]
 
 const toShardEnd = (shard: number, [run, head, written]: StoredEnd): ShardEnd => ({
   shard,
@@ -48,6 +56,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly leases: Leases
   /** True until the server turns out to be a cluster, in which one script cannot read the keys of several shards. */
   listsLogEnds = true
+  freeBytes: number | undefined
+  readonly #serverName: string
   readonly #pool: ConnectionPool<RedisSession>
   readonly #leaseMs: number
   /** The region's stored description. Each heartbeat carries it, to restore it on a server that has lost its data. */
@@ -60,6 +70,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     const name = `Redis at ${formatHosts(location.hosts)}`
     this.name = `the keys ${location.prefix}… of database ${location.database}`
     this.#pool = new ConnectionPool({ limits, clock, random, name, open })
+    this.#serverName = name
     this.#leaseMs = region.leaseMs
     this.leases = new HeartbeatLeases(this, region, limits)
   }
@@ -103,7 +114,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     const call: ScriptCall = { script: SCRIPTS.post, tag: 'region', values, endsOf }
     try {
       const [reply] = await this.#pool.run('reads', (session) => session.run<PostReply>([call]), timeoutMs)
-      const [now, primarySince, storedHeartbeats, ends] = reply!
+      const [now, primarySince, storedHeartbeats, ends, freeBytes] = reply!
+      this.freeBytes = freeBytes < 0 ? undefined : freeBytes
       return {
         heartbeats: storedHeartbeats.map((text) => {
           // Earlier versions store no time, and one from before a failover was read from another clock.
@@ -147,8 +159,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     const deletedKeys = rows.flatMap((row) => (row.type === 'del' ? [row.key] : []))
     const keysAndValues = rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : []))
     const values = [deletedKeys.length, ...[...deletedKeys, ...keysAndValues].map(asBuffer)]
-    const [fencingError] = await this.#appendToLogs('bulk', SCRIPTS.write, [write], () => values)
-    if (fencingError) throw fencingError
+    const [refusal] = await this.#appendToLogs('bulk', SCRIPTS.write, [write], () => values)
+    if (refusal) throw refusal
   }
 
   /** Runs one write script per log. Returns an error for each rejected write, and undefined for the others. */
@@ -159,17 +171,26 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     contentOf: (write: W) => ScriptArguments,
   ) {
     const calls = writes.map((write) => {
-      const { opening, after, id } = write
-      return { script, tag: opening.shard, values: [opening.run, after, id, ...contentOf(write)] }
+      const { opening, after, id, isEssential } = write
+      return { script, tag: opening.shard, values: [opening.run, after, id, Number(isEssential), ...contentOf(write)] }
     })
     return this.#pool.run(purpose, async (session, isRetry) => {
-      // If one script fails, the others may still have run. A script returns the log's end only if it refused to write.
-      const ends = await session.run<Buffer[] | null>(calls).catch((error) => Promise.reject(withMayHaveApplied(error)))
-      return ends.map((end, index) =>
-        end
-          ? fencingErrorOf(writes[index]!, { run: `${end[0]}`, number: Number(end[1]), last: `${end[2]}` }, isRetry)
-          : undefined,
-      )
+      // If one script fails, the others may still have run. A script returns something only if it refused to write.
+      const ends = await session
+        .run<Buffer[] | Buffer | null>(calls)
+        .catch((error) => Promise.reject(withMayHaveApplied(error)))
+      return ends.map((end, index) => {
+        if (end === null) return undefined
+        if (Array.isArray(end))
+          return fencingErrorOf(
+            writes[index]!,
+            { run: `${end[0]}`, number: Number(end[1]), last: `${end[2]}` },
+            isRetry,
+          )
+        const error = storeError(this.#serverName, `${end}`, false, FULL_ADVICE)
+        // An earlier attempt may still arrive.
+        return isRetry ? asUncertain(error) : error
+      })
     })
   }
 

@@ -30,19 +30,42 @@ const script = (access: 'reads' | 'writes', keys: readonly Key[], body: string):
 }
 
 /**
- * The common start of `append` and `write`. Arguments: the fencing token, the previous write's number, and this write's
- * id. It advances the log if the first two match, and otherwise returns the log's end.
+ * Lets the rest of a script write on a full server. Redis checks its memory only at the first write of a script, and
+ * allows a deletion, even of a field that does not exist.
+ */
+const EVEN_IF_FULL_LUA = `call('HDEL', KEYS[1], '')`
+
+/**
+ * The common start of `append` and `write`. Arguments: the fencing token, the previous write's number, this write's id,
+ * and 1 if it is essential. It advances the log if the first two match, and otherwise returns the log's end. A full
+ * server's refusal is returned as a text, because an error would fail the writes of other shards in the same batch.
  *
- * A retry of an applied write stores its id again, so that WAIT has a write to wait for. A server that is out of memory
- * rejects only the first write of a script, so scripts stay atomic.
+ * A retry of an applied write stores its id again, so that WAIT has a write to wait for.
  */
 const advanceLogLua = (log: 'head' | 'written') => `
   local run, number, last, size = unpack(call('HMGET', ends, 'run', '${log}', '${log}:id', 'bytes'))
+  if ARGV[4] == '1' or last == ARGV[3] then ${EVEN_IF_FULL_LUA} end
   if run ~= ARGV[1] or number ~= ARGV[2] then
     if last == ARGV[3] then call('HSET', ends, '${log}:id', last) end
     return {run or '', number or '0', last or ''}
   end
-  call('HSET', ends, '${log}', number + 1, '${log}:id', ARGV[3]${log === 'head' ? ", 'bytes', size + #ARGV[4]" : ''})`
+  local reply = redis.pcall('HSET', ends, '${log}', number + 1, '${log}:id', ARGV[3]${log === 'head' ? ", 'bytes', size + #ARGV[5]" : ''})
+  if type(reply) == 'table' then return reply.err:match('OOM.*') or reply end`
+
+/**
+ * Sets `free` to the free memory: 0 if the server refuses writes, and -1 if it has no limit or hides it. It must come
+ * before the script's first write. A server that evicts the keys of a cache has more room than it shows.
+ */
+const FREE_MEMORY_LUA = `
+  local memory = redis.pcall('INFO', 'memory')
+  local function figure(name) return type(memory) == 'string' and tonumber(memory:match('\\n' .. name .. ':(%d+)')) or 0 end
+  local limit, free = figure('maxmemory'), -1
+  if limit > 0 then
+    local least = memory:find('maxmemory_policy:volatile') and limit / 4 or 1
+    free = math.max(least, limit - figure('used_memory') + figure('mem_not_counted_for_evict'))
+  end
+  local probe = redis.pcall('HSETNX', notes, 'region', ARGV[1])
+  if type(probe) == 'table' and probe.err:find('OOM') then free = 0 end`
 
 /** Sets `server` to an id that changes with each restart and failover, or to '' if the service hides it. */
 const SERVER_ID_LUA = `
@@ -54,18 +77,18 @@ export const SCRIPTS = {
     'writes',
     ['ends', 'journal'],
     `${advanceLogLua('head')}
-    call('HSET', journal, number + 1, ARGV[4])`,
+    call('HSET', journal, number + 1, ARGV[5])`,
   ),
   /** Further arguments: the number of keys to delete, those keys, and then pairs of key and value. */
   write: script(
     'writes',
     ['ends', 'rows', 'order'],
     `${advanceLogLua('written')}
-    for at = 5, 4 + ARGV[4] do
+    for at = 6, 5 + ARGV[5] do
       call('HDEL', rows, ARGV[at])
       call('ZREM', order, ARGV[at])
     end
-    for at = 5 + ARGV[4], #ARGV, 2 do
+    for at = 6 + ARGV[5], #ARGV, 2 do
       if call('HSET', rows, ARGV[at], ARGV[at + 1]) == 1 then call('ZADD', order, 0, ARGV[at]) end
     end`,
   ),
@@ -120,6 +143,7 @@ export const SCRIPTS = {
     `${SERVER_ID_LUA}
     local run = call('HGET', ends, 'run') or ''
     if run ~= ARGV[1] and run ~= ARGV[2] then return end
+    ${EVEN_IF_FULL_LUA}
     if run == '' then call('HSET', ends, 'head', 0, 'written', 0, 'first', 1, 'bytes', 0) end
     -- Version 0.2.0 could drop beyond the end of a journal that was set back, which hid the following entries.
     call('HSET', ends, 'run', ARGV[2], 'first', math.min(call('HGET', ends, 'first'), call('HGET', ends, 'head') + 1))
@@ -130,19 +154,22 @@ export const SCRIPTS = {
     'writes',
     ['notes'],
     `${SERVER_ID_LUA}
+    ${EVEN_IF_FULL_LUA}
     if call('HSETNX', notes, 'region', ARGV[1]) == 1 then call('HSET', notes, 'server', server, 'since', 0) end
     return call('HGET', notes, 'region')`,
   ),
   /**
    * Posts a heartbeat. Arguments: the region's description, the heartbeat, and the terms (ids) of expired heartbeats.
    * Further keys: the `ends` of any shards. Returns the server's time, the time at which it became the primary, all
-   * heartbeats with the time of their post (`postedAt`), and those ends. It also restores the description on a server that
-   * has lost its data.
+   * heartbeats with the time of their post (`postedAt`), those ends, and the free memory. It also restores the
+   * description on a server that has lost its data.
    */
   post: script(
     'writes',
     ['notes', 'heartbeats'],
     `${SERVER_ID_LUA}
+    ${FREE_MEMORY_LUA}
+    ${EVEN_IF_FULL_LUA}
     local time = call('TIME')
     local now = time[1] * 1000 + math.floor(time[2] / 1000)
     if call('HGET', notes, 'server') ~= server then
@@ -153,15 +180,13 @@ export const SCRIPTS = {
       local own = cjson.decode(ARGV[2])
       local stored = call('HGET', heartbeats, own.term)
       if not stored or cjson.decode(stored).beat <= own.beat then
-        -- Deleting first lets a full server accept the heartbeat, so that reads go on.
-        call('HDEL', heartbeats, own.term)
         call('HSET', heartbeats, own.term, string.format('{"postedAt":%.0f,', now) .. ARGV[2]:sub(2))
       end
     end
     for at = 3, #ARGV do call('HDEL', heartbeats, ARGV[at]) end
     local ends = {}
     for at = 3, #KEYS do ends[at - 2] = call('HMGET', KEYS[at], 'run', 'head', 'written') end
-    return {now, tonumber(call('HGET', notes, 'since')), call('HVALS', heartbeats), ends}`,
+    return {now, tonumber(call('HGET', notes, 'since')), call('HVALS', heartbeats), ends, free}`,
   ),
   find: script('reads', ['notes'], `return call('HGET', notes, 'region')`),
   readNote: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),
@@ -170,12 +195,14 @@ export const SCRIPTS = {
     'writes',
     ['notes'],
     `local text = call('HGET', notes, 'note:' .. ARGV[1]) or ARGV[2]
+    ${EVEN_IF_FULL_LUA}
     call('HSET', notes, 'note:' .. ARGV[1], text)
     return text`,
   ),
   writeNote: script(
     'writes',
     ['notes'],
-    `call(ARGV[2] and 'HSET' or 'HDEL', notes, 'note:' .. ARGV[1], unpack(ARGV, 2))`,
+    `${EVEN_IF_FULL_LUA}
+    call(ARGV[2] and 'HSET' or 'HDEL', notes, 'note:' .. ARGV[1], unpack(ARGV, 2))`,
   ),
 }

@@ -45,6 +45,8 @@ export interface LogWrite<Opening = OpenedShard> {
   readonly after: number
   /** A unique id, by which a retry recognizes the write if its response was lost. */
   readonly id: string
+  /** True if a full database should accept the write if it can, because the shard needs it to open or to free space. */
+  readonly isEssential: boolean
 }
 
 export interface Append<Opening = OpenedShard> extends LogWrite<Opening> {
@@ -91,6 +93,8 @@ export interface Database<Opening extends OpenedShard = OpenedShard> {
   /** Names the region's data in error messages, such as `the tables sojourn_…`. */
   readonly name: string
   readonly leases: Leases<Opening>
+  /** The free space at the last renewal: 0 if the database is full, and undefined if it cannot tell. */
+  readonly freeBytes?: number | undefined
   /** Small named texts that all processes of the region share. */
   readonly notes: Required<NonNullable<SharedStorage['notes']>>
   /** Returns undefined if the database holds no region. Creates nothing. */

@@ -22,6 +22,11 @@ export const storeError = (server: string, message: string, isTransient = false,
     cause: Object.assign(new Error(message), isTransient && { code: TRANSIENT_CODE }),
   })
 
+/** Returns true if a database has refused a write for lack of space: by PostgreSQL's code, or by the system's words. */
+export const isFullFailure = (error: unknown): boolean =>
+  isSojournError(error, 'STORE_FAILED') &&
+  (codeOf(error.cause) === '53100' || /\bOOM\b|No space left|space quota|OutOfMemory/.test(error.message))
+
 /** Returns true for a {@link storeError} that was marked as transient. */
 export const isTransientFailure = (error: unknown): boolean =>
   isSojournError(error) && codeOf(error.cause) === TRANSIENT_CODE

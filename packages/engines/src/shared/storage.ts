@@ -7,6 +7,7 @@ import { SojournError } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
 import { toHex } from './bytes.js'
 import type { Append, ConfirmedShard, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
+import { isFullFailure } from './failure.js'
 import { lostWritesMessage, TAKEN_OVER_MESSAGE } from './fencing.js'
 import { PAGE_ROWS } from './pages.js'
 
@@ -14,6 +15,8 @@ const MAX_APPENDS_PER_BATCH = 256
 const MAX_READS_PER_BATCH = 1_024
 /** Read batches in flight at once. Append batches go one at a time, because each waits for the disk. */
 const MAX_READS_IN_FLIGHT = 4
+/** How long a database counts as full after it has refused a write, so that all shards notice it and free space. */
+const FULL_FOR_MS = 2_000
 
 export type SharedRequests = Readonly<ReturnType<typeof createSharedRequests>>
 
@@ -22,8 +25,15 @@ export const createSharedRequests = (database: Database, region: SharedStorageOp
   const { clock, random, lost } = region
   const idPrefix = toHex(random.bytes(8))
   let writeCount = 0
+  let fullUntil = Number.NEGATIVE_INFINITY
   return {
     database,
+    freeBytes: () => (clock.monotonic() < fullUntil ? 0 : database.freeBytes),
+    /** Notes if a write has failed for lack of space, and throws its error again. */
+    onWriteFailed(error: unknown): never {
+      if (isFullFailure(error)) fullUntil = clock.monotonic() + FULL_FOR_MS
+      throw error
+    },
     onWritesLost: lost,
     /** Returns a unique id for a write. */
     newId: () => `${idPrefix}${++writeCount}`,
@@ -68,15 +78,18 @@ export class ShardStorage implements OpenedStorage {
         return result
       },
       compact: async () => await requests.database.compact?.(),
+      freeBytes: requests.freeBytes,
       scan: () => requests.database.scanRows(opening),
     }
   }
 
   async #writeRows(writes: readonly RowWrite[]): Promise<void> {
     if (writes.length === 0) return
-    const { database, newId } = this.#requests
+    const { database, newId, onWriteFailed } = this.#requests
     const latestPerKey = [...new Map(writes.map((write) => [toHex(write.key), write])).values()]
-    await database.writeRows({ opening: this.#opening, after: this.#written, id: newId() }, latestPerKey)
+    // A shard that runs only moves data from its journal to its rows. Without a journal, it is being filled with a copy.
+    const write = { opening: this.#opening, after: this.#written, id: newId(), isEssential: this.journal.head > 0 }
+    await database.writeRows(write, latestPerKey).catch(onWriteFailed)
     this.#written++
   }
 
@@ -127,15 +140,17 @@ class ShardJournal implements Journal {
     this.bytes = opening.bytes
   }
 
-  async append(after: number, bytes: Uint8Array): Promise<void> {
+  async append(after: number, bytes: Uint8Array, isEssential = false): Promise<void> {
     if (after !== this.head || this.#isAppending)
       throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.head}, not at ${after}`)
-    const { appends, newId } = this.#requests
+    const { appends, newId, onWriteFailed } = this.#requests
     this.#isAppending = true
     try {
-      await appends.add({ opening: this.#opening, after, id: newId(), bytes })
+      await appends.add({ opening: this.#opening, after, id: newId(), bytes, isEssential })
       this.head++
       this.bytes += bytes.length
+    } catch (error) {
+      onWriteFailed(error)
     } finally {
       this.#isAppending = false
     }

@@ -145,14 +145,16 @@ const DIVIDED_LIMITS = {
   checkpointBytes: 256 * 1024,
   maxUncheckpointedBytes: 2 * 1024 * 1024,
   maxWriteBufferBytes: 8 * 1024 * 1024,
-  maxHeldJournalBytes: 4 * 1024 * 1024,
-  maxBacklogBytes: 8 * 1024 * 1024,
   maxUnknownIdsPerSecond: 16,
 } as const satisfies Partial<Limits>
 
-/** Returns one replica's share of the limits of its process. */
-export const limitsOfShard = (limits: Limits, replicaCount: number): Limits => ({
+/** The limits of stored data. They hold for the whole region, whichever processes run its shards. */
+const REGION_LIMITS = ['maxHeldJournalBytes', 'maxBacklogBytes'] as const
+
+/** Returns one replica's share of the limits of its process, and of those of its region. */
+export const limitsOfShard = (limits: Limits, replicaCount: number, shardCount = replicaCount): Limits => ({
   ...limits,
+  ...Object.fromEntries(REGION_LIMITS.map((name) => [name, Math.ceil(limits[name]! / shardCount)])),
   ...Object.fromEntries(
     Object.entries(DIVIDED_LIMITS).map(([name, minimum]) => {
       const total = limits[name as keyof typeof DIVIDED_LIMITS]!

@@ -17,15 +17,16 @@ const associatedDataOf = (number: number): Uint8Array => {
 }
 
 export const encryptedJournal = (journal: Journal, keys: DataKeys): Required<Journal> => {
-  const encryptAndAppend: Journal['append'] = (after, bytes) => {
+  const encryptAndAppend: Journal['append'] = (after, bytes, isEssential) => {
     const reservation = keys.reserveUses(1)
     // Rows draw on the same reservation, so check again until it suffices in the tick that encrypts.
-    if (reservation) return reservation.then(() => encryptAndAppend(after, bytes))
-    return journal.append(after, keys.encrypt(associatedDataOf(after + 1), bytes))
+    if (reservation) return reservation.then(() => encryptAndAppend(after, bytes, isEssential))
+    return journal.append(after, keys.encrypt(associatedDataOf(after + 1), bytes), isEssential)
   }
   return forwardJournal(journal, {
     // The engine will refuse an append at the wrong position, so there is no need to encrypt it.
-    append: (after, bytes) => (after === journal.head ? encryptAndAppend(after, bytes) : journal.append(after, bytes)),
+    append: (after, bytes, isEssential) =>
+      after === journal.head ? encryptAndAppend(after, bytes, isEssential) : journal.append(after, bytes, isEssential),
     async *read(after) {
       for await (const entries of journal.read(after))
         yield entries.map(({ number, bytes }) => ({

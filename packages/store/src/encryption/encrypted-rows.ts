@@ -101,8 +101,12 @@ export class EncryptedRows implements Rows {
     })
   }
 
-  compact(): Promise<void> {
-    return this.#rows.compact()
+  compact(liveBytes?: number): Promise<void> {
+    return this.#rows.compact(liveBytes)
+  }
+
+  freeBytes(): number | undefined {
+    return this.#rows.freeBytes?.()
   }
 
   bufferBytes(): number {

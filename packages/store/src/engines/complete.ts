@@ -40,7 +40,7 @@ export const forwardJournal = (journal: Journal, overrides?: Partial<Journal>): 
   get bytes() {
     return journal.bytes
   },
-  append: (after, bytes) => journal.append(after, bytes),
+  append: (after, bytes, isEssential) => journal.append(after, bytes, isEssential),
   sync: () => journal.sync(),
   read: (after) => journal.read(after),
   readsAnytime: journal.readsAnytime ?? false,
@@ -52,7 +52,8 @@ const forwardRows = (rows: Rows, overrides?: Partial<Rows>): CompleteStorage['ro
   get: (key) => rows.get(key),
   write: (writes, sync) => rows.write(writes, sync),
   scan: () => rows.scan(),
-  compact: async () => rows.compact?.(),
+  compact: async (liveBytes) => rows.compact?.(liveBytes),
+  freeBytes: () => rows.freeBytes?.(),
   limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
   bufferBytes: () => rows.bufferBytes?.() ?? 0,
   ...overrides,

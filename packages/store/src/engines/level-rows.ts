@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { Level } from 'level'
 import { makeFilesPrivate } from '../directory/private-directory.js'
-import { fileError } from '../directory/small-files.js'
+import { fileError, tryOrUndefined } from '../directory/small-files.js'
 import { codeOf, isLocked, loadLevel, unwrapOpenError } from './level-module.js'
 import { MIN_BUFFER_BYTES, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
@@ -49,6 +49,11 @@ const RANGE_ENDS = Array.from({ length: COMPACTED_RANGES + 1 }, (_, range) => {
 
 /** LevelDB writes new tables before it removes old ones, about this many bytes at a time. */
 const COMPACTION_BYTES = 128 * 1024 * 1024
+
+/** The largest share of a disk that stays free for logouts, purges and compactions. */
+const MAX_RESERVE_SHARE = 1 / 4
+/** With this much free space, the reserve is too small to be worth measuring. */
+const AMPLE_BYTES = 8 * COMPACTION_BYTES
 
 const translateError = (error: unknown, operation: string): SojournError => {
   if (error instanceof SojournError) return error
@@ -250,6 +255,23 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     return bavail * bsize >= bytes
   }
 
+  /** The free space that a compaction needs if no row has been deleted. */
+  get #compactionBytes(): number {
+    return this.#reopenBytes + Math.min(sizeOfFiles(this.#directory), COMPACTION_BYTES)
+  }
+
+  /** Leaves out a reserve, because LevelDB can neither open nor free space on a disk that is really full. */
+  freeBytes(): number | undefined {
+    return tryOrUndefined(() => {
+      const { bavail, blocks, bsize } = statfsSync(this.#directory)
+      // Some network file systems report no size.
+      if (blocks === 0) return undefined
+      const freeBytes = bavail * bsize
+      if (freeBytes >= AMPLE_BYTES) return freeBytes
+      return Math.max(0, freeBytes - Math.min(this.#compactionBytes, blocks * bsize * MAX_RESERVE_SHARE))
+    })
+  }
+
   async #reopen(open: typeof openLevel, bufferBytes = this.#bufferBytes): Promise<void> {
     if (!this.#hasSpace())
       throw new SojournError(
@@ -294,15 +316,15 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     if (this.#hasSpace()) await this.#reopen(openLevel, this.#nextBufferBytes)
   }
 
-  compact(): Promise<void> {
+  compact(liveBytes = Number.POSITIVE_INFINITY): Promise<void> {
     this.#compactionCount++
-    const compacting = this.#lastCompaction.then(() => this.#compact()).finally(() => this.#compactionCount--)
+    const compacting = this.#lastCompaction.then(() => this.#compact(liveBytes)).finally(() => this.#compactionCount--)
     this.#lastCompaction = compacting.catch(() => {})
     return compacting
   }
 
-  async #compact(): Promise<void> {
-    const bytes = this.#reopenBytes + Math.min(sizeOfFiles(this.#directory), COMPACTION_BYTES)
+  async #compact(liveBytes: number): Promise<void> {
+    const bytes = Math.min(this.#compactionBytes, sizeOfFiles(this.#directory, '.log') + liveBytes)
     if (!this.#hasSpace(bytes))
       throw new SojournError(
         'STORE_FAILED',

@@ -12,6 +12,7 @@ import { encodeState } from '../opening/state.js'
 import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
 import type { FeedLog } from './feed-log.js'
 import type { JournalReaders } from './readers.js'
+import type { Room } from './room.js'
 import type { JournalWriter } from './writer.js'
 
 /** The longest time that a record stays dirty, however few there are. */
@@ -35,6 +36,7 @@ export type CheckpointContext = StoreContext & {
   readonly writer: JournalWriter
   readonly readers: JournalReaders
   readonly feedLog: FeedLog
+  readonly room: Room
 }
 
 /** The new row of a key, or `undefined` to delete it. */
@@ -106,6 +108,11 @@ export class Checkpoint {
     return this.#dirtyBytes < this.#context.limits.maxUncheckpointedBytes
   }
 
+  /** True while changes are refused because checkpoints fail. */
+  get isStuck(): boolean {
+    return !this.#hasCapacity && this.#retryMs > MIN_RETRY_MS
+  }
+
   /** Resolves when more changes fit, or after closing. Returns undefined if they fit now. */
   whenWritable(): Promise<void> | undefined {
     if (this.#hasCapacity || this.#task.isClosed) return undefined
@@ -131,14 +138,15 @@ export class Checkpoint {
 
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
-    const { journal, limits } = this.#context
+    const { journal, limits, room } = this.#context
     if (this.#running || this.#isBackingOff || this.#task.isClosed) return
     const journalGrowth = journal.bytes - this.#baselineBytes
     const isCheap = journalGrowth >= EARLY_BYTES && this.#dirtyBytes <= journalGrowth * EARLY_SHARE
     // Start at a quarter of the limit for dirty records, so that writes can continue during the checkpoint.
     const isDue =
       isCheap ||
-      Math.max(journalGrowth, this.#dirtyBytes) >= limits.checkpointBytes ||
+      journalGrowth >= room.checkpointBytes ||
+      this.#dirtyBytes >= limits.checkpointBytes ||
       this.#dirtyBytes * 4 >= limits.maxUncheckpointedBytes
     if (isDue) this.#start()
     else if (this.#task.timer === undefined) this.#startIn(MAX_AGE_MS)
@@ -177,12 +185,29 @@ export class Checkpoint {
    * Writes everything that is in the journal now to the rows. It also rewrites the saved index, whose outdated parts
    * must not survive an erasure or a rekey. @throws REPLICA_CLOSED, STORE_FAILED, STORE_CORRUPT
    */
-  async runNow(): Promise<void> {
+  runNow(): Promise<void> {
+    return this.#runNext(() => {
+      this.#context.savedIndex.requestRewrite()
+      return this.run()
+    })
+  }
+
+  /** Drops the history that exceeds its share, which needs no space, and then makes a checkpoint. @throws as `runNow` */
+  freeSpace(): Promise<void> {
+    return this.#runNext(async () => {
+      const { readers, writer, journal } = this.#context
+      const bytesBefore = journal.bytes
+      await readers.drop(this.#checkpointedThrough)
+      this.#baselineBytes -= Math.max(0, bytesBefore - journal.bytes)
+      if (writer.head > this.#checkpointedThrough) await this.run()
+    })
+  }
+
+  async #runNext(work: () => Promise<void>): Promise<void> {
     // Wait for a running checkpoint, which does not include the changes since its start.
     while (this.#running) await this.#running
     if (this.#task.isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
-    this.#context.savedIndex.requestRewrite()
-    const run = this.run()
+    const run = work()
     this.#track(run.catch(() => {}))
     await run
   }

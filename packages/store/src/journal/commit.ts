@@ -30,6 +30,8 @@ export interface Commit extends JournalCommit {
   readonly entry: Entry | undefined
   /** True for a commit that a peer sends while this region catches up. It must not displace cached records. */
   readonly isCatchUp: boolean
+  /** True if the commit adds no data, so that a full storage accepts it. See `room.ts`. */
+  readonly isEssential: boolean
   readonly bookmark: RecordBookmark | undefined
   /** The encoded row, built early while the record is still in the CPU cache. Undefined for a purge. */
   readonly row: RecordRow | undefined
@@ -62,6 +64,7 @@ export const purgeCommit = (key: SessionKey, sequence: number): Commit => ({
   event: undefined,
   source: 'local',
   isCatchUp: false,
+  isEssential: true,
   bookmark: undefined,
   done: undefined,
 })

@@ -66,6 +66,7 @@ interface ReadersContext extends StoreContext {
   readonly writer: { readonly head: number }
   /** The entries that peers need. See `feed-log.ts`. */
   readonly feedLog: { readonly neededAfter: number; dropThrough(entry: number): void }
+  readonly room: { readonly historyBytes: number }
 }
 
 /** Yields the entries after `after` and through `through`, in chunks. One entry without bytes stands for each gap. */
@@ -201,11 +202,12 @@ export class JournalReaders {
 
   /**
    * Drops the journal through an entry, except for entries that readers or peers still need. If those exceed their size
-   * limit, the oldest are dropped anyway.
+   * limit or their share of the free space, the oldest are dropped anyway.
    * @throws STORE_FAILED
    */
   async drop(through: number): Promise<void> {
-    const { journal, limits, feedLog } = this.#context
+    const { journal, limits, feedLog, room } = this.#context
+    const { historyBytes } = room
     for (let stepsLeft = DROP_STEPS; ; stepsLeft = Math.max(1, stepsLeft - 1)) {
       const [slowest = through, ...otherPositions] = this.#positionsBehind(through)
       const dropped = Math.min(slowest, feedLog.neededAfter)
@@ -214,11 +216,11 @@ export class JournalReaders {
       this.#isRetaining = dropped < through
       if (dropped < slowest) {
         // A peer is further behind than all readers, so its limit applies.
-        if (journal.bytes <= (limits.maxBacklogBytes ?? DEFAULT_LIMITS.maxBacklogBytes)) return
+        if (journal.bytes <= Math.min(historyBytes, limits.maxBacklogBytes ?? DEFAULT_LIMITS.maxBacklogBytes)) return
         feedLog.dropThrough(dropped + 1)
         continue
       }
-      if (!this.#isRetaining || journal.bytes <= limits.maxHeldJournalBytes) return
+      if (!this.#isRetaining || journal.bytes <= Math.min(historyBytes, limits.maxHeldJournalBytes)) return
       // Still too large: give up the next step of the slowest reader's backlog, but do not pass the next reader.
       const nextSlowest = otherPositions.find((position) => position > slowest) ?? through
       this.#releasedThrough = Math.max(

@@ -19,15 +19,16 @@ interface Batch extends Deferred {
   readonly writeIds: WriteId[]
   /** Set when the batch is appended. */
   notes: Notes | undefined
-  progress: StoreProgress | undefined
 }
 
 const newBatch = (): Batch => {
   const { promise, resolve, reject } = deferred()
   // Callers receive the error. If all have given up, it must not end the process.
   promise.catch(() => {})
-  return { commits: [], writeIds: [], notes: undefined, progress: undefined, promise, resolve, reject }
+  return { commits: [], writeIds: [], notes: undefined, promise, resolve, reject }
 }
+
+const isEssential = (commit: PendingCommit): boolean => commit.isEssential
 
 /** Creates the error for commits that were never appended, because the entry before them may be lost. */
 const notWrittenError = (cause: SojournError): SojournError =>
@@ -108,7 +109,7 @@ export class JournalWriter {
   async beginIncarnation(incarnation: Incarnation, progress: StoreProgress): Promise<void> {
     const { journal, fsync, format } = this.#context
     const entry = encodeEntry({ format: format.current, incarnation, commits: [], progress })
-    const appending = journal.append(this.#head, entry)
+    const appending = journal.append(this.#head, entry, true)
     this.#isRemote = appending !== undefined
     await appending
     this.#head++
@@ -165,12 +166,12 @@ export class JournalWriter {
     const { journal, fsync } = this.#context
     try {
       batch.notes = this.notes.take(batch.commits)
-      if (this.#isProgressDue) batch.progress = this.#context.progress()
+      const progress = this.#isProgressDue ? this.#context.progress() : undefined
       this.#isProgressDue = false
-      const { commits, writeIds, progress } = batch
+      const { commits, writeIds } = batch
       const format = this.#context.format.current
       const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.notes)
-      const appending = journal.append(this.#head, entry)
+      const appending = journal.append(this.#head, entry, commits.every(isEssential))
       // A local disk appends synchronously, so the batch is complete unless it must be synced first.
       if (appending === undefined && fsync !== 'always') this.#completeBatch(batch)
       else this.#runningAppend = this.#awaitAppend(batch, appending)
@@ -225,8 +226,8 @@ export class JournalWriter {
     const followingBatch = this.#nextBatch
     this.#nextBatch = undefined
     this.isRefusing = true
-    // Retry the progress entry only at the next interval, because a broken journal would refuse it in a loop.
-    this.#hasNewProgress ||= this.#isProgressDue || batch.progress !== undefined
+    // A progress entry at the next interval shows whether the journal works again, even if no caller tries.
+    this.#hasNewProgress = true
     this.#isProgressDue = false
     this.notes.out.clear()
     for (const id of [...batch.writeIds, ...(followingBatch?.writeIds ?? [])]) this.#context.writeIds.removeRefused(id)

@@ -17,9 +17,9 @@ export class WriteGate {
 
   constructor(ungated: CompleteStorage) {
     const { journal, rows } = ungated
-    const append: typeof journal.append = (after, bytes) => {
-      if (this.#reopening) return this.#reopening.promise.then(() => append(after, bytes))
-      this.#appending = journal.append(after, bytes)
+    const append: typeof journal.append = (after, bytes, isEssential) => {
+      if (this.#reopening) return this.#reopening.promise.then(() => append(after, bytes, isEssential))
+      this.#appending = journal.append(after, bytes, isEssential)
       return this.#appending
     }
     this.ungated = ungated

@@ -10,6 +10,8 @@ import { SessionIndex } from '../index/session-index.js'
 import { Checkpoint } from '../journal/checkpoint.js'
 import { FeedLog } from '../journal/feed-log.js'
 import { JournalReaders } from '../journal/readers.js'
+import { Reclaimer } from '../journal/reclaimer.js'
+import { Room } from '../journal/room.js'
 import { WriteIds } from '../journal/write-ids.js'
 import { JournalWriter } from '../journal/writer.js'
 import { checkAndHideMoveMarker, removeMoveMarker } from '../moving/move-marker.js'
@@ -64,10 +66,12 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   // interval, which leaves the other half for a checkpoint to drop it.
   const maxAgeMs = (options.erasureIntervalMs ?? ERASURE_INTERVAL_MS) / 2
   const feedLog = new FeedLog({ ...context, maxAgeMs }, state ? state.feedLog : logOfNewStore(clock.now()))
-  const readers = await JournalReaders.open({ ...context, writer, feedLog })
+  const room = new Room(context)
+  const readers = await JournalReaders.open({ ...context, writer, feedLog, room })
   await unverified.load()
-  const checkpoint = new Checkpoint({ ...context, writer, readers, feedLog }, state?.checkpoint ?? 0)
-  const parts = { ...context, writer, readers, feedLog, checkpoint }
+  const checkpoint = new Checkpoint({ ...context, writer, readers, feedLog, room }, state?.checkpoint ?? 0)
+  const parts = { ...context, writer, readers, feedLog, room, checkpoint }
+  const reclaimer = new Reclaimer(parts)
   const isIndexed = index === unmarked.index
   const recovered = await recover({ ...parts, storage: unmarked.storage, isIndexed, state, now: clock.now() })
   if (unmarked.hadMarker) await removeMoveMarker(rows)
@@ -76,11 +80,18 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
   const isNew = state === undefined && journal.head === 0 && !unmarked.hadMarker
-  await writer.beginIncarnation(incarnation, recovered.progress)
+  await writer.beginIncarnation(incarnation, recovered.progress).catch(async (error: unknown) => {
+    room.measure()
+    if (!room.isFull) throw error
+    // PostgreSQL cannot make an exception for this entry, so history makes room for it.
+    await readers.drop(state?.checkpoint ?? 0)
+    await reclaimer.compact()
+    await writer.beginIncarnation(incarnation, recovered.progress)
+  })
   const erasure = new Erasure(parts)
   // A new store has nothing to erase until data is replaced.
   if (!isNew) await erasure.start()
-  return { ...parts, storage, gate, erasure, recovered, incarnation, inherited }
+  return { ...parts, storage, gate, erasure, reclaimer, recovered, incarnation, inherited }
 }
 
 /**
@@ -96,6 +107,7 @@ const logOfNewStore = (time: number): StoredFeedLog => ({
 export const closeParts = async (parts: StoreParts): Promise<void> => {
   const { storage, index, writer, checkpoint, unverified, extraWrites, erasure, incarnation, stateAt, handover } = parts
   erasure.close()
+  parts.reclaimer.close()
   try {
     await writer.close()
     index.confirmExpiries()

@@ -1,0 +1,85 @@
+/**
+ * Fits a store into the space that its storage has left (ADR 100).
+ *
+ * *History* is the part of the journal that is kept for peers, sinks and replays after the rows have it. Fixed limits
+ * cannot protect a storage that is smaller than they are, so history also gets only a share of the free space. While the
+ * storage is full, the store accepts only *essential* commits, which add no data: ends, renewals and purges.
+ */
+import { DEFAULT_LIMITS, SojournError } from '@sojourn/core/internal'
+import type { StoreContext } from '../context.js'
+
+/** The shares of the free space for history, and for the entries that wait for a checkpoint. */
+const HISTORY_SHARE = 1 / 4
+const CHECKPOINT_SHARE = 1 / 8
+/** History is trimmed at checkpoints, so one starts when the journal has grown by this share of a limit for history. */
+const OVERSHOOT_SHARE = 1 / 4
+/** Smaller amounts of journal are worth neither a checkpoint, nor a measurement, nor the events of a sink. */
+const SMALL_BYTES = 32 * 1024
+/** How long the store saves space after the storage has become full. */
+const CAUTION_MS = 3_600_000
+
+const FULL_TEXT =
+  'the storage is full. Sessions can be read and ended, and writes work again when enough of them have expired. Give it more disk space, or raise the maxmemory of Redis'
+
+export class Room {
+  readonly #context: StoreContext
+  /** This store's part of the free space. Undefined if the engine cannot measure it. */
+  #freeBytes: number | undefined
+  #journalBytesAtMeasurement = 0
+  /** The journal's size when the storage last became full, and that monotonic time. */
+  #lastFull = { journalBytes: 0, at: Number.NEGATIVE_INFINITY }
+
+  constructor(context: StoreContext) {
+    this.#context = context
+    this.measure()
+  }
+
+  get isFull(): boolean {
+    return this.#freeBytes === 0
+  }
+
+  get wasFullLately(): boolean {
+    return this.#context.clock.monotonic() < this.#lastFull.at + CAUTION_MS
+  }
+
+  measure(): void {
+    const { rows, journal, clock, shards = 1 } = this.#context
+    const freeBytes = rows.freeBytes?.()
+    if (freeBytes === 0 && !this.isFull) this.#lastFull = { journalBytes: journal.bytes, at: clock.monotonic() }
+    this.#freeBytes = freeBytes && freeBytes / shards
+    this.#journalBytesAtMeasurement = journal.bytes
+  }
+
+  /** Checks that there is space for a commit that is not essential. @throws STORE_FAILED, before anything is changed */
+  admit(): void {
+    const changeBytes = Math.abs(this.#context.journal.bytes - this.#journalBytesAtMeasurement)
+    if (changeBytes >= Math.max(SMALL_BYTES, this.checkpointBytes / 2) || this.isFull) this.measure()
+    if (this.isFull) throw fullError()
+  }
+
+  /** The most journal that may be kept. A full storage halves it each time, so that the newest events go last. */
+  get historyBytes(): number {
+    return Math.max(SMALL_BYTES, this.isFull ? this.#context.journal.bytes / 2 : this.#spareBytes * HISTORY_SHARE)
+  }
+
+  /** The growth of the journal that starts a checkpoint. */
+  get checkpointBytes(): number {
+    const {
+      checkpointBytes,
+      maxHeldJournalBytes,
+      maxBacklogBytes = DEFAULT_LIMITS.maxBacklogBytes,
+    } = this.#context.limits
+    const overshootBytes = Math.min(maxHeldJournalBytes, maxBacklogBytes) * OVERSHOOT_SHARE
+    return Math.min(
+      checkpointBytes,
+      Math.max(SMALL_BYTES, Math.min(overshootBytes, this.#spareBytes * CHECKPOINT_SHARE)),
+    )
+  }
+
+  /** The free space. If that is unknown, the size of the journal that has recently filled the storage stands for it. */
+  get #spareBytes(): number {
+    return this.#freeBytes ?? (this.wasFullLately ? this.#lastFull.journalBytes : Number.POSITIVE_INFINITY)
+  }
+}
+
+export const fullError = (): SojournError => new SojournError('STORE_FAILED', FULL_TEXT, { reason: 'full' })
