@@ -9,7 +9,7 @@ import type { ActorId, Change, ChangeHash, OpId } from './automerge/op.js'
 import type { Increment } from './edit.js'
 import { fieldSlotOf, ROOT_SCOPE, readerOf } from './field-slot.js'
 import type { FoldedDocument } from './fold.js'
-import { formatOpId, idOf } from './live.js'
+import { formatOpId, idOf, isCounter, isMap, type Registers } from './live.js'
 
 /**
  * Returns the change that creates a counter of 0 in an existing object, or undefined if none is needed or possible. The
@@ -23,6 +23,7 @@ export const counterCreationFor = (fold: FoldedDocument, edit: Increment): Chang
   const obj = objects[0] && idOf(objects[0])
   const actor = hash('sha256', `sojourn counter\0${obj ? formatOpId(obj) : ''}\0${key}`, 'hex').slice(0, 32)
   const seq = (fold.seen.get(actor)?.seq ?? 0) + 1
+  if (seq === 1 && hasMaxSpareActors(fold)) return undefined
   const field = { actor, obj, key }
   return seq <= MAX_CREATIONS ? counterChange(field, seq, counterHash(field, seq - 1)) : undefined
 }
@@ -32,6 +33,22 @@ export const counterCreationFor = (fold: FoldedDocument, edit: Increment): Chang
  * the limit, an increment of a missing field writes a plain value.
  */
 const MAX_CREATIONS = 10_000
+
+/**
+ * A document keeps every actor forever, about 20 bytes each, even after its counter is deleted. So counters under
+ * changing keys would fill it. With this many more actors than counters, a new field is written as a plain value.
+ */
+const MAX_SPARE_ACTORS = 64
+
+const hasMaxSpareActors = ({ seen, registers }: FoldedDocument): boolean =>
+  seen.size >= MAX_SPARE_ACTORS && seen.size - countCounters(registers) >= MAX_SPARE_ACTORS
+
+const countCounters = (registers: Registers): number => {
+  let count = 0
+  for (const register of registers.values())
+    for (const live of register) count += isMap(live) ? countCounters(live.value.registers) : Number(isCounter(live))
+  return count
+}
 
 interface CounterField {
   readonly actor: ActorId
