@@ -54,7 +54,7 @@ const docstring = (text, indent) => {
 }
 
 /** Programs build complete objects of ports and of limits, so a member that came later stays optional. */
-const LATER_MEMBERS = ['movedFrom', 'maxBacklogBytes', 'maxUnknownIdsPerSecond']
+const LATER_MEMBERS = ['movedFrom', 'maxBacklogBytes', 'maxUnknownIdsPerSecond', 'maxUnknownEndsPerDay']
 
 /** @param isComplete true if all members are present, as in settings */
 const membersOf = (options, indent, isComplete = false) =>

@@ -9,6 +9,7 @@ import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
 import { describeLosses, Healing } from './agreement/healing.js'
 import { QuorumReads } from './agreement/quorum-reads.js'
+import { Scrub } from './agreement/scrub.js'
 import type { TrustedClock } from './agreement/trusted-clock.js'
 import { WriteQuorum } from './agreement/write-quorum.js'
 import { Conflicts } from './conflicts.js'
@@ -50,6 +51,7 @@ export class Runtime implements ReplicaContext {
   readonly reaper: Reaper
   /** Anti-entropy: finds the records that differ between regions. */
   readonly digests: Digests
+  readonly #scrub: Scrub
   /** Replaces corrupt records with copies from peers. */
   readonly healing: Healing
   readonly subjects: Subjects
@@ -83,6 +85,7 @@ export class Runtime implements ReplicaContext {
     this.intake = new Intake(this)
     this.reads = new QuorumReads(this)
     this.digests = new Digests(this)
+    this.#scrub = new Scrub(this)
     this.outbox = new Outbox(this)
     this.reaper = new Reaper(this)
     this.healing = new Healing(this)
@@ -120,6 +123,7 @@ export class Runtime implements ReplicaContext {
       failed: (error) => runtime?.reportFault(error),
       fenced: (error) => runtime?.fence(error),
       corrupt: (key) => runtime?.healing.reportCorrupt(key),
+      loadCutoffs: (key, record) => runtime?.subjects.cutoffs.load(key, record),
       vector: () => runtime?.progress.vectorEntries() ?? [],
       handover: () => runtime?.actors.encodeHandover(),
     })
@@ -127,7 +131,7 @@ export class Runtime implements ReplicaContext {
     try {
       if (events.isOn) await runtime.outbox.start()
       if (settings.listen) await runtime.links.listen(settings.listen)
-      await runtime.subjects.start()
+      runtime.subjects.start()
       await runtime.foreignLogins.start()
       await runtime.links.format.start()
       // The `fenced` event had no listeners yet, so throw instead.
@@ -139,7 +143,7 @@ export class Runtime implements ReplicaContext {
     runtime.#reportRecovery()
     runtime.healing.confirmLater()
     runtime.reaper.start()
-    runtime.digests.start()
+    runtime.#scrub.start()
     runtime.#certificateWatch.start()
     runtime.links.standings.start()
     runtime.links.dialAll()
@@ -224,7 +228,7 @@ export class Runtime implements ReplicaContext {
 
   /** Reads all records, and compares them with every caught-up peer. */
   async compareDigests(): Promise<void> {
-    await this.digests.scrubAll()
+    await this.#scrub.readAll()
     for (const link of this.links)
       if (link.isLive && link.hasCapacity && link.can('digest')) link.send(this.digests.topLevelDigest(true), 'bulk')
   }
@@ -257,6 +261,7 @@ export class Runtime implements ReplicaContext {
     this.#isClosing = true
     this.healing.close()
     this.digests.close()
+    this.#scrub.close()
     await this.subjects.close()
     this.#certificateWatch.close()
     await this.reaper.close()

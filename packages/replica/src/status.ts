@@ -53,7 +53,7 @@ export const emptyStatus = (region: string): ReplicaStatus => ({
 })
 
 export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
-  const { settings, clock, store, progress, links, writes, reads, subjects, totals } = runtime
+  const { settings, clock, store, progress, links, writes, reads, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
     const history = links.historyOf(region)
@@ -69,7 +69,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
     isRefusingWrites: store.isRefusing || undefined,
     takenAt: links.peersRefusingOurName,
     ...store.counts,
-    cutoffs: subjects.cutoffCount,
+    cutoffs: store.index.cutoffCount,
     head: store.committed,
     vector: Object.fromEntries(progress.vector),
     links: Object.fromEntries([...settings.peers.keys()].map((region) => [region, linkStatus(region)])),

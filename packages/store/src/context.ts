@@ -2,6 +2,7 @@
 import type {
   Clock,
   Limits,
+  LiveRecord,
   Random,
   RowWrite,
   SessionKey,
@@ -51,6 +52,8 @@ export interface RecordStoreOptions {
   readonly committed: (commits: readonly Commit[]) => void
   /** Called once for each unreadable record, until it is repaired. */
   readonly corrupt: (key: SessionKey) => void
+  /** Called before a read returns a live record, to read the records that can end it. The read waits for a promise. */
+  readonly loadCutoffs?: (key: SessionKey, record: LiveRecord) => Promise<void> | undefined
   /** Returns data for the next process, which receives it only if the store is unchanged. See `handover.ts`. */
   readonly handover?: () => Uint8Array | undefined
   /** While it returns false, no recent commits are kept for links. Default: true. */

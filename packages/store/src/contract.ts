@@ -18,6 +18,7 @@ import {
   put,
   sampleBytes,
 } from './contract/fixture.js'
+import { FULL_CASES } from './contract/full.js'
 import { CONCURRENT_READ_CASES, JOURNAL_CASES, JOURNAL_PERSISTENCE_CASES } from './contract/journal.js'
 import { type ContractRunner, declareCase } from './contract/runner.js'
 
@@ -32,6 +33,8 @@ export interface EngineTraits {
   readonly keeps?: boolean
   /** Opening a location that is already open fails with STORE_LOCKED. If false, it takes over. Default: true. */
   readonly locks?: boolean
+  /** Each location has 32 to 100 MB of space, which a test may fill. Default: false. */
+  readonly fills?: boolean
 }
 
 /** More rows than an engine returns in one chunk. */
@@ -49,7 +52,7 @@ export const describeEngine = (
   name: string,
   newFixture: () => Promise<EnginePlace>,
   runner: ContractRunner,
-  { keeps = true, locks = true }: EngineTraits = {},
+  { keeps = true, locks = true, fills = false }: EngineTraits = {},
 ): void => {
   const declare = (cases: Cases): void => {
     for (const [title, runCase] of Object.entries(cases))
@@ -61,6 +64,7 @@ export const describeEngine = (
     declare(ROW_CASES)
     if (keeps) declare({ ...JOURNAL_PERSISTENCE_CASES, ...PERSISTENCE_CASES })
     if (keeps) declare(ERASURE_CASES)
+    if (fills) declare(FULL_CASES)
     if (locks) declare(LOCK_CASES)
     else if (keeps) declare(TAKEOVER_CASES)
   })

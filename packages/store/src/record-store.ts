@@ -8,6 +8,7 @@
  */
 import type {
   Ancestor,
+  Cutoff,
   Decision,
   DecisionOrRefusal,
   FeedId,
@@ -18,6 +19,7 @@ import type {
   View,
 } from '@sojourn/core/internal'
 import {
+  andThen,
   documentOf,
   expiresAt,
   invisibleEverywhereAt,
@@ -154,6 +156,11 @@ export class RecordStore {
     return !writer.fenceError && (writer.isRefusing || room.isFull || checkpoint.isStuck)
   }
 
+  /** True if the engine is behind a network. */
+  get isRemote(): boolean {
+    return this.#parts.writer.isRemote
+  }
+
   /** Sizes and counters for the replica's status. */
   get figures() {
     const { checkpoint, storage, feedLog } = this.#parts
@@ -183,6 +190,19 @@ export class RecordStore {
     bookmark?: RecordBookmark,
   ): MaybePromise<RecordRead> {
     return this.#reader.readCommitted(key, purpose, bookmark)
+  }
+
+  /** Returns the journaled cutoff under a key, if there is a readable one. @throws STORE_FAILED, STORE_FENCED */
+  readCutoff(key: SessionKey, purpose: ReadPurpose = 'decision'): MaybePromise<Cutoff | undefined> {
+    if (!this.#index.get(key)?.isCutoff) return undefined
+    return andThen(this.#reader.readStored(key, purpose), (reading) =>
+      reading.state === 'held' && reading.record.kind === 'ended' ? reading.record.cutoff : undefined,
+    )
+  }
+
+  /** See {@link SessionIndex.markApplied}. */
+  markApplied(key: SessionKey, sequence: number): void {
+    this.#index.markApplied(key, sequence)
   }
 
   /** See {@link RecordReader.readAhead}. */

@@ -196,3 +196,10 @@ export const sessionNotFound = (): SojournError =>
     'SESSION_NOT_FOUND',
     'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
   )
+
+/** The start of the message with which a region refuses to store one more logout of an unknown id. */
+export const UNKNOWN_END_TEXT = 'the logout was not stored: no reachable region knows its id'
+
+/** Recognizes that refusal by its message, which crosses every version of the client protocol. */
+export const isUnknownEndRefusal = (error: unknown): boolean =>
+  isSojournError(error, 'OVERLOADED') && error.message.includes(UNKNOWN_END_TEXT)

@@ -55,6 +55,9 @@ interface Credential {
   readonly until: number
 }
 
+/** Returns the hashes of all secrets, including superseded ones. */
+export const secretsIn = (credentials: Credentials): SecretHash[] => decode(credentials).map(({ secret }) => secret)
+
 const compareCredentials = (a: Credential, b: Credential): number =>
   a.added - b.added || (a.secret < b.secret ? -1 : a.secret > b.secret ? 1 : 0)
 

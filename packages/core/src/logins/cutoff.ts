@@ -43,8 +43,8 @@ export interface Cutoff {
  * others did not know about.
  */
 const MAX_CUTOFF_ENTRIES = 1_024
-/** A region refuses to grow a cutoff beyond this many entries. Only merges can exceed it. */
-export const MAX_OWN_ENTRIES = 64
+/** A region's own logout leaves at most this many entries. Only merges can exceed it. */
+const MAX_OWN_ENTRIES = 64
 export const MAX_EXCEPT = 256
 
 /** The key of the record with a subject's cutoffs. No session can have it, because it is not the hash of an id. */
@@ -156,3 +156,27 @@ export const withCutoff = (before: Cutoff | undefined, subject: SubjectHash, ent
   subject,
   entries: withoutRedundant([...(before?.entries ?? []), entry]),
 })
+
+/**
+ * Adds this region's logout, and keeps the entries few. A shard does not know the logins of the sessions in other shards,
+ * so entries that spare those would never cover each other.
+ *
+ * Earlier entries lose the exceptions that the new one lacks, which changes nothing, because it ends those sessions. If
+ * too many entries remain, the oldest two become one, which spares only the sessions that both are known to spare.
+ */
+export const withOwnCutoff = (before: Cutoff | undefined, subject: SubjectHash, entry: CutoffEntry): Cutoff => {
+  const spared = new Set(entry.except.map(({ key }) => key))
+  const narrowed = (before?.entries ?? []).map((earlier) =>
+    compareStamps(earlier.stamp, entry.stamp) > 0
+      ? earlier
+      : { ...earlier, except: earlier.except.filter(({ key }) => spared.has(key)) },
+  )
+  let cutoff = withCutoff({ subject, entries: narrowed }, subject, entry)
+  while (cutoff.entries.length > MAX_OWN_ENTRIES) {
+    const [first, second] = cutoff.entries as [CutoffEntry, CutoffEntry]
+    const except = second.except.filter((exception) => isSparedBy(first, exception))
+    const merged = { ...second, except, horizon: Math.max(first.horizon, second.horizon) }
+    cutoff = withCutoff({ subject, entries: cutoff.entries.slice(2) }, subject, merged)
+  }
+  return cutoff
+}

@@ -12,7 +12,7 @@ import { type Decision, type DecisionOrRefusal, notFound } from '../record/decid
 import { joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse } from '../record/lifetime.js'
 import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from '../record/record.js'
 import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
-import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
+import { type CutoffEntry, withOwnCutoff } from './cutoff.js'
 import { withFirstHandle } from './first-handle.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
 import { providerSessionOf, withProviderLink } from './provider-session.js'
@@ -90,18 +90,9 @@ export const endByCutoff = (key: SessionKey, record: LiveRecord, { reason, stamp
 }
 
 /** Adds a cutoff to those of a subject. */
-export const addCutoff = (
-  current: SessionRecord | undefined,
-  subject: SubjectHash,
-  entry: CutoffEntry,
-): DecisionOrRefusal => {
+export const addCutoff = (current: SessionRecord | undefined, subject: SubjectHash, entry: CutoffEntry): Decision => {
   const before = current?.kind === 'ended' ? current : undefined
-  const cutoff = withCutoff(before?.cutoff, subject, entry)
-  // The limit blocks only growth: other regions' entries may already exceed it, and a new entry may replace some.
-  if (cutoff.entries.length > Math.max(MAX_OWN_ENTRIES, before?.cutoff?.entries.length ?? 0)) {
-    const message = `${MAX_OWN_ENTRIES} cutoffs of this subject have exceptions that were not known. End the subject without exceptions`
-    return { refusal: new SojournError('OVERLOADED', message, { limit: MAX_OWN_ENTRIES }) }
-  }
+  const cutoff = withOwnCutoff(before?.cutoff, subject, entry)
   const { reason, stamp, horizon } = entry
   const end = before ? joinEnds(before.end, entry) : { reason, stamp, horizon }
   const next: EndedRecord = { kind: 'ended', end, cutoff, ...(before?.others && { others: before.others }) }

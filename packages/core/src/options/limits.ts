@@ -49,6 +49,10 @@ export const LIMITS = {
     200,
     'Questions to peers about cookies that no region knows. Beyond it, the visitor of an unknown cookie is a guest at once',
   ),
+  maxUnknownEndsPerDay: limit(
+    4_096,
+    'Logouts of unknown ids that are stored because a peer does not answer. Beyond it: `OVERLOADED`',
+  ),
   maxPendingQuorums: limit(20_000, 'Calls waiting for other regions. Beyond it: `OVERLOADED`'),
   maxPendingQuorumBytes: limit(
     8 * MB,

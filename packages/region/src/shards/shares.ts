@@ -149,7 +149,7 @@ const DIVIDED_LIMITS = {
 } as const satisfies Partial<Limits>
 
 /** The limits of stored data. They hold for the whole region, whichever processes run its shards. */
-const REGION_LIMITS = ['maxHeldJournalBytes', 'maxBacklogBytes'] as const
+const REGION_LIMITS = ['maxHeldJournalBytes', 'maxBacklogBytes', 'maxUnknownEndsPerDay'] as const
 
 /** Returns one replica's share of the limits of its process, and of those of its region. */
 export const limitsOfShard = (limits: Limits, replicaCount: number, shardCount = replicaCount): Limits => ({

@@ -7,14 +7,12 @@
  * 4. The other waits until the commits that were in flight have arrived, and exchanges the records that still differ.
  *
  * Regions compare only while their link is level. Behind a backlog, every record in it would look damaged.
- *
- * A background *scrub* also reads all records, to find corrupt ones before they are needed.
  */
 import { createHash } from 'node:crypto'
 import type { SessionKey } from '@sojourn/core/internal'
 import { invisibleEverywhereAt, recordVersion, SojournError, sleep, Task } from '@sojourn/core/internal'
 import { RANGE_BITS, type VersionSum } from '@sojourn/store'
-import { DIGEST_SLICES, type Digest, type Versions } from '@sojourn/wire'
+import type { Digest, Versions } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Peer, PeerLink } from '../peering/peer.js'
 import type { ReplicationProgress } from '../peering/replication-progress.js'
@@ -30,8 +28,6 @@ const MAX_LISTED_RECORDS = 8
 const MAX_ENTRIES_PER_MESSAGE = 2_048
 /** The approximate size of a range with its sums. A key with its version is smaller. */
 const ENTRY_BYTES = 40
-/** The scrub's pause between two *slices* (all keys with the same first byte), as a multiple of `links.digestInterval`. */
-const INTERVALS_PER_SLICE = 5
 /** Differing records are checked again after this delay, because most are merely in flight. */
 const RECHECK_MS = 500
 /** A record that becomes purgeable within this time may already be purgeable by the peer's clock. */
@@ -58,7 +54,6 @@ interface Comparison {
 export class Digests {
   readonly #context: DigestsContext
   readonly #comparisons = new WeakMap<Peer, Comparison>()
-  #nextSlice = 0
   /** Each truncated message starts at another offset, so that unrepairable records cannot starve the others. */
   #truncationCount = 0
   readonly #task: Task
@@ -66,23 +61,6 @@ export class Digests {
   constructor(context: DigestsContext) {
     this.#context = context
     this.#task = new Task(context.clock)
-  }
-
-  start(): void {
-    this.#task.after(INTERVALS_PER_SLICE * this.#context.settings.digestIntervalMs, () => {
-      const slice = this.#nextSlice
-      this.#nextSlice = (slice + 1) % DIGEST_SLICES
-      this.#scrub(slice)
-        .catch(this.#context.reportFault)
-        .then(() => this.start())
-    })
-  }
-
-  /** Reads a slice of the records, which makes the store report any corrupt ones. */
-  async #scrub(slice: number): Promise<void> {
-    for await (const _ of scanRecords(this.#context, slice, () => this.#task.isClosed)) {
-      // Reading a record verifies its checksum.
-    }
   }
 
   get sum(): string {
@@ -110,10 +88,6 @@ export class Digests {
     if (now - comparison.sentAt < settings.digestIntervalMs) return undefined
     comparison.sentAt = now
     return this.topLevelDigest(false)
-  }
-
-  async scrubAll(): Promise<void> {
-    for (let slice = 0; slice < DIGEST_SLICES && !this.#task.isClosed; slice++) await this.#scrub(slice)
   }
 
   /** Returns the sums of all top-level ranges. Normally the peer examines a range only if it differs twice. */

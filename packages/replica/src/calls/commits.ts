@@ -152,7 +152,10 @@ export class Commits {
   ): Promise<T> {
     const { store } = this.#runtime
     const journalWrite = store.whenJournaled(key)!
-    const result = toResult(store.read(key, 'call') as RecordRead)
+    const reading = store.read(key, 'call')
+    // The session's cutoffs are still being read, so the pending state cannot be judged yet.
+    if (reading instanceof Promise) return reading.then(onRefused)
+    const result = toResult(reading)
     return journalWrite.then(() => result, onRefused)
   }
 

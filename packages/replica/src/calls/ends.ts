@@ -27,6 +27,7 @@ import type { Runtime } from '../runtime.js'
 import { readIfSync } from './call-order.js'
 import { type Commits, UNREADABLE } from './commits.js'
 import { endAll } from './end-all.js'
+import { UnknownEnds } from './unknown-ends.js'
 
 /** Additional time that `endAll` allows between two ends, for a busy disk. */
 const STALL_MARGIN_MS = 10_000
@@ -50,10 +51,12 @@ const ENDS_SUCCESSOR: Record<EndReason, boolean> = {
 export class Ends {
   readonly #runtime: Runtime
   readonly #commits: Commits
+  readonly #unknownEnds: UnknownEnds
 
   constructor(runtime: Runtime, commits: Commits) {
     this.#runtime = runtime
     this.#commits = commits
+    this.#unknownEnds = new UnknownEnds(runtime)
   }
 
   /** Ends a session by its id. If the session is stored here, the id must open it, here or in another region. */
@@ -101,7 +104,7 @@ export class Ends {
           return this.#storeIdEnd(id, reading.record, reason, orderedOptions)
       }
       if (reading.state !== 'held' || this.#commits.idOpensSession(id, reading, clock.now()))
-        return this.endByKey(id.key, reason, orderedOptions)
+        return this.endByKey(id.key, reason, orderedOptions, undefined, this.#unknownEnds)
       await store.confirmStored()
       return false
     })
@@ -135,7 +138,8 @@ export class Ends {
     const entry = { stamp, reason, except, horizon: stamp.time + settings.maxLifetimeMs }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'corrupt') return UNREADABLE
-      return addCutoff(reading.state === 'held' ? reading.record : undefined, secret!, entry)
+      if (reading.state === 'held') return addCutoff(reading.record, secret!, entry)
+      return this.#unknownEnds.admit(key) ?? addCutoff(undefined, secret!, entry)
     }
     return this.#commits.commitAndWait(
       options,
@@ -144,12 +148,16 @@ export class Ends {
     )
   }
 
-  /** Ends a session, and returns true if it was live. `onCommit` is called before the wait for other regions. */
+  /**
+   * Ends a session, and returns true if it was live. `onCommit` is called before the wait for other regions.
+   * @param unknownEnds given if the key comes from an id, which a visitor may have made up
+   */
   async endByKey(
     key: SessionKey,
     reason: EndReason,
     options: WriteOptions,
     onCommit?: (commit: CommitResult) => void,
+    unknownEnds?: UnknownEnds,
   ): Promise<boolean> {
     const { store, settings, clock, reads, subjects } = this.#runtime
     let mayExistElsewhere = false
@@ -160,6 +168,8 @@ export class Ends {
     }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'absent' && !mayExistElsewhere) return NO_SESSION
+      const refusal = reading.state === 'absent' && unknownEnds?.admit(key)
+      if (refusal) return refusal
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
       const ending = this.#commits.decideEnd(key, record, clock.now(), reason)

@@ -34,7 +34,10 @@ export class HeldStates {
     if (fenced || !this.catchUp.isComplete || store.whenJournaled(key)) return undefined
     const reading = store.read(key, 'memory') as RecordRead
     const now = clock.now()
-    const isLive = reading.state === 'held' && subjects.isLive(key, reading.record, now)
+    const isLive =
+      reading.state === 'held' &&
+      subjects.isLive(key, reading.record, now) &&
+      subjects.cutoffs.isCurrent(key, reading.record)
     return isLive ? new HeldState(store, reading, now) : undefined
   }
 }

@@ -121,7 +121,7 @@ export class Intake {
     if (refusedCount > 0) this.#reportRefusedItems(region, refusedCount)
     for (const { key, decision, reading, bytes } of accepted) {
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
-      const current = reading ?? (store.read(key) as RecordRead)
+      const current = reading ?? (store.read(key, 'memory') as RecordRead)
       const { next } = decision
       if (arrival === 'ahead' && next?.kind === 'ended') outbox.rememberOvertaken(key, current, next, origin)
       const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp })
@@ -169,7 +169,7 @@ export class Intake {
     const overwritten = [...this.#overwrittenDeadlines]
     this.#overwrittenDeadlines.clear()
     return overwritten.flatMap(([key, before]) => {
-      const reading = store.read(key) as RecordRead
+      const reading = store.read(key, 'memory') as RecordRead
       const record = recordOf(reading)
       const deadline = record?.kind === 'live' && restoreIdleTimeout(before, record.idle, store.actor)
       if (!deadline) return []
@@ -194,7 +194,7 @@ export class Intake {
       const mergeOptions = this.#mergeOptions
       const mergedKeys = new Set<SessionKey>()
       for (const [index, { key, theirs }] of decoded.entries()) {
-        const reading = mergedKeys.has(key) ? (store.read(key) as RecordRead) : readings[index]!
+        const reading = mergedKeys.has(key) ? (store.read(key, 'memory') as RecordRead) : readings[index]!
         const decision = applyRecord(recordOf(reading), theirs, mergeOptions)
         if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue

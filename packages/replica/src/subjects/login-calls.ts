@@ -7,6 +7,7 @@
  */
 import type {
   CreateOptions,
+  Cutoff,
   ElevateOptions,
   LiveRecord,
   MaybePromise,
@@ -21,6 +22,7 @@ import type {
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
+  andThen,
   contextOf,
   countOtherDevices,
   createDocument,
@@ -49,6 +51,7 @@ import { type HashedId, hashId } from '../calls/id-cache.js'
 import { lifetimeMsOf } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import { reportReuse } from './automatic-ends.js'
+import { endAmong } from './cutoffs.js'
 
 const LOGGED_OUT_REFUSAL: Refusal = {
   refusal: new SojournError('SESSION_EXISTS', 'the user has logged out everywhere since `loggedInAt`', {
@@ -84,7 +87,7 @@ export class LoginCalls {
   }
 
   create<T extends object>(data: T, options: CreateOptions): MaybePromise<Session<T>> {
-    const { settings, clock, store, logins, subjects, actors } = this.#runtime
+    const { settings, clock, store, logins, actors } = this.#runtime
     const id = options.id ?? settings.newId()
     const resolved = hashId(id)
     const { key, secret } = resolved
@@ -101,9 +104,9 @@ export class LoginCalls {
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
     const onCreated = this.#commits.order.protectNewSession()
     const { firstHandle } = contextOf(options)
-    const commitSession = (writeOptions: WriteOptions) => {
+    const commitSession = (writeOptions: WriteOptions, cutoffs: readonly Cutoff[] = []) => {
       // Stamp the login only now, so that it is later than the logouts that this call has waited for.
-      const login = logins.createIdentity(secret, options, clock.now())
+      const login = logins.createIdentity(secret, options, cutoffs, clock.now())
       const identity = firstHandle === undefined ? login : { ...login, firstHandle }
       const request = { document, order, idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps: store.actor }
       return this.#commits.write(
@@ -113,7 +116,7 @@ export class LoginCalls {
           const decided = createSession(record, now, request)
           // An imported login is refused if a cutoff has ended the subject's sessions since.
           if (options.loggedInAt === undefined || 'refusal' in decided) return decided
-          return subjects.cutoffFor(key, decided.next as LiveRecord) ? LOGGED_OUT_REFUSAL : decided
+          return endAmong(cutoffs, key, decided.next as LiveRecord) ? LOGGED_OUT_REFUSAL : decided
         },
         ({ entry }) => {
           onCreated(key)
@@ -126,7 +129,7 @@ export class LoginCalls {
     if (subject === undefined) return this.#commits.order.runInOrder(key, () => commitSession(options))
     return this.#orderLogin(scopes, key, options, async (orderedOptions) =>
       this.#withinSubjectLimit(subject, { handle: key, firstHandle }, orderedOptions, () =>
-        commitSession(orderedOptions),
+        andThen(logins.readCutoffs(scopes, options), (cutoffs) => commitSession(orderedOptions, cutoffs)),
       ),
     )
   }
@@ -139,7 +142,7 @@ export class LoginCalls {
     return this.#orderLogin(scopes, resolved.key, options, (orderedOptions) =>
       options.rebind
         ? this.#rebind<T>(id, resolved, orderedOptions)
-        : this.#elevate<T>(id, resolved, scopes[0]!, orderedOptions, onCreated),
+        : this.#elevate<T>(id, resolved, scopes, orderedOptions, onCreated),
     )
   }
 
@@ -147,18 +150,23 @@ export class LoginCalls {
   async #rebind<T extends object>(id: string, resolved: HashedId, options: ElevateOptions): Promise<Session<T>> {
     const { logins, subjects } = this.#runtime
     // A session that a cutoff covers is written, too, so that the background task finds and ends it.
+    let rebound!: LiveRecord
     const session = await this.#commits.write(
       resolved,
       options,
       (record, now) =>
         record && isVisible(record, now) ? rebindSession(record, logins.reboundIdentity(record, options)) : notFound(),
-      ({ entry }) =>
-        subjects.cutoffFor(resolved.key, entry!.record as LiveRecord)
+      ({ entry }) => {
+        rebound = entry!.record as LiveRecord
+        return subjects.cutoffFor(resolved.key, rebound)
           ? undefined
-          : this.#commits.toSession<T>(id, resolved.key, entry!),
+          : this.#commits.toSession<T>(id, resolved.key, entry!)
+      },
       notFound,
     )
-    if (session === undefined) throw notFound().refusal
+    // The cutoffs of the new names may still have to be read.
+    await subjects.cutoffs.load(resolved.key, rebound)
+    if (!session || subjects.cutoffFor(resolved.key, rebound)) throw notFound().refusal
     return session
   }
 
@@ -187,7 +195,7 @@ export class LoginCalls {
   async #elevate<T extends object>(
     id: string,
     resolved: HashedId,
-    subject: SubjectHash,
+    scopes: readonly SubjectHash[],
     options: ElevateOptions,
     onCreated: OnCreated,
   ): Promise<Session<T>> {
@@ -198,7 +206,10 @@ export class LoginCalls {
     const { clock, random } = settings.ports
     const entry = await this.#commits.readHealed(key)
     const current = entry?.record.kind === 'live' ? entry.record : undefined
-    const newIdentity = (secret: SecretHash | undefined) => logins.createIdentity(secret, options, clock.now(), current)
+    const subject = scopes[0]!
+    const cutoffs = await logins.readCutoffs(scopes, options, current)
+    const newIdentity = (secret: SecretHash | undefined) =>
+      logins.createIdentity(secret, options, cutoffs, clock.now(), current)
     // A retry must take the same path as the first attempt, which ended the old session only if it made a successor.
     const hasSuccessor = this.#commits.wasApplied(options)
       ? entry?.record.kind !== 'live'

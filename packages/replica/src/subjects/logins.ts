@@ -6,8 +6,10 @@
 import type {
   Authentication,
   CreateOptions,
+  Cutoff,
   LiveRecord,
   LoginInfo,
+  MaybePromise,
   NewIdentity,
   ProviderLink,
   ProviderSession,
@@ -21,7 +23,6 @@ import {
   compareStamps,
   decodeDetails,
   encodeDetails,
-  everyProviderSession,
   expiresAt,
   firstHandleOf,
   isFarAhead,
@@ -29,6 +30,7 @@ import {
   MAX_AMR,
   nextStamp,
   providerLinkOf,
+  providerSessionOf,
   refuseOption,
   SojournError,
   SUBJECT_RULE,
@@ -52,6 +54,20 @@ const timeInSecondsError = (time: number): SojournError =>
   })
 
 const timeOf = ({ time }: Stamp): number => time
+
+const stampsOf = (cutoffs: readonly Cutoff[]): Stamp[] =>
+  cutoffs.flatMap(({ entries }) => entries.map(({ stamp }) => stamp))
+
+/** True for a step-up whose ID token lacks the `sid`. The provider's session is then still the same. */
+const keepsSid = (
+  current: LiveRecord | undefined,
+  subject: SubjectHash | undefined,
+  { auth }: Login,
+): current is LiveRecord =>
+  current !== undefined &&
+  auth !== undefined &&
+  auth.sid === undefined &&
+  current.identity?.authentication?.subject === subject
 
 interface LoginsContext extends ReplicaContext {
   readonly subjects: Subjects
@@ -93,12 +109,30 @@ export class Logins {
     return this.#requiredKeys.hashProviderSession(sid)
   }
 
+  /** Reads the cutoffs that a login must be compared with. @param scopes from {@link cutoffScopesOf} */
+  readCutoffs(
+    [subject, providerSession]: readonly SubjectHash[],
+    login: Login,
+    current?: LiveRecord,
+  ): MaybePromise<readonly Cutoff[]> {
+    if (subject === undefined) return []
+    const { cutoffs } = this.#context.subjects
+    return cutoffs.ofLogin(subject, keepsSid(current, subject, login) ? providerSessionOf(current) : providerSession)
+  }
+
   /**
    * Creates the new identity of a session: the hash of its secret, if its id has one, and the details of its login.
+   * @param known from {@link readCutoffs}
    * @param current the session to which the user logs in
    * @throws INVALID_OPTION
    */
-  createIdentity(secret: SecretHash | undefined, login: Login, now: number, current?: LiveRecord): NewIdentity {
+  createIdentity(
+    secret: SecretHash | undefined,
+    login: Login,
+    known: readonly Cutoff[],
+    now: number,
+    current?: LiveRecord,
+  ): NewIdentity {
     const { region, maxClockSkewMs } = this.#context.settings
     const { subject, device, auth, loggedInAt } = withTruncatedLabels(login)
     // An imported session keeps `loggedInAt` even without a subject, for the day on which it is bound to its user.
@@ -113,12 +147,8 @@ export class Logins {
     if (amr.length > MAX_AMR) refuseOption('auth.amr', `has ${amr.length} methods. Give at most ${MAX_AMR}`)
     const hash = subject === undefined ? undefined : this.hashOf(subject)
     const previous = current?.identity?.authentication
-    // The ID token of a step-up may lack the `sid`, although the provider's session is the same.
-    const isStepUp = current && auth && auth.sid === undefined && previous?.subject === hash
-    const providerLink = isStepUp ? providerLinkOf(current) : this.#providerLinkOf(login)
-    const cutoffs = this.#cutoffsIn(hash)
-    // Each logout at the provider that names only the user also has a cutoff for the subject.
-    const providerCutoffs = this.#cutoffsIn(providerLink?.session, cutoffs[0] && everyProviderSession(hash!))
+    const providerLink = keepsSid(current, hash, login) ? providerLinkOf(current) : this.#providerLinkOf(login)
+    const providerCutoffs = stampsOf(known.filter((cutoff) => cutoff.subject !== hash))
     // The provider's logout may have arrived before this login. For a former login, the caller checks all cutoffs.
     if (
       loggedInAt === undefined &&
@@ -130,7 +160,7 @@ export class Logins {
       )
     const stamp =
       loggedInAt === undefined
-        ? this.#nextLoginStamp(previous, [...cutoffs, ...providerCutoffs], now)
+        ? this.#nextLoginStamp(previous, stampsOf(known), now)
         : nextStamp(undefined, Math.min(loggedInAt, now), this.#context.store.actor)
     const givenTime = auth?.time ?? loggedInAt
     // A provider's logout ends all logins with an earlier time, even if the clock of its region is ahead of ours.
@@ -174,12 +204,6 @@ export class Logins {
     if (sid === undefined || sid === '') return undefined
     if (subject === undefined) refuseOption('auth.sid', 'nobody is logged in. Give the `subject`, too')
     return { session: this.hashProviderSession(sid), encryptedSid: this.#requiredKeys.encrypt(sid) }
-  }
-
-  /** Returns the stamps of the cutoffs in some scopes. */
-  #cutoffsIn(...scopes: readonly (SubjectHash | undefined)[]): Stamp[] {
-    const { subjects } = this.#context
-    return scopes.flatMap((scope) => (scope && subjects.cutoffOf(scope)?.entries.map(({ stamp }) => stamp)) || [])
   }
 
   /**

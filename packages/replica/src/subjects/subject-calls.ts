@@ -4,6 +4,7 @@
  * cutoff is a subject, or a session at an identity provider.
  */
 import type {
+  Cutoff,
   CutoffEntry,
   DecisionOrRefusal,
   EndHandleOptions,
@@ -207,7 +208,8 @@ export class SubjectCalls {
     const { subjects, store } = this.#runtime
     const reason = options.reason ?? DEFAULT_END_REASON
     const liveSessions = await subjects.liveSessionsOf(subject)
-    const { entry, ended } = this.#newCutoff(subject, liveSessions, except, reason)
+    const earlier = await store.readCutoff(cutoffKey(subject))
+    const { entry, ended } = this.#newCutoff(earlier, liveSessions, except, reason)
     // A login stamped by a wrong clock is later than any valid cutoff, so end its session individually.
     const futureLogins = liveSessions.filter(
       ({ key, authentication }) => isFarAhead(authentication, entry.stamp.time) && !except.includes(key),
@@ -238,16 +240,16 @@ export class SubjectCalls {
 
   /** Creates a cutoff that is later than every known login, except those with invalid stamps. */
   #newCutoff(
-    subject: SubjectHash,
+    earlier: Cutoff | undefined,
     liveSessions: readonly SubjectEntry[],
     except: readonly SessionKey[],
     reason: EndReason,
   ): { readonly entry: CutoffEntry; readonly ended: number } {
-    const { settings, clock, store, subjects } = this.#runtime
+    const { settings, clock, store } = this.#runtime
     const now = clock.now()
     const stamps: Stamp[] = [
       ...liveSessions.map(({ authentication }) => authentication.stamp),
-      ...(subjects.cutoffOf(subject)?.entries ?? []).map(({ stamp }) => stamp),
+      ...(earlier?.entries ?? []).map(({ stamp }) => stamp),
       // Either clock may be the wrong one, and the cutoff must cover that peer's logins.
       ...this.#stampsAhead(),
     ]

@@ -5,7 +5,8 @@
  * session* (the `sid` of an identity provider). Reads apply cutoffs immediately. A background task then ends those
  * sessions one by one, and also those above `session.maxPerSubject`. All regions end the same sessions.
  *
- * The *end of an id* (`id-end.ts` of core) is applied in the same way. Its scope is the key of its session.
+ * The *end of an id* (`id-end.ts` of core) is applied in the same way. To check a single session, its key
+ * stands in for a scope.
  */
 import type {
   Authentication,
@@ -23,13 +24,8 @@ import type {
 import {
   compareStamps,
   cutoffKey,
-  cutoffThatEnds,
-  decodeDetails,
   endByCutoff,
-  entryThatEnds,
-  everyProviderSession,
   firstHandleOf,
-  idEndThatEnds,
   isFarAhead,
   isVisible,
   joinRecords,
@@ -45,10 +41,13 @@ import {
 import type { Commit, RecordRead } from '@sojourn/store'
 import { readIfSync } from '../calls/call-order.js'
 import type { ReplicaContext } from '../context.js'
+import { Cutoffs } from './cutoffs.js'
 import { ExcessSessions } from './excess-sessions.js'
 
 /** How many sessions are checked before yielding to the event loop. */
 const SESSIONS_PER_TICK = 64
+/** How many scopes are checked concurrently. One at a time, a database's round trips would fall behind the logouts. */
+const SCOPES_AT_ONCE = 64
 /** The delay before a failed end is retried. */
 const RETRY_MS = 1_000
 
@@ -69,16 +68,11 @@ interface ProviderLogin {
   readonly horizon: number
 }
 
-/** Keeps all cutoffs in memory, finds the sessions in a scope, and runs the background task. */
+/** Finds the sessions in a scope, and runs the background task. */
 export class Subjects {
+  readonly cutoffs: Cutoffs
   readonly #context: ReplicaContext
   readonly #displace: (key: SessionKey) => Promise<void>
-  /** The cutoffs, by subject or provider session. */
-  readonly #cutoffs = new Map<SubjectHash, Cutoff>()
-  /** The ends of ids: by session, and then by the key of their own record. */
-  readonly #idEnds = new Map<SessionKey, Map<SessionKey, Cutoff>>()
-  /** The scope of each cutoff record, by key, so that its purge can be noticed. */
-  readonly #cutoffKeys = new Map<SessionKey, SubjectHash>()
   /** The scopes whose sessions must be checked. The number of sessions bounds this set. */
   readonly #scopesToCheck = new Set<SubjectHash>()
   /** Those of them in which a peer has written a cutoff. */
@@ -86,6 +80,8 @@ export class Subjects {
   /** The logins whose provider session is not stored yet. The number of sessions bounds this map. */
   readonly #providerLogins = new Map<ProviderSession, ProviderLogin>()
   readonly #task: Task
+  /** Applies the cutoffs that the previous process has left. */
+  readonly #resumeTask: Task
   /** Undefined without a limit. */
   readonly #excess: ExcessSessions | undefined
 
@@ -95,40 +91,45 @@ export class Subjects {
     this.#context = context
     this.#displace = displace
     this.#task = new Task(clock)
+    this.#resumeTask = new Task(clock)
+    this.cutoffs = new Cutoffs(context.store, (key) => this.scheduleCheck(key))
     const { maxPerSubject } = settings
     const recheck = (subject: SubjectHash) => this.scheduleCheck(subject)
     if (maxPerSubject !== undefined)
       this.#excess = new ExcessSessions({ ...settings, clock, maxPerSubject, task: this.#task, recheck })
   }
 
-  /** Loads all cutoffs, and resumes applying them, in case the previous process did not finish. */
-  async start(): Promise<void> {
-    const { store } = this.#context
-    const keys = [...store.index.cutoffKeys()]
-    for (const [index, key] of keys.entries()) {
-      store.readAhead(keys, index)
-      this.#loadCutoff(key, await store.read(key, 'scan'))
-    }
-    for (const scope of this.#cutoffKeys.values()) this.scheduleCheck(scope)
+  /** Resumes applying cutoffs in the background, in case the previous process did not finish. */
+  start(): void {
+    this.#resumeTask.track(this.#resume()).catch((error: unknown) => {
+      this.#context.reportFault(error)
+      this.#resumeTask.after(RETRY_MS, () => this.start())
+    })
   }
 
-  #loadCutoff(key: SessionKey, reading: RecordRead): void {
-    if (reading.state !== 'held' || reading.record.kind !== 'ended' || !reading.record.cutoff) return
-    const { cutoff } = reading.record
-    const session = sessionOfIdEnd(key, cutoff)
-    if (session) this.#idEnds.set(session, (this.#idEnds.get(session) ?? new Map()).set(key, cutoff))
-    else this.#cutoffs.set(cutoff.subject, cutoff)
-    this.#cutoffKeys.set(key, session ?? cutoff.subject)
+  async #resume(): Promise<void> {
+    const { store, clock } = this.#context
+    const keys = [...store.index.unappliedCutoffKeys()]
+    for (const [index, key] of keys.entries()) {
+      if (index % SESSIONS_PER_TICK === 0) await yieldToLoop(clock)
+      if (this.#resumeTask.isClosed) return
+      store.readAhead(keys, index)
+      const reading = await store.readCommitted(key, 'scan')
+      if (reading.state !== 'held' || reading.record.kind !== 'ended' || !reading.record.cutoff) continue
+      await this.#endCutOffSessions(this.#keysInReachOf(key, reading.record, reading.record.cutoff))
+      store.markApplied(key, reading.sequence)
+    }
   }
 
   /** Called when commits are in the journal. */
   onCommitted(commits: readonly Commit[]): void {
-    for (const { key, entry, event, source } of commits) {
-      if (entry === undefined) this.#forgetCutoff(key)
-      else if (entry.record.kind === 'ended') {
-        if (!entry.record.cutoff) continue
-        this.#loadCutoff(key, entry)
-        const scope = this.#cutoffKeys.get(key)!
+    for (const { key, sequence, entry, event, source } of commits) {
+      if (entry === undefined) continue
+      if (entry.record.kind === 'ended') {
+        const { cutoff } = entry.record
+        if (!cutoff) continue
+        this.cutoffs.onCommitted(sequence)
+        const scope = sessionOfIdEnd(key, cutoff) ?? cutoff.subject
         if (source !== 'local') this.#scopesOfPeers.add(scope)
         this.scheduleCheck(scope)
       } else {
@@ -142,16 +143,15 @@ export class Subjects {
 
   /** Checks a changed session: an earlier cutoff may end it, or it may exceed the limit. */
   #checkSession(key: SessionKey, record: LiveRecord, isLogin: boolean): void {
-    if (this.#idEnds.size > 0 && this.#idEnds.has(key)) this.scheduleCheck(key)
+    this.cutoffs.loadInBackground(key, record)
     const { stamp, subject } = record.identity?.authentication ?? {}
     if (stamp === undefined || subject === undefined) return
     // The provider session is stored in `others`, which most records lack.
     const providerSession = record.others && providerSessionOf(record)
     if (providerSession && isLogin)
       this.#providerLogins.set(providerSession, { subject: subject, stamp, horizon: record.limit.deadline })
-    const isCutOff = this.cutoffFor(key, record) !== undefined
-    if (isCutOff || this.#context.settings.maxPerSubject !== undefined) this.scheduleCheck(subject)
-    if (providerSession && (isCutOff || isLogin)) this.scheduleCheck(providerSession)
+    if (this.#context.settings.maxPerSubject !== undefined) this.scheduleCheck(subject)
+    if (providerSession && isLogin) this.scheduleCheck(providerSession)
   }
 
   /**
@@ -164,32 +164,17 @@ export class Subjects {
       if (entry === undefined) continue
       keys.push(key)
       const cutoff = entry.record.kind === 'ended' ? entry.record.cutoff : undefined
-      if (cutoff === undefined) continue
-      const session = sessionOfIdEnd(key, cutoff)
-      if (session) keys.push(session)
-      const owningSubject =
-        this.#providerLogins.get(cutoff.subject)?.subject ?? providerSubjectOf(entry.record) ?? cutoff.subject
-      for (const sessionKey of this.#context.store.index.keysOfSubject(owningSubject)) keys.push(sessionKey)
+      if (cutoff) for (const sessionKey of this.#keysInReachOf(key, entry.record, cutoff)) keys.push(sessionKey)
     }
     return keys
   }
 
-  #forgetCutoff(key: SessionKey): void {
-    const scope = this.#cutoffKeys.get(key)
-    if (scope === undefined) return
-    this.#cutoffKeys.delete(key)
-    this.#cutoffs.delete(scope)
-    const idEnds = this.#idEnds.get(scope)
-    if (idEnds?.delete(key) && idEnds.size === 0) this.#idEnds.delete(scope)
-  }
-
-  get cutoffCount(): number {
-    return this.#cutoffKeys.size
-  }
-
-  /** Returns the current cutoffs of a subject. */
-  cutoffOf(subject: SubjectHash): Cutoff | undefined {
-    return this.#cutoffs.get(subject)
+  /** Returns the keys of the sessions that the cutoff in a record may end. */
+  #keysInReachOf(key: SessionKey, record: SessionRecord, cutoff: Cutoff): readonly SessionKey[] {
+    const session = sessionOfIdEnd(key, cutoff)
+    if (session) return [session]
+    const subject = this.#providerLogins.get(cutoff.subject)?.subject ?? providerSubjectOf(record) ?? cutoff.subject
+    return this.#context.store.index.keysOfSubject(subject)
   }
 
   /** Returns true if a session is live at `now` and no cutoff has ended it. */
@@ -199,34 +184,7 @@ export class Subjects {
 
   /** Returns the cutoff that ends a session, if there is one. */
   cutoffFor(key: SessionKey, record: LiveRecord): CutoffEntry | undefined {
-    if (this.#cutoffKeys.size === 0) return undefined
-    const idEnd = this.#idEnds.size > 0 ? this.#idEndFor(key, record) : undefined
-    if (idEnd) return idEnd
-    const { authentication } = record.identity ?? {}
-    if (authentication?.subject === undefined) return undefined
-    const cutoff = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
-    if (cutoff !== undefined) return cutoff
-    const providerSession = record.others && providerSessionOf(record)
-    // A provider's logout that names only the user also has a cutoff for the subject, which is cheaper to look up.
-    const everySession = this.#cutoffs.has(authentication.subject) && everyProviderSession(authentication.subject)
-    return (
-      this.#providerCutoff(providerSession, key, authentication) ??
-      this.#providerCutoff(everySession || undefined, key, authentication)
-    )
-  }
-
-  #idEndFor(key: SessionKey, { identity }: LiveRecord): CutoffEntry | undefined {
-    const idEnds = [...(this.#idEnds.get(key)?.values() ?? [])]
-    return identity && idEnds.map((idEnd) => idEndThatEnds(idEnd, identity)).find(Boolean)
-  }
-
-  /** A provider's logout also ends the logins that it had granted earlier, even if they were stored later. */
-  #providerCutoff(scope: ProviderSession | undefined, key: SessionKey, login: Authentication): CutoffEntry | undefined {
-    const entries = scope && this.#cutoffs.get(scope)?.entries
-    if (!entries) return undefined
-    const { time } = decodeDetails(login.details)
-    const grantStamp = { ...login.stamp, time, count: Number.POSITIVE_INFINITY }
-    return entryThatEnds(entries, key, login) ?? entryThatEnds(entries, key, { stamp: grantStamp })
+    return this.cutoffs.endOf(key, record)
   }
 
   /** Returns true if this region knows a login with this provider session, which may belong to `subject`. */
@@ -257,7 +215,6 @@ export class Subjects {
 
   /** Returns the keys that may belong to a scope. The index is by subject, so a provider session is resolved first. */
   async #candidateKeys(scope: SubjectHash): Promise<readonly SessionKey[]> {
-    if (this.#idEnds.has(scope)) return [scope]
     return this.#context.store.index.keysOfSubject((await this.#subjectOfProviderSession(scope)) ?? scope)
   }
 
@@ -298,23 +255,30 @@ export class Subjects {
   async #checkScheduledScopes(): Promise<void> {
     this.#task.enter()
     await yieldToLoop(this.#context.clock)
-    for (const scope of this.#scopesToCheck) {
-      if (this.#task.isClosed) break
-      // Delete it first, so that a change during the work schedules it again.
-      this.#scopesToCheck.delete(scope)
-      try {
-        await this.#recordProviderSession(scope)
-        await this.#applyCutoff(scope)
-        if (this.#scopesOfPeers.has(scope)) await this.#endFutureLogins(scope)
-        await this.#enforceLimit(scope)
-      } catch (error) {
-        this.#context.reportFault(error)
-        this.#scopesToCheck.add(scope)
-        this.#task.after(RETRY_MS, () => this.scheduleCheck(scope))
-        break
-      }
+    while (this.#scopesToCheck.size > 0 && !this.#task.isClosed) {
+      const scopes: SubjectHash[] = []
+      for (const scope of this.#scopesToCheck) if (scopes.push(scope) === SCOPES_AT_ONCE) break
+      if ((await Promise.all(scopes.map((scope) => this.#checkScope(scope)))).includes(false)) break
     }
     this.#task.leave()
+  }
+
+  /** Returns false if the check has failed, and will be retried. */
+  async #checkScope(scope: SubjectHash): Promise<boolean> {
+    // Delete it first, so that a change during the work schedules it again.
+    this.#scopesToCheck.delete(scope)
+    try {
+      await this.#recordProviderSession(scope)
+      await this.#applyCutoff(scope)
+      if (this.#scopesOfPeers.has(scope)) await this.#endFutureLogins(scope)
+      await this.#enforceLimit(scope)
+      return true
+    } catch (error) {
+      this.#context.reportFault(error)
+      this.#scopesToCheck.add(scope)
+      this.#task.after(RETRY_MS, () => this.scheduleCheck(scope))
+      return false
+    }
   }
 
   /** Records the subject of a provider's session, so that a logout that names only this session finds it. */
@@ -333,9 +297,18 @@ export class Subjects {
 
   /** Ends the sessions to which a cutoff applies, so that their data is removed. */
   async #applyCutoff(scope: SubjectHash): Promise<void> {
+    const { store } = this.#context
+    if (store.index.has(scope)) await this.#endCutOffSessions([scope])
+    const key = cutoffKey(scope)
+    const indexed = store.index.get(key)
+    if (!indexed?.isCutoff) return
+    await this.#endCutOffSessions(await this.#candidateKeys(scope))
+    store.markApplied(key, indexed.sequence)
+  }
+
+  async #endCutOffSessions(keys: readonly SessionKey[]): Promise<void> {
     const { store, clock } = this.#context
-    if (!this.#cutoffs.has(scope) && !this.#idEnds.has(scope)) return
-    for (const [index, key] of (await this.#candidateKeys(scope)).entries()) {
+    for (const [index, key] of keys.entries()) {
       if (index % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
       const committed = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return NO_SESSION
@@ -349,7 +322,7 @@ export class Subjects {
   /** A login that a wrong clock has stamped is later than a peer's cutoff, and that peer has refused to store it. */
   async #endFutureLogins(scope: SubjectHash): Promise<void> {
     const { store, clock } = this.#context
-    const entry = this.#cutoffs.get(scope)?.entries.at(-1)
+    const entry = (await store.readCutoff(cutoffKey(scope), 'scan'))?.entries.at(-1)
     for (const { key, authentication } of await this.liveSessionsOf(scope)) {
       if (!entry || !isFarAhead(authentication, clock.now()) || entry.except.some((each) => each.key === key)) continue
       const committed = await store.transact(key, (reading) =>
@@ -379,7 +352,7 @@ export class Subjects {
   }
 
   async close(): Promise<void> {
-    await this.#task.close()
+    await Promise.all([this.#task.close(), this.#resumeTask.close()])
   }
 }
 

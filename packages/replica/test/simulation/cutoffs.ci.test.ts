@@ -26,20 +26,6 @@ describe('logging out all sessions of a subject', () => {
     expect(await eu.endSubject('ada')).toMatchObject({ ended: 1 })
     expect(await eu.get(last.id)).toBeUndefined()
   })
-
-  it('[CUT-1] endSubject is refused after 64 calls that exempt unknown sessions, but still works without exemptions', async () => {
-    const eu = await open({ subjectKey })
-    const { id } = await eu.create({}, { subject: 'ada' })
-    const unknown = (n: number) => n.toString(16).padStart(32, '0')
-    for (let n = 0; n < 64; n++) await eu.endSubject('ada', { except: [unknown(n)] })
-    await expect(eu.endSubject('ada', { except: [unknown(64)] })).rejects.toMatchObject({
-      code: 'OVERLOADED',
-      limit: 64,
-    })
-    const later = await eu.create({}, { subject: 'ada' })
-    expect(await eu.endSubject('ada')).toMatchObject({ ended: 1 })
-    expect([await eu.get(id), await eu.get(later.id)]).toEqual([undefined, undefined])
-  })
 })
 
 describe('wrong clocks', () => {

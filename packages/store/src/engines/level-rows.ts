@@ -12,7 +12,7 @@ import type { Level } from 'level'
 import { makeFilesPrivate } from '../directory/private-directory.js'
 import { fileError, tryOrUndefined } from '../directory/small-files.js'
 import { codeOf, isLocked, loadLevel, unwrapOpenError } from './level-module.js'
-import { MIN_BUFFER_BYTES, nextBufferBytes, rowBytesIn } from './write-buffer.js'
+import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
 /** `Level` with the methods that its types omit because browsers lack them. */
 interface Database extends Level<Uint8Array, Uint8Array> {
@@ -50,8 +50,6 @@ const RANGE_ENDS = Array.from({ length: COMPACTED_RANGES + 1 }, (_, range) => {
 /** LevelDB writes new tables before it removes old ones, about this many bytes at a time. */
 const COMPACTION_BYTES = 128 * 1024 * 1024
 
-/** The largest share of a disk that stays free for logouts, purges and compactions. */
-const MAX_RESERVE_SHARE = 1 / 4
 /** With this much free space, the reserve is too small to be worth measuring. */
 const AMPLE_BYTES = 8 * COMPACTION_BYTES
 
@@ -216,7 +214,12 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   get #nextBufferBytes(): number {
     if (this.#maxBufferBytes === undefined) return this.#bufferBytes
     const rowBytes = rowBytesIn(this.#level.getProperty('leveldb.stats'))
-    return nextBufferBytes(this.#bufferBytes, rowBytes, this.#maxBufferBytes)
+    return nextBufferBytes(this.#bufferBytes, rowBytes, Math.min(this.#maxBufferBytes, this.#diskBufferBytes))
+  }
+
+  get #diskBufferBytes(): number {
+    const disk = tryOrUndefined(() => statfsSync(this.#directory))
+    return maxBufferBytesOn(disk ? disk.blocks * disk.bsize : 0)
   }
 
   /**
@@ -247,7 +250,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /** The free space that LevelDB needs to open, because it first writes its logs to tables. */
   get #reopenBytes(): number {
-    return Math.max(LARGE_LOG_BYTES, sizeOfFiles(this.#directory, '.log') + MIN_BUFFER_BYTES)
+    const bufferBytes = Math.min(MIN_BUFFER_BYTES, this.#diskBufferBytes)
+    return bufferBytes + Math.max(2 * bufferBytes, sizeOfFiles(this.#directory, '.log'))
   }
 
   #hasSpace(bytes = this.#reopenBytes): boolean {
@@ -268,7 +272,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       if (blocks === 0) return undefined
       const freeBytes = bavail * bsize
       if (freeBytes >= AMPLE_BYTES) return freeBytes
-      return Math.max(0, freeBytes - Math.min(this.#compactionBytes, blocks * bsize * MAX_RESERVE_SHARE))
+      return Math.max(0, freeBytes - this.#compactionBytes)
     })
   }
 

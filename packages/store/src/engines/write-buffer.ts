@@ -9,6 +9,9 @@ const MB = 1024 * 1024
 
 export const MIN_BUFFER_BYTES = 8 * MB
 
+/** LevelDB keeps several flushed buffers before it merges them, so a small disk needs a small buffer. */
+export const maxBufferBytesOn = (diskBytes: number): number => Math.floor(diskBytes / 64) || Number.POSITIVE_INFINITY
+
 /** The largest ratio of the rows' size to the buffer's, unless the buffer has reached its limit. */
 const MAX_AMPLIFICATION = 3
 

@@ -26,5 +26,17 @@ export interface IndexChange extends IndexEntry {
   readonly subject: SubjectHash | undefined
 }
 
-/** The bits of a slot's flags. `unsaved` means that the entry has changed without a commit since it was saved. */
-export const FLAG = { used: 1, ended: 2, expired: 4, due: 8, corrupt: 16, cutoff: 32, unsaved: 64 } as const
+/**
+ * The bits of a slot's flags. `unsaved` means that the entry has changed without a commit since it was saved, and
+ * `applied` that the sessions of a cutoff have been ended since its last commit.
+ */
+export const FLAG = {
+  used: 1,
+  ended: 2,
+  expired: 4,
+  due: 8,
+  corrupt: 16,
+  cutoff: 32,
+  unsaved: 64,
+  applied: 128,
+} as const

@@ -13,6 +13,8 @@ export type IndexView = Pick<
   | 'keysOfSubject'
   | 'keysWithSubject'
   | 'cutoffKeys'
+  | 'cutoffCount'
+  | 'unappliedCutoffKeys'
   | 'latestLive'
   | 'snapshotFeed'
   | 'openFeed'

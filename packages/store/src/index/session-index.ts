@@ -36,7 +36,7 @@ export class SessionIndex {
   readonly #freeSlots: number[] = []
   /** The slots whose expiry may not be in the journal yet. They are saved as live, so that a crash loses no event. */
   readonly #unconfirmedExpiries = new Set<number>()
-  #counts = { records: 0, ended: 0, expired: 0, corrupt: 0 }
+  #counts = { records: 0, ended: 0, expired: 0, corrupt: 0, cutoffs: 0 }
 
   /** @param seed 32 random bits, so that nobody can choose keys that collide */
   constructor(seed: number) {
@@ -57,6 +57,10 @@ export class SessionIndex {
   /** The number of unreadable records. */
   get corrupt(): number {
     return this.#counts.corrupt
+  }
+
+  get cutoffCount(): number {
+    return this.#counts.cutoffs
   }
 
   get bytes(): number {
@@ -178,6 +182,7 @@ export class SessionIndex {
     if (flags & FLAG.ended) this.#counts.ended += delta
     else if (flags & FLAG.expired) this.#counts.expired += delta
     if (flags & FLAG.corrupt) this.#counts.corrupt += delta
+    if (flags & FLAG.cutoff) this.#counts.cutoffs += delta
   }
 
   remove(key: SessionKey): void {
@@ -225,14 +230,24 @@ export class SessionIndex {
     if (this.#counts.corrupt > 0) yield* this.#keysWithFlag(FLAG.corrupt)
   }
 
-  *#keysWithFlag(flag: number): Iterable<SessionKey> {
+  *#keysWithFlag(flag: number, withoutFlag = 0): Iterable<SessionKey> {
     for (let slot = 0; slot < this.#firstUnusedSlot; slot++)
-      if ((this.#columns.flags[slot]! & flag) !== 0) yield this.#columns.keyAt(slot)
+      if ((this.#columns.flags[slot]! & (flag | withoutFlag)) === flag) yield this.#columns.keyAt(slot)
   }
 
   /** Returns the keys of the records that hold *cutoffs*, each of which ends a subject's earlier sessions. */
   cutoffKeys(): Iterable<SessionKey> {
     return this.#keysWithFlag(FLAG.cutoff)
+  }
+
+  /** Returns the keys of the cutoffs that may still have live records to end. */
+  unappliedCutoffKeys(): Iterable<SessionKey> {
+    return this.#keysWithFlag(FLAG.cutoff, FLAG.applied)
+  }
+
+  /** Notes that the sessions of a cutoff have been ended, unless it has changed since the commit `sequence`. */
+  markApplied(key: SessionKey, sequence: number): void {
+    if (this.sequenceOf(key) === sequence) this.#setFlags(this.#find(key), FLAG.applied)
   }
 
   /** Returns the keys of a subject's live records, unordered. A hash collision can add others, so check each record. */

@@ -192,15 +192,35 @@ export class Checkpoint {
     })
   }
 
-  /** Drops the history that exceeds its share, which needs no space, and then makes a checkpoint. @throws as `runNow` */
+  /**
+   * Drops the history beyond its share, which needs no space, and makes a checkpoint. If that fails, it still deletes the
+   * rows of purged records. @throws as `runNow`
+   */
   freeSpace(): Promise<void> {
     return this.#runNext(async () => {
       const { readers, writer, journal } = this.#context
       const bytesBefore = journal.bytes
       await readers.drop(this.#checkpointedThrough)
       this.#baselineBytes -= Math.max(0, bytesBefore - journal.bytes)
-      if (writer.head > this.#checkpointedThrough) await this.run()
+      try {
+        if (writer.head > this.#checkpointedThrough) await this.run()
+      } catch (error) {
+        await this.#deletePurgedRows()
+        throw error
+      } finally {
+        // A dropped file keeps its space until a sync has closed it.
+        await journal.sync()
+      }
     })
+  }
+
+  /** The records stay dirty, because the saved index still lists them. After a crash, the journal purges them again. */
+  async #deletePurgedRows(): Promise<void> {
+    const deletions = [...this.#dirty].flatMap(([key, { row }]): RowWrite[] =>
+      row ? [] : [{ type: 'del', key: recordRowKey(key) }],
+    )
+    await this.#syncJournal()
+    while (deletions.length > 0) await this.#context.rows.write(deletions.splice(0, this.#rowsPerBatch), false)
   }
 
   async #runNext(work: () => Promise<void>): Promise<void> {

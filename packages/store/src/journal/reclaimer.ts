@@ -24,7 +24,7 @@ export class Reclaimer {
   readonly #task: Task
   #wasFull = false
   #recordCount = 0
-  /** The state of the journal at the last compaction. While it is the same, another one would free nothing. */
+  /** The state of the store at the last compaction. While it is the same, another one would free nothing. */
   #compactedState = ''
 
   constructor(context: ReclaimerContext) {
@@ -51,12 +51,13 @@ export class Reclaimer {
     const { isFull } = room
     if (isFull && !this.#wasFull) this.#report(fullError())
     this.#wasFull = isFull
+    if (!isFull) this.#compactedState = ''
     const hasPurged = index.size < this.#recordCount
     this.#recordCount = index.size
     const isOversized = journal.bytes > room.historyBytes + room.checkpointBytes
     if (writer.fenceError || !(isFull || isOversized || (hasPurged && room.wasFullLately))) return
     await checkpoint.freeSpace().catch(this.#report)
-    const state = `${journal.head} ${journal.bytes}`
+    const state = `${journal.head} ${journal.bytes} ${checkpoint.count}`
     if (!isFull || state === this.#compactedState || this.#task.isClosed) return
     await this.compact()
     this.#compactedState = state

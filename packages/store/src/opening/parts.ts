@@ -85,7 +85,7 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
     if (!room.isFull) throw error
     // PostgreSQL cannot make an exception for this entry, so history makes room for it.
     await readers.drop(state?.checkpoint ?? 0)
-    await reclaimer.compact()
+    await reclaimer.compact().catch(options.failed)
     await writer.beginIncarnation(incarnation, recovered.progress)
   })
   const erasure = new Erasure(parts)

@@ -23,7 +23,7 @@ export type JournaledRead = JournaledRecord | MissingRecord
  * The purpose of a read decides how it uses the cache:
  * - `call`: an app's call, which counts as a hit or a miss. `decision`: an internal read, which does not.
  * - `scan`: one of many reads, whose result is not cached.
- * - `memory`: a record that is neither pending nor cached counts as absent.
+ * - `memory`: a record that is neither pending nor cached counts as absent. Its cutoffs are not loaded.
  */
 export type ReadPurpose = 'call' | 'decision' | 'scan' | 'memory'
 
@@ -63,8 +63,24 @@ export class RecordReader {
    */
   read(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<RecordRead> {
     const reading = this.#find(key, purpose, bookmark)
-    // A commit may have arrived during the read.
-    return reading instanceof Promise ? reading.then((loaded) => this.#findInMemory(key) ?? loaded) : reading
+    if (purpose === 'memory') return reading
+    return reading instanceof Promise ? this.#latestAfter(key, reading) : this.#latestWithCutoffs(key, reading)
+  }
+
+  /** Finishes an asynchronous read, during which a commit may have arrived. */
+  #latestAfter(key: SessionKey, reading: Promise<RecordRead>): Promise<RecordRead> {
+    return reading.then((loaded) => this.#latestWithCutoffs(key, this.#findInMemory(key) ?? loaded))
+  }
+
+  #latestWithCutoffs(key: SessionKey, reading: RecordRead): MaybePromise<RecordRead> {
+    const loading = this.#withCutoffs(key, reading)
+    return loading instanceof Promise ? this.#latestAfter(key, loading) : loading
+  }
+
+  /** Returns a reading once the cutoffs that can end its session are loaded, so that decisions need not wait. */
+  #withCutoffs(key: SessionKey, reading: RecordRead): MaybePromise<RecordRead> {
+    if (reading.state !== 'held' || reading.record.kind !== 'live') return reading
+    return this.#context.loadCutoffs?.(key, reading.record)?.then(() => reading) ?? reading
   }
 
   #find(key: SessionKey, purpose: ReadPurpose, bookmark: RecordBookmark | undefined): MaybePromise<RecordRead> {
@@ -101,12 +117,17 @@ export class RecordReader {
    */
   readCommitted(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<RecordRead> {
     const settled = this.whenSettled(key)
-    if (settled === undefined) return this.#find(key, purpose, bookmark)
-    if (purpose === 'call') this.#hits++
+    if (settled && purpose === 'call') this.#hits++
     // Wait only for the current commit. Waiting for later ones too could take forever.
-    return settled.then(
-      () => this.#cache.get(key) ?? this.#readRow(key, purpose === 'scan' ? entryOf : this.#buildAndCacheEntry),
-    )
+    const reading = settled?.then(() => this.readStored(key, purpose)) ?? this.#find(key, purpose, bookmark)
+    return reading instanceof Promise
+      ? reading.then((loaded) => this.#withCutoffs(key, loaded))
+      : this.#withCutoffs(key, reading)
+  }
+
+  /** Returns the state in the journal through the cache, and ignores pending commits. @throws STORE_FAILED */
+  readStored(key: SessionKey, purpose: ReadPurpose): MaybePromise<RecordRead> {
+    return this.#cache.get(key) ?? this.#readRow(key, purpose === 'scan' ? entryOf : this.#buildAndCacheEntry)
   }
 
   /** Resolves when the journal has accepted or refused a record's pending commit. Undefined if there is none. */

@@ -144,6 +144,7 @@ describe('[STORE-8] named journal readers', () => {
       ...context,
       writer: { head: 4 },
       feedLog: { neededAfter: Infinity, dropThrough() {} },
+      room: { historyBytes: Infinity },
     })
     const parts: JournalPart[] = []
     for await (const part of (await readers.follow('events')).read()) parts.push(part)

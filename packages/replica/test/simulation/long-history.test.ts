@@ -1,0 +1,104 @@
+/** Past logouts, deleted counters and made-up ids take bounded space, and never stop a later call. */
+import { randomBytes } from 'node:crypto'
+import { afterEach, describe, expect, it } from 'vitest'
+import { closeOpened, HOUR, open, temporary } from '#support/regions/replica.js'
+import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
+import { remoteEngine } from '#support/stores/remote-engine.js'
+import { until } from '#support/until.js'
+
+afterEach(closeOpened)
+
+const subjectKey = 'a key for subjects, of the tests'
+const randomPart = () => randomBytes(16).toString('base64url')
+const unknownHandle = (number: number) => number.toString(16).padStart(32, '0')
+
+describe('past logouts', () => {
+  it('[CUT-4] a start reads no cutoff that has been applied, and each still holds', async () => {
+    const storage = remoteEngine()
+    const options = { subjectKey, location: await temporary(), ports: { storage } }
+    const loggedInAt = Date.now() - HOUR
+    const first = await open(options)
+    await Promise.all(Array.from({ length: 200 }, (_, user) => first.endSubject(`user ${user}`)))
+    await until(() => [...first.runtime.store.index.unappliedCutoffKeys()].length === 0, 'the background task')
+    await first.close()
+
+    const second = await open(options)
+    expect([...second.runtime.store.index.unappliedCutoffKeys()]).toEqual([])
+    expect(second.status()).toMatchObject({ cutoffs: 200, cache: { entries: 0 } })
+    storage.trips()
+    await expect(second.create({}, { subject: 'user 7', loggedInAt })).rejects.toMatchObject({ code: 'SESSION_EXISTS' })
+    expect(storage.trips().read).toBe(1)
+  })
+
+  it('[CUT-4] the next start ends the sessions that a cutoff has left, without a call', async () => {
+    const options = { subjectKey, location: await temporary(), ports: { storage: remoteEngine() } }
+    const first = await open(options)
+    const [read] = await Promise.all([1, 2, 3].map(() => first.create({}, { subject: 'ada' })))
+    await first.runtime.subjects.close()
+    await first.endSubject('ada')
+    expect(first.status().sessions).toBe(3)
+    await first.close()
+
+    const second = await open(options)
+    expect(await second.get(read!.id)).toBeUndefined()
+    await until(() => second.status().sessions === 0, 'the other ends')
+  })
+
+  it.each([
+    ['another unknown session', (count: number) => [unknownHandle(count)]],
+    ['one more unknown session', (count: number) => Array.from({ length: count }, (_, at) => unknownHandle(at))],
+  ])('[CUT-5] no logout is refused if each spares %s', async (_, unknownOf) => {
+    const eu = await open({ subjectKey })
+    const kept = await eu.create({}, { subject: 'ada' })
+    for (let count = 1; count <= 70; count++) {
+      const { id } = await eu.create({}, { subject: 'ada' })
+      await eu.endSubject('ada', { except: [kept.handle, ...unknownOf(count)] })
+      expect(await eu.get(id)).toBeUndefined()
+    }
+    expect(await eu.get(kept.id)).toBeDefined()
+  })
+})
+
+it('[ROOM-3] logouts of unknown ids are limited while a peer is away, and known sessions still end', async () => {
+  const clock = steppedClock()
+  await using regions = await openRegions(['eu', 'us'], { limits: { maxUnknownEndsPerDay: 20 }, ports: { clock } })
+  const { eu } = regions
+  const { id } = await eu.create({})
+  await regions.cutAll()
+  const countStored = async (newId: () => string) => {
+    const results = await Promise.all(Array.from({ length: 30 }, () => eu.end(newId()).catch(({ code }) => code)))
+    expect(new Set(results)).toEqual(new Set([false, 'OVERLOADED']))
+    return results.filter((result) => result === false).length
+  }
+  const madeUpId = () => `${randomPart()}.${randomPart()}`
+  expect(await countStored(() => `${id.split('.')[0]}.${randomPart()}`)).toBe(16)
+  expect(await countStored(madeUpId)).toBe(4)
+  expect(eu.status().tombstones).toBe(20)
+  expect(await eu.end(id)).toBe(true)
+  expect(regions.faults.filter(({ code }) => code === 'OVERLOADED')).toHaveLength(1)
+  clock.advance(24 * HOUR)
+  expect(await countStored(madeUpId)).toBe(20)
+})
+
+describe('counters', () => {
+  it('[ROOM-5] counters under changing keys do not grow their session', async () => {
+    const eu = await open({ limits: { maxSessionBytes: 2_500 } })
+    const { id } = await eu.create({ cart: {} })
+    for (let sku = 0; sku < 500; sku++) {
+      await eu.increment(id, `/cart/sku-${sku}`, 2)
+      expect((await eu.get(id))!.data).toEqual({ cart: { [`sku-${sku}`]: 2 } })
+      await eu.replace(id, { cart: {} })
+    }
+  })
+
+  it('[ROOM-5] concurrent first increments add up, however many counters a session has', async () => {
+    await using regions = await openRegions(['eu', 'us'])
+    const { id } = await regions.eu.create({ cart: {} })
+    await regions.settled()
+    await regions.cutAll()
+    for (let sku = 0; sku < 100; sku++) for (const region of regions.all) await region.increment(id, `/cart/${sku}`, 1)
+    regions.healAll()
+    await regions.settled()
+    expect(Object.values((await regions.us.get(id))!.data.cart)).toEqual(Array(100).fill(2))
+  })
+})
