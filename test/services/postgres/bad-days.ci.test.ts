@@ -1,9 +1,10 @@
 /** Regions on a PostgreSQL server that is away, or whose tables are not those that the region left. */
 import { systemClock, systemRandom } from '@sojourn/core/internal'
 import { engine } from '@sojourn/engines/postgres'
-import { hostRegion, type RegionHost } from '@sojourn/region'
+import { hostRegion, openRegion, type RegionHost } from '@sojourn/region'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '#support/free-port.js'
 import { SECRET } from '#support/regions/regions.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { until } from '#support/until.js'
@@ -55,6 +56,40 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     await using region = await open(at('bare'))
     expect(await region.get(id)).toBeUndefined()
     expect(await region.get((await region.create({})).id)).toBeDefined()
+  })
+
+  it('[STORE-31] starts anew if its tables are emptied while it runs, and refills from its peer', async () => {
+    const port = await freePort()
+    const options = { secret: SECRET, shards: 2, processes: { host: '127.0.0.1' } }
+    const listen = { host: '127.0.0.1', port }
+    await using us = await openRegion({ ...options, region: 'us', location: at('peer'), listen, peers: { eu: null } })
+    const inEu = { ...options, region: 'eu', location: at('emptied'), peers: { us: `ws://127.0.0.1:${port}` } }
+    await using eu = await openRegion(inEu)
+    await using second = await openRegion(inEu)
+    const faults: string[] = []
+    for (const region of [eu, second]) region.on('fault', ({ message }) => faults.push(message))
+    const [kept, ended] = [await eu.create({ n: 1 }), await eu.create({})]
+    await until(async () => (await us.count()) === 2, 'the peer')
+    await eu.end(ended.id, { write: 'all', timeout: '60s' })
+
+    await server.execute(...TABLES.toSorted().map((table) => `truncate emptied_${table}`))
+    await until(() => faults.some((text) => text.includes('were emptied')), 'the fault')
+    const later = await second.create({ n: 2 })
+    await until(async () => eu.health().isHealthy && (await eu.count()) === 2 && (await us.count()) === 2, 'the refill')
+    const found = await Promise.all([kept, ended, later].map(({ id }) => eu.get(id)))
+    expect(found.map((session) => session?.data)).toEqual([{ n: 1 }, undefined, { n: 2 }])
+  })
+
+  it('[STORE-22] keeps the default privileges of a backup role, but not those of PUBLIC and the web', async () => {
+    await server.execute(
+      'create role backup; create role anon; create schema granted',
+      'alter default privileges in schema granted grant select on tables to backup, anon, public',
+    )
+    await (await open(server.at({ search: '?schema=granted' }))).close()
+    const readableBy = (role: string) =>
+      server.query(`select count(*) from pg_class where relkind = 'r' and relnamespace = 'granted'::regnamespace
+        and has_table_privilege('${role}', oid, 'select')`)
+    expect([await readableBy('backup'), await readableBy('anon')]).toEqual([`${TABLES.length}`, '0'])
   })
 
   it('[STORE-30] opens a whole copy of its tables, and tables from before they had an origin', async () => {

@@ -100,9 +100,9 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
     })
   })
 
-  it('[STORE-22] the PostgreSQL engine grants no other role access to new tables, and leaves grants on existing tables alone', async () => {
+  it('[STORE-22] the PostgreSQL engine grants PUBLIC and the roles of the web no access to new tables, and leaves grants on existing tables alone', async () => {
     await server.execute(
-      `create role "an'on"; create schema "it's $$"`,
+      `create role "an'on"; create role authenticator in role "an'on"; create schema "it's $$"`,
       `alter default privileges in schema "it's $$" grant all on tables to "an'on", public`,
     )
     const to = server.at({ search: `schema=${encodeURIComponent("it's $$")}` })

@@ -2,8 +2,8 @@
  * Stores a region in PostgreSQL, by implementing the `Database` interface. Each write is a single statement from
  * `statements.ts`, which also checks that this process still owns the shard.
  */
-import type { Clock, JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
-import { Batcher } from '../shared/batcher.js'
+import type { JournalEntry, Row, RowWrite } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
   Append,
@@ -22,13 +22,11 @@ import type { PostgresDriver } from './client.js'
 import { isAtConnectionLimit, isTransient } from './failure.js'
 import { PostgresLeases } from './leases.js'
 import { describeServers, type PostgresLocation } from './location.js'
-import { findRegion, prepareTables } from './schema.js'
+import { findRegion, prepareTables, restartEmptiedTables } from './schema.js'
 import { PostgresSession } from './session.js'
 import { JOURNAL_PART, ROWS_PART, type Statement, type Statements, statementsFor } from './statements.js'
 import { type TableNames, tableNamesOf } from './tables.js'
-
-/** Aborts a VACUUM that hangs. */
-const VACUUM_TIMEOUT_MS = 3_600_000
+import { Vacuum } from './vacuum.js'
 
 export class PostgresDatabase implements Database {
   readonly name: string
@@ -36,29 +34,28 @@ export class PostgresDatabase implements Database {
   readonly #sql: Statements
   readonly #tables: TableNames
   readonly #pool: ConnectionPool<PostgresSession>
-  readonly #compactions: Batcher<undefined, undefined>
-  readonly #openSession: () => Promise<PostgresSession>
-  readonly #clock: Clock
+  readonly #vacuum: Vacuum
   /** The last known address (ctid) of the row that stores each journal's end. It saves an index lookup. */
   readonly #ctidHints = new WeakMap<OpenedShard, string | undefined>()
-  readonly #closeController = new AbortController()
+  readonly #onLost: ((error: Error) => void) | undefined
+  /** The region's stored description, from which it starts anew if its tables are emptied. */
+  #description: RegionDescription | undefined
 
   constructor(context: DatabaseContext<PostgresLocation>, driver: PostgresDriver, connections: number) {
     const { location, withCurrentLogin, limits, region } = context
     const { clock, random } = region
-    this.#clock = clock
     this.#tables = tableNamesOf(location)
     this.name = `the tables ${this.#tables.region} …`
     this.#sql = statementsFor(this.#tables)
-    this.#openSession = async () => PostgresSession.open({ driver, location: await withCurrentLogin(), limits, clock })
+    const open = async () => PostgresSession.open({ driver, location: await withCurrentLogin(), limits, clock })
     const name = describeServers(location)
     this.#pool = new ConnectionPool(
-      { limits, clock, random, name, open: this.#openSession, isTransient, isAtLimit: isAtConnectionLimit },
+      { limits, clock, random, name, open, isTransient, isAtLimit: isAtConnectionLimit },
       location.connections ?? connections,
     )
-    this.leases = new PostgresLeases(this.#pool, this.#sql, region)
-    const send = (requests: readonly undefined[]) => this.#vacuum().then(() => requests)
-    this.#compactions = new Batcher({ clock, maxWaiting: limits.maxWaiting, send })
+    this.leases = new PostgresLeases(this.#pool, this.#sql, region, (isAlone) => this.#restartIfEmptied(isAlone))
+    this.#onLost = region.lost
+    this.#vacuum = new Vacuum(this.#tables, open, clock, limits.maxWaiting)
   }
 
   #query<R extends object>(purpose: ConnectionPurpose, statement: Statement, values: readonly unknown[]): Promise<R[]> {
@@ -69,8 +66,16 @@ export class PostgresDatabase implements Database {
     return this.#pool.run('reads', (session) => findRegion(session, this.#tables))
   }
 
-  prepareRegion(wanted: RegionDescription): Promise<RegionDescription> {
-    return this.#pool.run('reads', (session) => prepareTables(session, this.#tables, wanted))
+  async prepareRegion(wanted: RegionDescription): Promise<RegionDescription> {
+    this.#description = await this.#pool.run('reads', (session) => prepareTables(session, this.#tables, wanted))
+    return this.#description
+  }
+
+  async #restartIfEmptied(isAlone: boolean): Promise<void> {
+    if ((await this.#query('reads', this.#sql.isEmptied, [])).length === 0) return
+    await this.#pool.run('reads', (session) => restartEmptiedTables(session, this.#tables, this.#description!, isAlone))
+    const text = `${this.name} were emptied, as by TRUNCATE. The region starts anew, with the sessions that other regions have`
+    this.#onLost?.(new SojournError('STORE_FENCED', text))
   }
 
   readonly notes: Database['notes'] = {
@@ -87,6 +92,10 @@ export class PostgresDatabase implements Database {
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {
+    const { usingReserve } = this.#vacuum
+    if (usingReserve && appends.some(({ isEssential }) => !isEssential))
+      return usingReserve.then(() => this.append(appends))
+    for (const { bytes } of appends) this.#vacuum.onWrite(bytes.length)
     const rows = appends.map((append) => [...writeParameters(append), this.#ctidHints.get(append.opening) ?? null])
     const [statement, values] =
       appends.length === 1
@@ -122,6 +131,7 @@ export class PostgresDatabase implements Database {
   }
 
   async writeRows(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
+    await this.#vacuum.usingReserve
     const deletedKeys = rows.flatMap((row) => (row.type === 'del' ? [row.key] : []))
     const { bytes, starts, sizes } = packByteStrings(
       rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : [])),
@@ -157,33 +167,12 @@ export class PostgresDatabase implements Database {
     })
   }
 
-  /** Vacuums deleted and replaced rows from the tables. Concurrent requests of several shards share one VACUUM. */
-  compact(): Promise<void> {
-    return this.#compactions.add(undefined)
-  }
-
-  /** Uses a separate connection, because VACUUM can take minutes. Stops early if the database is closed. */
-  async #vacuum(): Promise<void> {
-    const session = await this.#openSession()
-    const abort = () => session.abort()
-    const { signal } = this.#closeController
-    const timer = this.#clock.after(VACUUM_TIMEOUT_MS, abort)
-    signal.addEventListener('abort', abort)
-    if (signal.aborted) abort()
-    try {
-      await session.executeWithoutTransaction(`vacuum ${this.#tables.rows}, ${this.#tables.journal}`, VACUUM_TIMEOUT_MS)
-      await session.end()
-    } catch (error) {
-      if (!signal.aborted) throw error
-    } finally {
-      signal.removeEventListener('abort', abort)
-      timer.cancel()
-      abort()
-    }
+  compact(isFull: boolean): Promise<void> {
+    return this.#vacuum.run(isFull)
   }
 
   async close(): Promise<void> {
-    this.#closeController.abort()
+    this.#vacuum.close()
     await this.#pool.close()
   }
 }

@@ -8,7 +8,8 @@ const ADVICE: Readonly<Record<string, string>> = {
   '28000': "the server refuses this user. Check the location, and the server's pg_hba.conf",
   '3D000': 'the database does not exist. Create it with CREATE DATABASE',
   '3F000': 'the schema does not exist. Create it with CREATE SCHEMA',
-  '42P01': 'the tables are gone. Restore the database, or restart a process to begin without sessions',
+  '42P01':
+    'the tables are gone. A migration tool, such as Prisma or Drizzle, may have dropped them. Restore the database, or restart a process to begin without sessions',
   '42501': 'the user lacks a right. Grant CREATE and USAGE on the schema, or make the user the owner of the tables',
   '25006': 'the server is read-only. Give the address of the primary',
   '53100': 'the disk of the server is full',

@@ -19,8 +19,18 @@ export class PostgresLeases implements Leases {
   readonly #activeRuns = new Set<string>()
   /** The length that the last renewal has asked for. */
   #wantedMs: number | undefined
+  /** The monotonic time at which a renewal last listed another process. */
+  #sawOthersAt = Number.NEGATIVE_INFINITY
+  readonly #restartIfEmptied: (isAlone: boolean) => Promise<void>
 
-  constructor(pool: ConnectionPool<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
+  /** @param restartIfEmptied called when no shard has an owner, which is how emptied tables look */
+  constructor(
+    pool: ConnectionPool<PostgresSession>,
+    sql: Statements,
+    region: SharedStorageOptions,
+    restartIfEmptied: (isAlone: boolean) => Promise<void>,
+  ) {
+    this.#restartIfEmptied = restartIfEmptied
     this.#pool = pool
     this.#sql = sql
     this.#region = region
@@ -28,7 +38,7 @@ export class PostgresLeases implements Leases {
 
   async renew(openShards: readonly ShardEnd[], timeoutMs: number, wantedMs = this.#wantedMs): Promise<LeaseRenewal> {
     this.#wantedMs = wantedMs
-    const { member } = this.#region
+    const { member, clock } = this.#region
     const leaseMs = wantedMs ?? this.#region.leaseMs
     const shards = openShards.map(({ shard }) => shard)
     const values = () => [member.id, member.address, leaseMs, [...this.#activeRuns], wantedMs !== undefined, shards]
@@ -38,6 +48,9 @@ export class PostgresLeases implements Leases {
       timeoutMs,
     )
     const listed = rows.filter((row) => row.id !== null)
+    if (listed.some(({ id }) => id !== member.id)) this.#sawOthersAt = clock.monotonic()
+    if (rows.every(({ shard }) => shard === null))
+      await this.#restartIfEmptied(clock.monotonic() > this.#sawOthersAt + leaseMs)
     return {
       members: listed.filter(({ shard }) => shard === null).map(({ id, address }) => ({ id, address })),
       owners: new Map(listed.flatMap(({ shard, id, address }) => (shard === null ? [] : [[shard, { id, address }]]))),

@@ -2,7 +2,7 @@
 import { SojournError } from '@sojourn/core/internal'
 import type { RegionDescription } from '../shared/database.js'
 import type { PostgresSession } from './session.js'
-import { JOURNAL_PART } from './statements.js'
+import { isEmptiedSql, JOURNAL_PART } from './statements.js'
 import { quoteLiteral, revokeAccessSql, TABLES, type TableNames } from './tables.js'
 
 /** The key of the advisory lock that serializes table creation. Its value is arbitrary. */
@@ -58,6 +58,27 @@ const originSql = ({ notes, rows }: TableNames): string => `
   insert into ${rows} select ${ORIGIN_SHARD}, convert_to(text, 'UTF8'), '' from ${notes} where name = 'tables'
     on conflict do nothing;`
 
+/**
+ * Starts the region anew in tables that were emptied while it ran, as by a test's `TRUNCATE`. If they were emptied one by
+ * one, the shards may have written to some in between, and that is deleted.
+ * @param isAlone false if other processes may still rely on their leases. No shard then opens until those have expired
+ */
+export const restartEmptiedTables = (
+  session: PostgresSession,
+  tables: TableNames,
+  stored: RegionDescription,
+  isAlone: boolean,
+): Promise<void> =>
+  session.execute(
+    `select pg_advisory_xact_lock(${CREATION_LOCK}); do ${quoteLiteral(`begin if ${isEmptiedSql(tables)} then
+      delete from ${tables.journal};
+      delete from ${tables.rows};
+      ${isAlone ? '' : `insert into ${tables.notes} values ('timeline', ${session.timeline});`}
+      ${firstRowsSql(tables, stored, session.timeline)}
+      ${originSql(tables)}
+    end if; end`)}`,
+  )
+
 /** Describes the content of the tables. One statement sees a region that is being created wholly, or not at all. */
 const contentSql = ({ region, heads, journal, rows }: TableNames): string => `
   select exists (select from ${region}) as "hasRegion",
@@ -98,7 +119,7 @@ export const prepareTables = async (
   )
   // Even `create schema if not exists` needs the CREATE privilege, so it runs only if the schema is missing.
   const isSchemaMissing = tables.schema !== undefined && !exists!.schema
-  // Only new tables are made private, because other roles may depend on their access to existing ones.
+  // The rights on existing tables are the administrator's choice.
   const revokeSql = exists!.any ? '' : revokeAccessSql(TABLES.map((name) => tables[name]))
   const create = (sql: string) => session.execute(`select pg_advisory_xact_lock(${CREATION_LOCK}); ${sql}`)
   const firstRows = firstRowsSql(tables, wanted, session.timeline)

@@ -100,6 +100,12 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
 const recordFailoverSql = ({ notes }: TableNames, timeline: string): string =>
   `update ${notes} set text = ${timeline}, since = clock_timestamp() where name = 'timeline' and text <> ${timeline}`
 
+/** A condition that is true if none of the rows that a new region begins with is left. */
+export const isEmptiedSql = ({ region, leases, heads, notes }: TableNames): string =>
+  [leases, region, heads, `${notes} where name = 'timeline'`]
+    .map((rows) => `not exists (select from ${rows})`)
+    .join(' and ')
+
 const regionStatements = (tables: TableNames, { members, leases, heads, journal, notes } = tables) => ({
   /**
    * Takes a free lease and fences the previous owner, atomically. It is idempotent: it also takes a lease that this
@@ -144,6 +150,7 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
     union all select shard, $1, $2, null, null, null from mine
     union all select shard, null, null, j.run, j.number, r.number from ${heads} j join ${heads} r using (shard)
       where shard = any($6::int[]) and j.part = ${JOURNAL_PART} and r.part = ${ROWS_PART}`,
+  isEmptied: `select where ${isEmptiedSql(tables)}`,
   readNote: `select text from ${notes} where name = $1`,
   writeNote: `insert into ${notes} values ($1, $2) on conflict (name) do update set text = excluded.text`,
   /** The no-op update waits for a concurrent insert, and makes the statement return the stored text. */

@@ -114,6 +114,7 @@ export interface Database<Opening extends OpenedShard = OpenedShard> {
   writeRows(write: LogWrite<Opening>, rows: readonly RowWrite[]): Promise<void>
   readRows(keys: readonly RowKey<Opening>[]): Promise<readonly (Uint8Array | undefined)[]>
   scanRows(opening: Opening): AsyncIterable<readonly Row[]>
-  compact?(): Promise<void>
+  /** @param isFull true if the purpose is to make space, and not to erase data */
+  compact?(isFull: boolean): Promise<void>
   close(): Promise<void>
 }

@@ -77,7 +77,7 @@ export class ShardStorage implements OpenedStorage {
         this.#lastWrite = result.catch(() => {})
         return result
       },
-      compact: async () => await requests.database.compact?.(),
+      compact: async (liveBytes) => await requests.database.compact?.(liveBytes !== undefined),
       freeBytes: requests.freeBytes,
       scan: () => requests.database.scanRows(opening),
     }

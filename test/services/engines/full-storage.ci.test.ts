@@ -1,0 +1,100 @@
+/** Regions and engines on real storages that fill up. CI runs the regions on Redis, and `test:all` on all three. */
+import { randomBytes } from 'node:crypto'
+import { systemClock } from '@sojourn/core/internal'
+import { postgresEngine } from '@sojourn/engines/postgres'
+import { redisEngine } from '@sojourn/engines/redis'
+import { openRegion, type Region, type RegionOptions } from '@sojourn/region'
+import { levelEngine } from '@sojourn/store'
+import { type ContractRunner, describeEngine } from '@sojourn/store/contract'
+import { afterEach, describe, expect, it } from 'vitest'
+import { freePort } from '#support/free-port.js'
+import { SECRET } from '#support/regions/regions.js'
+import { closeOpened, HOUR, temporary } from '#support/regions/replica.js'
+import { EVERYTHING } from '#support/runs.js'
+import { oneShardOf } from '#support/services/engine-contract.js'
+import { SMALL_BYTES, smallStorages } from '#support/stores/small-storages.js'
+import { until } from '#support/until.js'
+
+afterEach(closeOpened)
+
+const STORAGES = await smallStorages()
+const ENGINES = { directory: levelEngine, redis: oneShardOf(redisEngine()), postgres: oneShardOf(postgresEngine()) }
+const DRAFT_BYTES = 50_000
+const USERS = 20
+
+const draft = () => ({ draft: randomBytes(DRAFT_BYTES / 2).toString('hex') })
+const forAllUsers = <T>(call: () => Promise<T>) => Promise.all(Array.from({ length: USERS }, call))
+const orIfFull = (error: unknown): undefined => void expect(error).toMatchObject({ code: 'STORE_FAILED' })
+
+const open = async (options: Partial<RegionOptions>): Promise<Region> => {
+  const common = { region: 'eu', secret: SECRET, processes: { host: '127.0.0.1' } }
+  return (await openRegion({ ...common, ...options } as RegionOptions)).on('fault', () => {})
+}
+
+/** Runs only the contract's case of a full storage, because other files run the rest. */
+const FULL_CASE_ONLY: ContractRunner = {
+  describe: (_title, declare) => declare(),
+  test: (title, run) => title.includes('a full storage') && it(`[STORE-1] ${title}`, run),
+}
+
+for (const kind of ['directory', 'redis', 'postgres'] as const)
+  describe.runIf(STORAGES[kind])(`a small storage: ${kind}`, () => {
+    const start = STORAGES[kind]!
+    const regionTest = it.runIf(kind === 'redis' || EVERYTHING)
+    const newPlace = async () => {
+      const storage = await start()
+      return { engine: ENGINES[kind], ...storage, remove: async () => storage[Symbol.asyncDispose]() }
+    }
+    describeEngine(kind, newPlace, FULL_CASE_ONLY, { fills: true })
+
+    regionTest('[ROOM-1] history gives way to writes, and the absent peer still gets every session', async () => {
+      await using storage = await start()
+      const listen = { host: '127.0.0.1', port: await freePort() }
+      await using eu = await open({ location: storage.location, listen, peers: { us: null }, events: { sinks: [] } })
+      const inUs = { region: 'us', location: await temporary(), shards: eu.status().shards.length }
+      const openUs = () => open({ ...inUs, peers: { eu: `ws://127.0.0.1:${listen.port}` } })
+      const before = await openUs()
+      const users = await forAllUsers(() => eu.create({}))
+      await until(async () => (await before.count()) === USERS, 'the first copy')
+      await before.close()
+
+      // PostgreSQL cannot tell its free space, so it refuses writes for a moment before history goes.
+      const save = (id: string) =>
+        kind === 'postgres' ? until(() => eu.update(id, draft()).catch(orIfFull), 'space') : eu.update(id, draft())
+      for (let bytes = 0; bytes < 2 * SMALL_BYTES; bytes += USERS * DRAFT_BYTES)
+        await Promise.all(users.map(({ id }) => save(id)))
+
+      await using us = await openUs()
+      await until(() => us.health().isHealthy && eu.health().isHealthy, 'both regions')
+      for (const { id } of users) {
+        const { data } = (await eu.get(id))!
+        await until(async () => (await us.get(id))?.data.draft === data.draft, 'the last draft')
+      }
+    })
+
+    regionTest(
+      '[ROOM-2] [HEALTH-1] a full region is unhealthy, restarts, logs out, and recovers by expiry',
+      async () => {
+        await using storage = await start()
+        const openAt = (aheadMs: number) =>
+          open({ location: storage.location, ports: { clock: { ...systemClock, now: () => Date.now() + aheadMs } } })
+        await using first = await openAt(0)
+        const kept = await first.create({ user: 'ada' }, { idleTimeout: '1d' })
+        const ended = await first.create({}, { idleTimeout: '1d' })
+        await until(
+          async () => (await forAllUsers(() => first.create(draft()).catch(orIfFull))).every((made) => !made),
+          'a full storage',
+        )
+        expect(first.health()).toEqual({ isHealthy: false, reason: expect.stringContaining('refuses writes') })
+        expect(await first.touch(kept.id, { idleTimeout: '2d' })).toBeDefined()
+        expect(await first.end(ended.id)).toBe(true)
+        await first.close()
+
+        await using second = await openAt(3 * HOUR)
+        for (let bytes = 0; bytes < SMALL_BYTES / 4; bytes += USERS * DRAFT_BYTES)
+          await forAllUsers(() => until(() => second.create(draft()).catch(orIfFull), 'space'))
+        await until(() => second.health().isHealthy, 'health')
+        expect([(await second.get(kept.id))?.data, await second.get(ended.id)]).toEqual([{ user: 'ada' }, undefined])
+      },
+    )
+  })
