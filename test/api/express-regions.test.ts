@@ -22,3 +22,23 @@ it('[CATCH-12] a logout during a cut ends the session of the cookie, although ex
   await regions.settled()
   for (const { url } of [eu, us]) expect(await thief.json('GET', url)).not.toHaveProperty('user')
 })
+
+it('[ROOM-3] during a cut, a logout without a cookie stores nothing, and too many unknown ones stop no login', async () => {
+  const regions = await regionsOf(['eu', 'us'], { limits: { maxUnknownEndsPerDay: 1 } })
+  const regenerate: RequestHandler = (req, res, next) =>
+    req.session.regenerate((error) => (error ? next(error) : res.json('new')))
+  const tryLogout: RequestHandler = (req, res) => req.session.destroy((error) => res.json(error?.code ?? 'bye'))
+  const routes = { '/login': login, '/logout': tryLogout, '/regenerate': regenerate }
+  const [eu, us] = [await serve(regions.eu, routes), await serve(regions.us, routes)]
+  await regions.cut('eu', 'us')
+  expect(await new Browser().json('GET', `${us.url}/logout`)).toBe('bye')
+  expect(regions.us.status().tombstones).toBe(0)
+  const answers = []
+  for (const path of ['/logout', '/logout', '/regenerate']) {
+    const browser = new Browser()
+    await browser.json('GET', `${eu.url}/login`)
+    answers.push(await browser.json('GET', us.url + path))
+  }
+  expect(answers).toEqual(['bye', 'OVERLOADED', 'new'])
+  expect(regions.us.status().tombstones).toBe(1)
+})

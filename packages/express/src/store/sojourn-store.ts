@@ -14,6 +14,7 @@ import {
   type Data,
   fieldsOf,
   isPlainObject,
+  isUnknownEndRefusal,
   type MaybePromise,
   rejectOnThrow,
   type Session as StoredSession,
@@ -75,6 +76,8 @@ export class SojournStore extends session.Store {
   readonly adoption: Adoption
   /** By the id of a new session: the unknown id in the cookie that it replaces. A logout ends both. */
   readonly #unknownIds = new RecentIds<string>()
+  /** The ids of new sessions that were neither saved nor presented. No other region can know them. */
+  readonly #unusedIds = new RecentIds<true>()
   /** With `auth`, by id: the logins that requests have read. `destroy` gets only an id, which a step-up may replace. */
   readonly #readLogins = new RecentIds<DeviceLogin>()
   /** express-session's function that gives a request a new session, as wrapped by this store. */
@@ -109,6 +112,7 @@ export class SojournStore extends session.Store {
     // express-session found no session for this id, but another region may have one.
     const unknownId = request.session ? undefined : request.sessionID
     generate(request)
+    this.#unusedIds.set(request.sessionID, true)
     if (unknownId) this.#unknownIds.set(request.sessionID, unknownId)
     if (this.#settings.subject) withChangeableId(request as SessionRequest)
     capCookieExpiry(this.#settings, request.session.cookie)
@@ -139,6 +143,7 @@ export class SojournStore extends session.Store {
 
   /** Reads a session, or adopts it from the previous store. A new id that is still being saved is waited for. */
   #findOrAdopt(sid: string): MaybePromise<StoredSession | undefined> {
+    this.#unusedIds.take(sid)
     const saving = this.#tracker.pendingIds.outcomeOf(sid)
     if (saving) return saving.then(() => this.#findOrAdopt(sid))
     const { clock, subject, auth } = this.#settings
@@ -263,6 +268,7 @@ export class SojournStore extends session.Store {
    */
   #set(sid: string, data: SessionData, koaMaxAge: unknown, koaContext: object | undefined): MaybePromise<void> {
     const settings = this.#settings
+    this.#unusedIds.take(sid)
     const tracked = this.#tracker.findOrCreate(sid, data, koaContext)
     if (tracked.isAbandoned) return
     const { saver, queue } = tracked
@@ -351,11 +357,18 @@ export class SojournStore extends session.Store {
     return this.#runAndDeliver(callback, destroy)
   }
 
+  /** A login must work even if the region has no room for the end of the browser's unknown cookie. */
+  override regenerate(request: Request, callback: (error?: unknown) => void): this {
+    super.regenerate(request, (error) => callback(isUnknownEndRefusal(error) ? undefined : error))
+    return this
+  }
+
   /** Ends a session. If it replaced a cookie whose id this region did not know, that id is ended, too. */
   async #end(sid: string): Promise<void> {
     const unknownId = this.#unknownIds.take(sid)
+    const isUnused = this.#unusedIds.take(sid) && !(await getSession(this.#sessions, sid))
     await Promise.all([
-      this.adoption.end(sid, this.#sessions, this.#readLogins.get(sid)),
+      isUnused || this.adoption.end(sid, this.#sessions, this.#readLogins.get(sid)),
       unknownId !== undefined && this.adoption.end(unknownId, this.#sessions),
     ])
   }

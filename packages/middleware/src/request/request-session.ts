@@ -352,8 +352,17 @@ export class RequestSession implements SessionOwner, SaverContext {
     const discarded = isRegenerated && foundAt >= 0 ? values.slice(0, foundAt) : values
     // An empty id stands for a cookie that could not be verified.
     const others = discarded.filter(({ id }) => id !== '' && id !== this.found?.id)
+    // An unknown id can leave a tombstone, so only the first is ended unseen. If the store has too many of those, a
+    // login must still work, and so must the logout of the session in the first cookie.
+    const isOptional = isRegenerated || foundAt === 0
+    const find = (id: string, at: number) =>
+      at === 0 ? { id } : andThen(this.#options.sessions(), (store) => store.get(id))
     // The state `away` makes the queue end a session that the request knows only by its id.
-    return others.map(({ id }) => ({ state: { name: 'away', find: () => ({ id }) }, reason: 'logout' }))
+    return others.map(({ id }, at) => ({
+      state: { name: 'away', find: () => find(id, at) },
+      reason: 'logout',
+      isOptional,
+    }))
   }
 
   /** Writes the changes, or only renews the session if there are none. @param isLate true after the headers */

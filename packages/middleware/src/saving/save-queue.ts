@@ -3,7 +3,7 @@
  * sessions that the request leaves behind at a logout or a login, and keeps an end that failed for the next save.
  */
 import { types } from 'node:util'
-import { isSojournError, type MaybePromise } from '@sojourn/core/internal'
+import { isSojournError, isUnknownEndRefusal, type MaybePromise } from '@sojourn/core/internal'
 import { endDevice, endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
 import type { RequestSessionState } from './session-state.js'
 
@@ -34,6 +34,8 @@ export interface SessionToEnd {
    * logout has ended this session first.
    */
   readonly onLoggedOut?: (() => Promise<void>) | undefined
+  /** True if the request goes on when the store has no room for the end of an unknown id. */
+  readonly isOptional?: boolean
 }
 
 const NO_ENDS: readonly SessionToEnd[] = []
@@ -76,6 +78,7 @@ export class SaveQueue implements SaveOrder {
       await this.#endInStore(end)
     } catch (error) {
       if (end.onLoggedOut && isSojournError(error, 'SESSION_NOT_FOUND')) return end.onLoggedOut()
+      if (end.isOptional && isUnknownEndRefusal(error)) return
       this.#failedEnds = [...this.#failedEnds, end]
       throw error
     }
