@@ -90,7 +90,7 @@ const TIERS = [
   // The session API answers the same through a client, also through one that has no connection.
   through('client', ['test/api/*.test.ts']),
   through('fetch', ['test/api/*.test.ts']),
-  // And through openRegion: with four shards that this member runs, and with one that another member runs.
+  // And through openRegion: with 16 shards that this member runs, and with one that another member runs.
   through('region', OF_A_REGION),
   through('neighbour', OF_A_REGION),
 

@@ -13,7 +13,7 @@ const statusOf = (region: Region): ReplicaStatus => {
 }
 
 /**
- * @param isNeighbour true for the session API of a second member, which runs no shard. Otherwise, one member runs four
+ * @param isNeighbour true for the session API of a second member, which runs no shard. Otherwise, one member runs 16
  * shards.
  */
 export const openMember = async (options: ReplicaOptions, isNeighbour: boolean): Promise<Replica> => {
@@ -23,7 +23,7 @@ export const openMember = async (options: ReplicaOptions, isNeighbour: boolean):
     openRegion({
       ...options,
       location,
-      shards: isNeighbour ? 1 : 4,
+      shards: isNeighbour ? 1 : 16,
       ports: options.ports,
       processes: { timeout: '60s' },
     })
