@@ -108,7 +108,7 @@ export class Runtime implements ReplicaContext {
       location,
       region: settings.region,
       isShard,
-      shards: settings.shards,
+      sharedBy: settings.shards,
       move: settings.move,
       clock: ports.clock,
       random: ports.random,

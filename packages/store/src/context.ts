@@ -31,7 +31,7 @@ export interface RecordStoreOptions {
   /** True for a shard of a region. Its checkpoints keep the ids of writes from other processes. Default: false. */
   readonly isShard?: boolean | undefined
   /** The number of stores that share the free space of the storage. Default: 1. */
-  readonly shards?: number | undefined
+  readonly sharedBy?: number | undefined
   /** Undefined if the store is not a shard, and so cannot take part in a move. */
   readonly move?: StoreMove | undefined
   readonly clock: Clock

@@ -146,7 +146,10 @@ it('[CUT-1] an earlier endSubject causes no extra storage reads when a later ses
     },
   }
   const eu = await open({ location, subjectKey, ports: { storage: engine }, limits: { maxCacheEntries: 10 } })
-  await until(() => reads > 200, 'what the last process may have left')
+  await until(
+    () => [...eu.runtime.store.index.unappliedCutoffKeys()].length === 0,
+    'what the last process may have left',
+  )
   reads = 0
   await eu.touch(made[0]!.id, { idleTimeout: '1h' })
   for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve))

@@ -43,10 +43,10 @@ export class Room {
   }
 
   measure(): void {
-    const { rows, journal, clock, shards = 1 } = this.#context
+    const { rows, journal, clock, sharedBy = 1 } = this.#context
     const freeBytes = rows.freeBytes?.()
     if (freeBytes === 0 && !this.isFull) this.#lastFull = { journalBytes: journal.bytes, at: clock.monotonic() }
-    this.#freeBytes = freeBytes && freeBytes / shards
+    this.#freeBytes = freeBytes && freeBytes / sharedBy
     this.#journalBytesAtMeasurement = journal.bytes
   }
 

@@ -47,7 +47,8 @@ describe.skipIf(small === undefined)('a full file system', () => {
     const failure = await fill(64).catch((error: unknown) => error)
     expect(failure).toBeInstanceOf(SojournError)
     expect(failure).toMatchObject({ code: 'STORE_FAILED' })
-    await expect(fill(1)).rejects.toMatchObject({ code: 'STORE_FAILED' })
+    // LevelDB has removed the file that it could not finish, so a few more batches may fit.
+    await expect(fill(64)).rejects.toMatchObject({ code: 'STORE_FAILED' })
     // Existing records can be read all the time.
     for (const index of [0, count - 1])
       expect(await storage.rows.get(Buffer.from(`${index}`.padStart(8, '0')))).toHaveLength(value.length)
