@@ -8,7 +8,6 @@
 import { Task } from '@sojourn/core/internal'
 import { recordRowKey } from '../records/row.js'
 import type { Checkpoint, CheckpointContext } from './checkpoint.js'
-import { fullError } from './room.js'
 
 const INTERVAL_MS = 1_000
 /** The pause after a round, as a multiple of its duration, so that a storage that stays full is not always compacting. */
@@ -22,7 +21,6 @@ type ReclaimerContext = CheckpointContext & { readonly checkpoint: Checkpoint }
 export class Reclaimer {
   readonly #context: ReclaimerContext
   readonly #task: Task
-  #wasFull = false
   #recordCount = 0
   /** The state of the store at the last compaction. While it is the same, another one would free nothing. */
   #compactedState = ''
@@ -49,8 +47,6 @@ export class Reclaimer {
     const { room, journal, checkpoint, writer, index } = this.#context
     room.measure()
     const { isFull } = room
-    if (isFull && !this.#wasFull) this.#report(fullError())
-    this.#wasFull = isFull
     if (!isFull) this.#compactedState = ''
     const hasPurged = index.size < this.#recordCount
     this.#recordCount = index.size

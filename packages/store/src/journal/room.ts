@@ -26,12 +26,13 @@ export class Room {
   /** This store's part of the free space. Undefined if the engine cannot measure it. */
   #freeBytes: number | undefined
   #journalBytesAtMeasurement = 0
+  #isReported = false
   /** The journal's size when the storage last became full, and that monotonic time. */
   #lastFull = { journalBytes: 0, at: Number.NEGATIVE_INFINITY }
 
   constructor(context: StoreContext) {
     this.#context = context
-    this.measure()
+    this.#readFreeBytes()
   }
 
   get isFull(): boolean {
@@ -42,7 +43,15 @@ export class Room {
     return this.#context.clock.monotonic() < this.#lastFull.at + CAUTION_MS
   }
 
+  /** Updates the free space, and reports a fault each time the storage becomes full. */
   measure(): void {
+    this.#readFreeBytes()
+    const isNews = this.isFull && !this.#isReported
+    this.#isReported = this.isFull
+    if (isNews) this.#context.failed(fullError())
+  }
+
+  #readFreeBytes(): void {
     const { rows, journal, clock, sharedBy = 1 } = this.#context
     const freeBytes = rows.freeBytes?.()
     if (freeBytes === 0 && !this.isFull) this.#lastFull = { journalBytes: journal.bytes, at: clock.monotonic() }
@@ -82,4 +91,4 @@ export class Room {
   }
 }
 
-export const fullError = (): SojournError => new SojournError('STORE_FAILED', FULL_TEXT, { reason: 'full' })
+const fullError = (): SojournError => new SojournError('STORE_FAILED', FULL_TEXT, { reason: 'full' })
