@@ -1,4 +1,4 @@
-/** The command `npm run soak`: runs the app of docs/production.md in three regions for hours, under faults. */
+/** The command `npm run soak`: runs the app of docs/production.md for hours under faults, or two regions for months. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,6 +8,7 @@ import { randomFrom } from '../processes/random.js'
 import { Service } from '../processes/service.js'
 import { Fleet } from './fleet.js'
 import { installApp } from './instance.js'
+import { liveThroughMonths, MIN_DAYS } from './months/run.js'
 import { Report } from './report.js'
 import { Shoppers, THINK_MS } from './shoppers.js'
 
@@ -19,10 +20,15 @@ Users log in, shop and log out, while instances are restarted and killed, and li
 --rate is the number of requests a second, and --memory the budget of each instance in MB.
 The seed decides the faults; the machine decides their timing.
 Ends with 1 if an answer broke a promise of SPEC.md. A request that fails or times out is only counted.
+
+  npm run soak -- --days 120 --plot months.svg
+
+With --days, two regions live through that time on a clock that skips: in directories, and then in PostgreSQL and Redis.
+Ends with 1 unless memory, storage, idle traffic and the cost of a start level off, within the bounds of docs/scaling.md.
 `
 
 const DEFAULTS = { minutes: 120, rate: 3, seed: 1, shards: 2, memory: 32 }
-type Settings = typeof DEFAULTS
+type Settings = typeof DEFAULTS & { readonly days?: number; readonly plot?: string }
 
 const MINUTE_MS = 60_000
 const MAX_START_MS = 5 * MINUTE_MS
@@ -36,14 +42,17 @@ const readSettings = (): Settings | undefined => {
     seed: number,
     shards: number,
     memory: number,
+    days: number,
+    plot: { type: 'string' },
     help: { type: 'boolean' },
   } as const
-  const { help, ...given } = parseArgs({ options }).values
+  const { help, plot, ...given } = parseArgs({ options }).values
   const numbers = Object.entries(given).map(([name, text]) => {
     if (!(Number(text) > 0 && Number(text) < 2 ** 31)) throw new Error(`--${name} is "${text}". Give a positive number`)
     return [name, Number(text)]
   })
-  return help ? undefined : { ...DEFAULTS, ...Object.fromEntries(numbers) }
+  if (Number(given.days) < MIN_DAYS) throw new Error(`--days is "${given.days}". Give at least ${MIN_DAYS}`)
+  return help ? undefined : { ...DEFAULTS, plot, ...Object.fromEntries(numbers) }
 }
 
 const play = async (fleet: Fleet, report: Report, databaseUrl: string, settings: Settings, signal: AbortSignal) => {
@@ -75,6 +84,7 @@ const soak = async (settings: Settings): Promise<number> => {
   const stopping = newSignal()
   const { signal } = stopping
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(name, () => stopping.abort())
+  if (settings.days) return liveThroughMonths(settings.days, settings.plot, signal)
   const postgres = await Service.start('postgres')
   const directory = mkdtempSync(join(tmpdir(), 'sojourn-soak-'))
   const report: Report = new Report(() => fleet.phase)
