@@ -2,6 +2,7 @@
 import type {
   Clock,
   Limits,
+  LiveRecord,
   Random,
   RowWrite,
   SessionKey,
@@ -29,6 +30,8 @@ export interface RecordStoreOptions {
   readonly region?: string | undefined
   /** True for a shard of a region. Its checkpoints keep the ids of writes from other processes. Default: false. */
   readonly isShard?: boolean | undefined
+  /** The number of stores that share the free space of the storage. Default: 1. */
+  readonly sharedBy?: number | undefined
   /** Undefined if the store is not a shard, and so cannot take part in a move. */
   readonly move?: StoreMove | undefined
   readonly clock: Clock
@@ -49,6 +52,8 @@ export interface RecordStoreOptions {
   readonly committed: (commits: readonly Commit[]) => void
   /** Called once for each unreadable record, until it is repaired. */
   readonly corrupt: (key: SessionKey) => void
+  /** Called before a read returns a live record, to read the records that can end it. The read waits for a promise. */
+  readonly loadCutoffs?: (key: SessionKey, record: LiveRecord) => Promise<void> | undefined
   /** Returns data for the next process, which receives it only if the store is unchanged. See `handover.ts`. */
   readonly handover?: () => Uint8Array | undefined
   /** Returns a text for the next process, which receives it even if the store may be a copy. */

@@ -8,6 +8,7 @@
  */
 import type {
   Ancestor,
+  Cutoff,
   Decision,
   DecisionOrRefusal,
   FeedId,
@@ -18,6 +19,7 @@ import type {
   View,
 } from '@sojourn/core/internal'
 import {
+  andThen,
   documentOf,
   expiresAt,
   invisibleEverywhereAt,
@@ -118,6 +120,7 @@ export class RecordStore {
     store = new RecordStore(options, parts)
     // The recovered commits may already exceed the limit.
     parts.checkpoint.poll()
+    parts.reclaimer.start()
     return store
   }
 
@@ -157,9 +160,15 @@ export class RecordStore {
     return this.#parts.writer.pending
   }
 
-  /** True if the storage has refused the latest write, as when it is full. */
+  /** True if the storage is full, or has refused the latest write for another reason than a takeover. */
   get isRefusing(): boolean {
-    return this.#parts.writer.isRefusing
+    const { writer, room, checkpoint } = this.#parts
+    return !writer.fenceError && (writer.isRefusing || room.isFull || checkpoint.isStuck)
+  }
+
+  /** True if the engine is behind a network. */
+  get isRemote(): boolean {
+    return this.#parts.writer.isRemote
   }
 
   /** Sizes and counters for the replica's status. */
@@ -191,6 +200,19 @@ export class RecordStore {
     bookmark?: RecordBookmark,
   ): MaybePromise<RecordRead> {
     return this.#reader.readCommitted(key, purpose, bookmark)
+  }
+
+  /** Returns the journaled cutoff under a key, if there is a readable one. @throws STORE_FAILED, STORE_FENCED */
+  readCutoff(key: SessionKey, purpose: ReadPurpose = 'decision'): MaybePromise<Cutoff | undefined> {
+    if (!this.#index.get(key)?.isCutoff) return undefined
+    return andThen(this.#reader.readStored(key, purpose), (reading) =>
+      reading.state === 'held' && reading.record.kind === 'ended' ? reading.record.cutoff : undefined,
+    )
+  }
+
+  /** See {@link SessionIndex.markApplied}. */
+  markApplied(key: SessionKey, sequence: number): void {
+    this.#index.markApplied(key, sequence)
   }
 
   /** See {@link RecordReader.readAhead}. */
@@ -292,6 +314,9 @@ export class RecordStore {
       const bytes = entry?.size ?? 0
       return { key, decision, entry, sequence, bytes, done: this.whenJournaled(key) }
     }
+    // `lease` is the item type of a renewal.
+    const isEssential = next.kind === 'ended' || decision.item?.type === 'lease'
+    if (!isEssential) this.#parts.room.admit()
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1, options.bytes)
     options.checkSize?.(encoded.length, next, reading, entry.view)
     // A session that had expired here and is live again has no origin, so that every peer receives it.
@@ -310,6 +335,7 @@ export class RecordStore {
       event: decision.event,
       source: options.source ?? 'local',
       isCatchUp: options.isCatchUp ?? false,
+      isEssential,
       bookmark: options.bookmark,
       done: undefined,
     }

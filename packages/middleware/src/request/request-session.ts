@@ -73,12 +73,6 @@ interface PreviousLifetime {
   readonly isDataKept: () => boolean
 }
 
-/** Describes the logout of a session that a request knows only by a cookie. The state `away` allows that. */
-const logoutOf = ({ id }: { readonly id: string }): SessionToEnd => ({
-  state: { name: 'away', find: () => ({ id }) },
-  reason: 'logout',
-})
-
 export class RequestSession implements SessionOwner, SaverContext {
   readonly sessions: OpenSessions
   readonly settings: MiddlewareSettings
@@ -388,11 +382,25 @@ export class RequestSession implements SessionOwner, SaverContext {
     const discarded = isRegenerated && foundAt >= 0 ? values.slice(0, foundAt) : values
     // An empty id stands for a cookie that could not be verified.
     const others = discarded.filter(({ id }) => id !== '' && id !== this.found?.id)
-    return [...others.map(logoutOf), ...this.#unusedCookies()]
+    // If the store has too many ends of unknown ids, a login must still work, and so must the logout of the session in
+    // the first cookie.
+    return [...this.#logoutsOf(others, isRegenerated || foundAt === 0), ...this.#unusedCookies()]
   }
 
   #unusedCookies(): SessionToEnd[] {
-    return this.#options.unusedCookie?.readAll(this.request).map(logoutOf) ?? []
+    return this.#logoutsOf(this.#options.unusedCookie?.readAll(this.request) ?? [], /* isOptional */ true)
+  }
+
+  /** Describes the logouts of cookies. An unknown id can leave a tombstone, so only the first is ended unseen. */
+  #logoutsOf(cookies: readonly { readonly id: string }[], isOptional: boolean): SessionToEnd[] {
+    const find = (id: string, at: number) =>
+      at === 0 ? { id } : andThen(this.#options.sessions(), (store) => store.get(id))
+    // The state `away` makes the queue end a session that the request knows only by its id.
+    return cookies.map(({ id }, at) => ({
+      state: { name: 'away', find: () => find(id, at) },
+      reason: 'logout',
+      isOptional,
+    }))
   }
 
   /** Writes the changes, or only renews the session if there are none. @param isLate true after the headers */

@@ -52,10 +52,6 @@ export class HealthCheck {
   /** Returns this replica's own faults, which make it unready even after it has caught up. */
   #ownFaults(): string[] {
     const { clock, links, isRefusingWrites, vector = {} } = this.#options.replica()
-    // Only a waiting peer is certain to try again, and so to end this state.
-    const isPeerWaiting = Object.values(links).some(({ state, toReceive, lastError }) =>
-      !isLinkOpen({ state }) ? lastError?.code === 'STORE_FAILED' : toReceive !== 0,
-    )
     const peersLinkedToDuplicate = this.#peersLinkedToDuplicate()
     // An app has no member list. It was removed if its former peers all deny knowing it. One alone may be misconfigured.
     const errors = Object.values(links).map(({ state, lastError }) => state === 'down' && lastError?.code)
@@ -69,9 +65,7 @@ export class HealthCheck {
       ...(clock.isTrusted || clock.isDisputed
         ? []
         : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
-      ...(isRefusingWrites && isPeerWaiting
-        ? ['its storage refuses writes, so it misses the logouts of other regions']
-        : []),
+      ...(isRefusingWrites ? ['its storage refuses writes, and may be full'] : []),
       ...(isUnknown ? ['this region was removed from the others: all refuse it with LINK_REGION'] : []),
     ]
   }
