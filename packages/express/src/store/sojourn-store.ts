@@ -445,12 +445,6 @@ export class SojournStore extends session.Store {
     return this.#runAndDeliver(callback, destroy)
   }
 
-  /** A login must work even if the region has no room for the end of the browser's unknown cookie. */
-  override regenerate(request: Request, callback: (error?: unknown) => void): this {
-    super.regenerate(request, (error) => callback(isUnknownEndRefusal(error) ? undefined : error))
-    return this
-  }
-
   /** Ends a session. If it replaced a cookie whose id this region did not know, that id is ended, too. */
   async #end(sid: string): Promise<void> {
     const unknownId = this.#unknownIds.take(sid)
@@ -463,11 +457,14 @@ export class SojournStore extends session.Store {
   }
 
   /** express-session starts a new session even if it could not end the present one. The browser then keeps its cookie. */
-  override regenerate(request: Request, callback: (error?: unknown) => void): void {
+  override regenerate(request: Request, callback: (error?: unknown) => void): this {
     super.regenerate(request, (error) => {
+      // A login must work even if the region has no room for the end of the browser's unknown cookie.
+      if (isUnknownEndRefusal(error)) return callback()
       if (error && this.#settings.sync) omitCookie(request, request.sessionID)
       callback(error)
     })
+    return this
   }
 
   /** Returns the data of all live sessions, without ids, which the store does not keep. */
