@@ -7,6 +7,7 @@ import {
   printWarning,
   quoted,
   warnOnce,
+  yieldToLoop,
 } from '@sojourn/core/internal'
 import { EVENT_NAMES, type Replica, type ReplicaEvents, UNSENT_LOGOUTS } from '@sojourn/replica'
 import { type MoveStatus, moveText } from '@sojourn/wire'
@@ -105,9 +106,11 @@ export class RegionEvents {
   }
 
   /** Warns if any of the replicas that have closed with this process had logouts that no peer has confirmed. */
-  warnOfUnsentLogouts(closed: readonly Replica[]): void {
-    if (!this.#host.isCommand && closed.some(({ hasUnsentLogouts }) => hasUnsentLogouts))
-      this.#print('SOJOURN_UNSENT_LOGOUTS', UNSENT_LOGOUTS)
+  async warnOfUnsentLogouts(closed: readonly Replica[]): Promise<void> {
+    if (this.#host.isCommand || !closed.some(({ hasUnsentLogouts }) => hasUnsentLogouts)) return
+    this.#print('SOJOURN_UNSENT_LOGOUTS', UNSENT_LOGOUTS)
+    // Node.js prints a warning on a later tick, and the app may exit right after `close`.
+    await yieldToLoop(this.#settings.clock)
   }
 
   close(): void {

@@ -272,7 +272,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     const replicas = this.#hasOpened ? [...this.replicas.values()] : []
     try {
       await this.#placement.close()
-      this.#events.warnOfUnsentLogouts(replicas)
+      await this.#events.warnOfUnsentLogouts(replicas)
     } finally {
       keepAlive.cancel()
       for (const onClose of this.probes.onClose) onClose()

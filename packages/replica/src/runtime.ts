@@ -3,7 +3,7 @@
  * outbox, the reaper and so on), routes notifications between them, and closes them in order. `Replica` is the public
  * API on top of it.
  */
-import { isSojournError, quoted, SojournError, warnOnce } from '@sojourn/core/internal'
+import { isSojournError, quoted, SojournError, warnOnce, yieldToLoop } from '@sojourn/core/internal'
 import { type Commit, RecordStore, Rekey } from '@sojourn/store'
 import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
@@ -166,7 +166,7 @@ export class Runtime implements ReplicaContext {
 
   get storedVector() {
     const entries = this.progress.vectorEntries()
-    return entries.length === 0 && this.links.standings.hasBeenFilled ? FILLED_WITH_NOTHING : entries
+    return entries.length === 0 && this.links.standings.wasFilledByPeers ? FILLED_WITH_NOTHING : entries
   }
 
   addPeer(region: string, url: string | null): void {
@@ -304,5 +304,7 @@ export class Runtime implements ReplicaContext {
     this.writes.close()
     await this.rekey?.close()
     await this.store.close()
+    // Node.js prints a warning on a later tick, and the app may exit right after `close`.
+    if (this.hasUnsentLogouts) await yieldToLoop(this.clock)
   }
 }

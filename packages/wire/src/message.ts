@@ -47,7 +47,7 @@ export const LINK_DIALECT = {
     subjectKey: 3,
     /** Sends and accepts `mark`, `reached`, `part`, `ahead`, `stored`, `seek` and `backlog`. */
     lanes: 4,
-    /** Sends and accepts `keys`, `lookup` and `copy`. */
+    /** Sends and accepts `keys`, `lookup`, `copy` and `complete`. */
     keys: 5,
   },
 } as const satisfies Dialect<string>
@@ -293,6 +293,12 @@ const messages = union({
 
   /** Replaces a `tell` with a record. The sender's feed through this sequence includes that record. */
   copy: [31, { request: uint, through: uint, record: bytes }],
+
+  /**
+   * The sequence from which the sender's feed is a complete copy for a new region. It is 0 until this message says
+   * otherwise, and missing while the sender is restored, or is being filled by another peer.
+   */
+  complete: [32, { at: optional(uint) }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -315,6 +321,7 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   keys: 'keys',
   lookup: 'keys',
   copy: 'keys',
+  complete: 'keys',
 }
 
 type MessageOfType<T extends Message['type']> = Extract<Message, { type: T }>

@@ -47,11 +47,15 @@ export const describeWait = (peer: string, links: readonly LinkStatus[], phase: 
   const name = quoted(peer)
   const open = links.filter(isLinkOpen)
   const commits = open.reduce((sum, { toReceive = 0 }) => sum + toReceive, 0)
+  if (open.length > 0 && open.every(({ standing }) => standing === 'level'))
+    return `catching up with ${name}, which is restored or being filled itself`
   if (open.some(({ standing }) => standing !== 'alone'))
     return `catching up with ${name}${commits ? `, ${commits} commits to come` : ''}`
   if (open.length > 0) return `cannot catch up with ${name}, because nothing arrives on the link`
   const refusal = links.map(refusalOf).find(Boolean)
   if (refusal) return `cannot catch up with ${name}, because ${refusal}`
+  if (phase === 'restored' && links.some(({ via }) => via !== undefined))
+    return `restored from a backup, and ${name} cannot report what ended since through a relay. Link the two directly, or start this region empty`
   if (phase === 'restored') return `restored from a backup, and ${name} has not reported what ended since`
   return phase === 'filling' ? `catching up with ${name}, whose link is down` : `no link to ${name} yet`
 }

@@ -78,6 +78,8 @@ export class LinkNotices {
   /** Returns the failure of a link whose peer answers, but does not link. */
   #refusalOf(link: LinkStatus): LinkFailure | undefined {
     const { lastError } = link
+    // A copy of a region has a link for a moment at each attempt.
+    if (lastError?.code === 'LINK_REGION_TAKEN' && link.rtt === undefined) return lastError
     if (lastError === undefined || isLinkOpen(link)) return undefined
     // If neither side dials any more, the last failure stays in the status for good.
     if (link.state === 'relayed' && this.#options.clock.now() - lastError.at > NOTICE_AFTER_MS) return undefined

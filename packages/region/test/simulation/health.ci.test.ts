@@ -103,3 +103,37 @@ it('[CATCH-13] an empty region keeps waiting through a deploy, even if its refus
   await world.after(20_000)
   expect(second.region.health()).toEqual(unhealthy('"eu"'))
 })
+
+it('[CATCH-10] a new region is not filled by a restored one, until that has the logouts of all peers', async () => {
+  const { world, open } = start()
+  const [eu, us] = [await open('eu-1', ['us', 'sa']), await open('us-1', ['eu'])]
+  const { id } = await eu.region.create({})
+  await world.after(10_000)
+  await eu.region.storage.notes!.write('restored', '0')
+  await world.stop(eu)
+  await us.region.end(id)
+  await world.stop(us)
+  await open('eu-2', ['us', 'sa'])
+  const sa = await open('sa-1', ['eu'])
+  await world.after(20_000)
+  expect(sa.region.health()).toEqual(unhealthy('restored or being filled itself'))
+  await open('us-2', ['eu'])
+  await world.until(() => isHealthy(sa), 20_000)
+  expect(await sa.region.get(id)).toBeUndefined()
+})
+
+it('[HEALTH-2] a region that has served without peers stays healthy when its first peer has more', async () => {
+  const { world, open } = start()
+  world.distanceMs = 100
+  const first = await open('eu-1')
+  await first.region.create({})
+  const us = await open('us-1')
+  await Promise.all(Array.from({ length: 400 }, () => us.region.create({ token: 'x'.repeat(3_000) })))
+  const eu = await world.restart(first, { ...first.options, peers: { us: null } })
+  await world.until(() => isHealthy(eu))
+  us.region.addPeer('eu', 'ws://eu:7100')
+  await world.until(() => [...eu.region.replicas.values()].every((replica) => replica.status().sessions > 1))
+  world.kill(us.host)
+  await world.after(1_000)
+  expect([eu.region.health(), (await eu.region.count()) < 400]).toEqual([HEALTHY, true])
+})

@@ -31,7 +31,7 @@ export interface LinkHost<Link> {
   readonly frameCache: FrameCache
   readonly format: FormatGate
   readonly split: SplitGate
-  readonly standings: { onHeartbeat(link: Link): void }
+  readonly standings: { onHeartbeat(link: Link): void; isCompleteFor(region: string): boolean }
   /** The feeds that we receive over our own links, except stalled and paused ones. Other peers need not relay them. */
   readonly directFeeds: readonly FeedId[]
   /** Called when a link has learned that a region has replicated more, which the other links may have to relay. */

@@ -39,7 +39,6 @@ import { Lanes, PartJoiner } from './sending/lanes.js'
 import { Outbound } from './sending/outbound.js'
 import { Overtaking, storeAhead } from './sending/overtaking.js'
 import { RecordSupply } from './sending/record-supply.js'
-import { BacklogKeys } from './standing/backlog-keys.js'
 import { LinkLag } from './standing/link-lag.js'
 import { PeerHead } from './standing/peer-head.js'
 import { AckReporter } from './standing/replication-progress.js'
@@ -332,9 +331,6 @@ export class Link {
         this.#overtaking!.stored(message)
         this.pump()
         break
-      case 'keys':
-        this.peerHead.setBacklogKeys(new BacklogKeys(message.keys))
-        break
       case 'backlog':
         this.peerHead.report = message
         this.#lag.reportState()
@@ -435,6 +431,7 @@ export class Link {
     // Do not add heartbeats to a full send buffer.
     if (!this.hasCapacity) return
     this.#outbound.flushLeftOut()
+    this.#sideMessages.reportCompleteness()
     this.send({
       type: 'heartbeat',
       ...this.heartbeat.timingFields(),
@@ -458,8 +455,8 @@ export class Link {
     const { region, feed: holder } = this.peer
     this.#handleAcks(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
     this.peerHead.announce(message.head)
-    this.inbound.receivedHead(message.head, message.vector)
     this.#host.standings.onHeartbeat(this)
+    this.inbound.receivedHead(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.onFullyReceived(this)
     this.#sideMessages.compareSum(message)
   }

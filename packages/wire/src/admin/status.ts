@@ -124,8 +124,8 @@ const events = struct({
   archive: maybe(struct({ purgeDelayMs: finiteNumber, maxPurgeDelayMs: finiteNumber, purgedUnarchived: count })),
 })
 
-const past = oneOf('empty', 'unfilled', 'filled')
-/** The sessions with which a region has started: none, only its own, or also those of a peer. */
+const past = oneOf('empty', 'new', 'filled')
+/** `filled`: it had sessions when it started, or when it got its first peer. `new`: it has got some since. */
 export type ShardPast = JsonOf<typeof past>
 
 const replica = struct({
@@ -136,7 +136,7 @@ const replica = struct({
   isolated: flag,
   /** Only in `serving` should it get users. The others wait for peers. Undefined for earlier versions. */
   phase: maybe(oneOf('restored', 'filling', 'starting', 'serving')),
-  /** The sessions with which it has started: none, only its own, or also a peer's. Undefined for earlier versions. */
+  /** Only an `empty` or `new` replica waits for a first copy. Undefined for earlier versions. */
   past: maybe(past),
   /** False until it has received the sessions of every peer that has answered. Undefined for earlier versions. */
   isCaughtUp: maybe(flag),

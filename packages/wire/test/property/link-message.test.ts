@@ -74,6 +74,7 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
   lookup: message('lookup', { request: number, key: id, version: maybe(id) }),
   keys: message('keys', { keys: bytes }),
   copy: message('copy', { request: number, through: number, record: bytes }),
+  complete: message('complete', { at: maybe(number) }),
   ask: message('ask', { request: number, key: id, version: maybe(id) }),
   tell: message('tell', {
     request: number,

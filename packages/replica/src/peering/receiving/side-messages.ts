@@ -3,7 +3,7 @@
  *
  * - *questions* about one record, from a peer's quorum read or lookup, and the answers to ours;
  * - *repairs*, in which the two sides compare digests and exchange the records that differ;
- * - notices about options, formats, splits and delivered events.
+ * - notices about the catch-up, options, formats, splits and delivered events.
  *
  * The parts of the replica that decide about these (`agreement/`, the gates, the outbox) know nothing of pacing. This
  * file passes each message to its part, and sends the reply in the right lane, or drops it if the link is too full.
@@ -16,7 +16,8 @@ import type { LinkContext, LinkHost } from '../link-host.js'
 import type { PeerLink } from '../peer.js'
 import type { Lanes } from '../sending/lanes.js'
 import { KEY_WIRE_BYTES, type RecordSupply } from '../sending/record-supply.js'
-import { type BacklogKeys, listBacklog } from '../standing/backlog-keys.js'
+import { BacklogKeys, listBacklog } from '../standing/backlog-keys.js'
+import type { PeerHead } from '../standing/peer-head.js'
 import type { Inbound } from './inbound.js'
 
 /** A list of keys up to this size passes the data of other shards, as a question does. */
@@ -25,6 +26,7 @@ const SMALL_LIST_BYTES = 4 * 1024
 /** The link on which the messages arrive. */
 interface CarryingLink extends PeerLink {
   readonly inbound: Pick<Inbound, 'onRecordsSupplied'>
+  readonly peerHead: PeerHead
   readonly isLevel: boolean
   readonly isClosed: boolean
   send(message: Message, lane?: Lane): void
@@ -32,7 +34,9 @@ interface CarryingLink extends PeerLink {
 
 export interface SideMessagesOptions {
   readonly link: CarryingLink
-  readonly host: Pick<LinkHost<unknown>, 'format' | 'split'>
+  readonly host: Pick<LinkHost<unknown>, 'format' | 'split'> & {
+    readonly standings: { isCompleteFor(region: string): boolean }
+  }
   readonly lanes: Lanes
   readonly supply: RecordSupply
   /** Called if the work that a message has started fails. The link must be closed. */
@@ -45,6 +49,7 @@ export class SideMessages {
   /** The shared options that differ at the peer. Undefined until it has sent its hashes. */
   differingOptions: readonly string[] | undefined
   #backlogKeys: Promise<BacklogKeys | undefined> | undefined
+  #wasComplete = true
 
   constructor(context: LinkContext, options: SideMessagesOptions) {
     this.#context = context
@@ -77,10 +82,19 @@ export class SideMessages {
     return keys ?? undefined
   }
 
+  /** Tells the peer when we stop or begin to be a complete source for a new region. Call it before each heartbeat. */
+  reportCompleteness(): void {
+    const { link, host } = this.#options
+    const isComplete = host.standings.isCompleteFor(link.peer.region)
+    if (isComplete === this.#wasComplete || !link.can('keys')) return
+    this.#wasComplete = isComplete
+    link.send({ type: 'complete', at: isComplete ? this.#context.store.committed : undefined })
+  }
+
   /** Handles a message. Returns false if it is of no type that belongs here. */
   handle(message: Message): boolean {
-    const { reads, digests, outbox } = this.#context
-    const { link, host, lanes, supply, onError } = this.#options
+    const { reads, digests } = this.#context
+    const { link, lanes, supply, onError } = this.#options
     switch (message.type) {
       case 'ask':
         this.#answer(message).catch(onError)
@@ -114,6 +128,22 @@ export class SideMessages {
         break
       case 'versions':
         this.#repairDifferences(message).catch(onError)
+        break
+      default:
+        return this.#handleNotice(message)
+    }
+    return true
+  }
+
+  #handleNotice(message: Message): boolean {
+    const { outbox } = this.#context
+    const { link, host } = this.#options
+    switch (message.type) {
+      case 'keys':
+        link.peerHead.setBacklogKeys(new BacklogKeys(message.keys))
+        break
+      case 'complete':
+        link.peerHead.copyTarget = message.at ?? Number.POSITIVE_INFINITY
         break
       case 'options':
         this.#compareOptions(message.hashes)

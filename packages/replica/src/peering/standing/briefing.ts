@@ -8,7 +8,7 @@
 
 import type { RecordStore } from '@sojourn/store'
 import type { ShardPast } from '@sojourn/wire'
-import { firstPhase, longestPast, nextPhase, type Phase } from './phase.js'
+import { firstPhase, nextPhase, type Phase } from './phase.js'
 import { absentFrom, type Standing } from './standing.js'
 
 /** Raise it when a briefing changes its form. Other versions then ignore it, as after a crash. */
@@ -62,15 +62,14 @@ export const firstBriefing = (store: RecordStore, peers: readonly string[], star
     const levelWith = left.levelWith.filter((peer) => peers.includes(peer))
     return { ...left, levelWith, phase: phaseWithPeers(left, peers) }
   }
-  const wasFilled = store.recovered.progress.vector.length > 0
-  const ownPast = wasFilled ? 'filled' : store.index.size > 0 ? 'unfilled' : 'empty'
+  const wasFilled = store.recovered.progress.vector.length > 0 || store.index.size > 0
   const isAbsentIn = (peer: string, { standings }: Briefing) =>
     standings.some(([name, standing]) => name === peer && absentFrom(standing) <= 0)
   return {
     verifiedTime: siblings.find(({ verifiedTime }) => verifiedTime !== undefined)?.verifiedTime,
     phase: firstPhase(phase, peers),
     // A half-filled store has records and progress, which prove nothing.
-    past: phase === 'filling' ? 'empty' : longestPast([past, ownPast]),
+    past: phase === 'filling' ? 'empty' : wasFilled ? 'filled' : past,
     seenRunning: siblings.flatMap(({ seenRunning }) => seenRunning),
     levelWith: [],
     standings: siblings[0]?.standings.filter(([peer]) => siblings.every((each) => isAbsentIn(peer, each))) ?? [],

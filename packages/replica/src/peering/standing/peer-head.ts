@@ -24,6 +24,8 @@ export class PeerHead {
    * because it is never reached while the peer keeps writing.
    */
   target: number | undefined
+  /** The sequence that completes a first copy from this peer. Infinite while the peer lacks data itself. */
+  copyTarget = 0
   #latest: Announcement | undefined
   /** The announcement that we are waiting to reach. Those between it and the latest one are not kept. */
   #awaited: Announcement | undefined
@@ -99,6 +101,10 @@ export class PeerHead {
   /** True if this replica has everything that the peer had when the link opened. */
   get hasCaughtUp(): boolean {
     return this.target !== undefined && this.#receivedThrough >= this.target
+  }
+
+  get hasCompleteCopy(): boolean {
+    return this.hasCaughtUp && this.#receivedThrough >= this.copyTarget
   }
 
   /** True if this replica has everything that the peer had sent or committed before a time (monotonic). */

@@ -7,8 +7,8 @@
  *        ▲           │            │
  *        └───────────┴────────────┘          it has never been filled, and a peer announces more
  *
- * A shard has been *filled* once it has had the sessions of a peer. From then on, no peer takes it out of `serving`,
- * and none keeps it in `starting` for longer than its catch-up makes progress.
+ * A shard is *filled* if it has started with sessions, or has had those of a peer. No peer then takes it out of
+ * `serving`, and none keeps it in `starting` for longer than its catch-up makes progress.
  */
 import type { ShardPast } from '@sojourn/wire'
 
@@ -95,7 +95,14 @@ export const awaitedIn = (phase: Phase): readonly string[] => {
   return phase.name === 'filling' ? [...phase.sources, ...phase.next.awaited] : phase.awaited
 }
 
-const PASTS: readonly ShardPast[] = ['empty', 'unfilled', 'filled']
+/**
+ * True if a peer that copies this shard gets a region's whole state. A source counts on that in any case, so that two new
+ * regions never wait for each other.
+ */
+export const isCompleteFor = (peer: string, phase: Phase): boolean =>
+  phase.name === 'filling' ? phase.sources.includes(peer) : phase.name !== 'restored'
+
+const PASTS: readonly ShardPast[] = ['empty', 'new', 'filled']
 
 /**
  * @internal Returns the past of a region, from those of its shards. One shard alone may be empty by chance.

@@ -16,7 +16,7 @@ import { tooManyWaiting } from '../../options.js'
 import { isRefusal, isWrongAnswer } from '../connecting/refusals.js'
 import type { Link } from '../link.js'
 import type { Briefing } from './briefing.js'
-import { awaitedIn, longestPast, nextPhase, type Phase, type PhaseEvent } from './phase.js'
+import { awaitedIn, isCompleteFor, longestPast, nextPhase, type Phase, type PhaseEvent } from './phase.js'
 import { absentFrom, isOutOfReach, nextStanding, type Standing, type StandingEvent, shifted } from './standing.js'
 
 /** How long calls wait for a link after a start or a pause. */
@@ -134,6 +134,7 @@ export class Standings {
 
   add(region: string): void {
     if (this.#peers.has(region)) return
+    this.#past = this.#pastUntilNow
     // No call waits for the first link of a peer that is added while the replica runs.
     this.#addState(region).hasLinked = true
     this.#changePhase({ name: 'added', peer: region })
@@ -191,14 +192,33 @@ export class Standings {
   #waitEndOf(peer: PeerState): number {
     const { peerWaitMs } = this.#context.settings
     // Without any session, the shard would log out every user of a peer that evidently runs.
-    if (this.#past === 'empty' && !this.hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
+    if (this.#past === 'empty' && !this.#hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
     return peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.standing) : this.#wokeAt + peerWaitMs
   }
 
-  /** True once the shard has had the sessions of a peer, or has seen that no peer has any. */
-  get hasBeenFilled(): boolean {
+  /** True if the shard has started with sessions, has had those of a peer, or has seen that no peer has any. */
+  get #hasBeenFilled(): boolean {
     const { size } = this.#levelWith
     return this.#past === 'filled' || (size > 0 && (this.#context.store.index.size > 0 || size >= this.#peers.size))
+  }
+
+  /** True if the shard has been filled, and has been level with a peer in this run or an earlier one. */
+  get wasFilledByPeers(): boolean {
+    return this.#hasBeenFilled && this.#levelWith.size + this.#context.store.recovered.progress.vector.length > 0
+  }
+
+  get #needsFirstCopy(): boolean {
+    return !this.#hasBeenFilled && this.#phase.name !== 'restored'
+  }
+
+  isCompleteFor(region: string): boolean {
+    return isCompleteFor(region, this.#phase)
+  }
+
+  /** The past, including this run. The sessions of a region without peers are all that there are. */
+  get #pastUntilNow(): ShardPast {
+    const hasUsers = this.#phase.name === 'serving' && this.#context.store.index.size > 0
+    return hasUsers ? longestPast([this.#past, this.#peers.size === 0 ? 'filled' : 'new']) : this.#past
   }
 
   /** Tells the shard the past of its whole region. */
@@ -272,8 +292,8 @@ export class Standings {
     peer.announcement = link.peerHead
     if (link.heartbeat.rttMs !== undefined) this.#changeStanding(peer, { name: 'answered' })
     // If neither of two regions has been filled, only the one with fewer commits waits. Otherwise, both would.
-    const hasMore = !link.hasCaughtUp && link.peerHead.target! > peer.ownHeadAtFirstLink!
-    if (hasMore && !this.hasBeenFilled) this.#changePhase({ name: 'announced', peer: peer.region })
+    const hasMore = !link.peerHead.hasCompleteCopy && link.peerHead.target! > peer.ownHeadAtFirstLink!
+    if (hasMore && !this.#hasBeenFilled) this.#changePhase({ name: 'announced', peer: peer.region })
     this.onProgress()
   }
 
@@ -281,12 +301,13 @@ export class Standings {
   onProgress(): void {
     for (const peer of this.#peers.values()) {
       const { link, announcement, received, region } = peer
-      if (announcement?.hasCaughtUp) {
+      if (peer.standing.name === 'behind' && link!.hasCaughtUp) this.#changeStanding(peer, { name: 'reached' })
+      // A first copy from a restored or half-filled peer would lack logouts or logins.
+      if (announcement?.hasCaughtUp && (announcement.hasCompleteCopy || !this.#needsFirstCopy)) {
         peer.announcement = undefined
         // The stored progress also says whether the shard has been filled.
         if (!this.#levelWith.has(region)) this.#context.store.scheduleProgressEntry()
         this.#levelWith.add(region)
-        if (announcement === link?.peerHead) this.#changeStanding(peer, { name: 'reached' })
         this.#changePhase({ name: 'reached', peer: region })
       }
       if (peer.standing.name !== 'behind' || link!.inbound.position <= received!.through) continue
@@ -462,9 +483,7 @@ export class Standings {
 
   get status() {
     const { name: phase } = this.#phase
-    const hasOwnUsers = phase === 'serving' && this.#context.store.index.size > 0
-    const past = longestPast([this.#past, hasOwnUsers ? 'unfilled' : 'empty'])
-    return { phase, past, isCaughtUp: this.isCaughtUp, isFilling: this.isFilling || undefined }
+    return { phase, past: this.#pastUntilNow, isCaughtUp: this.isCaughtUp, isFilling: this.isFilling || undefined }
   }
 
   statusOf(region: string): Pick<LinkStatus, 'standing' | 'isAwaited'> {
