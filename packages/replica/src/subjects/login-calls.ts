@@ -120,6 +120,8 @@ export class LoginCalls {
         resolved,
         writeOptions,
         (record, now) => {
+          // A session that a cutoff hides has ended, even if its record does not say so yet.
+          if (renewsExpired && record?.kind === 'live' && subjects.cutoffFor(key, record)) return LOGGED_OUT_REFUSAL
           const decided = createSession(record, now, request)
           // An imported login is refused if a cutoff has ended the subject's sessions since.
           if (options.loggedInAt === undefined || 'refusal' in decided) return decided
