@@ -15,6 +15,7 @@ const ROUTES: Record<string, RequestHandler> = {
   '/': show,
   '/login': login,
   '/view': view,
+  '/save': (req, res, next) => void req.session.save((error) => (error ? next(error) : res.json({}))),
   '/logout': (req, res, next) => req.session.destroy((error) => (error ? next(error) : res.json({}))),
   '/regenerate': (req, res, next) => req.session.regenerate((error) => (error ? next(error) : res.json({}))),
   '/large': (req, res) => void res.json(Object.assign(req.session, { text: 'x'.repeat(530_000) }).user),
@@ -86,6 +87,53 @@ describe('[EXPR-17] SojournStore with syncWith', () => {
     }
     await eu.endSubject('ada')
     for (const instance of [both, old]) expect(await at(instance)).not.toHaveProperty('user')
+  })
+
+  it.each([
+    ['resave', true, '/'],
+    ['save()', false, '/save'],
+  ])('renews an entry through %s if the store ignores touch', async (_, resave, path) => {
+    const { clock, eu, previous, store, old, at } = await fleet()
+    vi.spyOn(previous, 'touch').mockImplementation((_id, _data, done) => done?.())
+    const saving = await serve(eu, ROUTES, { session: { store, resave } })
+    for (let use = 0; use < 3; use++) {
+      clock.advance(20 * MINUTE_MS)
+      await at(saving, path)
+    }
+    for (const instance of [saving, old]) expect(await at(instance)).toMatchObject({ user: 'ada' })
+  })
+
+  it.each(['/view', '/save'])('keeps a login after %s that an instance has sought in the wrong store', async (path) => {
+    const { clock, eu, old, both, moved, at, id } = await fleet()
+    await at(both, path)
+    const mistyped = new SojournStore({ sessions: eu, syncWith: new JsonStore(clock, MINUTE_MS), clock })
+    expect(await mistyped.get(id)).toBeNull()
+    for (const instance of [both, old, moved]) expect(await at(instance)).toMatchObject({ user: 'ada', id })
+  })
+
+  it('shows no reader a session whose entry it has found missing', async () => {
+    const { eu, previous, store, id } = await fleet()
+    previous.destroy(id)
+    for (const each of [store, new SojournStore({ sessions: eu }), store])
+      expect([await each.get(id), await each.all()]).toEqual([null, []])
+    expect((await eu.get(id))?.data.user).toBeUndefined()
+    expect(store.sync!.removed).toBe(1)
+  })
+
+  it.each([false, true])('follows a restored entry, unless its user was logged out meanwhile: %s', async (isEnded) => {
+    const { eu, previous, store, id } = await fleet()
+    const backup = previous.read(id)
+    previous.destroy(id)
+    await store.get(id)
+    if (isEnded) await eu.endSubject('ada')
+    previous.set(id, backup)
+    expect((await store.get(id))?.user).toBe(isEnded ? undefined : 'ada')
+  })
+
+  it('finds no session right after endSubject', async () => {
+    const { eu, previous, store, id } = await fleet()
+    await eu.endSubject('ada')
+    expect([await store.get(id), previous.read(id)]).toEqual([null, null])
   })
 
   it('passes a change through the session API on to old instances', async () => {

@@ -27,7 +27,7 @@ import {
 } from '@sojourn/middleware'
 import { EXIT } from '../exit-codes.js'
 import { usageError } from '../flags/flags.js'
-import type { Output } from '../terminal/output.js'
+import { type Output, printable } from '../terminal/output.js'
 import {
   checkDryRun,
   forEachConcurrently,
@@ -62,6 +62,7 @@ export class SyncFinish {
   readonly #marks = new Map<SessionKey, SyncMark>()
   /** The sessions that end with their entry, and whose entry has not been seen. */
   readonly #missing = new Set<SessionKey>()
+  #sourceName: string | undefined
 
   constructor(openSource: () => Promise<ImportSource>, sessions: SessionApi, options: FinishOptions, out: Output) {
     this.#openSource = openSource
@@ -74,8 +75,9 @@ export class SyncFinish {
   async run(): Promise<number> {
     const { isDryRun } = this.#options
     await this.#listCopies()
-    const attachedCount = this.#missing.size
+    const attached = [...this.#missing]
     const forecast = await this.#readSource('compared', async (session) => this.#forecast(session))
+    const attachedCount = attached.length - this.#spareOtherStores(attached)
     const objection = this.#objectionTo(attachedCount, forecast)
     if (objection && !isDryRun) throw usageError('maxRemoved', `${objection}. Nothing was written`)
     if (objection) this.#out.notice(objection)
@@ -119,6 +121,7 @@ export class SyncFinish {
     // An entry that cannot be imported is still there, so its user has not logged out.
     const onFailed = ({ id }: ForeignSession) => typeof id === 'string' && this.#missing.delete(sessionKey(id))
     const source = await this.#openSource()
+    this.#sourceName = source.name
     await tallySessions(source, tally, { ...this.#options, out: this.#out, verb, onFailed }, handle).finally(
       source.close,
     )
@@ -137,6 +140,25 @@ export class SyncFinish {
     return !this.#isAfterExport(mark) && isEntryAhead(mark, versionOfEntry(entry))
   }
 
+  /**
+   * Keeps the sessions of other prefixes or tables from being ended, and returns their number. An app may know this
+   * source by another name, as with a client's `keyPrefix`, so the name of each copy that was found counts as its own.
+   */
+  #spareOtherStores(attached: readonly SessionKey[]): number {
+    const nameOf = (key: SessionKey) => this.#marks.get(key)!.sojournSource
+    const own = attached.filter((key) => !this.#missing.has(key) || nameOf(key) === this.#sourceName)
+    // A source that no session comes from is probably mistyped, and must meet the objection.
+    if (own.length === 0) return 0
+    const ownNames = new Set([undefined, ...own.map(nameOf)])
+    const others = attached.filter((key) => !ownNames.has(nameOf(key)))
+    for (const key of others) this.#missing.delete(key)
+    for (const name of new Set(others.map(nameOf)))
+      this.#out.notice(
+        `Sessions from the prefix or table ${printable(name!)} are left alone. Run this command for that one, too`,
+      )
+    return others.length
+  }
+
   /** Returns the reason to doubt that this is the app's previous store, if there is one. */
   #objectionTo(attachedCount: number, { counts }: ImportTally<Outcome>): string | undefined {
     const { size } = this.#missing
@@ -150,7 +172,7 @@ export class SyncFinish {
     const sessions = this.#sessions
     const lifetimeMs = remainingMs ?? this.#options.idleTimeout
     const idleTimeout = lifetimeMs && Math.ceil(lifetimeMs)
-    const marked = withMark(data, Math.floor(this.#options.clock.now()))
+    const marked = withMark(data, Math.floor(this.#options.clock.now()), this.#sourceName)
     try {
       const found = await sessions.get(id)
       if (found && !sameValue(markOf(found.data), this.#marks.get(found.handle))) return 'existing'

@@ -109,7 +109,7 @@ export const importSessions = async (
   const importOne = async (session: ImportedSession): Promise<Outcome> => {
     isSynced ||= hasTag(session.data)
     // With the mark, an app that starts `syncWith` after this import notices the changes and logouts in between.
-    const data = isSyncable(session.data) ? withMark(session.data, Math.floor(clock.now())) : session.data
+    const data = isSyncable(session.data) ? withMark(session.data, Math.floor(clock.now()), source.name) : session.data
     if (sessions === undefined) return checkDryRun(data, limits)
     const lifetimeMs = session.remainingMs ?? idleTimeout
     if (isLifetimeGuessed) await checkLifetime(sessions, session.id, lifetimeMs)

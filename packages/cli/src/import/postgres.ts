@@ -19,7 +19,7 @@ export const openPostgres = async (address: string, table: string): Promise<Impo
   const close = () => client.end()
   try {
     const { rows } = await client.query(`SELECT count(*)::int AS total FROM ${quotedTable}`).catch(onError)
-    return { total: rows[0].total, sessions: readSessions(client, quotedTable, onError), close }
+    return { name: quotedTable, total: rows[0].total, sessions: readSessions(client, quotedTable, onError), close }
   } catch (error) {
     await close()
     throw error

@@ -74,7 +74,7 @@ export const openRedis = async (address: string, prefix: string): Promise<Import
       if (ranges.length > 0 && String(await fetchSlotRanges(seed, prefix)) !== String(ranges))
         seed.onError(new Error('slots of the cluster have moved, so sessions may be missing. Import again'))
     }
-    return { total: sizes.reduce((sum, size) => sum + size), sessions: readAllServers(), close }
+    return { name: prefix, total: sizes.reduce((sum, size) => sum + size), sessions: readAllServers(), close }
   } catch (error) {
     await close()
     throw error

@@ -15,6 +15,8 @@ export interface ForeignSession {
 }
 
 export interface ImportSource {
+  /** The prefix or the quoted table, as `syncWith` records it in a mark. */
+  readonly name?: string | undefined
   /** The approximate number of sessions, for progress reports; undefined if it is not known in advance. */
   readonly total?: number
   /** Yields the sessions, which are read a few hundred at a time. @throws UNAVAILABLE, STORE_FAILED */

@@ -65,6 +65,35 @@ describe('[EXPR-19] sojourn import --finish', () => {
     expect(await finish({ maxRemoved: 2 })).toMatchObject({ removed: 2 })
   })
 
+  it.each(['sess:', 'app:sess:'])('ends no session of another prefix, if its own is given as %s', async (name) => {
+    const { sessions, clock, previous, snapshot, finish, save } = await moving()
+    const storeOf = (store: JsonStore, prefix: string) =>
+      new SojournStore({ sessions, clock, syncWith: Object.assign(store, { prefix }) })
+    for (const id of ['a', 'b', 'gone']) await save(id, { n: 1 }, storeOf(previous, 'sess:'))
+    await save('admin', { n: 1 }, storeOf(new JsonStore(clock, TTL_MS), 'admin:'))
+    previous.destroy('gone')
+    previous.write('idle', {})
+    const finishAs = (prefix: string) => finish({ maxRemoved: 1 }, async () => ({ ...snapshot(), name: prefix }))
+    expect(await finishAs(name)).toMatchObject({ imported: 1, removed: 1 })
+    expect(await sessions.get('admin')).toBeDefined()
+    previous.entries.clear()
+    await expect(finishAs('mistyped:')).rejects.toThrow('lacks 4 of the 4')
+    expect(await finishAs('admin:')).toMatchObject({ removed: 1 })
+    expect(await sessions.count()).toBe(3)
+  })
+
+  it('ends an emptied copy, or fills it if its entry is back', async () => {
+    const { sessions, previous, both, finish, save } = await moving()
+    for (const id of ['gone', 'back']) {
+      await save(id, { n: 1 })
+      previous.destroy(id)
+      await both.get(id)
+    }
+    previous.write('back', { n: 1 })
+    await finish()
+    expect([await sessions.get('gone'), (await sessions.get('back'))?.data.n]).toEqual([undefined, 1])
+  })
+
   it('does not take an entry that it cannot read for a logout', async () => {
     const { previous, finish, save } = await moving()
     await save('a', { user: { name: 'without an id' } })

@@ -17,12 +17,15 @@ export interface SyncedStore {
 }
 
 export class PreviousStore {
+  /** The store's prefix or table, if it shows one. */
+  readonly name: string | undefined
   readonly #store: SyncedStore
   readonly #clock: Clock
   readonly #timeoutMs: number
   readonly #onFailure: () => void
 
   constructor(store: SyncedStore, clock: Clock, timeoutMs: number, onFailure: () => void) {
+    this.name = nameOf(store)
     this.#store = store
     this.#clock = clock
     this.#timeoutMs = timeoutMs
@@ -39,12 +42,8 @@ export class PreviousStore {
     await this.#call('set', sid, toEntry(data, tag, this.#clock.now()))
   }
 
-  get canTouch(): boolean {
-    return this.#store.touch !== undefined
-  }
-
   async touch(sid: string, data: Data): Promise<void> {
-    if (this.canTouch) await this.#call('touch', sid, toEntry(data, 'save', this.#clock.now()))
+    if (this.#store.touch) await this.#call('touch', sid, toEntry(data, 'save', this.#clock.now()))
   }
 
   async destroy(sid: string): Promise<void> {
@@ -82,6 +81,12 @@ export class PreviousStore {
       cancelTimer()
     }
   }
+}
+
+/** Returns the prefix of a store such as connect-redis, or the table of connect-pg-simple. */
+const nameOf = (store: SyncedStore & { readonly prefix?: unknown; quotedTable?(): unknown }): string | undefined => {
+  const name = store.prefix ?? store.quotedTable?.()
+  return typeof name === 'string' ? name : undefined
 }
 
 /** Copies stored data for a store, which may change its argument. Bytes become the `Buffer` that the app has set. */

@@ -29,6 +29,7 @@ import {
   getPresentedSession,
   getSession,
   isAttached,
+  isEmptied,
   isReauthenticated,
   isSyncable,
   LOGGED_OUT,
@@ -181,7 +182,12 @@ export class SojournStore extends session.Store {
     const read = followed
       ? getFollowedSession(sessions, sid, followed.position, followed.request)
       : getPresentedSession(sessions, sid)
-    return andThen(read, (found) => (found && isAttached(markOf(fieldsOf(found))) ? this.#detach(found) : found))
+    return andThen(read, (found) => {
+      if (!found) return undefined
+      const mark = markOf(fieldsOf(found))
+      if (isEmptied(mark)) return undefined
+      return isAttached(mark) ? this.#detach(found) : found
+    })
   }
 
   /**
@@ -464,7 +470,7 @@ export class SojournStore extends session.Store {
       for await (const { data, expiresAt } of this.#sessions.sessions()) {
         onProgress()
         const now = this.#settings.clock.now()
-        if (!isCookieExpired(data, now)) allSessions.push(fillSession(data, expiresAt, now))
+        if (!isCookieExpired(data, now) && !isEmptied(markOf(data))) allSessions.push(fillSession(data, expiresAt, now))
       }
       return allSessions
     })

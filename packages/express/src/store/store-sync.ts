@@ -21,10 +21,12 @@ import {
 import {
   checksumOf,
   createCopy,
+  emptiedCopy,
   formerSessionOf,
   getPresentedSession,
   idleTimeoutOf,
   isAttached,
+  isEmptied,
   isEntryAhead,
   isUnstorable,
   keptWithEntry,
@@ -129,18 +131,22 @@ export class StoreSync implements StoreSource {
     }
   }
 
-  /** Brings the store that is behind up to date. Returns undefined if the session has ended. */
+  /** Brings the store that is behind up to date. Returns undefined if the entry is gone. */
   async #reconcile(copy: Session, entry: Data | undefined, isForced: boolean): Promise<Session | undefined> {
     const { id, data } = copy
     const mark = markOf(data)
     const version = entry && versionOfEntry(entry)
+    const target = isForced ? { id } : copy
     if (!entry && isAttached(mark)) {
-      if (await this.#sessions.end(id, { reason: 'logout' })) this.counts.removed++
+      if (isEmptied(mark)) return undefined
+      const now = Math.floor(this.#settings.clock.now())
+      await overwriteCopy(this.#sessions, target, emptiedCopy(mark, now), Math.max(1, Math.ceil(copy.expiresAt - now)))
+      this.counts.removed++
       return undefined
     }
     if (version && isEntryAhead(mark, version)) {
       const idleTimeout = this.#idleTimeoutOf(id, entry)
-      const followed = await overwriteCopy(this.#sessions, isForced ? { id } : copy, this.#marked(entry), idleTimeout)
+      const followed = await overwriteCopy(this.#sessions, target, this.#marked(entry), idleTimeout)
       if (version.tag === undefined) this.counts.changed++
       return followed
     }
@@ -181,10 +187,13 @@ export class StoreSync implements StoreSource {
   async #replace(id: string, data: Data, { base, idleTimeout }: ReplaceOptions): Promise<Session> {
     const current = await this.#read(id)
     if (current === undefined) throw sessionNotFound()
-    // A save without changes, as with `resave`, only renews the session, unless the store renews only by saves.
-    if (this.previous.canTouch && sameInOrder(data, base)) {
-      await this.previous.touch(id, current.data)
-      return (await this.#sessions.touch(id, { idleTimeout })) ?? current
+    // A save without changes, as with `resave`, only renews the session. The entry is still saved, because a store's
+    // `touch` may do nothing, as with `disableTouch`.
+    if (sameInOrder(data, base)) {
+      await this.previous.set(id, current.data, 'repair')
+      const renewed = await this.#sessions.touch(id, { idleTimeout })
+      if (!renewed) await this.previous.destroy(id)
+      return renewed ?? current
     }
     await this.previous.set(id, data, 'save')
     try {
@@ -196,9 +205,9 @@ export class StoreSync implements StoreSource {
     }
   }
 
-  /** Ends a session. The read gives it a copy, because Sojourn records the end only of a session that it has. */
+  /** Ends a session. The read gives its entry a copy, because Sojourn records the end only of a session that it has. */
   async #end(id: string, options: EndOptions): Promise<boolean> {
-    await this.#read(id)
+    if (await this.previous.get(id)) await this.#read(id)
     // A login has copied this session. A concurrent read would take the missing entry for a logout, which undoes a step-up.
     if (options.reason === 'rotated') return this.#sessions.end(id, options).finally(() => this.previous.destroy(id))
     await this.previous.destroy(id)
@@ -206,7 +215,7 @@ export class StoreSync implements StoreSource {
   }
 
   #marked(data: Data): Data {
-    return withMark(data, Math.floor(this.#settings.clock.now()))
+    return withMark(data, Math.floor(this.#settings.clock.now()), this.previous.name)
   }
 
   /** Returns the idle timeout that an entry's cookie asks for. A fixed end that has passed gives the shortest one. */

@@ -19,6 +19,8 @@ export interface SyncMark {
    * renew the entry. The copy is then *detached*, and a missing entry no longer means a logout.
    */
   readonly sojournSyncedAt?: number
+  /** The prefix or table of the entry, if it is known. It tells apart several stores that move into one region. */
+  readonly sojournSource?: string
 }
 
 /** The cause of Sojourn's write of an entry: a request's save, or the repair of an entry that was behind its copy. */
@@ -36,31 +38,56 @@ const cookieIn = ({ cookie }: WithCookie): Data => (isPlainObject(cookie) ? (coo
 
 /** Returns the mark of a copy. It is empty if the session has never had an entry. */
 export const markOf = (data: WithCookie): SyncMark => {
-  const { sojournChecksum, sojournSyncedAt } = cookieIn(data)
+  const { sojournChecksum, sojournSyncedAt, sojournSource } = cookieIn(data)
   if (typeof sojournChecksum !== 'string') return {}
-  return typeof sojournSyncedAt === 'number' ? { sojournChecksum, sojournSyncedAt } : { sojournChecksum }
+  return {
+    sojournChecksum,
+    ...(typeof sojournSyncedAt === 'number' && { sojournSyncedAt }),
+    ...(typeof sojournSource === 'string' && { sojournSource }),
+  }
 }
 
 /** Returns true if the session ends with its entry. */
 export const isAttached = (mark: SyncMark): boolean => mark.sojournSyncedAt !== undefined
+
+/** Takes the place of the checksum while the entry is missing. */
+const NO_ENTRY = 'none'
+
+/**
+ * Returns the data of a copy whose entry is missing: only its mark. That is usually a logout. But the instance may have
+ * asked the wrong store, or the store may be restored, so the copy is not ended, which would be final.
+ */
+export const emptiedCopy = (mark: SyncMark, syncedAt: number): Data => ({
+  cookie: { ...mark, sojournChecksum: NO_ENTRY, sojournSyncedAt: syncedAt },
+})
+
+/** Returns true if the copy counts as no session, unless its entry is found again. */
+export const isEmptied = (mark: SyncMark): boolean => mark.sojournChecksum === NO_ENTRY
 
 /** The merge patch that detaches a copy. */
 export const DETACH_PATCH = { cookie: { sojournSyncedAt: null } }
 
 /** Returns the attributes of a session's cookie, without a mark or a tag. */
 export const bareCookieOf = (data: WithCookie): Data => {
-  const { sojournChecksum: _checksum, sojournSyncedAt: _syncedAt, sojournTag: _tag, ...cookie } = cookieIn(data)
+  const {
+    sojournChecksum: _checksum,
+    sojournSyncedAt: _syncedAt,
+    sojournSource: _source,
+    sojournTag: _tag,
+    ...cookie
+  } = cookieIn(data)
   return cookie
 }
 
 /** Marks data as equal to its entry. @param syncedAt undefined for a detached copy */
-export const withMark = (data: Data, syncedAt?: number): Data => ({
+export const withMark = (data: Data, syncedAt?: number, source?: string): Data => ({
   ...data,
   cookie: {
     originalMaxAge: null,
     ...bareCookieOf(data),
     sojournChecksum: checksumOf(data),
     ...(syncedAt !== undefined && { sojournSyncedAt: syncedAt }),
+    ...(source !== undefined && { sojournSource: source }),
   },
 })
 
@@ -101,6 +128,7 @@ export const versionOfEntry = (entry: Data): EntryVersion => {
 
 /** Returns true if an entry has a change that its copy lacks. Read the copy first, because it is written last. */
 export const isEntryAhead = (mark: SyncMark, { checksum, tag }: EntryVersion): boolean => {
+  if (isEmptied(mark)) return true
   if (checksum === mark.sojournChecksum) return false
   // A save that has reached only the entry is still running, has failed, or has overlapped another. It must not undo
   // the later writes of an instance without `syncWith`. A repair never has anything new.
