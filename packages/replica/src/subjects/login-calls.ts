@@ -89,17 +89,13 @@ export class LoginCalls {
   }
 
   create<T extends object>(data: T, options: CreateOptions): MaybePromise<Session<T>> {
-    const { settings, clock, store, logins, actors } = this.#runtime
+    const { settings, clock, store, logins, subjects } = this.#runtime
     const id = options.id ?? settings.newId()
     const resolved = hashId(id)
     const { key, secret } = resolved
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout') ?? settings.idleTimeoutMs
     const lifetimeMs = lifetimeMsOf(settings, options.maxLifetime)
-    // The time decides between two regions that create the same session, which only happens if the caller chose the id.
-    // An imported session (`loggedInAt`) gets none, so that any write here wins over it.
-    const needsTime = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
-    const time = needsTime ? Math.floor(clock.now()) : undefined
-    const document = createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
+    const document = this.#firstDocument(data, options)
     const order = orderOfValue(data)
     const scopes = logins.cutoffScopesOf(options)
     const reopens = contextOf(options).reopens && secret === undefined && options.subject !== undefined
@@ -107,21 +103,12 @@ export class LoginCalls {
     const prolongedMs = secret === undefined && !reopens ? 0 : settings.maxLifetimeMs
     const onCreated = this.#commits.order.protectNewSession()
     const { firstHandle, keptForMs, renewsExpired } = contextOf(options)
+    const lifetimes = { idleTimeoutMs, lifetimeMs, prolongedMs, keptForMs, renewsExpired }
     const commitSession = (writeOptions: WriteOptions, cutoffs: readonly Cutoff[] = []) => {
       // Stamp the login only now, so that it is later than the logouts that this call has waited for.
       const login = logins.createIdentity(secret, options, cutoffs, clock.now())
       const identity = firstHandle === undefined ? login : { ...login, firstHandle }
-      const request = {
-        document,
-        order,
-        idleTimeoutMs,
-        lifetimeMs,
-        prolongedMs,
-        keptForMs,
-        renewsExpired,
-        identity,
-        stamps: store.actor,
-      }
+      const request = { document, order, ...lifetimes, identity, stamps: store.actor }
       return this.#commits.write(
         resolved,
         writeOptions,
@@ -132,6 +119,8 @@ export class LoginCalls {
             if (isVisible(record, now)) return { next, item: undefined, event: { name: 'elevated' } }
             return this.#changes.decideRefill(key, entry, next, now, data)
           }
+          // A session that a cutoff hides has ended, even if its record does not say so yet.
+          if (renewsExpired && record?.kind === 'live' && subjects.cutoffFor(key, record)) return LOGGED_OUT_REFUSAL
           const decided = createSession(record, now, request)
           // An imported login is refused if a cutoff has ended the subject's sessions since.
           if (options.loggedInAt === undefined || 'refusal' in decided) return decided
@@ -151,6 +140,15 @@ export class LoginCalls {
         andThen(logins.readCutoffs(scopes, options), (cutoffs) => commitSession(orderedOptions, cutoffs)),
       ),
     )
+  }
+
+  #firstDocument(data: object, options: CreateOptions) {
+    const { clock, actors } = this.#runtime
+    // The time decides between two regions that create the same session, which only happens if the caller chose the id.
+    // An imported session (`loggedInAt`) gets none, so that any write here wins over it.
+    const needsTime = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
+    const time = needsTime ? Math.floor(clock.now()) : undefined
+    return createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
   }
 
   /** Only its own subject reopens a session. One with secrets is never reopened: the caller has shown none of them. */
