@@ -20,6 +20,8 @@ describe('the status of a replica', () => {
       region: 'eu',
       replica: expect.stringMatching(/^[0-9a-f]{32}$/),
       isolated: false,
+      phase: 'serving',
+      past: 'new',
       isCaughtUp: true,
       takenAt: [],
       sessions: 1,

@@ -156,6 +156,7 @@ export class Standings {
     const wasOutOfReach = isOutOfReach(peer.standing, now)
     peer.standing = nextStanding(peer.standing, event, now, this.#timeoutMs)
     this.#isSettled = false
+    if (peer.standing.name === 'level') peer.callsWaitUntil = -Infinity
     if (wasOutOfReach && isAsked(peer.standing)) this.#dropCopies()
   }
 
