@@ -306,8 +306,9 @@ export class RecordStore {
     }
     // `lease` is the item type of a renewal.
     const isEssential = next.kind === 'ended' || decision.item?.type === 'lease'
-    if (!isEssential) this.#parts.room.admit()
+    if (!isEssential && options.source === undefined) this.#parts.room.admit()
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1, options.bytes)
+    if (!isEssential && options.source !== undefined) this.#parts.room.admitFromPeer((options.bytes ?? encoded).length)
     options.checkSize?.(encoded.length, next, reading, entry.view)
     // A session that had expired here and is live again has no origin, so that every peer receives it.
     const origin = decision.isRevived ? undefined : this.#originAfter(key, reading, options.origin)

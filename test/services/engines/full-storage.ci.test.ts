@@ -1,5 +1,7 @@
 /** Regions and engines on real storages that fill up. CI runs the regions on Redis, and `test:all` on all three. */
+import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { setImmediate } from 'node:timers/promises'
 import { systemClock } from '@sojourn/core/internal'
 import { postgresEngine } from '@sojourn/engines/postgres'
 import { redisEngine } from '@sojourn/engines/redis'
@@ -12,6 +14,7 @@ import { SECRET } from '#support/regions/regions.js'
 import { closeOpened, HOUR, temporary } from '#support/regions/replica.js'
 import { EVERYTHING } from '#support/runs.js'
 import { oneShardOf } from '#support/services/engine-contract.js'
+import { startService } from '#support/services/services.js'
 import { SMALL_BYTES, smallStorages } from '#support/stores/small-storages.js'
 import { until } from '#support/until.js'
 
@@ -98,3 +101,46 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
       },
     )
   })
+
+describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
+  const fill = (url: string) => execFileSync('redis-cli', ['-u', url, 'config', 'set', 'maxmemory', '1'])
+
+  it.each([
+    ['the same entry', () => undefined],
+    ['the next entry', () => setImmediate()],
+  ])('[ROOM-2] a refused write fails no logout or renewal in %s', async (_entry, pause) => {
+    await using redis = await startService('redis')
+    await using eu = await open({ location: redis.url, shards: 1 })
+    const [ended, kept] = [await eu.create({}), await eu.create({})]
+    fill(redis.url)
+    const write = eu.create({}).catch(orIfFull)
+    await pause()
+    const results = await Promise.all([eu.end(ended.id), eu.touch(kept.id, { idleTimeout: '1d' })])
+    expect(results).toMatchObject([true, { id: kept.id }])
+    await write
+    await expect(eu.create({})).rejects.toMatchObject({ code: 'STORE_FAILED' })
+  })
+
+  it("[ROOM-2] a full region stores a peer's writes and keeps serving, until its reserve is used up", async () => {
+    await using redis = await startService('redis')
+    const listen = { host: '127.0.0.1', port: await freePort() }
+    await using eu = await open({ location: redis.url, shards: 1, listen, peers: { us: null } })
+    const peers = { eu: `ws://127.0.0.1:${listen.port}` }
+    await using us = await open({ region: 'us', location: await temporary(), peers })
+    const ended = await us.create({})
+    await until(() => eu.get(ended.id), 'the first copy')
+    fill(redis.url)
+    await expect(eu.create({})).rejects.toMatchObject({ code: 'STORE_FAILED' })
+
+    const users = await forAllUsers(() => us.create(draft()))
+    await us.end(ended.id)
+    for (const { id } of users) await until(() => eu.get(id), 'the copy')
+    await until(async () => !(await eu.get(ended.id)), 'the logout')
+
+    const readAfterMoreWrites = async () => {
+      await us.create(draft())
+      return eu.get(ended.id).catch((error: unknown) => error)
+    }
+    expect(await until(readAfterMoreWrites, 'the end of the reserve')).toMatchObject({ code: 'UNAVAILABLE' })
+  })
+})

@@ -54,8 +54,8 @@ export interface Journal {
   readonly bytes: number
   /**
    * Appends an entry atomically. `after` must be the head, which detects a second writer.
-   * @param isEssential true for an entry that adds no data, such as a logout or a purge. A full storage should accept it
-   * if it can, because the store needs such entries to open and to free space
+   * @param isEssential true for an entry that a full storage should accept if it can, such as one with a logout or a
+   * purge. The store needs such entries to open, to serve and to free space
    * @returns undefined if the entry is written, or a promise if that takes longer. A written entry survives the end of
    * the process
    * @throws STORE_FENCED if `after` is not the head; STORE_FAILED, with `mayHaveApplied` if the entry may have been

@@ -4,6 +4,9 @@
  * *History* is the part of the journal that is kept for peers, sinks and replays after the rows have it. Fixed limits
  * cannot protect a storage that is smaller than they are, so history also gets only a share of the free space. While the
  * storage is full, the store accepts only *essential* commits, which add no data: ends, renewals and purges.
+ *
+ * Commits of peers also get a small *reserve*, because a region that refuses one must stop serving. Regions of equal size
+ * fill up together, so without it, the writes that are on their way would stop them all.
  */
 import { DEFAULT_LIMITS, SojournError } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
@@ -17,6 +20,8 @@ const OVERSHOOT_SHARE = 1 / 4
 const SMALL_BYTES = 32 * 1024
 /** How long the store saves space after the storage has become full. */
 const CAUTION_MS = 3_600_000
+/** The commits of peers that a full storage still accepts, for all stores that share it. */
+const PEER_RESERVE_BYTES = 4 * 1024 * 1024
 
 const FULL_TEXT =
   'the storage is full. Sessions can be read and ended, and writes work again when enough of them have expired. Give it more disk space, or raise the maxmemory of Redis'
@@ -27,6 +32,7 @@ export class Room {
   #freeBytes: number | undefined
   #journalBytesAtMeasurement = 0
   #isReported = false
+  #usedReserveBytes = 0
   /** The journal's size when the storage last became full, and that monotonic time. */
   #lastFull = { journalBytes: 0, at: Number.NEGATIVE_INFINITY }
 
@@ -57,13 +63,26 @@ export class Room {
     if (freeBytes === 0 && !this.isFull) this.#lastFull = { journalBytes: journal.bytes, at: clock.monotonic() }
     this.#freeBytes = freeBytes && freeBytes / sharedBy
     this.#journalBytesAtMeasurement = journal.bytes
+    if (!this.isFull) this.#usedReserveBytes = 0
   }
 
   /** Checks that there is space for a commit that is not essential. @throws STORE_FAILED, before anything is changed */
   admit(): void {
+    this.#measureIfDue()
+    if (this.isFull) throw fullError()
+  }
+
+  /** Like {@link admit}, for a peer's commit of this size, which may use the reserve. */
+  admitFromPeer(bytes: number): void {
+    this.#measureIfDue()
+    if (!this.isFull) return
+    if (this.#usedReserveBytes >= PEER_RESERVE_BYTES / (this.#context.sharedBy ?? 1)) throw fullError()
+    this.#usedReserveBytes += bytes
+  }
+
+  #measureIfDue(): void {
     const changeBytes = Math.abs(this.#context.journal.bytes - this.#journalBytesAtMeasurement)
     if (changeBytes >= Math.max(SMALL_BYTES, this.checkpointBytes / 2) || this.isFull) this.measure()
-    if (this.isFull) throw fullError()
   }
 
   /** The most journal that may be kept. A full storage halves it each time, so that the newest events go last. */

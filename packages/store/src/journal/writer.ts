@@ -29,6 +29,7 @@ const newBatch = (): Batch => {
 }
 
 const isEssential = (commit: PendingCommit): boolean => commit.isEssential
+const mayExceedSpace = (commit: PendingCommit): boolean => commit.isEssential || commit.source !== 'local'
 
 /** Creates the error for commits that were never appended, because the entry before them may be lost. */
 const notWrittenError = (cause: SojournError): SojournError =>
@@ -174,21 +175,36 @@ export class JournalWriter {
       const appending = journal.append(this.#head, entry, commits.every(isEssential))
       // A local disk appends synchronously, so the batch is complete unless it must be synced first.
       if (appending === undefined && fsync !== 'always') this.#completeBatch(batch)
-      else this.#runningAppend = this.#awaitAppend(batch, appending)
+      else this.#runningAppend = this.#awaitAppend(batch, entry, appending)
     } catch (error) {
       this.#fail(batch, error)
     }
   }
 
-  async #awaitAppend(batch: Batch, appending: Promise<void> | undefined): Promise<void> {
+  async #awaitAppend(batch: Batch, entry: Uint8Array, appending: Promise<void> | undefined): Promise<void> {
     try {
-      await appending
+      try {
+        await appending
+      } catch (error) {
+        if (!this.#shouldRetryAsEssential(batch, error)) throw error
+        await this.#context.journal.append(this.#head, entry, true)
+      }
       this.#completeBatch(batch, this.#context.fsync === 'always' ? await this.#trySync() : undefined)
     } catch (error) {
       this.#fail(batch, error)
     }
     this.#runningAppend = undefined
     this.#flush()
+  }
+
+  /**
+   * True if a full database has refused a batch whose failure would also fail an essential commit, or one of a peer.
+   * Those cannot be written alone, because they may build on the others. `Room` limits how much is written in this way.
+   */
+  #shouldRetryAsEssential({ commits }: Batch, error: unknown): boolean {
+    const isRefusal = isSojournError(error, 'STORE_FAILED') && !error.mayHaveApplied
+    if (!isRefusal || this.#context.rows.freeBytes?.() !== 0 || commits.every(isEssential)) return false
+    return [...commits, ...(this.#nextBatch?.commits ?? [])].some(mayExceedSpace)
   }
 
   /** Syncs the journal. If that fails, returns the error, because the commits may not survive a power failure. */
