@@ -8,8 +8,10 @@ const FOR_NODE = ['vitest', 'node:util', 'node:fs/promises', '/entry-point.js']
 /** Bundles a test file as the demo is bundled: with its configuration, and so with its ports. */
 export const bundled = async (file: string): Promise<string> => {
   const handler = (id: string, importer = '') => {
-    // The demo leaves these calls out for its size, but the tests make them.
+    // The demo leaves subjects and the status out for its size, but the tests use them.
     if (id.endsWith('/subject-calls.js')) return join(ROOT, 'packages/replica/src/subjects/subject-calls.ts')
+    if (id.endsWith('/aes-gcm.js')) return join(ROOT, 'packages/store/src/encryption/aes-gcm.ts')
+    if (id === './status.js' && importer.includes('/replica/')) return join(ROOT, 'packages/replica/src/status.ts')
     const isForNode = /\/test\//.test(importer.replace(ROOT, '')) && FOR_NODE.some((name) => id.endsWith(name))
     return isForNode ? join(ROOT, 'test/support/pages/vitest-in-page.mjs') : null
   }

@@ -1,7 +1,7 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
- * event sinks, locks, `endAll`, the calls on a subject, the limit of logins, states for clients, and inspection.
- * vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
+ * event sinks, locks, `endAll`, subjects, the limits of logins and of size, unknown ids, states for clients, the status,
+ * and inspection. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
 import { optionalGroup } from '@sojourn/core/internal'
@@ -46,6 +46,7 @@ export class CertificateWatch {
 export class HeldStates {}
 export class SessionLocks {}
 export class SubjectCalls {}
+export class UnknownIds {}
 
 /** The demo has only one key for subjects. */
 export class ForeignLogins {
@@ -60,6 +61,10 @@ export const eventSettings = () => ({ isOn: false, sinks: [] })
 export const reportUnsafeLinks = (): void => {}
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
+export const KEY_BYTES = 0
+export const NONCE_BYTES = 0
+export const ENCRYPTION_OVERHEAD_BYTES = 0
+export const checkSize = (): void => {}
 export const KEY_IDS = ''
 export const FOREIGN_LOGINS_TEXT = ''
 export const ARCHIVE_OPTIONS = {}
@@ -80,6 +85,11 @@ export {
   absent as keyRefused,
   absent as ringKeyBytes,
   absent as Rekey,
+  absent as buildStatus,
+  absent as emptyStatus,
+  absent as encryptBytes,
+  absent as decryptBytes,
+  absent as EndLog,
   absent as cookieKeysOf,
   absent as endAll,
   absent as ExcessSessions,
