@@ -39,7 +39,7 @@ const warnAboutField = ({ pointer, kind }: Conflict, format: number, isMerged: (
   warnedPointers.add(pointer)
   const sentences = [
     `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSE_TEXTS[kind]}.`,
-    'If fields depend on each other, as a stored total does on its items, declare their object in `atomic`, or run requests one at a time with `lock`: `merge` would make them disagree more often.',
+    'If fields depend on each other, as a stored total does on its items, declare their object in `atomic`, or run requests one at a time with `lock`: merging would make them disagree more often.',
     isMerged()
       ? 'This field already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
       : 'To keep both edits of independent data, declare an array in `merge`, or a number in `counters`. An array that you assign always needs `merge`.',

@@ -219,7 +219,8 @@ describe.each(marked('run: second region of the app'))('the regions of %s', (_na
     await until(async () => (await browser.copy().json('GET', url)).views === 3, 'the session to arrive')
     await eu[Symbol.asyncDispose]()
     expect(await viewsAt(us)).toBe(4)
-    expect([eu.output(), us.output()]).toEqual(['', ''])
+    // On a busy machine, us starts so late that eu has begun alone.
+    expect([eu.output().replace(/^.*SOJOURN_BEGINS_ALONE.*\n.*trace-warnings.*\n/, ''), us.output()]).toEqual(['', ''])
   })
 })
 

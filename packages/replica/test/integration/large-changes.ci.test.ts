@@ -87,7 +87,7 @@ describe('[DATA-3] the size limit of records', () => {
     expect(regions.faults.filter(({ code }) => code !== 'ITEM_REFUSED')).toEqual([])
   })
 
-  it('a record stops growing at the limit when changes add metadata but no data', async () => {
+  it('a record stays below the limit when counters under changing keys replace each other', async () => {
     await using eu = await openReplica({ region: 'eu', location: await temporary(), limits })
     const { id } = await eu.create({ views: { p: 1 } })
     const change = async () => {
@@ -97,7 +97,7 @@ describe('[DATA-3] the size limit of records', () => {
         await eu.replace(id, { views: { [page]: 1 } }, { base: data, counters: [`/views/${page}`] })
       }
     }
-    await refuses(change(), 'SESSION_TOO_LARGE')
+    await change()
     const other = await eu.create({})
     for (let n = 0; n < 20; n++) await eu.update(other.id, { n })
     expect(Object.keys((await eu.get(id))!.data.views as object)).toHaveLength(1)

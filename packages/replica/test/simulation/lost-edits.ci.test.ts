@@ -99,7 +99,7 @@ it('[CONFLICT-2] the status keeps only the most frequent conflict pointers, and 
   const texts = warning.mock.calls.map(([text]) => String(text))
   expect(new Set(texts).size).toBe(20)
   expect(texts).toHaveLength(20)
-  expect(texts[0]).toMatch(/field \/often was lost.*`merge`.*`counters`.*`atomic`.*`lock`/)
+  expect(texts[0]).toMatch(/field \/often was lost.*`atomic`.*`lock`.*`merge`.*`counters`/)
   expect(texts.join()).not.toContain(' value')
 })
 

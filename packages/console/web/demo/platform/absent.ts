@@ -1,7 +1,7 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
  * event sinks, locks, `endAll`, subjects, the limits of logins and of size, unknown ids, states for clients, the status,
- * and inspection. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
+ * splits, the warning of `close`, and inspection. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
 import { optionalGroup } from '@sojourn/core/internal'
@@ -43,6 +43,10 @@ export class CertificateWatch {
   close(): void {}
 }
 
+export class SplitGate {
+  sendState(): void {}
+}
+
 export class HeldStates {}
 export class SessionLocks {}
 export class SubjectCalls {}
@@ -65,6 +69,8 @@ export const KEY_BYTES = 0
 export const NONCE_BYTES = 0
 export const ENCRYPTION_OVERHEAD_BYTES = 0
 export const checkSize = (): void => {}
+export const hasUnsentLogouts = (): boolean => false
+export const UNSENT_LOGOUTS = ''
 export const KEY_IDS = ''
 export const FOREIGN_LOGINS_TEXT = ''
 export const ARCHIVE_OPTIONS = {}
