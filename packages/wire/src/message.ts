@@ -291,7 +291,7 @@ const messages = union({
   /** Like `ask`, from a peer that is catching up. The answer is `same` if its backlog does not change the record. */
   lookup: [30, { request: uint, key, version: optional(version) }],
 
-  /** Replaces a `tell` with a record. The sender's feed through this sequence includes that record. */
+  /** Answers a `search` or `lookup` with a record. The sender's feed through this sequence includes it. */
   copy: [31, { request: uint, through: uint, record: bytes }],
 
   /**

@@ -9,7 +9,7 @@
  * file passes each message to its part, and sends the reply in the right lane, or drops it if the link is too full.
  */
 import { andThen, quoted, SojournError } from '@sojourn/core/internal'
-import type { Heartbeat, Lane, Message, Records, VersionQuery, Versions } from '@sojourn/wire'
+import type { Heartbeat, Lane, Message, Records, Versions } from '@sojourn/wire'
 import { answerQuestion } from '../../agreement/record-repair.js'
 import { differingOptions, type OptionHashes } from '../connecting/shared-options.js'
 import type { LinkContext, LinkHost } from '../link-host.js'
@@ -22,6 +22,8 @@ import type { Inbound } from './inbound.js'
 
 /** A list of keys up to this size passes the data of other shards, as a question does. */
 const SMALL_LIST_BYTES = 4 * 1024
+
+type RecordQuestion = Extract<Message, { type: 'ask' | 'search' | 'lookup' }>
 
 /** The link on which the messages arrive. */
 interface CarryingLink extends PeerLink {
@@ -173,13 +175,13 @@ export class SideMessages {
   }
 
   /** Answers a peer that is catching up. If its backlog has not touched the record, our copy can only be the older one. */
-  async #answerLookup(question: Omit<VersionQuery, 'type'>): Promise<void> {
+  async #answerLookup(question: RecordQuestion): Promise<void> {
     if ((await this.#backlogKeys)?.mayHave(question.key) !== false) return this.#answer(question)
     this.#options.link.send({ type: 'tell', request: question.request, what: 'same', record: undefined })
   }
 
   /** Answers a question with our copy of a record. */
-  async #answer(question: Omit<VersionQuery, 'type'>): Promise<void> {
+  async #answer(question: RecordQuestion): Promise<void> {
     const { settings, store } = this.#context
     const { link, lanes } = this.#options
     const reply = await answerQuestion(this.#context, question)
@@ -189,7 +191,7 @@ export class SideMessages {
     const isTooLate = reply.record && lanes.waitingBytes > settings.limits.maxBufferedBytes / 2
     if (isTooLate) return
     const { request, what, record } = reply
-    const isCopy = record && what === 'record' && link.can('keys')
+    const isCopy = record && what === 'record' && question.type !== 'ask' && link.can('keys')
     link.send(isCopy ? { type: 'copy', request, through: store.committed, record } : reply, record && 'answers')
   }
 
