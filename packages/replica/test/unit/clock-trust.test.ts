@@ -254,3 +254,14 @@ describe('[CLOCK-1] TrustedClock', () => {
     expect(clock.isTrusted).toBe(true)
   })
 })
+
+it.each([
+  ['was confirmed before a handover', START, 0, true],
+  ['has run past the time of that peer', undefined, START - 1_000, true],
+  ['has no such evidence', undefined, 0, false],
+])('[CLOCK-1] beside one slow peer, trust depends on the previous run: a clock that %s', (_, verified, reached, is) => {
+  const { clock } = machine(['us'])
+  clock.continueRun(verified, reached)
+  clock.recordPeerClock('us', sure(START - HOUR), 0)
+  expect([clock.isTrusted, clock.isDisputed]).toEqual([is, !is])
+})
