@@ -3,7 +3,7 @@
  * again for a dead peer, doubt a verified clock, and take a serving region out of its balancer.
  *
  * The owner leaves a *briefing* in the store when it closes the shard. After a crash there is none, and the new owner
- * goes by its region and its other shards.
+ * takes these facts from its region and its other shards.
  */
 
 import type { RecordStore } from '@sojourn/store'
