@@ -125,7 +125,10 @@ it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock has jumped is not ready until
   const eu = await servers.start('eu', { clock })
   await servers.settled()
   ahead = 49 * 3_600_000
-  await until(() => eu.status().reasons.some((reason) => reason.startsWith('its clock is ahead by 176400 s')), 'the reason')
+  await until(
+    () => eu.status().reasons.some((reason) => reason.startsWith('its clock is ahead by 176400 s')),
+    'the reason',
+  )
   expect((await readyz(eu)).status).toBe(503)
   await until(() => linesOf(eu).some(({ level, code }) => level === 'error' && code === 'CLOCK_UNTRUSTED'), 'the log')
   expect(await (await eu.ask('/metrics')).text()).toMatch(/sojourn_clock_trusted\{region="eu"\} 0/)
