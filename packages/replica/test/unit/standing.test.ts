@@ -18,11 +18,11 @@ describe('[CATCH-4] the standing with a peer', () => {
     ['is alone after the timeout', '4 tick: expected; 5 tick: alone absent unasked; 6 linked: behind'],
     ['expects a lost link back', '1 linked: behind; 1 reached: level; 9 lost: expected; 13 tick: expected'],
     ['waits while there is progress', '1 linked: behind; 5 progressed: behind; 9 progressed: behind; 13 tick: behind'],
-    ['still asks a stalled peer', '1 linked: behind; 5 answered: behind; 6 tick: behind absent; 7 progressed: behind'],
+    ['still asks a stalled peer', '1 linked: behind; 6 tick: behind absent; 7 progressed: behind'],
     ['gives no new time to each link', '1 linked: behind; 3 lost: expected; 4 linked: behind; 6 tick: behind absent'],
     [
-      'asks nothing on the next link of a stall, until that answers',
-      '1 linked: behind; 6 lost: expected absent unasked; 7 linked: behind absent unasked; 8 answered: behind absent',
+      'asks nothing on the next link of a stall, until that carries commits',
+      '1 linked: behind; 6 lost: expected absent unasked; 7 linked: behind absent unasked; 8 progressed: behind',
     ],
     [
       'forgets a stall after a time without links',

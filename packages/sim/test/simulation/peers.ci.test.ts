@@ -16,3 +16,7 @@ it.each(worldSeeds(30))(
 it('[HEALTH-2] an empty shard of a filled region does not wait for a stalled peer after a crash', async () => {
   expect((await runPeers(144)).violations).toEqual([])
 })
+
+it('[HEALTH-2] nothing waits for a link that carries heartbeats until its first large frame', async () => {
+  expect((await runPeers(924_026)).violations).toEqual([])
+})

@@ -21,14 +21,14 @@ export type Standing =
   | { readonly name: 'expected'; readonly until: number; readonly stallsAt?: number | undefined }
   /**
    * The shard lacks commits that the peer had when their link opened. A link is *mute* if it has opened during a stall,
-   * until it shows that it carries anything. A question on it would only time out.
+   * until it carries commits. Heartbeats prove nothing: they pass until the first large frame has its turn.
    */
   | { readonly name: 'behind'; readonly stallsAt: number; readonly isMute: boolean }
   | { readonly name: 'level' | 'alone' }
 
 export type StandingEvent =
-  /** `answered`: the peer has echoed a heartbeat. `progressed`: more of its commits have arrived. */
-  | { readonly name: 'linked' | 'answered' | 'progressed' | 'reached' | 'lost' | 'tick' }
+  /** `progressed`: more of the peer's commits have arrived. */
+  | { readonly name: 'linked' | 'progressed' | 'reached' | 'lost' | 'tick' }
   /** The shard has not run for this time, which counts toward no wait. */
   | { readonly name: 'paused'; readonly ms: number }
 
@@ -62,8 +62,6 @@ export const nextStanding = (standing: Standing, event: StandingEvent, now: numb
   switch (event.name) {
     case 'linked':
       return { name: 'behind', stallsAt: stallsAtOf(standing) ?? deadline, isMute: isStalled(standing, now) }
-    case 'answered':
-      return standing.name === 'behind' ? { ...standing, isMute: false } : standing
     case 'progressed':
       return standing.name === 'behind' ? { name: 'behind', stallsAt: deadline, isMute: false } : standing
     case 'reached':

@@ -291,7 +291,6 @@ export class Standings {
     const peer = this.#peers.get(link.peer.region)
     if (peer?.link !== link || peer.standing.name !== 'behind') return
     peer.announcement = link.peerHead
-    if (link.heartbeat.rttMs !== undefined) this.#changeStanding(peer, { name: 'answered' })
     // If neither of two regions has been filled, only the one with fewer commits waits. Otherwise, both would.
     const hasMore = !link.peerHead.hasCompleteCopy && link.peerHead.target! > peer.ownHeadAtFirstLink!
     if (hasMore && !this.#hasBeenFilled) this.#changePhase({ name: 'announced', peer: peer.region })
