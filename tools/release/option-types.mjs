@@ -54,7 +54,13 @@ const docstring = (text, indent) => {
 }
 
 /** Programs build complete objects of ports and of limits, so a member that came later stays optional. */
-const LATER_MEMBERS = ['movedFrom', 'maxBacklogBytes', 'maxUnknownIdsPerSecond', 'maxUnknownEndsPerDay']
+const LATER_MEMBERS = [
+  'movedFrom',
+  'maxBacklogBytes',
+  'maxUnknownIdsPerSecond',
+  'maxUnknownEndsPerDay',
+  'maxRowCacheBytes',
+]
 
 /** @param isComplete true if all members are present, as in settings */
 const membersOf = (options, indent, isComplete = false) =>

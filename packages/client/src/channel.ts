@@ -125,6 +125,11 @@ export class Channel {
     return this.#versionStamps?.read(stampIndexOf(key))
   }
 
+  /** When the oldest unanswered ping was sent (monotonic). Undefined if all are answered. */
+  get unansweredSince(): number | undefined {
+    return this.#pingSentTimes[0]
+  }
+
   /** An upper bound of the server's wall clock. */
   get latestServerTime(): number {
     return this.#clock.monotonic() + this.#clockOffset

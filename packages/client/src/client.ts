@@ -131,9 +131,9 @@ export class Client extends SessionCalls implements AsyncDisposable {
     return this.#transport.isUnreachable === true
   }
 
-  /** @internal Changes with each ping that the server answers. Undefined without a connection. */
-  get lastAnsweredPingAt(): number | undefined {
-    return this.#transport.lastAnsweredPingAt
+  /** @internal See {@link CallTransport.unansweredSince}. */
+  get unansweredSince(): number | undefined {
+    return this.#transport.unansweredSince
   }
 
   /** @internal Returns a session from the near cache, or undefined. @throws INVALID_OPTION */

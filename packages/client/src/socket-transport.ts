@@ -131,8 +131,9 @@ export class SocketTransport implements CallTransport {
     return this.#route.isUnreachable
   }
 
-  get lastAnsweredPingAt(): number | undefined {
-    return this.#route.current?.invalidationsCurrentAt
+  get unansweredSince(): number | undefined {
+    const { current } = this.#route
+    return current ? current.unansweredSince : Number.NEGATIVE_INFINITY
   }
 
   async ready(): Promise<void> {

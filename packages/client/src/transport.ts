@@ -70,8 +70,8 @@ export interface CallTransport {
   readonly recognizesNextIds?: boolean
   /** True while new calls fail at once, because no server can be reached. */
   readonly isUnreachable?: boolean
-  /** The monotonic time at which the last answered ping was sent. Undefined without a connection. */
-  readonly lastAnsweredPingAt?: number | undefined
+  /** When the oldest unanswered ping was sent (monotonic). Undefined without one, -Infinity without a connection. */
+  readonly unansweredSince?: number | undefined
   /** Resolves when a server has accepted the client. @throws UNAVAILABLE, TOKEN_REFUSED, LINK_VERSION */
   ready(): Promise<void>
   /** The deadline of a call that begins now. @param timeoutMs is added to the timeout of the client */

@@ -2,7 +2,7 @@
  * Runs the calls of one connection, and tracks which sessions its client caches, so that each cached copy is
  * invalidated when its session changes (ADR 26). A client is a remote app, or another process of this region.
  */
-import type { Call, LazySession, Session, SessionApi, SessionKey } from '@sojourn/core/internal'
+import type { Call, LazySession, Session, SessionApi } from '@sojourn/core/internal'
 import { fieldsOf, resolveId, SojournError, withContext } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import {
@@ -12,14 +12,12 @@ import {
   callFromRequest,
   type EditsRequest,
   type GetRequest,
-  GRANTS,
   type PushedRevision,
   STAMP_FILE_LENGTH,
   VERSION_STAMPS,
 } from '@sojourn/wire'
 import { answerOf, hasDocuments, revisionOf, SESSION_DETAILS, type SessionDetail } from './answers.js'
 import type { ConnectionHost } from './connection-host.js'
-import { ReadLease } from './read-lease.js'
 import type { StampReader } from './version-stamps.js'
 import type { Watcher } from './watches.js'
 
@@ -36,15 +34,13 @@ export interface Subscriber extends Watcher {
 }
 
 /**
- * A cached copy is invalidated in one of three ways, depending on the client:
- * - A remote client is notified of the change, and nobody waits for it (`Watches`).
- * - Another process of the region is notified, and answers about that session wait until it confirms (`ReadLease`).
- * - A process on the same machine checks a counter in a shared file before each use of its copy (`VersionStamps`).
+ * The kind of client decides about its copies:
+ * - A remote client is notified of a change, and nobody waits for it (`Watches`).
+ * - A process in the same directory checks a counter in a shared file before each use of its copy (`VersionStamps`).
+ * - Any other process of the region gets no copy, because each write would have to wait for it.
  */
 export class CacheTracker {
   readonly sessionDetail: SessionDetail
-  /** Set for a process that must confirm invalidations before anyone else sees the change. */
-  readonly readLease: ReadLease | undefined
   readonly #stampReader: StampReader | undefined
   readonly #host: ConnectionHost
   readonly #sessions: SessionApi
@@ -64,7 +60,7 @@ export class CacheTracker {
           subscriber.refuse(new SojournError('LINK_CLOSED', 'the file of version stamps cannot be written')),
       }
       host.versionStamps!.enter(this.#stampReader)
-    } else if (can(GRANTS)) this.readLease = new ReadLease(host)
+    }
   }
 
   /**
@@ -80,7 +76,7 @@ export class CacheTracker {
     const call = callFromRequest(request, caller, dataRead)
     // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
     const shouldCache = request.type === 'get' ? request.watch && caller === undefined : this.#releaseCopyForWrite(call)
-    if (shouldCache && request.type === 'get' && !this.#stampReader) return this.#readAndWatch(request, call)
+    if (shouldCache && request.type === 'get' && !this.#host.versionStamps) return this.#readAndWatch(request, call)
     // An edit names the version that the client has. If that was the latest one, the answer can be just a difference.
     // A client without `documents` would share the dates and bytes of revised data between its callers.
     const baseVersion = request.type === 'edits' && hasDocuments(this.sessionDetail) ? request.at : undefined
@@ -91,8 +87,7 @@ export class CacheTracker {
       latest && shouldCache && this.#stampReader
         ? this.#host.versionStamps!.grant(call.key!, this.#stampReader)
         : undefined
-    const watched =
-      versionStamp !== undefined || (latest !== undefined && shouldCache && this.#watchUnderLease(call.key!))
+    const watched = versionStamp !== undefined
     const revision =
       latest && before && before.written === baseVersion ? revisionOf(before, latest, versionStamp) : undefined
     if (revision)
@@ -109,10 +104,8 @@ export class CacheTracker {
 
   /** A process of the region drops its copy when it writes a session. Returns true if it may cache the result. */
   #releaseCopyForWrite({ declaration, key }: Call): boolean {
-    if (!(this.readLease || this.#stampReader) || !declaration.changes || declaration.parameters[0] !== 'id')
-      return false
-    if (this.#stampReader) this.#host.versionStamps!.release(key!, this.#stampReader)
-    else this.#host.watches.release(key!, this.#subscriber)
+    if (!this.#stampReader || !declaration.changes || declaration.parameters[0] !== 'id') return false
+    this.#host.versionStamps!.release(key!, this.#stampReader)
     // Copies serve reads at the default level, so they are useful only if that is `local`.
     return (
       (declaration.returns === 'session' || declaration.returns === 'session?') && this.#host.levels.read === 'local'
@@ -123,13 +116,6 @@ export class CacheTracker {
   #stateOfResult(call: Call, session: Session | undefined): HeldState | undefined {
     const latest = session && this.#host.latestStateOf(call.key!)
     return latest?.written === session?.written ? latest : undefined
-  }
-
-  /** Lets a process with a read lease cache the session. Returns false if no watch is available. */
-  #watchUnderLease(key: SessionKey): boolean {
-    const { watches } = this.#host
-    const watch = this.readLease && watches.watch(key, this.#subscriber)
-    return watch !== undefined && watches.use(key, watch)
   }
 
   /** Reads a session, and subscribes the client to its next change. The watch comes first, so no change is missed. */
@@ -149,11 +135,8 @@ export class CacheTracker {
     }
   }
 
-  /** Handles the end of the connection. @param isFinal true if the client announced that it will not reconnect */
-  onConnectionEnded(isFinal: boolean): void {
-    const removeWatches = () => this.#host.watches.forget(this.#subscriber)
+  onConnectionEnded(): void {
     if (this.#stampReader) this.#host.versionStamps!.leave(this.#stampReader)
-    if (this.readLease) this.readLease.onConnectionEnded(isFinal, removeWatches)
-    else removeWatches()
+    this.#host.watches.forget(this.#subscriber)
   }
 }

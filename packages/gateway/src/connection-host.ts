@@ -38,10 +38,7 @@ export type ServedSessions = SessionApi &
 
 /** Tracks the copies of sessions that other processes of the region have cached ("grants"). */
 export interface CacheGrantOptions {
-  readonly watches: Watches
   readonly versionStamps: VersionStamps
-  /** Returns false while another process may change this one's sessions, so no copy may be cached. */
-  readonly mayGrant: () => boolean
 }
 
 export interface ListenForClientsOptions {
@@ -109,9 +106,7 @@ export const createHost = (options: ListenForClientsOptions) => {
     replyCache: new ReplyCache(limits, budgets, abandon),
     /** The reply cache for HTTP requests, each of which counts as a separate client. */
     requestReplies: new ReplyCache({ ...limits, maxAwayClients: limits.maxAwayRequests }, budgets, abandon),
-    watches: grants?.watches ?? new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
-    /** Returns false while another process may change this one's sessions, so clients must not cache them. */
-    mayGrantCopies: () => grants === undefined || (grants.mayGrant() && grants.versionStamps.mayGrant()),
+    watches: new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
     /** The version stamps of cached copies. Set only on the listener for other processes of the region. */
     versionStamps: grants?.versionStamps,
     /** Returns a session's latest state if it is in memory, and this process runs its shard. */

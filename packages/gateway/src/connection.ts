@@ -139,7 +139,6 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
       case 'join':
         throw new SojournError('FRAME_UNEXPECTED', 'the client has joined already')
       case 'ping':
-        this.#cacheTracker?.readLease?.onPing()
         this.#send({ type: 'pong', number: message.number, clock: this.#host.now() })
         break
       // The client has received all answers below this request number.
@@ -150,9 +149,8 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
       case 'leave':
         this.#scans?.cancel(message.scan)
         break
-      // The client has dropped the cached copies that were invalidated.
+      // Only the owners of earlier versions wait for this.
       case 'dropped':
-        this.#cacheTracker?.readLease?.onInvalidationsConfirmed(message.changes)
         break
       default:
         this.#onRequest(message, this.#replies, this.#principal)
@@ -248,7 +246,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   }
 
   reserveWatch(): boolean {
-    return this.#cacheTracker?.readLease?.mayCache !== false && this.#quota.reserveWatch()
+    return this.#quota.reserveWatch()
   }
 
   releaseWatch(): void {
@@ -263,14 +261,12 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#batch.scheduleFlush()
   }
 
-  /** Queues an invalidation. Returns a promise if the caller must wait until the client has dropped its copy. */
-  changed(key: SessionKey): Promise<void> | undefined {
-    if (!this.#isEnded) {
-      this.#host.totals.invalidations++
-      this.#changedKeys.push(key)
-      this.#batch.scheduleFlush()
-    }
-    return this.#cacheTracker?.readLease?.waitForInvalidation()
+  /** Queues an invalidation. */
+  changed(key: SessionKey): void {
+    if (this.#isEnded) return
+    this.#host.totals.invalidations++
+    this.#changedKeys.push(key)
+    this.#batch.scheduleFlush()
   }
 
   push(message: PushedRevision): void {
@@ -293,7 +289,6 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     if (this.#changedKeys.length === 0) return
     writeFromServer(this.#batch.out, { type: 'changed', keys: this.#changedKeys })
     this.#changedKeys = []
-    this.#cacheTracker?.readLease?.onInvalidationSent()
   }
 
   /** Sends the batched messages as one frame, and stops reading if the client is not keeping up. */
@@ -365,7 +360,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#authTimer.cancel()
     const { replyCache, clock, abandon } = this.#host
     this.#scans?.cancelAll()
-    this.#cacheTracker?.onConnectionEnded(isFinal)
+    this.#cacheTracker?.onConnectionEnded()
     this.#quota.close()
     if (this.#replies === undefined) return
     replyCache.disconnect(this.#replies, clock.monotonic(), isFinal)

@@ -50,8 +50,6 @@ export class VersionStamps {
   /** For each index, 1 if some copy carries the current stamp. Other stamps need not change on a write. */
   #hasCopy = new Uint8Array()
   #stampsInUse = 0
-  /** True if the file can be neither written nor removed, so the next owner may read outdated flags from it. */
-  #isFileMisleading = false
   readonly #readers = new Set<StampReader>()
 
   /** @param onFileStuck called if the file can be neither written nor emptied, so readers miss invalidations */
@@ -166,15 +164,11 @@ export class VersionStamps {
     return true
   }
 
-  /** Sets the flag that some clients cache without checking this file. Returns false if the next owner may miss it. */
-  mayGrant(): boolean {
-    this.#setFlag(GRANTED_FLAG, true)
-    return !this.#isFileMisleading
-  }
-
   /** Sets a shard's flag. @param isSettled true while this process runs it, and earlier owners' copies have expired */
   settle(shard: number, isSettled: boolean): void {
-    this.#setFlag(shard, isSettled)
+    if (this.#stamps[shard] === Number(isSettled)) return
+    this.#stamps[shard] = Number(isSettled)
+    this.#write(shard, 1)
   }
 
   /** Invalidates all copies from a shard's dead owner, by truncating its file. Returns true if no others can exist. */
@@ -184,12 +178,6 @@ export class VersionStamps {
     const isComplete = file.truncate(FIRST_STAMP) && file.read(shard) === 1 && file.read(GRANTED_FLAG) === 0
     file.close()
     return isComplete
-  }
-
-  #setFlag(index: number, isSet: boolean): void {
-    if (this.#stamps[index] === Number(isSet)) return
-    this.#stamps[index] = Number(isSet)
-    this.#write(index, 1)
   }
 
   /** Writes stamps to the file. If that fails, gives up the file and disconnects all readers. */
@@ -203,7 +191,7 @@ export class VersionStamps {
 
   /** Removes the file. A later owner that finds none waits until all copies have timed out. */
   close(): void {
-    if (this.#file) this.#isFileMisleading = !this.#files!.remove(this.#memberId)
+    if (this.#file) this.#files!.remove(this.#memberId)
     this.#file?.close()
     this.#file = this.#files = undefined
   }

@@ -2,8 +2,8 @@
 import type { SessionKey } from '@sojourn/core/internal'
 
 export interface Watcher {
-  /** Notifies the client. Resolves when it no longer uses its copy, or returns undefined if nobody needs to wait. */
-  changed(key: SessionKey): Promise<void> | undefined
+  /** Notifies the client. */
+  changed(key: SessionKey): void
   /** Reserves the memory for one watch. Returns false if there is none left. */
   reserveWatch(): boolean
   releaseWatch(): void
@@ -20,8 +20,6 @@ export interface Watch {
 
 /** Each client may watch a limited number of sessions. Beyond that, its oldest watch and that copy are evicted. */
 export class Watches {
-  /** The invalidations that clients have not confirmed yet. */
-  readonly revocations = new Revocations()
   readonly #maxPerWatcher: number
   readonly #seesChangesOf: (key: SessionKey) => boolean
   readonly #byKey = new Map<SessionKey, Watch>()
@@ -38,10 +36,6 @@ export class Watches {
     return this.#count
   }
 
-  has(key: SessionKey): boolean {
-    return this.#byKey.has(key)
-  }
-
   /**
    * Subscribes the watcher to the session's next change. Call it before reading the session, so no change is missed.
    * @returns undefined if there is no memory left for the watch, or changes are not reported here
@@ -53,8 +47,8 @@ export class Watches {
     const keys = this.#byWatcher.get(watcher) ?? new Set()
     if (keys.size >= this.#maxPerWatcher) {
       const [oldest] = keys
-      this.release(oldest!, watcher)
-      this.#notify(oldest!, watcher)
+      this.#release(oldest!, watcher)
+      watcher.changed(oldest!)
     }
     if (!watcher.reserveWatch()) return undefined
     const watch: Watch = { watcher, isUsed: false, next: this.#byKey.get(key) }
@@ -79,7 +73,7 @@ export class Watches {
 
   /** Removes a watch after a read, unless this read or a concurrent one has allowed the client to cache the session. */
   unwatch(key: SessionKey, watch: Watch): void {
-    if (!watch.isUsed && this.#find(key, watch.watcher) === watch) this.release(key, watch.watcher)
+    if (!watch.isUsed && this.#find(key, watch.watcher) === watch) this.#release(key, watch.watcher)
   }
 
   /** Notifies the watchers of these sessions, and removes their watches. */
@@ -91,14 +85,9 @@ export class Watches {
       this.#byKey.delete(key)
       for (; watch !== undefined; watch = watch.next) {
         this.#uncount(key, watch.watcher)
-        this.#notify(key, watch.watcher)
+        watch.watcher.changed(key)
       }
     }
-  }
-
-  #notify(key: SessionKey, watcher: Watcher): void {
-    const copyDropped = watcher.changed(key)
-    if (copyDropped) this.revocations.add(key, copyDropped)
   }
 
   /** Invalidates all copies, because another process may change the sessions from now on. */
@@ -108,12 +97,12 @@ export class Watches {
 
   /** Removes all watches of a client that has disconnected. */
   forget(watcher: Watcher): void {
-    for (const key of [...(this.#byWatcher.get(watcher) ?? [])]) this.release(key, watcher)
+    for (const key of [...(this.#byWatcher.get(watcher) ?? [])]) this.#release(key, watcher)
     this.#byWatcher.delete(watcher)
   }
 
-  /** Removes a watch without a notification, as for a client that changes the session and has dropped its copy. */
-  release(key: SessionKey, watcher: Watcher): void {
+  /** Removes a watch without a notification. */
+  #release(key: SessionKey, watcher: Watcher): void {
     let previous: Watch | undefined
     let watch = this.#byKey.get(key)
     while (watch !== undefined && watch.watcher !== watcher) {
@@ -131,43 +120,5 @@ export class Watches {
     this.#count--
     watcher.releaseWatch()
     this.#byWatcher.get(watcher)?.delete(key)
-  }
-}
-
-/**
- * Tracks revocations: invalidations of cached copies that are not confirmed yet. Answers about a changed session wait
- * for them, so that no other process can serve the previous state after a caller has seen the new one (ADR 26).
- */
-class Revocations {
-  /** For each changed session, a promise that resolves when no process serves an earlier state. */
-  readonly #pending = new Map<SessionKey, Promise<unknown>>()
-
-  get size(): number {
-    return this.#pending.size
-  }
-
-  /** @param dropped resolves when a process has dropped its copy of the session, or the copy has timed out */
-  add(key: SessionKey, dropped: Promise<unknown>): void {
-    const earlier = this.#pending.get(key)
-    const combined = earlier ? Promise.all([earlier, dropped]) : dropped
-    this.#pending.set(key, combined)
-    combined.then(() => {
-      if (this.#pending.get(key) === combined) this.#pending.delete(key)
-    })
-  }
-
-  /** Returns a promise for the session's pending invalidations, or undefined if there are none. */
-  of(key: SessionKey): Promise<unknown> | undefined {
-    return this.#pending.get(key)
-  }
-
-  /** Returns a promise for all invalidations that are pending now, or undefined if there are none. */
-  all(): Promise<unknown> | undefined {
-    return this.#pending.size === 0 ? undefined : Promise.all(this.#pending.values())
-  }
-
-  /** Skips the wait for a session of which no other process can have a copy. */
-  delete(key: SessionKey): void {
-    this.#pending.delete(key)
   }
 }

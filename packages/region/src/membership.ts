@@ -12,7 +12,6 @@ import {
   type Storage,
 } from '@sojourn/core/internal'
 import { type MoveHost, openShard, type ShardStart } from '@sojourn/replica'
-import { GRANT_MS } from '@sojourn/wire'
 import { OwnerHealth } from './health/owner-health.js'
 import type { RegionHost } from './host.js'
 import type { PortRequest } from './links/link-port.js'
@@ -48,6 +47,8 @@ export interface RegionContext {
   /** True once the app has called `drain`. */
   readonly isDraining: () => boolean
   readonly onError: (error: unknown) => void
+  /** Called with each session call of another process. */
+  readonly onCalled: () => void
   /** The part of `RegionPhase` that opening a location and its shards needs. */
   readonly phase: {
     readNotes(storage: SharedStorage, location: string): Promise<void>
@@ -94,7 +95,7 @@ export class Membership {
     const { settings, host, onError } = context
     this.located = located
     this.#context = context
-    this.served = new ServedShards(settings, () => this.shards)
+    this.served = new ServedShards(settings, () => this.shards, context.onCalled)
     this.nonOwners = new NonOwners(settings, host, located.location.secret !== '', onError)
     this.ownerHealth = new OwnerHealth(this, settings.timeoutMs, onError)
   }
@@ -122,15 +123,9 @@ export class Membership {
       changed: () => this.shards?.requestStep(),
       failed,
     })
-    this.#grants = new Grants(id, settings.clock, settings.processes.maxGrants, (key) => served.runs(key))
-    const { watches, versionStamps } = this.#grants
-    // A shard's next owner does not know which sessions others have cached, so copies must expire before the lease.
-    const mayGrant = () => {
-      // The first ping after a suspension must not confirm the copies from before it.
-      for (const { replica } of this.shards?.all ?? []) replica.states.noticePause()
-      return this.shards?.areLeasesValid(GRANT_MS) === true && this.shards.all.every(({ isOpen }) => isOpen)
-    }
-    const listenerUrl = await this.processes.listen(served, { watches, versionStamps, mayGrant })
+    this.#grants = new Grants(id, settings.clock)
+    const { versionStamps } = this.#grants
+    const listenerUrl = await this.processes.listen(served, versionStamps)
     const member = { id, address: advertisedUrl(listenerUrl, location.advertise) + (path && `/${path}`) }
     // Commands start no move, and a region without sockets (one process, one shard) cannot move.
     const mayMove = !host.isCommand && location.sockets !== undefined
@@ -258,7 +253,7 @@ export class Membership {
         peerWaitMs: host.readiness?.peerWaitMs,
         onPhaseChange: onShardChange,
         dropCopies: () => {
-          this.#grants.invalidateAll()
+          this.#grants.versionStamps.changedAll()
           host.leaving?.()
         },
         copiesEnded: () => this.#grants.allRevoked(),

@@ -98,12 +98,12 @@ export const REGION_OPTIONS = {
         limit(32_768, 'Calls that wait for a process to open their shard, or to answer again. Beyond it: `OVERLOADED`'),
         4_096,
       ),
-      maxGrants: budgeted(limit(10_000, 'Sessions of other processes of which this one keeps copies'), 1),
-      maxGrantBytes: budgeted(limit(16 * MB, 'Bytes of the data of those copies'), 1),
-      maxGrantsInAll: budgeted(
-        limit(200_000, 'With a database: copies of its sessions that this process grants to all others'),
+      maxGrants: budgeted(
+        limit(10_000, 'On a directory: sessions of other processes of which this one keeps copies'),
         1,
       ),
+      maxGrantBytes: budgeted(limit(16 * MB, 'Bytes of the data of those copies'), 1),
+      maxGrantsInAll: limit(200_000, 'Has no effect'),
     },
     'How the processes of the region reach each other',
   ),

@@ -54,7 +54,7 @@ export class RegionEvents {
     this.#linkNotices = new LinkNotices({
       clock: settings.clock,
       links: () => joinStatuses(settings.region, statuses()).links,
-      print: (text) => this.#print('SOJOURN_LINK', text),
+      print: (text) => this.warn('SOJOURN_LINK', text),
     })
   }
 
@@ -97,10 +97,11 @@ export class RegionEvents {
     const kind = message.replace(/[\w-]*\d[\w-]*/g, '')
     if (this.#printedAt.has(kind) || this.#printedAt.size >= MAX_PRINTED_FAULTS) return
     this.#printedAt.set(kind, now)
-    this.#print('SOJOURN_FAULT', message)
+    this.warn('SOJOURN_FAULT', message)
   }
 
-  #print(code: string, message: string): void {
+  /** Prints a warning, or has the host log it. */
+  warn(code: string, message: string): void {
     const { notice = (text) => printWarning(code, text) } = this.#host
     notice(`region ${quoted(this.#settings.region)}: ${message}`, code)
   }
@@ -108,7 +109,7 @@ export class RegionEvents {
   /** Warns if any of the replicas that have closed with this process had logouts that no peer has confirmed. */
   async warnOfUnsentLogouts(closed: readonly Replica[]): Promise<void> {
     if (this.#host.isCommand || !closed.some(({ hasUnsentLogouts }) => hasUnsentLogouts)) return
-    this.#print('SOJOURN_UNSENT_LOGOUTS', UNSENT_LOGOUTS)
+    this.warn('SOJOURN_UNSENT_LOGOUTS', UNSENT_LOGOUTS)
     // Node.js prints a warning on a later tick, and the app may exit right after `close`.
     await yieldToLoop(this.#settings.clock)
   }

@@ -32,6 +32,7 @@ import type { RegionSettings } from './options.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
+import { OwnerDelay } from './routing/owner-delay.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { memoryStatus, type RegionStatus } from './status.js'
@@ -61,6 +62,11 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       desired.apply(ownShard)
       if (ownShard.standings.isFilling) settings.clock.soon(phase.onShardChange)
     }
+    const ownerDelay = new OwnerDelay(settings.clock, {
+      onSample: (seconds) => this.probes.onOwnerDelay?.(seconds),
+      onBusy: (text) => events.warn('SOJOURN_BUSY_OWNER', text),
+    })
+    this.probes.onClose.push(() => ownerDelay.close())
     this.#events = events
     this.#desired = desired
     this.#phase = phase
@@ -72,6 +78,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       onShardOpened,
       isDraining: () => this.#isDraining,
       onError: events.emitFault,
+      onCalled: ownerDelay.onCalled,
       phase,
     }
     this.#placement = new Placement(context, (status) => events.emitMove(status))

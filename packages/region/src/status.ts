@@ -33,7 +33,7 @@ export interface RegionStatus {
 export const memoryStatus = (budgetBytes: number, replicas: readonly ReplicaStatus[], copies: number): MemoryStatus => {
   const sum = (bytesOf: (replica: ReplicaStatus) => number) => replicas.reduce((all, one) => all + bytesOf(one), 0)
   const parts = {
-    cache: sum(({ cache }) => cacheWeight(cache)),
+    cache: sum(({ cache, store }) => cacheWeight(cache) + (store.rowCacheBytes ?? 0)),
     copies,
     index: sum(({ store }) => store.indexBytes),
     uncheckpointed: sum(({ store }) => store.uncheckpointed.bytes),

@@ -173,12 +173,13 @@ export class RecordStore {
 
   /** Sizes and counters for the replica's status. */
   get figures() {
-    const { checkpoint, storage, feedLog } = this.#parts
+    const { checkpoint, storage, feedLog, rowCache } = this.#parts
     return {
       indexBytes: this.#index.bytes,
       journalBytes: storage.journal.bytes,
       backlogBytes: feedLog.keptBytes,
       bufferBytes: storage.rows.bufferBytes?.() ?? 0,
+      rowCacheBytes: rowCache.bytes,
       uncheckpointed: { records: checkpoint.count, bytes: checkpoint.bytes },
       checkpoints: { ...checkpoint.totals },
     }

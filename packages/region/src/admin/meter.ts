@@ -18,6 +18,7 @@ import { directoryBytes, directoryOf } from './resources.js'
 export const REQUEST_BUCKETS = [
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5,
 ]
+const DELAY_BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5]
 const DISK_BUCKETS = [0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.1, 0.5, 2]
 
 export type ProcessState = Pick<AdminStatus, 'ready' | 'certificates' | 'unauthenticated'>
@@ -54,6 +55,12 @@ export class Meter {
       'Calls that too few regions answered in time, by kind',
       { kind: ['read', 'write'] },
     )
+    const ownerDelay = instruments.histogram(
+      'sojourn_owner_delay_seconds',
+      'Samples of how long a call of another process waits while this one is busy',
+      DELAY_BUCKETS,
+    )
+    region.probes.onOwnerDelay = (seconds) => ownerDelay.observe({}, seconds)
     this.sessionCounters = addSessionCounters(instruments, this.ownShards)
     for (const addMetrics of [addUsageMetrics, addTrafficMetrics, addSinkMetrics, addLinkMetrics])
       addMetrics(instruments, this.ownShards)

@@ -1,26 +1,22 @@
 /**
  * Keeps other processes from answering with an outdated copy of a session (ADR 26).
  *
- * The other processes of the region cache the sessions that this process runs. Merely telling them of a change would be
- * too late: the user's next request can overtake the message, and a redirect after a login would show a visitor. So
- * each copy is invalidated before any caller sees a newer state. Every call on a local shard goes through
- * {@link Grants.run}, which has two ways to ensure that:
+ * In a directory, the other processes cache the sessions that this process runs. Merely telling them of a change would
+ * be too late: the user's next request can overtake the message, and a redirect after a login would show a visitor. So
+ * the owner changes the session's *version stamp*, in a file that readers check, before any caller sees a newer state.
+ * Every call on a local shard goes through {@link Grants.run}, which ensures that.
  *
- * - In a directory, the owner changes the session's *version stamp* in a file that readers check, so nobody waits.
- * - Otherwise each copy is a *grant*: the answer to a change waits until the caching process has dropped its copy.
- *
- * Either kind of copy expires `GRANT_MS` after the last ping of its process, which bounds every wait.
+ * A copy also expires `GRANT_MS` after the last ping of its process. Answers wait for that only if a stamp file is lost.
+ * In a database, there are no copies (ADR 96).
  */
 import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
-import { VersionStamps, Watches } from '@sojourn/gateway'
+import { VersionStamps } from '@sojourn/gateway'
 import type { HeldState, Replica } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 
 type ShardReplica = Pick<Replica, 'on' | 'off' | 'states'>
 
 export class Grants {
-  /** Tracks which process has which granted copy, and the revocations that are not confirmed yet. */
-  readonly watches: Watches
   readonly versionStamps: VersionStamps
   readonly #clock: Clock
   /**
@@ -30,14 +26,11 @@ export class Grants {
   readonly #untrackedExpiries = new Set<Promise<void>>()
   /** Set after the stamp file has failed, until the copies that relied on it have expired. All answers wait for it. */
   #stampFailure: Promise<void> | undefined
+  /** The changed sessions of which a previous owner's copies may remain, each with the expiry of those. */
+  readonly #outdated = new Map<SessionKey, Promise<void>>()
 
-  /**
-   * @param maxGrants the number of sessions of which one process may have granted copies
-   * @param runsSession true if this process runs the session's shard, and has caught up
-   */
-  constructor(memberId: string, clock: Clock, maxGrants: number, runsSession?: (key: SessionKey) => boolean) {
+  constructor(memberId: string, clock: Clock) {
     this.#clock = clock
-    this.watches = new Watches(maxGrants, runsSession)
     this.versionStamps = new VersionStamps(memberId, () => {
       this.#stampFailure = this.#waitForExpiry(() => {
         this.#stampFailure = undefined
@@ -95,16 +88,14 @@ export class Grants {
 
   /** Resolves when no process can show an older state than the answer. Undefined if that is already so. */
   #whenConsistent(shard: ShardReplica, call: Call, value: unknown): Promise<unknown> | undefined {
-    const { watches, versionStamps: stamps } = this
-    const { revocations } = watches
-    // The usual case in a region of one process: no other process has a copy of any session.
-    if (watches.count === 0 && revocations.size === 0 && this.#untrackedExpiries.size === 0 && !stamps.hasGrants)
-      return undefined
-    if (call.declaration.about === 'many') return this.#stampFailure?.then(() => revocations.all()) ?? revocations.all()
+    const stamps = this.versionStamps
+    // The usual case in a database, and in a region of one process: no other process has a copy of any session.
+    if (this.#untrackedExpiries.size === 0 && !stamps.hasGrants) return undefined
+    if (call.declaration.about === 'many') return this.#outdated.size > 0 ? this.allRevoked() : this.#stampFailure
     const key = keyOf(call, value)
     if (key === undefined) return undefined
     // Invalidation begins only when the change is in the journal, so wait for that first.
-    const hasCopies = stamps.isGranted(key) || watches.has(key) || this.#untrackedExpiries.size > 0
+    const hasCopies = stamps.isGranted(key) || this.#untrackedExpiries.size > 0
     const journalWrite = hasCopies ? shard.states.written(key) : undefined
     return journalWrite ? this.#whenWrittenAndRevoked(journalWrite, key) : this.#whenRevoked(key)
   }
@@ -120,7 +111,7 @@ export class Grants {
 
   /** Resolves when no copy of a session's earlier commits is in use. Undefined if that is already so. */
   #whenRevoked(key: SessionKey): Promise<unknown> | undefined {
-    const revoked = this.watches.revocations.of(key)
+    const revoked = this.#outdated.get(key)
     return this.#stampFailure?.then(() => revoked) ?? revoked
   }
 
@@ -144,12 +135,12 @@ export class Grants {
     }
     const createdKeys = new Set<SessionKey>()
     const onCommitted = (keys: readonly SessionKey[]) => {
-      for (const key of keys) if (!createdKeys.has(key)) this.watches.revocations.add(key, expired)
+      for (const key of keys) if (!createdKeys.has(key)) this.#outdated.set(key, expired)
     }
     // A new session has no copies. `created` is emitted after `committed`, and before the call is answered.
     const onCreated = ({ key }: { readonly key: SessionKey }) => {
       createdKeys.add(key)
-      this.watches.revocations.delete(key)
+      this.#outdated.delete(key)
     }
     shard.on('committed', onCommitted).on('created', onCreated)
     const expired = this.#waitForExpiry(() => {
@@ -168,6 +159,7 @@ export class Grants {
     const timer = this.#clock.after(GRANT_MS, () => {
       onExpired()
       this.#untrackedExpiries.delete(expired)
+      for (const [key, expiry] of this.#outdated) if (expiry === expired) this.#outdated.delete(key)
       resolve()
     })
     // The timer keeps the process alive, because answers wait for it.
@@ -177,19 +169,12 @@ export class Grants {
 
   /** Resolves when no process can show a state from before the latest commits. Undefined if that is already so. */
   allRevoked(): Promise<unknown> | undefined {
-    const revoked = this.watches.revocations.all()
-    return this.#untrackedExpiries.size === 0 ? revoked : Promise.all([revoked, ...this.#untrackedExpiries])
-  }
-
-  /** Begins to invalidate every copy. {@link allRevoked} says when that is complete. */
-  invalidateAll(): void {
-    this.versionStamps.changedAll()
-    this.watches.changedAll()
+    return this.#untrackedExpiries.size === 0 ? undefined : Promise.all(this.#untrackedExpiries)
   }
 
   /** Invalidates all copies before a handover. Resolves when none is in use. */
   async revokeForHandover(shardNumber: number): Promise<void> {
-    this.invalidateAll()
+    this.versionStamps.changedAll()
     await this.allRevoked()
     this.versionStamps.settle(shardNumber, /* isSettled */ false)
   }

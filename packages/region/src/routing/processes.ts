@@ -6,14 +6,7 @@
 import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
 import type { Connection, ConnectionHandler, Member } from '@sojourn/core/internal'
-import {
-  type CacheGrantOptions,
-  type ClientListener,
-  listenForClients,
-  type TokenBook,
-  type VersionStamps,
-  WEIGHTS,
-} from '@sojourn/gateway'
+import { type ClientListener, listenForClients, type TokenBook, type VersionStamps } from '@sojourn/gateway'
 import { tryParseJson } from '@sojourn/net'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
@@ -103,10 +96,10 @@ export class Processes {
    * Serves this process's shards to the others, and returns its address.
    * @throws INVALID_OPTION
    */
-  async listen(servedShards: ServedShards, grants: CacheGrantOptions): Promise<string> {
+  async listen(servedShards: ServedShards, versionStamps: VersionStamps): Promise<string> {
     const { sockets, host, processes, limits, clock, random, answer, acceptRelayed, failed } = this.#options
     if (sockets === undefined) return ''
-    this.#versionStamps = grants.versionStamps
+    this.#versionStamps = versionStamps
     // The name of a token is the shard to which its connection is bound, or empty.
     const tokens: TokenBook = {
       check: (presented) => {
@@ -118,10 +111,10 @@ export class Processes {
     this.#listener = await listenForClients({
       replica: servedShards,
       sessionsFor: ({ name }) => (name === '' ? servedShards : servedShards.shard(Number(name))),
-      grants,
+      grants: { versionStamps },
       tokens,
       listen: { host, port: processes.port },
-      limits: { ...SCAN_LIMITS, maxTokenPercent: 100, maxWatchedBytesInAll: processes.maxGrantsInAll * WEIGHTS.watch },
+      limits: { ...SCAN_LIMITS, maxTokenPercent: 100 },
       // The port also takes links that other processes relay, whose frames may be larger.
       listenForSockets: (options, accept) =>
         sockets.listen(
@@ -181,6 +174,7 @@ export class Processes {
     if (existing) return existing
     const { sockets, timeoutMs, maxWaitMs, leaseMs, clock, random, changed } = this.#options
     const files = this.#versionStamps?.files
+    const heartbeatMs = this.contacts ? this.#silenceMs / SILENCE_LEASES : GRANT_MS / PINGS_PER_GRANT
     const options: ClientOptions = {
       url: address,
       token: shard === undefined ? this.#token.own : `${this.#token.own} ${shard}`,
@@ -188,9 +182,9 @@ export class Processes {
       timeout: Math.max(maxWaitMs, timeoutMs + (this.contacts ? (MAX_LEASE_FACTOR - 1) * leaseMs : 0)),
       // The client must not queue calls for a lost connection: another process may have taken the shard over.
       whenUnavailable: 'fail',
-      nearCache: { maxStale: GRANT_MS },
+      nearCache: files !== undefined && { maxStale: GRANT_MS },
       connection: {
-        heartbeat: GRANT_MS / PINGS_PER_GRANT,
+        heartbeat: heartbeatMs,
         maxReconnectDelay: MAX_REDIAL_MS,
         ...(this.contacts && { timeout: this.#silenceMs }),
       },
@@ -203,7 +197,7 @@ export class Processes {
     }
     const client = openProcessClient(options, files && (() => files.open(id)), this.#cacheShare)
     this.#clients.set(clientKey, client)
-    if (shard === undefined) this.silences.watch(id, client)
+    if (shard === undefined) this.silences.watch(id, client, heartbeatMs)
     this.#divideCaches()
     return client
   }

@@ -32,8 +32,11 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   readonly #refusedBatches = new Set<string | undefined>()
   readonly #listeners = { committed: new Set<KeysListener>(), refused: new Set<KeysListener>() }
 
-  constructor(settings: RegionSettings, shards: () => Shards | undefined) {
-    super((call) => this.#perform(call))
+  constructor(settings: RegionSettings, shards: () => Shards | undefined, onCalled: () => void) {
+    super((call) => {
+      onCalled()
+      return this.#perform(call)
+    })
     this.region = settings.region
     this.limits = settings.limits
     this.levels = settings.levels

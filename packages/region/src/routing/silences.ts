@@ -8,18 +8,17 @@
 import type { Client } from '@sojourn/client'
 import { type Clock, Task } from '@sojourn/core/internal'
 
-/**
- * The interval of the timer. It exceeds the pause between pings, so a healthy process answers between any two ticks.
- */
-const TICK_MS = 250
+/** The timer ticks three times for each ping, but no more often than this. */
+const MIN_TICK_MS = 250
+const TICKS_PER_PING = 3
 /** The shortest silence that counts. A shorter one may be a late ping, or a connection that is being opened. */
 const MIN_SILENCE_MS = 1_000
 
 /** The current silence of one other process. */
 interface Silence {
   readonly client: Client
-  /** The client's value at the previous tick. If it is still the same, no ping was answered since. */
-  lastAnsweredPingAt: number | undefined
+  /** The client's value at the previous tick. If it has not advanced, no ping was answered since. */
+  unansweredSince: number | undefined
   /** The length of the silence, counted in ticks. */
   ms: number
   /** The length of this silence when the other process first sent a request of its own. */
@@ -35,9 +34,10 @@ export class Silences {
   }
 
   /** Begins to watch the pings of a process's client. */
-  watch(id: string, client: Client): void {
-    this.#byProcess.set(id, { client, lastAnsweredPingAt: undefined, ms: 0, calledUsAtMs: undefined })
-    if (!this.#task.timer) this.#task.every(TICK_MS, () => this.#tick())
+  watch(id: string, client: Client, heartbeatMs: number): void {
+    this.#byProcess.set(id, { client, unansweredSince: client.unansweredSince, ms: 0, calledUsAtMs: undefined })
+    const tickMs = Math.max(MIN_TICK_MS, heartbeatMs / TICKS_PER_PING)
+    if (!this.#task.timer) this.#task.every(tickMs, () => this.#tick(tickMs))
   }
 
   forget(id: string): void {
@@ -45,11 +45,11 @@ export class Silences {
     if (this.#byProcess.size === 0) this.#task.cancel()
   }
 
-  #tick(): void {
+  #tick(tickMs: number): void {
     for (const silence of this.#byProcess.values()) {
-      const { lastAnsweredPingAt } = silence.client
-      if (lastAnsweredPingAt === undefined || lastAnsweredPingAt === silence.lastAnsweredPingAt) silence.ms += TICK_MS
-      else Object.assign(silence, { lastAnsweredPingAt, ms: 0, calledUsAtMs: undefined })
+      const { unansweredSince } = silence.client
+      if ((unansweredSince ?? Infinity) <= (silence.unansweredSince ?? -Infinity)) silence.ms += tickMs
+      else Object.assign(silence, { unansweredSince, ms: 0, calledUsAtMs: undefined })
     }
   }
 

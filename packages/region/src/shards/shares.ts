@@ -140,6 +140,7 @@ export const successorsOf = (shard: number, oldCount: number, newCount: number):
 const DIVIDED_LIMITS = {
   maxCacheEntries: 1,
   maxCacheBytes: 1,
+  maxRowCacheBytes: 1,
   maxRecentCommits: 256,
   maxRecentBytes: 256 * 1024,
   checkpointBytes: 256 * 1024,

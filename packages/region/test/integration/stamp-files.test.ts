@@ -18,13 +18,14 @@ const enter = async (location: string) => opened.add(await openRegion({ region: 
 const markFiles = (location: string): string[] =>
   readdirSync(join(location, 'processes')).filter((name) => name.endsWith('.marks'))
 
-/** Each reader gets a copy, and must not show it after a write. */
-const expectFresh = async (writer: Region, readers: readonly Region[]) => {
+/** Each reader gets a copy, and must not show it after a write. Those without version stamps only read. */
+const expectFresh = async (writer: Region, readers: readonly Region[], stampless: readonly Region[] = []) => {
   const { id } = await writer.create({ n: [0] })
   for (const reader of readers)
     await until(async () => (await reader.get(id)) && !(reader.getNow(id) instanceof Promise), 'a copy')
+  for (const reader of stampless) await reader.get(id)
   await writer.update(id, { n: [1] })
-  const reads = readers.map((reader) => reader.get(id))
+  const reads = [...readers, ...stampless].map((reader) => reader.get(id))
   for (const read of reads) expect((await read)?.data).toEqual({ n: [1] })
 }
 
@@ -45,7 +46,7 @@ it.each([
     expect(markFiles(location)).toEqual([`${owner.member.id}.marks`])
     change(join(location, 'processes', markFiles(location)[0]!))
     const late = await enter(location)
-    await expectFresh(owner, [early, late])
+    await expectFresh(owner, [early], [late])
     await owner.close()
     await late.close()
     await expectFresh(early, [await enter(location)])
@@ -54,14 +55,11 @@ it.each([
   },
 )
 
-it.skipIf(!disk)(
-  '[GUAR-2] cached sessions are invalidated by messages instead if the disk has no space for version stamps',
-  async () => {
-    const location = join(disk!.directory, 'eu')
-    const [owner, reader] = [await enter(location), await enter(location)]
-    disk!.fill(16)
-    await expectFresh(owner, [reader])
-    expect(markFiles(location)).toEqual([])
-    disk!.free()
-  },
-)
+it.skipIf(!disk)('[GUAR-2] reads ask the owner if the disk has no space for version stamps', async () => {
+  const location = join(disk!.directory, 'eu')
+  const [owner, reader] = [await enter(location), await enter(location)]
+  disk!.fill(16)
+  await expectFresh(owner, [], [reader])
+  expect(markFiles(location)).toEqual([])
+  disk!.free()
+})

@@ -7,36 +7,29 @@ let world: VirtualProcesses
 afterEach(() => world.close())
 
 /** Two processes of a region whose only peer is down, so that it is behind for five seconds. */
-const openTwo = async (shards: number, earlier: readonly string[] = []) => {
+const openTwo = async (shards: number) => {
   world = new VirtualProcesses('behind', { shards, secret: SECRET, peers: { us: null } })
-  for (const name of earlier) world.earlier.add(name)
   return [await world.open('first'), await world.open('second')] as const
 }
 
 describe('[CATCH-4] a region of several processes that has just started', () => {
-  it.each([
-    ['marks', []],
-    ['grants', ['first', 'second']],
-  ])(
-    'a region that has just started caches no sessions until it has caught up with its peers (with %s)',
-    async (_, earlier) => {
-      const [{ region: owner }, { region }] = await openTwo(1, earlier)
-      const { id } = await owner.create({})
-      const look = async () => {
-        await region.touch(id)
-        await region.get(id)
-        const again = region.getNow(id)
-        await again
-        return {
-          hasCopy: !(again instanceof Promise),
-          isCaughtUp: [await owner.isCaughtUp(), await region.isCaughtUp()],
-        }
+  it('a region that has just started caches no sessions until it has caught up with its peers', async () => {
+    const [{ region: owner }, { region }] = await openTwo(1)
+    const { id } = await owner.create({})
+    const look = async () => {
+      await region.touch(id)
+      await region.get(id)
+      const again = region.getNow(id)
+      await again
+      return {
+        hasCopy: !(again instanceof Promise),
+        isCaughtUp: [await owner.isCaughtUp(), await region.isCaughtUp()],
       }
-      expect(await look()).toEqual({ hasCopy: false, isCaughtUp: [false, false] })
-      await world.after(5_000)
-      expect(await look()).toEqual({ hasCopy: true, isCaughtUp: [true, true] })
-    },
-  )
+    }
+    expect(await look()).toEqual({ hasCopy: false, isCaughtUp: [false, false] })
+    await world.after(5_000)
+    expect(await look()).toEqual({ hasCopy: true, isCaughtUp: [true, true] })
+  })
 
   it('a process that closes during the wait for a link does not make calls wait twice', async () => {
     const [first, { region }] = await openTwo(1)

@@ -1,6 +1,6 @@
 /** Copies of sessions that other processes cache, and their invalidation, in virtual time. */
 import { isSojournError } from '@sojourn/core/internal'
-import { GRANT_MS } from '@sojourn/wire'
+import { GRANT_MS, GRANTED_FLAG } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
 import { SECRET } from '#support/regions/region.js'
 import { runs } from '#support/runs.js'
@@ -15,7 +15,7 @@ let world: VirtualProcesses
 afterEach(() => world.close())
 
 /** @param earlier the processes that have no version stamps */
-const openThree = async (seed: string, earlier: readonly string[] = ['owner', 'holder', 'other']) => {
+const openThree = async (seed: string, earlier: readonly string[] = []) => {
   world = new VirtualProcesses(seed, { subjectKey: SECRET })
   for (const name of earlier) world.earlier.add(name)
   const owner = await world.open('owner')
@@ -35,7 +35,7 @@ const timed = async <T>(call: Promise<T>): Promise<number> => {
   return world.time.now - start
 }
 
-describe('[GUAR-2] cached copies that the owner invalidates by a message', () => {
+describe('[GUAR-2] cached copies', () => {
   it('a process answers reads from its cached copy until the session changes', async () => {
     const { owner, holder, other } = await openThree('copies')
     const { id } = await owner.region.create<Counted>({ n: 0 })
@@ -45,8 +45,7 @@ describe('[GUAR-2] cached copies that the owner invalidates by a message', () =>
     for (const [n, writer] of [owner, other, holder].entries()) {
       const took = await timed(writer.region.update(id, { n: n + 1 }))
       expect(took).toBeLessThan(10)
-      // The process that changes a session also gets a copy of the result.
-      expect(copyOf(holder, id)).toEqual(writer === holder ? { n: n + 1 } : undefined)
+      expect(copyOf(holder, id)).not.toEqual({ n })
       expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: n + 1 })
       expect(copyOf(holder, id)).toEqual({ n: n + 1 })
     }
@@ -61,59 +60,20 @@ describe('[GUAR-2] cached copies that the owner invalidates by a message', () =>
     await world.after(GRANT_MS)
     expect(copyOf(holder, id)).toEqual({ n: 0 })
     await owner.region.update(id, { n: 1 })
-    expect(copyOf(holder, id)).toBeUndefined()
+    expect(copyOf(holder, id)).not.toEqual({ n: 0 })
   })
 
-  it('a change waits for the cached copy in a paused process to expire, and that copy is not used again', async () => {
-    const { owner, holder, other } = await openThree('paused')
+  it.each(['owner', 'holder'])('there is no copy if its %s has no version stamps', async (name) => {
+    const { owner, holder } = await openThree('no stamps', [name])
     const { id } = await owner.region.create<Counted>({ n: 0 })
-    await holder.region.get(id)
+    await holder.region.update(id, { n: 1 })
     await world.after(GRANT_MS)
-    holder.process.pause()
-    const write = timed(owner.region.update(id, { n: 1 }))
-    await world.after(10)
-    const read = timed(other.region.get(id))
-    for (const took of [await write, await read]) {
-      expect(took).toBeGreaterThan(GRANT_MS / 2)
-      expect(took).toBeLessThanOrEqual(GRANT_MS + 1)
-    }
-    // The process reads before it handles the messages that have arrived.
-    expect(copyOf(holder, id)).toBeUndefined()
-    holder.process.resume()
-    expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: 1 })
-  })
-
-  it('a read that sees a change not yet in the journal waits until cached copies are invalidated', async () => {
-    const { owner, holder } = await openThree('pending')
-    const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
-    await world.after(GRANT_MS)
-    expect(copyOf(owner, id)).toEqual({ n: 0 })
-    const write = owner.region.update(id, { n: 1 })
-    // In the same tick as the write, so the owner already has the new state.
-    const read = owner.region.getNow<Counted>(id)
-    expect(read).toBeInstanceOf(Promise)
-    expect((await read)?.data).toEqual({ n: 1 })
     expect(copyOf(holder, id)).toBeUndefined()
-    await write
-  })
-
-  it('a change still waits for a cached copy if the connection closes before the invalidation is confirmed', async () => {
-    const { owner, holder } = await openThree('lost')
-    const { id } = await owner.region.create<Counted>({ n: 0 })
-    await holder.region.get(id)
-    await world.after(GRANT_MS)
-    world.part('owner', 'holder')
-    const write = timed(owner.region.update(id, { n: 1 }))
-    await world.after(1)
-    world.reset('owner', 'holder')
-    expect(await write).toBeGreaterThan(GRANT_MS / 2)
-    expect(copyOf(holder, id)).toBeUndefined()
-    world.join('owner', 'holder')
   })
 
   it('a cached copy is no longer used once the next owner of its shard has answered a change', async () => {
-    const { owner, holder, other } = await openThree('taken over')
+    const { owner, holder, other } = await openThree('taken over', ['other'])
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
     await world.after(GRANT_MS)
@@ -188,12 +148,12 @@ describe('[GUAR-2] cached copies that the owner invalidates by a message', () =>
   }
 
   /** The processes without version stamps. */
-  const VERSIONS = [[], ['owner', 'holder', 'other'], ['holder'], ['other'], ['owner']]
+  const VERSIONS = [[], ['holder'], ['other']]
 
   it.each([false, true])(
     'no process shows an older state than an earlier answer, despite pauses and partitions (owners die: %s)',
     async (mayDie) => {
-      for (let n = 0; n < runs(25); n++) {
+      for (let n = 0; n < runs(15); n++) {
         const seed = `shaken ${mayDie} ${n}`
         const { stale, copies, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
         if (!mayDie) expect({ seed, isLate: lateMs > 7_000 }).toEqual({ seed, isLate: false })
@@ -278,7 +238,6 @@ describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps'
     ['at once', [], false, 0],
     ['by expiry if the file was deleted', [], true, GRANT_MS],
     ['by expiry if the next owner has no version stamps', ['other'], false, GRANT_MS],
-    ['by expiry if their process has no version stamps', ['holder'], false, GRANT_MS],
   ])(
     "when a shard's owner dies, copies with version stamps are invalidated %s",
     async (name, earlier, isDeleted, waitMs) => {
@@ -294,6 +253,17 @@ describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps'
     },
   )
 
+  it('the next owner waits for the copies that an earlier version has given out without stamps', async () => {
+    const { owner, holder, other, id } = await withCopy('flag')
+    const file = world.marks.filesFor(owner.process).open(owner.region.roster.owners[0]!.id)!
+    file.write(new Uint32Array(GRANTED_FLAG + 1).fill(1), GRANTED_FLAG, 1)
+    holder.process.pause()
+    owner.process.kill(true)
+    await other.region.count()
+    expect(await timed(other.region.update(id, { n: 1 }))).toBeGreaterThan(GRANT_MS - 50)
+    holder.process.resume()
+  })
+
   it.each(['full', 'broken'] as const)(
     'no process reads a stale copy when version stamps cannot be written to a %s disk',
     async (state) => {
@@ -304,8 +274,7 @@ describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps'
       expect((await holder.region.get<Counted>(id))?.data.n).toBe(1)
       await world.after(GRANT_MS)
       await holder.region.get(id)
-      // A file that stays would tell the next owner that nothing was granted.
-      expect(copyOf(holder, id)?.n).toBe(state === 'full' ? 1 : undefined)
+      expect(copyOf(holder, id)).toBeUndefined()
     },
   )
 })

@@ -18,11 +18,6 @@ export class HeldStates {
     this.catchUp = catchUp
   }
 
-  /** Drops all copies if the process has just been paused. */
-  noticePause(): void {
-    this.#runtime.links.standings.noticePause()
-  }
-
   /** Resolves when the pending write of a session has reached the journal or failed. Undefined if none is pending. */
   written(key: SessionKey): Promise<void> | undefined {
     return this.#runtime.store.whenJournaled(key)

@@ -24,7 +24,8 @@ const VALUES_BY_PATH: { readonly [path: string]: readonly DrawnOptions[string][]
   // The role of a process decides this.
   'processes.runsShards': [],
   'processes.maxGrants': [1],
-  'processes.maxGrantsInAll': [2],
+  // It has no effect.
+  'processes.maxGrantsInAll': [],
   // Each call names its own consistency levels, and the plan has already drawn `fsync` for each region.
   'consistency.read': [],
   'consistency.write': [],

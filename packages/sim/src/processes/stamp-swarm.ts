@@ -98,20 +98,25 @@ const drawEpisodes = (
       ...writeTimes.flatMap((ms) => [
         callStep('get', ms + random.exponential(5), reader),
         callStep('get', ms + 60, reader),
+        // By now, the copy has expired.
+        callStep('get', ms + 550, reader),
       ]),
       ...writeTimes.map((ms) => callStep('get', ms + 30, random.pick(writers))),
     ]
   })
 
-/** For each seeded bug: the faults that expose it, and the number of processes without stamps. */
-const EPISODES_BY_BUG: { readonly [bug: string]: readonly [faults: OwnerFaults, stamplessCount: number] } = {
-  'mark-after-the-answer': [[], 0],
-  'keep-the-marks-of-a-dead-owner': [CRASH_BEFORE_STAMP, 0],
-  'hand-over-without-new-marks': [['process-close'], 0],
-  'trust-marks-beside-grants': [['process-kill'], 1],
-  'trust-marks-that-were-deleted': [['marks-delete', 'process-kill'], 0],
-  'answer-without-a-mark': [['marks-broken'], 0],
-  'forget-copies-of-the-former-owner': [['process-kill'], 4],
+const LOST_STAMPS: OwnerFaults = ['marks-delete', 'process-kill']
+
+/** For each seeded bug, the faults that expose it. */
+const EPISODES_BY_BUG: { readonly [bug: string]: OwnerFaults } = {
+  'mark-after-the-answer': [],
+  'keep-the-marks-of-a-dead-owner': CRASH_BEFORE_STAMP,
+  'hand-over-without-new-marks': ['process-close'],
+  'trust-marks-that-were-deleted': LOST_STAMPS,
+  'answer-without-a-mark': ['marks-broken'],
+  'forget-copies-of-the-former-owner': LOST_STAMPS,
+  'answer-before-copies-are-dropped': LOST_STAMPS,
+  'keep-copies-without-the-owner': LOST_STAMPS,
 }
 
 export const AIMED_AT_STAMPS: readonly string[] = Object.keys(EPISODES_BY_BUG)
@@ -121,11 +126,11 @@ export const AIMED_AT_STAMPS: readonly string[] = Object.keys(EPISODES_BY_BUG)
  */
 export const aimedAtStamps = (bug: string, plan: Plan): Plan => {
   const random = new Prng(`aim at marks ${plan.seed}`)
-  const [ownerFaults, stamplessCount] = EPISODES_BY_BUG[bug]!
+  const ownerFaults = EPISODES_BY_BUG[bug]!
   const { sites: drawnSites, leaseMs } = plan.processes!
   const sites = Object.entries(drawnSites).map(([region, site]): [string, SitePlan] => {
     const { clock, drift } = site.processes[0]!
-    const processes = [3, 2, 1, 0].map((rank) => ({ clock, drift, hasMarks: rank >= stamplessCount }))
+    const processes = Array.from({ length: 4 }, () => ({ clock, drift, hasMarks: true }))
     return [region, { ...site, storage: 'directory', processes }]
   })
   const steps = sites.flatMap(([region, site], index) =>

@@ -10,6 +10,7 @@ import { isSojournError, SojournError, Task, yieldToLoop } from '@sojourn/core/i
 import type { StoreContext } from '../context.js'
 import { encodeState } from '../opening/state.js'
 import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
+import type { RowCache } from '../records/row-cache.js'
 import type { FeedLog } from './feed-log.js'
 import type { JournalReaders } from './readers.js'
 import type { Room } from './room.js'
@@ -37,6 +38,7 @@ export type CheckpointContext = StoreContext & {
   readonly readers: JournalReaders
   readonly feedLog: FeedLog
   readonly room: Room
+  readonly rowCache: RowCache
 }
 
 /** The new row of a key, or `undefined` to delete it. */
@@ -125,6 +127,7 @@ export class Checkpoint {
 
   /** Marks a record as dirty once the journal has its change. Without a row, the checkpoint deletes the record. */
   put(key: SessionKey, row: RecordRow | undefined): void {
+    this.#context.rowCache.delete(key)
     this.#dirtyBytes -= this.#dirty.get(key)?.bytes ?? 0
     const bytes = ROW_OVERHEAD_BYTES + (row?.encoded.length ?? 0)
     this.#dirty.set(key, { row, bytes })
@@ -316,7 +319,7 @@ export class Checkpoint {
 
   /** Writes dirty records with their index entries, and the entries of other records. */
   async #writeBatch(keys: readonly SessionKey[], ...otherEntries: Uint8Array[]): Promise<void> {
-    const { index, savedIndex, unverified } = this.#context
+    const { index, savedIndex, unverified, rowCache } = this.#context
     const dirtyRows = keys.map((key) => [key, this.#dirty.get(key)!] as const)
     const entries = Buffer.concat([...otherEntries, index.pack(keys)])
     const writes = dirtyRows.map(([key, { row }]): RowWrite => {
@@ -335,6 +338,7 @@ export class Checkpoint {
       if (this.#dirty.get(key) !== dirty) continue
       this.#dirty.delete(key)
       this.#dirtyBytes -= dirty.bytes
+      if (dirty.row?.isEnded === false) rowCache.keep(key, dirty.row)
     }
     this.#wakeBlockedWriters()
   }

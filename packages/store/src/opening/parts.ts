@@ -19,6 +19,7 @@ import { WriteGate } from '../moving/write-gate.js'
 import { ERASURE_INTERVAL_MS, Erasure } from '../records/erasure.js'
 import { Memo } from '../records/memo.js'
 import { FORMAT_KEY, MEMO_KEYS, putOf, STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
+import { RowCache } from '../records/row-cache.js'
 import { UnverifiedRecords } from '../records/unverified.js'
 import { decodeFormatRow, formatRows, StoreFormat } from './format.js'
 import { consumeHandover, handoverWrites } from './handover.js'
@@ -73,8 +74,9 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   const room = new Room(context)
   const readers = await JournalReaders.open({ ...context, writer, feedLog, room })
   await unverified.load()
-  const checkpoint = new Checkpoint({ ...context, writer, readers, feedLog, room }, state?.checkpoint ?? 0)
-  const parts = { ...context, writer, readers, feedLog, room, checkpoint }
+  const rowCache = new RowCache(limits.maxRowCacheBytes ?? 0, clock, writer)
+  const journalParts = { ...context, writer, readers, feedLog, room, rowCache }
+  const parts = { ...journalParts, checkpoint: new Checkpoint(journalParts, state?.checkpoint ?? 0) }
   const reclaimer = new Reclaimer(parts)
   const isIndexed = index === unmarked.index
   const recovered = await recover({ ...parts, storage: unmarked.storage, isIndexed, state, now: clock.now() })

@@ -3,18 +3,18 @@
  * 1. the *pending* commits, which are not in the journal yet;
  * 2. the cache;
  * 3. the records that are in the journal, and wait in memory for a checkpoint;
- * 4. the engine's rows, which a remote database returns asynchronously.
+ * 4. the cached rows of a database, except for a scan, which must find damage;
+ * 5. the engine's rows, which a remote database returns asynchronously.
  */
 import type { MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { Cache, decodeTrustedRecord, documentOf, encodeRecord, isSojournError } from '@sojourn/core/internal'
-import type { StoreContext } from '../context.js'
 import type { FeedCursor } from '../index/feed-order.js'
-import type { Checkpoint } from '../journal/checkpoint.js'
+import type { Checkpoint, CheckpointContext } from '../journal/checkpoint.js'
 import type { PendingCommit } from '../journal/commit.js'
-import type { JournalWriter } from '../journal/writer.js'
 import { Entry, type MissingRecord, type RecordBookmark, type RecordRead } from './entry.js'
 import { ReadAhead, ROWS_AHEAD } from './read-ahead.js'
-import { decodeRecordRow, type RecordRow, recordRowKey } from './row.js'
+import { decodeRecordRow, recordRowKey } from './row.js'
+import { CachedRow } from './row-cache.js'
 
 /** Like {@link RecordRead}, for a read that ignores pending commits. */
 export type JournaledRead = JournaledRecord | MissingRecord
@@ -27,12 +27,10 @@ export type JournaledRead = JournaledRecord | MissingRecord
  */
 export type ReadPurpose = 'call' | 'decision' | 'scan' | 'memory'
 
-const MAX_ROW_HEADER_BYTES = 128
-
 const ABSENT: MissingRecord = { state: 'absent' }
 const CORRUPT: MissingRecord = { state: 'corrupt' }
 
-type ReaderContext = StoreContext & { readonly checkpoint: Checkpoint; readonly writer: JournalWriter }
+type ReaderContext = CheckpointContext & { readonly checkpoint: Checkpoint }
 
 export class RecordReader {
   readonly #context: ReaderContext
@@ -87,7 +85,7 @@ export class RecordReader {
     this.#checkOwner()
     const inMemory = this.#findInMemory(key, bookmark)
     if (purpose === 'call') {
-      if (inMemory) this.#hits++
+      if (inMemory || this.#context.rowCache.get(key)) this.#hits++
       else if (this.#context.index.has(key)) this.#misses++
     }
     if (inMemory || purpose === 'memory') return inMemory ?? ABSENT
@@ -212,11 +210,12 @@ export class RecordReader {
 
   /** Reads a record's journaled state, from the rows that await a checkpoint or from the engine. */
   #readRow<Result>(key: SessionKey, fromRow: FromRow<Result>): MaybePromise<Result | MissingRecord> {
-    const { index, checkpoint, rows } = this.#context
+    const { index, checkpoint, rowCache, rows } = this.#context
     const sequence = index.sequenceOf(key)
     if (sequence === undefined) return ABSENT
     if (index.isCorrupt(key)) return CORRUPT
-    const row = checkpoint.row(key)
+    const isCaching = fromRow === this.#buildAndCacheEntry
+    const row = checkpoint.row(key) ?? (isCaching ? rowCache.get(key) : undefined)
     if (row) return this.#build(key, row, fromRow)
     try {
       const rowKey = recordRowKey(key)
@@ -224,7 +223,8 @@ export class RecordReader {
       // An older version, which a damaged engine may return, is treated as corrupt.
       const verifyAndBuild = (bytes: Uint8Array | undefined) => {
         const stored = decodeRecordRow(rowKey, bytes)
-        return stored?.sequence === sequence ? this.#build(key, stored, fromRow) : this.#reportCorrupt(key)
+        if (stored?.sequence !== sequence) return this.#reportCorrupt(key)
+        return this.#build(key, isCaching ? rowCache.keep(key, stored) : stored, fromRow)
       }
       if (!(value instanceof Promise)) return verifyAndBuild(value)
       // If the record changed meanwhile, the row is out of date.
@@ -254,7 +254,7 @@ export class RecordReader {
     return CORRUPT
   }
 
-  #build<Result>(key: SessionKey, row: RecordRow, fromRow: FromRow<Result>): Result | MissingRecord {
+  #build<Result>(key: SessionKey, row: CachedRow, fromRow: FromRow<Result>): Result | MissingRecord {
     try {
       return fromRow(row, key)
     } catch (error) {
@@ -263,10 +263,7 @@ export class RecordReader {
   }
 
   readonly #buildAndCacheEntry: FromRow<Entry> = (row, key) => {
-    // A driver's row is often a part of a large buffer, all of which the cache would keep in memory.
-    const { encoded, sequence } = row
-    const isPart = encoded.buffer.byteLength > encoded.length + MAX_ROW_HEADER_BYTES
-    const entry = entryOf({ encoded: isPart ? new Uint8Array(encoded) : encoded, sequence })
+    const entry = entryOf(new CachedRow(row))
     this.#cache.set(key, entry, entry.size)
     return entry
   }
@@ -295,10 +292,10 @@ export class RecordReader {
 }
 
 /** Builds the result of a read from a row. @throws STORE_CORRUPT */
-type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
+type FromRow<Result> = (row: CachedRow, key: SessionKey) => Result
 
 /** The row's checksum is right, and its document was validated before it was written. */
-const entryOf = ({ encoded, sequence }: Pick<RecordRow, 'encoded' | 'sequence'>): Entry =>
+const entryOf = ({ encoded, sequence }: CachedRow): Entry =>
   new Entry(decodeTrustedRecord(encoded), sequence, encoded.length)
 
 /** Wraps a row without decoding it. Its checksum has been verified, so its bytes can go to a peer as they are. */

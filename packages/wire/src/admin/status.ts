@@ -173,6 +173,8 @@ const replica = struct({
     indexBytes: count,
     /** The memory of the engine's buffers. */
     bufferBytes: maybe(count),
+    /** The memory of a database's cached rows. */
+    rowCacheBytes: maybe(count),
     journalBytes: count,
     /** The bytes of the commits that the journal keeps for the slowest peer. */
     backlogBytes: maybe(count),

@@ -74,8 +74,8 @@ export const CLIENT_DIALECT = {
 
 /**
  * A capability that only the processes of one region offer each other. A grant is a cached copy of a session that is
- * never stale: the server delays its answers until the client has confirmed each invalidation. A write can also require
- * that the session is still as it was read.
+ * never stale. A server gives one only with {@link VERSION_STAMPS}; up to version 15, it otherwise delayed its answers
+ * until the client had confirmed each invalidation. A write can also require that the session is still as it was read.
  */
 export const GRANTS = 'grants'
 /** Also within a region: a write has an id that survives a change of owner, and `endAll` can name one shard. */
@@ -83,15 +83,15 @@ export const ROUTING = 'routing'
 /** Also within a region: once a call is refused, so is the rest of its batch. */
 const BATCHES = 'batches'
 /**
- * Also within a region, if its storage is a directory: instead of confirming invalidations, the client checks each
- * cached copy against a counter in a file of the server. See stamp-layout.ts.
+ * Also within a region, if its storage is a directory: the client checks each cached copy against a counter in a file
+ * of the server. See stamp-layout.ts.
  */
 export const VERSION_STAMPS = 'marks'
 export type ClientCapability = keyof typeof MESSAGE_CAPABILITIES | CallCapabilityName | typeof VERSION_STAMPS
 
 /**
  * The lease of cached copies under {@link GRANTS}, in milliseconds. A client uses its copies for less than this after
- * it sent its last answered ping. A server that has lost touch waits this long after that ping arrived.
+ * it sent its last answered ping. An owner that cannot invalidate them waits this long.
  */
 export const GRANT_MS = 500
 

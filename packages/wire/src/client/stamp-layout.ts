@@ -9,7 +9,7 @@
 import type { SessionKey } from '@sojourn/core/internal'
 import { MAX_SHARDS } from '../shard-of.js'
 
-/** The index of the flag that is set once the process has given copies to clients that do not check the file. */
+/** The index of the flag that an earlier version sets once it has given copies to clients that do not check the file. */
 export const GRANTED_FLAG = MAX_SHARDS
 export const FIRST_STAMP = GRANTED_FLAG + 1
 export const STAMP_FILE_LENGTH = FIRST_STAMP + 16 ** 4

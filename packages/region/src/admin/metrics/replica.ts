@@ -67,7 +67,7 @@ export const addUsageMetrics = (instruments: Instruments, ownShards: OwnShards):
   instruments.gauge('sojourn_cache_entries', 'Sessions kept in memory', () => status().cache.entries)
   instruments.gauge('sojourn_memory_bytes', 'Encoded bytes kept in memory, by purpose', (set) => {
     const { cache, recentBytes, store } = status()
-    set({ what: 'cache' }, cache.bytes)
+    set({ what: 'cache' }, cache.bytes + (store.rowCacheBytes ?? 0))
     set({ what: 'recent' }, recentBytes)
     set({ what: 'index' }, store.indexBytes)
     set({ what: 'uncheckpointed' }, store.uncheckpointed.bytes)

@@ -1,0 +1,68 @@
+/**
+ * Measures how long the calls of other processes wait for this one, which answers only between its own pages (ADR 96).
+ *
+ * A caller cannot tell that wait from its own busy thread. But a timer here is late by just as much as a call that
+ * arrives when it is due. So a timer takes samples at a fixed rate, for as long as calls arrive.
+ */
+import { type Clock, Task } from '@sojourn/core/internal'
+
+const SAMPLE_MS = 100
+/** Sampling stops after this many samples without a call. One stall, as in a debugger, counts for no more, either. */
+const SAMPLES_PER_CALL = 10
+/** The owner is *busy* if more than a tenth of the samples of half a minute exceed `LONG_WAIT_MS`. */
+const WINDOW_SAMPLES = 300
+const BUSY_SHARE = 0.1
+const LONG_WAIT_MS = 50
+
+export interface OwnerDelayHooks {
+  readonly onSample: (seconds: number) => void
+  /** Called at most once, with the text of the warning. */
+  readonly onBusy: (text: string) => void
+}
+
+export class OwnerDelay {
+  readonly #clock: Clock
+  readonly #task: Task
+  readonly #hooks: OwnerDelayHooks
+  #samplesLeft = 0
+  #window = { samples: 0, longWaits: 0 }
+  #hasWarned = false
+
+  constructor(clock: Clock, hooks: OwnerDelayHooks) {
+    this.#clock = clock
+    this.#task = new Task(clock)
+    this.#hooks = hooks
+  }
+
+  readonly onCalled = (): void => {
+    this.#samplesLeft = SAMPLES_PER_CALL
+    if (!this.#task.timer) this.#sampleAfter(SAMPLE_MS)
+  }
+
+  #sampleAfter(delayMs: number): void {
+    const dueAt = this.#clock.monotonic() + delayMs
+    this.#task.after(delayMs, () => {
+      // The samples that fell due meanwhile have waited, too.
+      let waitMs = Math.max(0, this.#clock.monotonic() - dueAt)
+      for (; waitMs >= 0 && this.#samplesLeft > 0; waitMs -= SAMPLE_MS, this.#samplesLeft--) this.#record(waitMs)
+      if (this.#samplesLeft > 0) this.#sampleAfter(-waitMs)
+    })
+  }
+
+  #record(waitMs: number): void {
+    this.#hooks.onSample(waitMs / 1_000)
+    if (waitMs > LONG_WAIT_MS) this.#window.longWaits++
+    if (++this.#window.samples < WINDOW_SAMPLES) return
+    const share = this.#window.longWaits / WINDOW_SAMPLES
+    this.#window = { samples: 0, longWaits: 0 }
+    if (share <= BUSY_SHARE || this.#hasWarned) return
+    this.#hasWarned = true
+    this.#hooks.onBusy(
+      `this process runs shards, and is so busy that ${Math.round(100 * share)} % of the other processes' calls wait over ${LONG_WAIT_MS} ms for it. If it serves pages, set processes.runsShards to false, and let \`sojourn serve\` run the shards (docs/fleet.md). Otherwise, give it more CPU`,
+    )
+  }
+
+  close(): void {
+    this.#task.close()
+  }
+}

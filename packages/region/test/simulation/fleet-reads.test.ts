@@ -1,0 +1,88 @@
+/** Reads and writes between the processes of a region in a database, in virtual time. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { SECRET } from '#support/regions/region.js'
+import { Deployment } from '../../../sim/src/peers/deployment.js'
+import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
+import { AppProcess } from '../../src/admin/app-process.js'
+
+const openPair = async (limits = {}) => {
+  const world = new Deployment('fleet reads')
+  onTestFinished(() => world.close())
+  const options = { location: 'db', shards: 1, secret: SECRET, memory: '256MB', limits } as const
+  const owner = await world.open('eu-1', options)
+  const caller = await world.open('eu-2', { ...options, processes: { runsShards: false } })
+  return { world, owner, caller }
+}
+
+it('[PROC-21] a write does not wait for a blocked process that has read the session', async () => {
+  const { world, owner, caller } = await openPair()
+  const { id } = await owner.region.create({ n: 0 })
+  await caller.region.get(id)
+  await world.after(1_000)
+  await caller.region.get(id)
+  caller.host.pause()
+  const startedAt = world.time.now
+  await owner.region.update(id, { n: 1 })
+  expect(world.time.now - startedAt).toBeLessThan(10)
+  const reading = caller.region.get(id)
+  caller.host.resume()
+  expect((await reading)?.data).toEqual({ n: 1 })
+})
+
+describe('[FLEET-11] the cached rows of a database', () => {
+  const SESSIONS = 50
+  const token = 'x'.repeat(4_400)
+  const readAfterCheckpoints = async (maxRowCacheBytes?: number) => {
+    const { world, owner, caller } = await openPair({ maxCacheEntries: 1, checkpointBytes: 1, maxRowCacheBytes })
+    const sessions = await Promise.all(Array.from({ length: SESSIONS }, () => caller.region.create({ token, n: 0 })))
+    await world.after(100)
+    for (const [n, { id }] of sessions.entries()) await caller.region.update(id, { n })
+    await world.after(100)
+    const statements = vi.spyOn(world.places.get('db') as SimulatedDatabase, 'run')
+    for (const [n, { id }] of sessions.entries()) expect((await caller.region.get(id))?.data).toEqual({ token, n })
+    const bytes = owner.region.status().shards[0]!.replica!.store.rowCacheBytes!
+    return { queries: statements.mock.calls.length, bytes, limit: owner.region.settings.limits.maxRowCacheBytes! }
+  }
+
+  it('answer reads without a query, and the default has room for 20,000 sessions', async () => {
+    const { queries, bytes, limit } = await readAfterCheckpoints()
+    // A lease may be renewed meanwhile.
+    expect(queries).toBeLessThan(5)
+    expect((20_000 * bytes) / SESSIONS).toBeLessThan(limit)
+  })
+
+  it('stay within their limit', async () => {
+    const { queries, bytes } = await readAfterCheckpoints(50_000)
+    expect(queries).toBeGreaterThan(SESSIONS / 2)
+    expect(bytes).toBeLessThanOrEqual(50_000)
+  })
+})
+
+it.each([
+  ['pages of 20 ms', [20, 13], 0, 0.006],
+  ['pages of 170 ms', [170, 113], 1, 0.051],
+  ['a rare stall', [1_500, 40_000], 0, 0.025],
+])(
+  '[FLEET-12] an owner with %s measures how long calls wait, and warns if it is busy',
+  async (_, times, count, mean) => {
+    const [pageMs, gapMs] = times as [number, number]
+    const { world, owner, caller } = await openPair()
+    const metric = AppProcess.of(owner.region).meter.instruments.all.find(({ name }) => name.includes('owner_delay'))!
+    const { id } = await caller.region.create({})
+    const endsAt = world.time.now + 70_000
+    const render = async () => {
+      for (; world.time.now < endsAt; await world.after(gapMs)) {
+        owner.host.pause()
+        await world.after(pageMs)
+        owner.host.resume()
+      }
+    }
+    const read = async () => {
+      for (; world.time.now < endsAt; await world.after(300)) await caller.region.get(id)
+    }
+    await Promise.all([render(), read()])
+    const [sum, samples] = (await metric.samples()).slice(-2).map(({ value }) => value)
+    expect(sum! / samples! / mean).toBeCloseTo(1, 0)
+    expect(owner.notices.filter((text) => text.includes('processes.runsShards to false'))).toHaveLength(count)
+  },
+)
