@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { Region, RegionOptions } from '@sojourn/region'
 import express, { type Request, type RequestHandler } from 'express'
@@ -78,6 +79,25 @@ const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
 
 const dataOf = (req: Request) => req.session as Partial<SessionData>
 
+const countView: RequestHandler = (req, res) => {
+  dataOf(req).views = (dataOf(req).views ?? 0) + 1
+  res.json({ views: dataOf(req).views })
+}
+
+const showViews: RequestHandler = (req, res) => {
+  const { views } = dataOf(req)
+  if (views === undefined) res.sendStatus(401)
+  else res.json({ views })
+}
+
+/** Blocks the thread without using a core, so that two cores can stand for many machines. */
+const block = (ms: number): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+
+const render: RequestHandler = (req, _res, next) => {
+  block(Number(req.params.ms))
+  next()
+}
+
 let addedLines = 0
 
 /** Adds a line to a cart of even length. The next call changes that line, and the third removes it. */
@@ -93,15 +113,8 @@ const methods = {
     // Otherwise, Express logs each request that fails in a region that is cut off.
     const app = express().set('env', 'test')
     app.use(await tuned(await middlewareOf(store)))
-    app.get('/', (req, res) => {
-      dataOf(req).views = (dataOf(req).views ?? 0) + 1
-      res.json({ views: dataOf(req).views })
-    })
-    app.get('/read', (req, res) => {
-      const { views } = dataOf(req)
-      if (views === undefined) res.sendStatus(401)
-      else res.json({ views })
-    })
+    app.get('/', countView)
+    app.get('/read', showViews)
     app.get('/line', (req, res) => {
       editOneLine((req.session as unknown as (typeof SIZES)['cart of 10']).lines)
       res.json({ views: dataOf(req).views })
@@ -111,11 +124,21 @@ const methods = {
       const more = structuredClone(SIZES[req.query.size as Size])
       res.json({ views: Object.assign(req.session, sessionData(logins++), more).views })
     })
+    app.get('/write/:ms', render, countView)
+    app.get('/read/:ms', render, showViews)
     const server = app.listen(0, '127.0.0.1')
     // Connections stay open while other contenders have their turn.
     server.keepAliveTimeout = 0
     await once(server, 'listening')
     return (server.address() as AddressInfo).port
+  },
+  block,
+  healthy: (): Promise<void> => until('the region to be healthy', () => region?.health().isHealthy !== false),
+  /** Does what the production app does at SIGTERM. */
+  async stop(drainMs: number): Promise<void> {
+    region?.drain()
+    await pause(drainMs)
+    await region?.close()
   },
   /** Waits until the region has links to all of its peers. */
   linked: (): Promise<void> =>

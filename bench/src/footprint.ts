@@ -18,6 +18,9 @@ export const residentBytes = (process: Process): number => 1_024 * counterOf(pro
 /** Counts writes to sockets, too, so it suits only a process that embeds its store. */
 const writtenBytes = (process: Process): number => counterOf(process, 'io', 'wchar')
 
+/** The number of writes to sockets and files. */
+export const sendCount = (process: Process): number => counterOf(process, 'io', 'syscw')
+
 /** A running store may have removed the file. */
 const fileBytes = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0
 

@@ -9,6 +9,7 @@ import type { Run } from './plan.js'
 import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
 import { containers } from './suites/containers.js'
 import { database } from './suites/database.js'
+import { fleet } from './suites/fleet.js'
 import { keys } from './suites/keys.js'
 import { links } from './suites/links.js'
 import { million } from './suites/million.js'
@@ -25,6 +26,7 @@ const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   sizes,
   workers,
   production,
+  fleet,
   containers,
   server,
   database,
@@ -35,7 +37,7 @@ const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
 }
 
 /** Ends a suite that hangs, so that the next ones still run. */
-const SUITE_LIMIT_MS = 15 * 60_000
+const SUITE_LIMIT_MS = 25 * 60_000
 
 const say = (text: string): void => void process.stderr.write(`${Math.round(process.uptime())} s: ${text}\n`)
 const print = (text: string): void => void process.stdout.write(`${text}\n\n`)

@@ -38,14 +38,21 @@ export const showOrigin = (results: readonly Result[]): string => {
   return origins.map((origin) => `The figures of ${suitesOf(origin).join(', ')} are from ${origin}.`).join(' ')
 }
 
-/** A line of the README's table. `rival` names another column of Redis than its suite's usual one. */
-type Headline = readonly [name: string, suite: SuiteName, row: string, rival?: string]
+type Columns = readonly [sojourn: string, redis: string]
+
+/** A line of the README's table. `columns` replaces its suite's usual ones. */
+type Headline = readonly [name: string, suite: SuiteName, row: string, columns?: Columns]
 
 /** The lines of the README's table, under their titles. */
 const HEADLINES: { readonly [title: string]: readonly Headline[] } = {
   'Three regions, 80 ms apart': [
     ['median request that writes, far from Redis', 'regions', 'second region: median'],
-    ['the same, with a replica of Redis nearby', 'regions', 'second region: median', 'Redis with replicas'],
+    [
+      'the same, with a replica of Redis nearby',
+      'regions',
+      'second region: median',
+      ['Sojourn', 'Redis with replicas'],
+    ],
     ['failed requests in a region that is cut off', 'regions', 'cut off, second region: failed requests'],
     ['stale reads of users who alternate regions', 'regions', 'users who alternate between both: stale reads'],
   ],
@@ -58,7 +65,11 @@ const HEADLINES: { readonly [title: string]: readonly Headline[] } = {
     ['one process', 'process', 'Express: a mix'],
     ['one process, 2,000 users', 'process', 'Express: a mix of 2,000 users'],
     ['two workers', 'workers', 'two workers: a mix'],
-    ['two instances, Sojourn on PostgreSQL', 'production', 'two instances: a mix'],
+    ['two instances, Sojourn on PostgreSQL', 'fleet', 'two instances: a mix'],
+  ],
+  'Six busy instances, Sojourn on PostgreSQL': [
+    ['median request that writes, embedded', 'fleet', 'six busy instances: median write'],
+    ['the same, with two servers', 'fleet', 'six busy instances: median write', ['with servers', 'connect-redis']],
   ],
   'One process': [
     ['only reads, of 64 users', 'process', 'Express: reads of 64 users'],
@@ -68,23 +79,23 @@ const HEADLINES: { readonly [title: string]: readonly Headline[] } = {
 }
 
 /** The columns that the headlines compare. */
-const RIVALS: { readonly [suite in SuiteName]?: readonly [sojourn: string, redis: string] } = {
+const RIVALS: { readonly [suite in SuiteName]?: Columns } = {
   process: ['Sojourn', 'Redis'],
   workers: ['`session()`', 'connect-redis'],
-  production: ['Sojourn', 'connect-redis'],
+  fleet: ['embedded', 'connect-redis'],
   regions: ['Sojourn', 'one Redis'],
   links: ['Sojourn', 'Redis'],
 }
 
 const showHeadlines = (results: readonly Result[]): string => {
   const resultOf = (name: SuiteName) => results.find(({ suite }) => suite === name)!
-  const cellsOf = ([name, suite, rowName, rival]: Headline): string[] => {
+  const cellsOf = ([name, suite, rowName, columns]: Headline): string[] => {
     const result = resultOf(suite)
     const row = result.rows.find((each) => each.name === rowName)
     if (row === undefined) throw new Error(`the README shows the row "${rowName}", which the suite "${suite}" lacks`)
-    const [sojourn, redis] = RIVALS[suite]!
+    const [sojourn, redis] = columns ?? RIVALS[suite]!
     const cellOf = (column: string) => boundSign(row, column) + showFigure(row.values[column], row.unit)
-    return [name, cellOf(sojourn), cellOf(rival ?? redis)]
+    return [name, cellOf(sojourn), cellOf(redis)]
   }
   const lines = Object.entries(HEADLINES).flatMap(([title, group]) => [[`**${title}**`, '', ''], ...group.map(cellsOf)])
   const first = resultOf('process')

@@ -23,9 +23,11 @@ export interface Plan {
   readonly sampleMs: number
   /** How long a worker is stopped. */
   readonly stopMs: number
+  /** The unit of time of a fleet's scenes. */
+  readonly sceneMs: number
 }
 
-/** About fifty minutes on two cores. */
+/** About an hour on two cores. */
 export const FULL: Plan = {
   name: 'full',
   rounds: 15,
@@ -40,6 +42,7 @@ export const FULL: Plan = {
   limits: {},
   sampleMs: 4_000,
   stopMs: 1_000,
+  sceneMs: 10_000,
 }
 
 /** Shows that the benchmarks work. Its figures mean little. */
@@ -57,6 +60,7 @@ export const QUICK: Plan = {
   limits: { checkpointBytes: 128 * 1_024 },
   sampleMs: 400,
   stopMs: 100,
+  sceneMs: 1_000,
 }
 
 /** The concurrent requests to an app, or callers of an API, unless a row says "one". */

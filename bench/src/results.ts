@@ -9,6 +9,7 @@ export const SUITE_NAMES = [
   'sizes',
   'workers',
   'production',
+  'fleet',
   'containers',
   'server',
   'database',

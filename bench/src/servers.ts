@@ -120,15 +120,32 @@ export class RedisServer {
 }
 
 /** @returns the address; undefined if PostgreSQL is not installed */
-export const startPostgres = async (run: Run): Promise<string | undefined> => {
+export const startPostgres = async (run: Run, settings: readonly string[] = []): Promise<string | undefined> => {
   // With CI or INSTALL, the script would install it.
   const env = { ...process.env, SERVICES_DIR: run.directory, CI: '', INSTALL: '' }
-  const script = (command: string) => outputOf(join(ROOT, 'test/services/postgres.sh'), [command], env)
+  const script = (...command: string[]) => outputOf(join(ROOT, 'test/services/postgres.sh'), command, env)
   if ((await script('check').catch(() => undefined)) === undefined) return undefined
-  const started = script('start')
+  const started = script('start', ...settings)
   run.defer(() => started.catch(() => {}).then(() => script('stop')))
   // Otherwise, Sojourn would use the TLS that the server offers, and connect-pg-simple would not.
   return `${await started}?sslmode=disable`
+}
+
+const serve = (run: Run, flags: Record<string, unknown>, env: NodeJS.ProcessEnv): Child =>
+  new Child(run, '../../packages/sojourn/bin/sojourn.js', {
+    args: ['serve', '--log-level=error', ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
+    env,
+    execArgv: ['--import', new URL('./server-preload.js', import.meta.url).href],
+  })
+
+/** Runs the command `sojourn serve` on the database of an app, whose shards it runs. */
+export const startOwner = async (run: Run, app: Record<'region' | 'location' | 'secret', string>): Promise<Child> => {
+  const [port] = await freePorts(1)
+  const flags = { region: app.region, 'processes-host': '127.0.0.1', 'admin-port': port, 'links-port': 0 }
+  const child = serve(run, flags, { SOJOURN_LOCATION: app.location, SOJOURN_SECRET: app.secret })
+  await listening('sojourn serve', child.process, port!)
+  await until('sojourn serve to be ready', async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok)
+  return child
 }
 
 /** Runs the command `sojourn serve`, with a port for clients and one for Redis's protocol. */
@@ -141,13 +158,8 @@ export const startSojourn = async (run: Run) => {
     'clients-port': clientsPort,
     'redis-port': redisPort,
     'admin-port': 0,
-    'log-level': 'error',
   }
-  const child = new Child(run, '../../packages/sojourn/bin/sojourn.js', {
-    args: ['serve', ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
-    env: { SOJOURN_TOKENS: `bench:write:${token}` },
-    execArgv: ['--import', new URL('./server-preload.js', import.meta.url).href],
-  })
+  const child = serve(run, flags, { SOJOURN_TOKENS: `bench:write:${token}` })
   for (const port of [clientsPort, redisPort]) await listening('sojourn serve', child.process, port)
   return { child, url: `ws://127.0.0.1:${clientsPort}`, redisPort, token }
 }

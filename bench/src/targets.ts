@@ -1,5 +1,5 @@
 /** The project's targets for speed. They print in the terminal, and on no page. */
-import { BESIDE, type Result, ratioOf, type SuiteName } from './results.js'
+import { BESIDE, type Result, type Row, ratioOf, type SuiteName } from './results.js'
 import { SIZES } from './session-data.js'
 import { boundSign, markdown, showFigure, showRatio } from './table.js'
 
@@ -10,7 +10,7 @@ export type Target = {
 } & (
   | { readonly minRatio: number; readonly to: string }
   | { readonly maxRatio: number; readonly to: string }
-  | { readonly max: number; readonly unit: 'ms' | 'B' | '×' }
+  | { readonly max: number; readonly unit: Row['unit'] }
 )
 
 const ratios = (suite: SuiteName, column: string, to: string, rows: Record<string, number>): Target[] =>
@@ -46,6 +46,18 @@ const LINK_TARGETS: readonly Target[] = [
   { ...ofLinks("the same, against the records' time on the wire"), max: 1.1, unit: '×' },
 ]
 
+const fleetTargets = (column: string, maxWriteRatio: number): Target[] => {
+  const of = (row: string) => ({ suite: 'fleet', row, column }) as const
+  return [
+    { ...of('six busy instances: median write'), maxRatio: maxWriteRatio, to: 'connect-pg-simple' },
+    { ...of('beside an instance with long jobs: requests over 250 ms'), max: 0, unit: '%' },
+    { ...of('a rolling deploy of eight: slowest request'), max: 1_000, unit: 'ms' },
+    { ...of('an idle instance among 24: share of a core'), max: 1, unit: '%' },
+    { ...of('an idle instance among 24: sends'), max: 30, unit: '/s' },
+    ...ratios('fleet', column, 'connect-redis', { 'two instances: reads of 64 users': 1 }),
+  ]
+}
+
 export const TARGETS: readonly Target[] = [
   // Set for a checkout of commit 38f0220.
   { suite: 'process', row: 'API: CPU of an update', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
@@ -71,6 +83,8 @@ export const TARGETS: readonly Target[] = [
   }),
   ...ratios('workers', '`SojournStore`', 'connect-redis', { 'two workers: writes of 64 users': 0.75 }),
   ...ratios('production', 'Sojourn', 'connect-pg-simple', { 'two instances: a mix': 1.5 }),
+  ...fleetTargets('embedded', 7),
+  ...fleetTargets('with servers', 1.3),
   { suite: 'containers', row: 'peak memory of an instance', column: 'Sojourn', max: 170 * MB, unit: 'B' },
   ...['`session()`', '`SojournStore`'].map(
     (column): Target => ({

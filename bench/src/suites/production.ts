@@ -10,16 +10,17 @@ const COLUMNS = ['connect-pg-simple', 'connect-redis', 'Sojourn']
 const LOADS = ['a mix', 'reads', 'writes', 'edits of one line', 'reads of 64 users'] as const
 
 /** Returns the address of a new database on the same server. */
-const newDatabase = async (url: string, name: string): Promise<string> => {
+export const newDatabase = async (url: string, name: string): Promise<string> => {
   const client = new pg.Client(url)
   await client.connect()
   await client.query(`create database ${name}`).finally(() => client.end())
   return Object.assign(new URL(url), { pathname: name }).href
 }
 
-export const productionOn = (location: string): AppStore => {
+export const productionOn = (location: string, processes?: { readonly runsShards: boolean }) => {
   const secret = 'a secret of the benchmark, for cookies too'
-  return { kind: 'production', options: { region: 'eu', location, secret, processes: { host: '127.0.0.1' } } }
+  const options = { region: 'eu', location, secret, processes: { host: '127.0.0.1', ...processes } }
+  return { kind: 'production', options } satisfies AppStore
 }
 
 export const production = async (run: Run): Promise<Table> => {

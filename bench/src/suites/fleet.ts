@@ -1,0 +1,156 @@
+/** Fleets whose pages take time, on PostgreSQL: embedded and with servers, beside connect-pg-simple and connect-redis. */
+import { setTimeout as pause } from 'node:timers/promises'
+import { App, compareApps } from '../app.js'
+import type { AppStore } from '../app-process.js'
+import type { Child } from '../child.js'
+import { Fleet, type Visit } from '../fleet.js'
+import { sendCount } from '../footprint.js'
+import type { Run } from '../plan.js'
+import { quantile, type Row, type Table } from '../results.js'
+import { RedisServer, startOwner, startPostgres } from '../servers.js'
+import { cpuMsOf, eachColumn, mapColumns } from '../turns.js'
+import { newDatabase, productionOn } from './production.js'
+
+const COLUMNS = ['connect-pg-simple', 'connect-redis', 'embedded', 'with servers']
+
+/** A page takes 10 ms, every tenth 80 ms, and every hundredth 400 ms. That keeps six instances 60 % busy. */
+const BUSY = { perSecond: 172, pageMs: (roll: number) => (roll < 0.01 ? 400 : roll < 0.11 ? 80 : 10) }
+const WARM_UP = { perSecond: 300 }
+const CALM = { perSecond: 60 }
+const JOB_MS = 2_000
+const SLOW_MS = 250
+/** Enough for 24 instances. */
+const POSTGRES_SETTINGS = ['-c', 'max_connections=300']
+
+const UNITS = {
+  'six busy instances: median page': 'ms',
+  'six busy instances: median write': 'ms',
+  'six busy instances: 99th percentile': 'ms',
+  'beside an instance with long jobs: requests over 250 ms': '%',
+  'a rolling deploy of eight: slowest request': 'ms',
+  'an idle instance among 24: share of a core': '%',
+  'an idle instance among 24: sends': '/s',
+} as const
+type Figures = { [name in keyof typeof UNITS]?: number | undefined }
+
+/** Starts what a column needs besides the app, with this many servers if it has any. */
+type SetUp = (run: Run, servers: number) => Promise<[AppStore, ...(Child | RedisServer)[]]>
+
+const setUpsOn = (url: string, hasRedis: boolean): Record<string, SetUp | undefined> => {
+  let count = 0
+  const database = () => newDatabase(url, `fleet_${++count}`)
+  const onRedis: SetUp = async (run) => {
+    const redis = await RedisServer.start(run, `redis-${++count}`)
+    return [{ kind: 'redis', port: redis.port }, redis]
+  }
+  return {
+    'connect-pg-simple': async () => [{ kind: 'connect-pg-simple', url: await database() }],
+    'connect-redis': hasRedis ? onRedis : undefined,
+    embedded: async () => [productionOn(await database())],
+    'with servers': async (run, serverCount) => {
+      const store = productionOn(await database(), { runsShards: false })
+      const servers: Child[] = []
+      while (servers.length < serverCount) servers.push(await startOwner(run, store.options))
+      return [store, ...servers]
+    },
+  }
+}
+
+/** Runs a part of the suite, and then stops its processes, which would take CPU from the next part. */
+const alone = async <T>(run: Run, part: (run: Run) => Promise<T>): Promise<T> => {
+  const stops: (() => unknown)[] = []
+  const stopAll = async () => {
+    while (stops.length > 0) await stops.pop()!()
+  }
+  run.defer(stopAll)
+  return part({ ...run, defer: (stop) => void stops.push(stop) }).finally(stopAll)
+}
+
+const msAt = (visits: readonly Visit[], share: number) =>
+  quantile(
+    visits.map(({ ms }) => ms),
+    share,
+  )
+
+const whileBusy = async (fleet: Fleet, sceneMs: number): Promise<Figures> => {
+  await fleet.growTo(6)
+  await fleet.visitDuring(pause(1.5 * sceneMs), WARM_UP)
+  const visits = await fleet.visitDuring(pause(2 * sceneMs), BUSY)
+  const writes = visits.filter(({ isWrite }) => isWrite)
+  return {
+    'six busy instances: median page': msAt(visits, 0.5),
+    'six busy instances: median write': msAt(writes, 0.5),
+    'six busy instances: 99th percentile': msAt(visits, 0.99),
+  }
+}
+
+/** @param noticeMs how long the jobs run before requests count */
+const besideLongJobs = async (fleet: Fleet, sceneMs: number, noticeMs: number): Promise<Figures> => {
+  const worker = fleet.workers.shift()!
+  const runJobs = async (ms: number) => {
+    for (let left = ms; left > 0; left -= JOB_MS) await worker.child.call('block', JOB_MS).then(() => pause(20))
+  }
+  const noticed = runJobs(noticeMs)
+  const jobs = noticed.then(() => runJobs(sceneMs))
+  await fleet.visitDuring(noticed, CALM)
+  const visits = await fleet.visitDuring(jobs, CALM)
+  fleet.workers.unshift(worker)
+  const slow = visits.filter(({ ms }) => ms > SLOW_MS)
+  return { 'beside an instance with long jobs: requests over 250 ms': (100 * slow.length) / visits.length }
+}
+
+const duringDeploy = async (fleet: Fleet, sceneMs: number): Promise<Figures> => {
+  await fleet.growTo(8)
+  await fleet.visitDuring(pause(sceneMs), CALM)
+  // The shards are still being spread after the last old instance has gone.
+  const deploy = fleet.deploy(sceneMs / 2).then(() => pause(sceneMs / 2))
+  return { 'a rolling deploy of eight: slowest request': msAt(await fleet.visitDuring(deploy, CALM), 1) }
+}
+
+const whileIdle = async (fleet: Fleet, sceneMs: number): Promise<Figures> => {
+  await fleet.growTo(24)
+  // Each instance connects to each owner, and then V8 collects the garbage of that.
+  await fleet.visitDuring(pause(1.5 * sceneMs), { perSecond: 120 })
+  await pause(sceneMs)
+  const processes = fleet.workers.map(({ child }) => child)
+  const sends = () => processes.reduce((sum, { process }) => sum + sendCount(process), 0)
+  const before = { cpuMs: await cpuMsOf({ processes }), sends: sends() }
+  await pause(sceneMs)
+  const processMs = processes.length * sceneMs
+  return {
+    'an idle instance among 24: sends': (1_000 * (sends() - before.sends)) / processMs,
+    'an idle instance among 24: share of a core': (100 * ((await cpuMsOf({ processes })) - before.cpuMs)) / processMs,
+  }
+}
+
+const playScenes = async (run: Run, setUp: SetUp, column: string): Promise<Figures> => {
+  run.say(column)
+  const { sceneMs } = run.plan
+  const [store] = await setUp(run, 2)
+  const fleet = new Fleet(run, store)
+  return {
+    ...(await whileBusy(fleet, sceneMs)),
+    ...(await besideLongJobs(fleet, sceneMs, column === 'embedded' ? 2 * sceneMs : 0)),
+    ...(await duringDeploy(fleet, sceneMs)),
+    ...(store.kind === 'production' && (await whileIdle(fleet, sceneMs))),
+  }
+}
+
+export const fleet = async (run: Run): Promise<Table> => {
+  const url = await startPostgres(run, POSTGRES_SETTINGS)
+  if (url === undefined) {
+    run.note('Skipped: PostgreSQL is not installed.')
+    return { columns: COLUMNS, rows: [] }
+  }
+  const setUps = setUpsOn(url, run.hasRedis)
+  const figures = await eachColumn(setUps, (setUp, column) => alone(run, (part) => playScenes(part, setUp, column)))
+  const rows: Row[] = Object.entries(UNITS).map(([name, unit]) => ({
+    name,
+    unit,
+    values: mapColumns(figures, (each) => each[name as keyof Figures]),
+  }))
+  const apps = await eachColumn(setUps, async (setUp) => new App(run, ...(await setUp(run, 1))))
+  const loads = ['a mix', 'reads of 64 users'] as const
+  const rates = await compareApps(run, apps, { title: 'two instances', workers: 2, loads })
+  return { columns: COLUMNS, rows: [...rows, ...rates.map(({ row }) => row)] }
+}
