@@ -1,6 +1,6 @@
 /**
  * Stores a process's *version stamps* in a file beside its socket. A stamp is a number that changes with a session, so
- * other processes on the machine can validate their cached copies with one read of this file (ADR 57).
+ * other processes on the machine can validate their cached copies with one read of this file (ADR 26).
  */
 import { closeSync, constants, fstatSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'

@@ -53,7 +53,9 @@ export const showReports = (
     const more = titles.length > SHOWN_TITLES ? [`and ${titles.length - SHOWN_TITLES} more`] : []
     return titles.length === 0 ? [] : [[path, ...titles.slice(0, SHOWN_TITLES), ...more].join('\n    ')]
   })
-  for (const path of expected) if (!paths.includes(path)) skipped.push(`${path}: the whole file`)
+  // After a failed step, hundreds of files have not run, and their list would bury its error.
+  if (steps.every(([, result]) => result !== 'FAILED'))
+    for (const path of expected) if (!paths.includes(path)) skipped.push(`${path}: the whole file`)
   const [passed, failed, notRun] = countsOf(files)
   return [
     `Skipped:\n  ${skipped.join('\n  ') || 'nothing'}`,
