@@ -55,9 +55,10 @@ export class FormatGate {
 
   /** The protocol versions to offer on a new link. With the newest format, earlier versions are refused. */
   get protocolOffer(): ProtocolOffer {
-    return this.#hasNewestFormat
-      ? { ...protocolOfferOf(LINK_DIALECT), min: MIN_LINK_VERSION }
-      : this.#context.settings.protocolOffer
+    const { protocolOffer } = this.#context.settings
+    if (!this.#hasNewestFormat) return protocolOffer
+    const offer = protocolOffer.max < MIN_LINK_VERSION ? protocolOfferOf(LINK_DIALECT) : protocolOffer
+    return { ...offer, min: MIN_LINK_VERSION }
   }
 
   get status(): NonNullable<ReplicaStatus['format']> {
