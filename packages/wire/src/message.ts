@@ -31,7 +31,7 @@ import {
 /** The versions of the link protocol, and the version that introduced each capability. */
 export const LINK_DIALECT = {
   oldest: 1,
-  newest: 5,
+  newest: 6,
   capabilities: {
     /** Compares checksums with the messages `digest` and `versions`. */
     digest: 2,
@@ -49,6 +49,8 @@ export const LINK_DIALECT = {
     lanes: 4,
     /** Sends and accepts `keys`, `lookup`, `copy` and `complete`. */
     keys: 5,
+    /** Sends and accepts `vouch`. */
+    vouch: 6,
   },
 } as const satisfies Dialect<string>
 export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
@@ -299,6 +301,9 @@ const messages = union({
    * otherwise, and missing while the sender is restored, or is being filled by another peer.
    */
   complete: [32, { at: optional(uint) }],
+
+  /** For a restored receiver: the sender's feed through `at` includes all that `region` had when this link opened. */
+  vouch: [33, { region, at: uint }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -322,6 +327,7 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   lookup: 'keys',
   copy: 'keys',
   complete: 'keys',
+  vouch: 'vouch',
 }
 
 type MessageOfType<T extends Message['type']> = Extract<Message, { type: T }>

@@ -55,7 +55,7 @@ export const describeWait = (peer: string, links: readonly LinkStatus[], phase: 
   const refusal = links.map(refusalOf).find(Boolean)
   if (refusal) return `cannot catch up with ${name}, because ${refusal}`
   if (phase === 'restored' && links.some(({ via }) => via !== undefined))
-    return `restored from a backup, and ${name} cannot report what ended since through a relay. Link the two directly, or start this region empty`
+    return `restored from a backup, and ${name} has not reported what ended since through its relay. If this lasts, check the relay's links and version`
   if (phase === 'restored') return `restored from a backup, and ${name} has not reported what ended since`
   return phase === 'filling' ? `catching up with ${name}, whose link is down` : `no link to ${name} yet`
 }

@@ -42,6 +42,7 @@ import { RecordSupply } from './sending/record-supply.js'
 import { LinkLag } from './standing/link-lag.js'
 import { PeerHead } from './standing/peer-head.js'
 import { AckReporter } from './standing/replication-progress.js'
+import { Vouching } from './standing/vouching.js'
 
 /** The reason for closing the links of a replica that may have lost its shard. */
 export const LEASE_LAPSED = 'the process cannot renew its lease in the database'
@@ -53,6 +54,7 @@ export class Link {
   readonly inbound: Inbound
   readonly peerHead: PeerHead
   readonly heartbeat: LinkHeartbeat
+  readonly vouching: Vouching
   /** The versions and capabilities that the handshake has settled. */
   readonly #agreement: Agreement
   readonly #context: LinkContext
@@ -96,6 +98,7 @@ export class Link {
     this.#agreement = peer.agreement
     const directFeeds = new Set([hello.feed, ...hello.linked])
     this.peer = { region: peer.region, feed: hello.feed, lineage: hello.lineage, directFeeds }
+    this.vouching = new Vouching(context, this)
     this.heartbeat = new LinkHeartbeat(context, peer.region, helloAgeMs)
     this.heartbeat.checkSkew(hello, helloAgeMs)
 

@@ -18,6 +18,7 @@ import type { Lanes } from '../sending/lanes.js'
 import { KEY_WIRE_BYTES, type RecordSupply } from '../sending/record-supply.js'
 import { BacklogKeys, listBacklog } from '../standing/backlog-keys.js'
 import type { PeerHead } from '../standing/peer-head.js'
+import type { Vouching } from '../standing/vouching.js'
 import type { Inbound } from './inbound.js'
 
 /** A list of keys up to this size passes the data of other shards, as a question does. */
@@ -29,6 +30,7 @@ type RecordQuestion = Extract<Message, { type: 'ask' | 'search' | 'lookup' }>
 interface CarryingLink extends PeerLink {
   readonly inbound: Pick<Inbound, 'onRecordsSupplied'>
   readonly peerHead: PeerHead
+  readonly vouching: Vouching
   readonly isLevel: boolean
   readonly isClosed: boolean
   send(message: Message, lane?: Lane): void
@@ -146,6 +148,9 @@ export class SideMessages {
         break
       case 'complete':
         link.peerHead.copyTarget = message.at ?? Number.POSITIVE_INFINITY
+        break
+      case 'vouch':
+        link.vouching.received(message.region, message.at)
         break
       case 'options':
         this.#compareOptions(message.hashes)

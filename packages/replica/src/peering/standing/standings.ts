@@ -288,6 +288,7 @@ export class Standings {
 
   /** Called with each heartbeat of a peer. The first of a link announces the head that we must reach. */
   onHeartbeat(link: Link): void {
+    this.#reviewVouching(link)
     const peer = this.#peers.get(link.peer.region)
     if (peer?.link !== link || peer.standing.name !== 'behind') return
     peer.announcement = link.peerHead
@@ -296,6 +297,15 @@ export class Standings {
     const hasMore = !link.peerHead.hasCompleteCopy && link.peerHead.target! > peer.ownHeadAtFirstLink!
     if (hasMore && !this.#hasBeenFilled) this.#changePhase({ name: 'announced', peer: peer.region })
     this.onProgress()
+  }
+
+  /** Vouches for the other peers on this link, and ends a restore's wait for those that the link's peer has covered. */
+  #reviewVouching(link: Link): void {
+    for (const { region, link: other } of this.#peers.values()) {
+      if (other && other !== link) link.vouching.offer(other)
+      if (this.#phase.name === 'restored' && link.vouching.covers(region))
+        this.#changePhase({ name: 'reached', peer: region })
+    }
   }
 
   /** Called when commits of a peer have arrived, and when they are stored. */

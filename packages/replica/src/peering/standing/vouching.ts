@@ -1,0 +1,56 @@
+/**
+ * Lets a restored region learn that it has the logouts of a peer that it reaches only through a third region (ADR 104).
+ *
+ * Being level with that *relay* is not enough, because the relay may itself be behind the peer, or have a dead link to
+ * it that has not timed out yet. So the relay *vouches* for the peer: it waits until it has all that the peer had after
+ * the restored region linked, and then names the sequence of its own feed that includes it.
+ */
+import type { LinkHeartbeat } from '../connecting/heartbeat.js'
+import type { LinkContext } from '../link-host.js'
+import type { Peer, PeerLink } from '../peer.js'
+import type { PeerHead } from './peer-head.js'
+
+interface TimedLink extends PeerLink {
+  readonly heartbeat: LinkHeartbeat
+  readonly peerHead: PeerHead
+}
+
+/** Both sides of vouching, for one link. */
+export class Vouching {
+  readonly #context: LinkContext
+  readonly #link: TimedLink
+  readonly #openedAt: number
+  /** For each other link, the monotonic time from which its heartbeats are known to be younger than this link. */
+  readonly #freshFrom = new WeakMap<Peer, number>()
+  readonly #vouchedFor = new WeakSet<Peer>()
+  /** For each region, the sequence of the peer's feed that includes that region's commits. */
+  readonly #targets = new Map<string, number>()
+
+  constructor(context: LinkContext, link: TimedLink) {
+    this.#context = context
+    this.#link = link
+    this.#openedAt = context.clock.monotonic()
+  }
+
+  /** Vouches for the peer of another link as soon as we can, if this link's peer has said that it lacks data. */
+  offer({ peer, heartbeat, peerHead }: TimedLink): void {
+    const { clock, store } = this.#context
+    const link = this.#link
+    const isWanted = link.peerHead.copyTarget === Number.POSITIVE_INFINITY && link.can('vouch')
+    if (!isWanted || this.#vouchedFor.has(peer) || !heartbeat.answeredSince(this.#openedAt)) return
+    const freshFrom = this.#freshFrom.get(peer) ?? clock.monotonic()
+    this.#freshFrom.set(peer, freshFrom)
+    if (!peerHead.isCompleteAt(freshFrom)) return
+    this.#vouchedFor.add(peer)
+    link.send({ type: 'vouch', region: peer.region, at: store.committed })
+  }
+
+  received(region: string, at: number): void {
+    if (this.#context.settings.peers.has(region) && !this.#targets.has(region)) this.#targets.set(region, at)
+  }
+
+  /** True if this link has brought all that another region had when the link opened. */
+  covers(region: string): boolean {
+    return this.#context.progress.through(this.#link.peer.feed) >= (this.#targets.get(region) ?? Infinity)
+  }
+}
