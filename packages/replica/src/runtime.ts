@@ -130,6 +130,7 @@ export class Runtime implements ReplicaContext {
       maxLifetimeMs: settings.maxLifetimeMs,
       hasPeers: () => settings.peers.size > 0,
       peerPositions: () => runtime?.backlogs.journalPositions ?? Array.from(settings.peers, () => undefined),
+      peerAcks: () => runtime?.backlogs.acks,
       committed: (commits) => runtime?.onCommitted(commits),
       refused: (keys) => runtime?.events.emit('refused', keys),
       failed: (error) => runtime?.reportFault(error),

@@ -90,7 +90,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
 /** Describes a peer without a link, and the commits that it has not acknowledged. */
 const statusWithoutLink = ({ store, writes, backlogs, links }: Runtime, region: string) => {
   const backlog = backlogs.of(region)
-  const acked = Math.min(store.committed, writes.ackedBy(region))
+  const acked = Math.min(store.committed, writes.ackedBy(region) || (backlogs.ackedBy(region) ?? 0))
   const peerHasThrough = backlogs.heldBy(region)
   const endsHeld = Math.max(acked, backlog.endsStoredThrough)
   const via = links.relayOf(region)

@@ -65,6 +65,8 @@ export interface RecordStoreOptions {
    * so since the store was opened. Default: no peers.
    */
   readonly peerPositions?: () => readonly (number | undefined)[]
+  /** Returns the sequence that each peer has acknowledged, for the next run. Undefined while the replica opens. */
+  readonly peerAcks?: () => ReadonlyMap<string, number> | undefined
   /** Returns how much of the other regions' writes the replica has. The store journals it. */
   readonly vector: () => readonly VectorEntry[]
 }

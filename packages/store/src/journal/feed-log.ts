@@ -30,7 +30,7 @@ export interface BacklogSize {
   readonly since: number
 }
 
-type FeedLogContext = Pick<StoreContext, 'journal' | 'clock' | 'peerPositions'> & {
+type FeedLogContext = Pick<StoreContext, 'journal' | 'clock' | 'peerPositions' | 'peerAcks'> & {
   /** The longest time for which an entry is kept for a peer. */
   readonly maxAgeMs: number
 }
@@ -44,6 +44,8 @@ export class FeedLog {
   #recordBytes: number
   /** The position that is assumed for a peer that has not linked since the store was opened. */
   #startAtOpening = 0
+  /** The sequence that each peer had acknowledged at the previous run's last checkpoint. */
+  acksAtOpening: ReadonlyMap<string, number>
 
   /** @param stored undefined if the journal is not known to have every commit since the last checkpoint */
   constructor(context: FeedLogContext, stored: StoredFeedLog | undefined) {
@@ -51,6 +53,7 @@ export class FeedLog {
     this.#marks = [...(stored?.marks ?? [])]
     this.#end = { entry: 0, sequence: 0, ownBytes: 0, allBytes: 0, time: 0, ...this.#marks.at(-1) }
     this.#recordBytes = stored?.recordBytes ?? 0
+    this.acksAtOpening = new Map(stored?.acks)
   }
 
   /**
@@ -62,6 +65,7 @@ export class FeedLog {
   finishRecovery(head: number, isIntact: boolean): void {
     const isComplete = isIntact && this.#end.sequence === head
     this.#marks = isComplete ? this.#marks.filter(({ sequence }) => sequence < head) : []
+    if (!isComplete) this.acksAtOpening = new Map()
     this.#end.sequence = head
     this.#startAtOpening = this.start
   }
@@ -207,6 +211,7 @@ export class FeedLog {
     const { neededAfter } = this
     const end = { ...this.#end, entry: head, time: this.#context.clock.now() }
     const marks = [...this.#marks.filter(({ entry }) => entry >= neededAfter), end]
-    return { marks, recordBytes: Math.round(this.#recordBytes) }
+    const acks = [...(this.#context.peerAcks?.() ?? this.acksAtOpening)]
+    return { marks, recordBytes: Math.round(this.#recordBytes), acks }
   }
 }

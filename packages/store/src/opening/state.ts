@@ -42,11 +42,15 @@ export interface FeedMark {
   readonly time: number
 }
 
+export type PeerAck = readonly [region: string, through: number]
+
 /** The part of the journal that is kept for peers. The last mark is at the checkpoint. */
 export interface StoredFeedLog {
   readonly marks: readonly FeedMark[]
   /** The average size of a record. */
   readonly recordBytes: number
+  /** The sequence that each peer had acknowledged. It comes last, so that earlier versions ignore it. */
+  readonly acks?: readonly PeerAck[]
 }
 
 /** The state row. A checkpoint writes it once the rows contain everything through a journal entry. */
@@ -100,11 +104,16 @@ export const readProgress = (reader: ByteReader): StoreProgress => ({
   vector: readFeedPositions(reader),
 })
 
-const writeFeedLog = (writer: ByteWriter, { marks, recordBytes }: StoredFeedLog): void => {
+const writeFeedLog = (writer: ByteWriter, { marks, recordBytes, acks = [] }: StoredFeedLog): void => {
   writer.uint(recordBytes).uint(marks.length)
   for (const { entry, sequence, allBytes, ownBytes, time } of marks)
     writer.uint(entry).uint(sequence).uint(allBytes).uint(ownBytes).f64(time)
+  if (acks.length > 0) writer.uint(acks.length)
+  for (const [region, through] of acks) writer.text(region).uint(through)
 }
+
+const readAcks = (reader: ByteReader): PeerAck[] =>
+  Array.from({ length: reader.uint(reader.left) }, () => [reader.text(reader.left), reader.uint()])
 
 const readFeedLog = (reader: ByteReader): StoredFeedLog => ({
   recordBytes: reader.uint(),
@@ -115,6 +124,7 @@ const readFeedLog = (reader: ByteReader): StoredFeedLog => ({
     ownBytes: reader.uint(),
     time: reader.f64(),
   })),
+  ...(reader.left > 0 && { acks: readAcks(reader) }),
 })
 
 export const encodeState = (state: StoreState): Uint8Array => {

@@ -133,10 +133,12 @@ export class Backlogs {
   readonly #byRegion = new Map<string, Backlog>()
   /** The position that is assumed for a peer that has not reported since the start: the journal kept the rest for it. */
   readonly #positionAtStart: number
+  readonly #acksAtStart: Map<string, number>
 
   constructor(context: BacklogContext) {
     this.#context = context
     this.#positionAtStart = context.store.feedLog.start
+    this.#acksAtStart = new Map(context.store.feedLog.acksAtOpening)
     for (const region of context.settings.peers.keys()) this.of(region)
   }
 
@@ -154,9 +156,24 @@ export class Backlogs {
 
   /** Returns the sequence through which a region has our feed, as far as we know. It needs no link. */
   heldBy(region: string): number {
+    return this.ackedBy(region) ?? this.#positionAtStart
+  }
+
+  /** Returns a region's last acknowledgement, which may be from before our start. Undefined if none is known. */
+  ackedBy(region: string): number | undefined {
     const { feed, acked } = this.of(region)
     const relayed = this.#context.progress.ackedByRegion(region)
-    return feed === undefined && relayed === 0 ? this.#positionAtStart : Math.max(acked, relayed)
+    return feed === undefined && relayed === 0 ? this.#acksAtStart.get(region) : Math.max(acked, relayed)
+  }
+
+  /** The known acknowledgements of all peers, which each checkpoint stores. */
+  get acks(): Map<string, number> {
+    const acks = new Map<string, number>()
+    for (const region of this.#context.settings.peers.keys()) {
+      const acked = this.ackedBy(region)
+      if (acked !== undefined) acks.set(region, acked)
+    }
+    return acks
   }
 
   /** Each peer's {@link Backlog.journalPosition}. The store keeps the journal for the slowest peer. */
@@ -172,5 +189,6 @@ export class Backlogs {
 
   forget(region: string): void {
     this.#byRegion.delete(region)
+    this.#acksAtStart.delete(region)
   }
 }
