@@ -44,7 +44,7 @@ it('[PROC-4] a process whose lease has expired reports why it has no links, and 
   await world.after(30_000)
   expect(replicaOf(peer)!.links.eu).toMatchObject({
     state: 'down',
-    lastError: { why: expect.stringContaining('lease') },
+    lastError: { why: expect.stringContaining('"eu" reports: the process cannot renew its lease') },
   })
   setWire('unblock', owner)
   await owner.region.create({}, { timeout: '30s' })

@@ -3,12 +3,21 @@
  * frames to the resulting link.
  */
 import type { Connection, ConnectionFault, ConnectionHandler, ErrorCode, Timer } from '@sojourn/core/internal'
-import { isSojournError, parseError, SojournError } from '@sojourn/core/internal'
+import { isSojournError, messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
 import type { Link } from '../link.js'
 import { type AuthenticatedPeer, Handshake, type HandshakeOptions } from './handshake.js'
 
 /** The memory that a held frame needs in addition to its bytes. */
 const HELD_FRAME_BYTES = 256
+
+/** The messages of these errors speak of "the process" or "the storage", and do not say whose it is. */
+const LOCAL_CODES = new Set<ErrorCode>(['LINK_CLOSED', 'LINK_TIMEOUT', 'LINK_OVERLOADED', 'STORE_FAILED'])
+
+/** Adds the peer's name to its reason for closing, if that would otherwise read as our own fault. */
+const attributed = (why: string, region: string): string => {
+  const error = parseError(why)
+  return error && LOCAL_CODES.has(error.code) ? `${error.code}: ${quoted(region)} reports: ${messageOf(error)}` : why
+}
 
 export interface ConnectionEnd {
   readonly region: string
@@ -147,11 +156,12 @@ export class PendingLink implements ConnectionHandler {
     const ownError = this.#refusal ?? this.#link?.closeError
     const code = ownError?.code ?? transportCode ?? (isReasonTrusted ? parseError(why)?.code : undefined)
     const connectionFault = ownError?.code === 'LINK_UNREACHABLE' ? 'timeout' : fault
+    const region = dialedRegion ?? this.#handshake.peerRegion
     onClosed(this.#link, {
-      region: dialedRegion ?? this.#handshake.peerRegion,
+      region,
       code,
       fault: connectionFault,
-      why: ownError?.message ?? why,
+      why: ownError?.message ?? (isReasonTrusted ? attributed(why, region) : why),
       isStoreRefused: this.#hasHello && !this.#link && (code === 'LINK_REGION_TAKEN' || code === 'LINK_REGION'),
     })
   }
