@@ -4,7 +4,7 @@
  * itself, so it is printed earlier, and once for each cause.
  */
 import { type Clock, quoted, Task } from '@sojourn/core/internal'
-import { isRefusal, isWrongAnswer } from '@sojourn/replica'
+import { isRefusal, isWrongAnswer, type LinkChange } from '@sojourn/replica'
 import { conditionOf, conditionText, isKeepingUp, isLinkOpen, type LinkFailure, type LinkStatus } from '@sojourn/wire'
 
 const NOTICE_AFTER_MS = 60_000
@@ -27,10 +27,18 @@ interface Trouble {
   readonly printed: Set<string>
 }
 
+/** A period in which a second store keeps claiming a peer's name. Its times are monotonic. */
+interface RefusedClaims {
+  readonly since: number
+  lastAt: number
+  isJudged: boolean
+}
+
 export class LinkNotices {
   readonly #options: LinkNoticeOptions
   readonly #task: Task
   readonly #troubles = new Map<string, Trouble>()
+  readonly #claims = new Map<string, RefusedClaims>()
 
   constructor(options: LinkNoticeOptions) {
     this.#options = options
@@ -38,8 +46,23 @@ export class LinkNotices {
   }
 
   /** Call it when a link or a shard has changed. The links are then checked until all are live. */
-  readonly watch = (): void => {
+  readonly watch = (change?: LinkChange): void => {
+    if (change?.state === 'refused' && change.code === 'LINK_REGION_TAKEN') this.#noteClaim(change.region)
     if (this.#task.timer === undefined) this.#task.after(CHECK_INTERVAL_MS, () => this.#check())
+  }
+
+  /** Prints a notice if we keep refusing a copy of a peer. The real peer's link stays live, so no check would see it. */
+  #noteClaim(peer: string): void {
+    const { clock, links, print } = this.#options
+    const now = clock.monotonic()
+    for (const [name, { lastAt }] of this.#claims) if (now - lastAt > NOTICE_AFTER_MS) this.#claims.delete(name)
+    const claims = this.#claims.get(peer) ?? { since: now, lastAt: now, isJudged: false }
+    claims.lastAt = now
+    this.#claims.set(peer, claims)
+    if (claims.isJudged || now - claims.since < REFUSAL_AFTER_MS) return
+    claims.isJudged = true
+    const areWeRefused = links()[peer]?.lastError?.code === 'LINK_REGION_TAKEN'
+    if (!areWeRefused) print(describeCopy(peer))
   }
 
   #check(): void {
@@ -72,7 +95,10 @@ export class LinkNotices {
     }
     if (refusal && lastedMs >= REFUSAL_AFTER_MS) printOnce(refusal.reason, describeRefusal(refusal, link))
     if (!isKeepingUp(link) && lastedMs >= NOTICE_AFTER_MS)
-      printOnce('delay', `has been down or behind for ${lasted}. ${describe(link)}`)
+      printOnce(
+        'delay',
+        `has been down or behind for ${lasted}. ${describe(refusal && isLinkOpen(link) ? { ...link, state: 'down' } : link)}`,
+      )
   }
 
   /** Returns the failure of a link whose peer answers, but does not link. */
@@ -90,6 +116,9 @@ export class LinkNotices {
     void this.#task.close()
   }
 }
+
+const describeCopy = (peer: string): string =>
+  `a second deployment claims to be ${quoted(peer)}, and is refused. It has this region's secret. If it is a copy, such as staging, give it its own \`secret\` and \`peers\``
 
 /** Names the cause of a refusal, and its consequence. */
 const describeRefusal = (failure: LinkFailure, { via }: LinkStatus): string => {
