@@ -129,7 +129,10 @@ describe('[CLI-1] the command line', () => {
     await servers.stop('us')
     const both = ['--admin', gone, '--admin', eu.url('admin')]
     const status = await run(undefined, ['status', ...both])
-    expect(status).toMatchObject({ code: 5, stderr: expect.stringMatching(/^sojourn: not asked: ap, us\. .*\n$/) })
+    expect(status).toMatchObject({
+      code: 5,
+      stderr: expect.stringMatching(/^sojourn: not asked: at least 1 of ap, us\. .*\n$/),
+    })
     expect(status.stdout).toMatch(/^eu +ready /m)
     const row = (name: string) =>
       status.stdout

@@ -11,6 +11,8 @@ export interface RegionReport {
   readonly status: AdminStatus | undefined
   /** The reason for a missing status. */
   readonly why: string | undefined
+  /** True for a given address that did not answer, and may be that of any region without a client. */
+  readonly isUnidentified?: boolean
 }
 
 const errorText = (error: unknown): string => (error instanceof Error ? error.message : String(error))
@@ -48,7 +50,9 @@ export const fetchRegionReports = async (clients: readonly AdminClient[]): Promi
   // An unreachable address gets its own row, unless it has turned out to belong to a member.
   const isMember = (report: RegionReport) =>
     memberReports.some(({ client }) => client?.url.href === report.client?.url.href)
-  const unidentified = unreachable.filter((report) => !isMember(report))
+  const unidentified = unreachable
+    .filter((report) => !isMember(report))
+    .map((report) => ({ ...report, isUnidentified: true }))
   return [...answered.values(), ...memberReports, ...unidentified].sort((a, b) => (a.region < b.region ? -1 : 1))
 }
 
@@ -57,9 +61,11 @@ export const isLocationClient = ({ url }: AdminClient): boolean => url.protocol 
 
 /** Explains why a member was not queried. Its address is unknown, so it may be one of the unreachable addresses. */
 const explainNotQueried = (client: AdminClient, unreachable: readonly RegionReport[]): string => {
+  if (isLocationClient(client))
+    return `its --location ${unreachable.length > 0 ? 'did not answer, or ' : ''}was not given`
   const addresses = unreachable.map(({ region }) => region).join(', ')
   const caveat = unreachable.length > 0 ? `, unless it has the address ${addresses}, which did not answer` : ''
-  return `${isLocationClient(client) ? 'its --location was not given' : 'its admin address is not known here (--admin, admin.peers)'}${caveat}`
+  return `its admin address is not known here (--admin, admin.peers)${caveat}`
 }
 
 const noAnswerError = (unreachable: readonly RegionReport[]): SojournError =>

@@ -152,7 +152,10 @@ export const warnOfSkippedRegions = (reports: readonly RegionReport[], out: Pick
   const remedy = reports.some(({ client }) => client && isLocationClient(client))
     ? 'To include a region, repeat --location with its directory or database'
     : 'Set admin.peers of the server, or give --admin for each region'
-  if (names.length > 0) out.notice(`sojourn: not asked: ${names.join(', ')}. ${remedy}`)
+  // Each address that did not answer may be that of one of these regions.
+  const skippedCount = names.length - reports.filter(({ isUnidentified }) => isUnidentified).length
+  const share = skippedCount < names.length ? `at least ${skippedCount} of ` : ''
+  if (skippedCount > 0) out.notice(`sojourn: not asked: ${share}${names.join(', ')}. ${remedy}`)
 }
 
 export interface PollingOptions {

@@ -13,16 +13,19 @@ const statusOf = (members: readonly string[], losses?: readonly string[]) => ({
   replica: { sessions: 0, tombstones: 0, head: 0, links: {}, losses },
 })
 
-const show = async (status: object, { isCheck = false, code = 0 } = {}) => {
+const show = async (
+  status: object,
+  { isCheck = false, code = 0, url = 'http://eu:7402', others = [] as AdminClient[] } = {},
+) => {
   const written = { text: [] as string[], aside: [] as string[] }
   const out = {
     text: (text: string) => void written.text.push(text),
     notice: (text: string) => void written.aside.push(text),
     paint: (_: string, text: string) => text,
   } as unknown as Output
-  const client = { url: new URL('http://eu:7402'), ask: async () => status } as unknown as AdminClient
+  const client = { url: new URL(url), ask: async () => status } as unknown as AdminClient
   const options = { intervalMs: 1, times: 1, isCheck }
-  expect(await showStatus([client], options, out)).toBe(code)
+  expect(await showStatus([client, ...others], options, out)).toBe(code)
   return { text: written.text.join('\n'), aside: written.aside.join('\n') }
 }
 
@@ -46,6 +49,16 @@ it('[FORMAT-1] `sojourn status` says why a region has not upgraded its storage f
 it('[CLI-3] `sojourn status` names the regions that it could not query', async () => {
   const { aside } = await show(statusOf(['eu', 'us', 'ap']))
   expect(aside).toMatch(/^sojourn: not asked: ap, us\. Set admin\.peers/)
+})
+
+it('[CLI-3] a region whose location may have failed is not reported as left out', async () => {
+  const silent = { name: 'the database', url: new URL('file:///us'), ask: () => Promise.reject(new Error('timeout')) }
+  const options = { code: 5, url: 'file:///eu', others: [silent as unknown as AdminClient] }
+  expect(await show(statusOf(['eu', 'us']), options)).toEqual({
+    text: expect.stringMatching(/^us +its --location did not answer, or was not given$/m),
+    aside: '',
+  })
+  expect((await show(statusOf(['eu', 'us', 'ap']), options)).aside).toContain('not asked: at least 1 of ap, us.')
 })
 
 it('[CLI-1] `sojourn top` sums the processes of a region, and shows no rates across the restart of one', async () => {
