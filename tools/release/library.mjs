@@ -6,6 +6,7 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isStaleOutput } from './stale-output.mjs'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const inRoot = (...path) => join(ROOT, ...path)
@@ -38,7 +39,7 @@ if (existsSync(TSC)) {
       if (['bin', 'dist', 'package.json'].includes(part))
         cpSync(inRoot('packages', name, part), join(place, part), {
           recursive: true,
-          filter: (path) => !/\.(map|tsbuildinfo)$/.test(path),
+          filter: (path) => !/\.(map|tsbuildinfo)$/.test(path) && !isStaleOutput(inRoot('packages', name), path),
         })
   }
 }

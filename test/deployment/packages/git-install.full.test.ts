@@ -62,7 +62,8 @@ describe('[PACK-6] the package at the top of the repository', () => {
 
   it('packing a clone fails without `npm ci`, because the package would be empty', async () => {
     const clone = await mkdtemp(join(tmpdir(), 'sojourn-bare-'))
-    for (const path of ['package.json', 'tools/release/library.mjs']) await cp(join(ROOT, path), join(clone, path))
+    for (const path of ['package.json', 'tools/release'])
+      await cp(join(ROOT, path), join(clone, path), { recursive: true })
     await expect(output('npm', ['pack', '--offline'], { cwd: clone })).rejects.toThrow(/Run `npm ci` first/)
     await rm(clone, { recursive: true })
   })

@@ -1,0 +1,1 @@
+export const isStaleOutput: (folder: string, file: string) => boolean
