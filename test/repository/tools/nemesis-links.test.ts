@@ -51,6 +51,13 @@ describe('[NEM-2] the outcome of a bad link', () => {
       false,
     ]))
 
+  it('the row compares a catch-up with its time on the spare bandwidth, and counts slow trips separately', () => {
+    const catchUp = { ms: 12_000, backlogBytes: 2e6, writtenBytes: 6e5, wireBytes: 2.88e6 }
+    const row = rowOf({ ...outcome, catchUp, tripsMs: [90, 400] })
+    expect(row).toContain('(linked for 12.0 s, 1.20× the ideal; 50 kB/s written, 240 kB/s sent)')
+    expect(row).toContain('| 7, and 1 of 2 trips |')
+  })
+
   it('the row of a situation shows its figures, and the limit of a wait that was given up', () => {
     expect(rowOf(outcome)).toBe(
       '| cut | 2 | 2 | 4.2 s | 3.0 MB / 0.60 MB (5.0×) | 0.2 s / 0.3 s | 3 of 5,000 | 7 | 0 |',
@@ -89,6 +96,26 @@ describe('[NEM-2] the audit after a bad link', () => {
     await users.audit(['eu', 'us'], 'all')
     return users.tally.wrong
   }
+
+  it.each([true, false])(
+    "a traveller's page is wrong unless it has the last write (shared store: %s)",
+    async (isShared) => {
+      const stores: { eu: Store; us: Store } = { eu: new Map(), us: new Map() }
+      const over = new AbortController()
+      const pick = (region: string) => ({
+        async send(request: Request) {
+          if (request.path.endsWith('?follow')) over.abort()
+          return answer(stores[region as 'eu'], { ...request, path: request.path.replace('?follow', '') })
+        },
+      })
+      const users = new Users(pick, randomFrom(1), () => {})
+      await users.logIn('eu', 1)
+      stores.us = isShared ? stores.eu : structuredClone(stores.eu)
+      await users.edit('eu', 1)
+      expect(await users.alternate(1, Promise.resolve(), over.signal)).toHaveLength(1)
+      expect(users.tally.wrong).toBe(isShared ? 0 : 1)
+    },
+  )
 
   it('the audit accepts regions that equal the ledger', async () => expect(await audit(() => {})).toBe(0))
 

@@ -1,6 +1,7 @@
 /** The judge of `npm run nemesis:links`: decides when links are level, and turns a situation's outcome into a row. */
 import type { ShardLinks } from '../soak/probe.js'
 import { percentile } from '../soak/trends.js'
+import { bytesPerMsOf } from '../wan.js'
 
 /** The shards that each region runs at one moment. */
 export type Survey = { readonly [region: string]: readonly ShardLinks[] }
@@ -51,6 +52,15 @@ export const whyNotLevel = (survey: Survey, shardCount: number, slack: number): 
 
 export const SLOW_MS = 300
 
+/** The time from the return of a link until it is level. Bytes are those of one direction. */
+export interface CatchUpFigures {
+  readonly ms: number
+  /** The changes before the link returned, and since. */
+  readonly backlogBytes: number
+  readonly writtenBytes: number
+  readonly wireBytes: number
+}
+
 export interface Outcome {
   readonly name: string
   readonly regions: number
@@ -68,6 +78,9 @@ export interface Outcome {
   readonly failed: number
   /** The requests that took more than {@link SLOW_MS}. Undefined if they were not timed. */
   readonly slow?: number
+  readonly catchUp?: CatchUpFigures | undefined
+  /** The durations of the requests of users who alternate between regions. */
+  readonly tripsMs?: readonly number[]
   /** Answers that broke a promise, and sessions in which a region differed from the ledger afterwards. */
   readonly wrong: number
 }
@@ -93,18 +106,37 @@ const COLUMNS = [
 
 export const HEADER = `${line(COLUMNS)}\n|${'---|'.repeat(COLUMNS.length)}`
 
+/** Compares a catch-up with the time of its backlog on the spare bandwidth. */
+const describeCatchUp = ({ ms, backlogBytes, writtenBytes, wireBytes }: CatchUpFigures, mbit: number): string => {
+  const idealMs = backlogBytes / (bytesPerMsOf(mbit) - writtenBytes / ms)
+  const rate = (bytes: number) => `${Math.round(bytes / ms)} kB/s`
+  return `linked for ${seconds(ms)}, ${(ms / idealMs).toFixed(2)}× the ideal; ${rate(writtenBytes)} written, ${rate(wireBytes)} sent`
+}
+
 export const rowOf = (outcome: Outcome): string => {
-  const { name, regions, mbit, patienceMs, levelMs, wireBytes, changedBytes, logoutsMs } = outcome
+  const {
+    name,
+    regions,
+    mbit,
+    patienceMs,
+    levelMs,
+    wireBytes,
+    changedBytes,
+    logoutsMs,
+    catchUp,
+    tripsMs = [],
+  } = outcome
+  const slowTrips = `, and ${tripsMs.filter((ms) => ms > SLOW_MS).length} of ${tripsMs.length} trips`
   const wait = (ms: number) => (Number.isFinite(ms) ? seconds(ms) : `> ${Math.round(patienceMs / 1_000)} s`)
   return line([
     name,
     regions,
     mbit,
-    wait(levelMs ?? Number.POSITIVE_INFINITY),
+    `${wait(levelMs ?? Number.POSITIVE_INFINITY)}${catchUp ? ` (${describeCatchUp(catchUp, mbit)})` : ''}`,
     `${megabytes(wireBytes)} / ${megabytes(changedBytes)} (${(wireBytes / changedBytes).toFixed(1)}×)`,
     logoutsMs.length > 0 ? [0.5, 1].map((share) => wait(percentile(logoutsMs, share))).join(' / ') : '–',
     `${outcome.failed} of ${outcome.requests.toLocaleString('en-US')}`,
-    outcome.slow ?? '–',
+    `${outcome.slow ?? '–'}${tripsMs.length > 0 ? slowTrips : ''}`,
     outcome.wrong,
   ])
 }

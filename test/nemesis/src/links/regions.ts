@@ -1,5 +1,6 @@
 /** Two or three regions of the production app, and the network between them. */
 import { randomBytes } from 'node:crypto'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { holdsWithin } from '../pause.js'
 import type { RegionName } from '../schedule.js'
@@ -10,6 +11,17 @@ import type { Survey } from './judge.js'
 /** No session expires during a run, and no read writes a renewal, so that the users' changes are the only ones. */
 const SESSION = { idleTimeout: '7d', touchGranularity: '1d' }
 const MAX_START_MS = 90_000
+
+const MIDDLEWARE_LINE = /^app\.use\(express\.json\(\), session\((.*)\)\)$/m
+const BOTH_MIDDLEWARES = `const [plain, following] = [false, true].map((follow) => session({ ...$1, follow }))
+app.use(express.json(), (req, res, next) => (req.url.endsWith('?follow') ? following : plain)(req, res, next))`
+
+/** Gives the requests with `?follow` the option of that name, so that travellers and other users share an app. */
+const addFollow = (file: string): void => {
+  const code = readFileSync(file, 'utf8')
+  if (!MIDDLEWARE_LINE.test(code)) throw new Error(`examples/production/app.js has no line ${MIDDLEWARE_LINE}`)
+  writeFileSync(file, code.replace(MIDDLEWARE_LINE, BOTH_MIDDLEWARES))
+}
 
 export interface RegionsOptions {
   /** An empty directory, for the app and the stores. */
@@ -43,6 +55,7 @@ export class Regions {
   constructor(options: RegionsOptions) {
     this.#options = options
     this.#app = installApp(options.directory, true)
+    addFollow(this.#app)
   }
 
   get names(): RegionName[] {

@@ -2,7 +2,7 @@
 import { holdsWithin, newSignal, pause } from '../pause.js'
 import { randomFrom } from '../processes/random.js'
 import { UNLIMITED } from '../wan.js'
-import { type Outcome, whyNotLevel, whyNotLinked } from './judge.js'
+import { type CatchUpFigures, type Outcome, whyNotLevel, whyNotLinked } from './judge.js'
 import type { Regions } from './regions.js'
 import type { Situation, Stage } from './situations.js'
 import { SESSION_BYTES, Users } from './users.js'
@@ -108,6 +108,19 @@ export class LinksRun {
     await holdsWithin(MAX_REDIAL_MS, isLinked, 50)
   }
 
+  /** Begins to measure a catch-up of two regions. The result returns the figures so far. */
+  #measureCatchUp(): () => CatchUpFigures {
+    const changed = () => this.#users.tally.changedBytes / 2
+    const sent = () => this.#regions.wan.bytes() / 2
+    const start = { at: performance.now(), changed: changed(), sent: sent() }
+    return () => ({
+      ms: performance.now() - start.at,
+      backlogBytes: start.changed,
+      writtenBytes: changed() - start.changed,
+      wireBytes: sent() - start.sent,
+    })
+  }
+
   async play(name: string, situation: Situation): Promise<Outcome> {
     const { sessions, faultMs, patienceMs } = this.#settings
     const rate = this.#settings.rate * (situation.traffic ?? 1)
@@ -127,15 +140,18 @@ export class LinksRun {
     const fault = situation.play(stage)
     const linked = situation.isCut ? fault.then(() => this.#awaitLinks()).catch(() => {}) : Promise.resolve()
     const logouts = this.#timeLogouts(situation, linked, over.signal)
+    const trips = users.alternate(situation.travellers ?? 0, linked, over.signal)
+    const measuring = linked.then(() => this.#measureCatchUp())
     await fault
     const healedAt = performance.now()
     const backlog = await this.#awaitLevel(rate, patienceMs)
     const levelMs = backlog ? undefined : performance.now() - healedAt
     if (backlog) this.#note(`NOT LEVEL: ${backlog}`)
+    const catchUp = situation.isSteady && !backlog ? (await measuring)() : undefined
     const wireBytes = regions.wan.bytes() - bytesBefore
     const { changedBytes } = users.tally
     over.abort()
-    const [logoutsMs] = await Promise.all([logouts, shopping])
+    const [logoutsMs, tripsMs] = await Promise.all([logouts, trips, shopping])
     const { requests, failed, slow, wrong } = users.takeTally()
 
     await this.#drain()
@@ -148,7 +164,9 @@ export class LinksRun {
       levelMs,
       wireBytes,
       changedBytes: changedBytes * (length - 1) + sessions * SESSION_BYTES * (length - regionsBefore),
+      catchUp,
       logoutsMs,
+      tripsMs,
       requests,
       failed,
       slow,

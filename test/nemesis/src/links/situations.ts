@@ -29,6 +29,10 @@ export interface Situation {
   readonly way?: readonly [from: RegionName, to: RegionName]
   /** True if no logout can arrive before the fault is over. */
   readonly isCut?: boolean
+  /** True if two regions write at the same steady rate throughout, so that the catch-up has an ideal time. */
+  readonly isSteady?: boolean
+  /** The number of users who alternate between `eu` and `us` while these are linked. */
+  readonly travellers?: number
   /** Runs before traffic and bytes count. */
   readonly prepare?: (stage: Stage) => Promise<unknown>
   readonly play: (stage: Stage) => Promise<unknown>
@@ -76,6 +80,18 @@ const keepLoggingIn = async ({ users, signal }: Stage): Promise<void> => {
   while (!signal.aborted) await Promise.all([users.logIn('eu', 1), users.logIn('us', 1), pause(LOGIN_EVERY_MS, signal)])
 }
 
+const BUSY: Situation = {
+  what: 'A cut on half the bandwidth, while each region has 60 requests a second, and writes 52 kB/s with its logins',
+  bandwidth: 0.5,
+  traffic: 2,
+  isCut: true,
+  isSteady: true,
+  play(stage) {
+    void keepLoggingIn(stage)
+    return pause(stage.faultMs).finally(stage.regions.wan.wires.cut(EU_US))
+  },
+}
+
 export const SITUATIONS: { readonly [name: string]: Situation } = {
   thin: {
     what: 'Steady traffic, and then a burst of edits, on half the bandwidth',
@@ -86,15 +102,11 @@ export const SITUATIONS: { readonly [name: string]: Situation } = {
     },
   },
   cut: { what: 'The link is cut, misses a burst of edits, and heals', isCut: true, play: cutting(EU_US) },
-  busy: {
-    what: 'A cut on half the bandwidth, while each region has 60 requests a second, and writes 52 kB/s with its logins',
-    bandwidth: 0.5,
-    traffic: 2,
-    isCut: true,
-    play(stage) {
-      void keepLoggingIn(stage)
-      return pause(stage.faultMs).finally(stage.regions.wan.wires.cut(EU_US))
-    },
+  busy: BUSY,
+  alternate: {
+    ...BUSY,
+    what: 'Like busy, and 20 users with `follow` then change their region with each request',
+    travellers: 20,
   },
   reset: {
     what: 'The connections are reset every 30 s (--seconds), twice just after a wave of logins',

@@ -19,18 +19,22 @@ const MAX_OPEN = 400
 /** Steady traffic makes one read for this many writes. */
 const WRITES_PER_READ = 2
 const MIN_POLL_MS = 50
+/** The time between two requests of a user who alternates between regions. */
+const TRIP_EVERY_MS = 3_000
 /** Further failed or wrong answers of a tally are only counted. */
 const MAX_NOTES = 5
 
 interface User {
   readonly name: string
-  readonly cookie: string
+  cookie: string
   readonly ledger: Ledger
   /** The region that gets the user's requests. */
   home: RegionName
   /** True if the user logged in before the links were last drained, so that every region has the session. */
   isSpread: boolean
   isBusy: boolean
+  /** True while the user alternates between regions, with the option `follow`. */
+  follows?: boolean
   /** `unknown` after a logout without an answer. */
   login: 'live' | 'ended' | 'unknown'
 }
@@ -123,10 +127,15 @@ export class Users {
     const item = edit.add ?? edit.remove
     const method = edit.add ? 'POST' : edit.remove ? 'DELETE' : 'GET'
     const judge = user.ledger.begin(region, Date.now(), edit)
-    const shown = await this.#send(region, { method, path: item ? `/cart/${item}` : '/', cookie: user.cookie })
+    const path = `${item ? `/cart/${item}` : '/'}${user.follows ? '?follow' : ''}`
+    const shown = await this.#send(region, { method, path, cookie: user.cookie })
     if (shown === undefined) return undefined
     if (item) this.#tally.changedBytes += EDIT_BYTES
     const broken = judge(shown, Date.now())
+    if (user.follows) {
+      user.cookie = shown.cookie ?? user.cookie
+      if (!user.ledger.isCurrentIn(region)) broken.push('the page lacks a write from the other region')
+    }
     if (broken.length > 0) this.#wrong(`${broken.join('; ')} in ${region}, for ${user.name}`)
     return shown
   }
@@ -156,11 +165,48 @@ export class Users {
     return undefined
   }
 
+  #nextEdit({ ledger, home }: User): Edit {
+    const cart = ledger.cartIn(home)
+    return cart.length < MAX_CART ? { add: `item-${++this.#names}` } : { remove: oneOf(cart, this.#random) }
+  }
+
+  /**
+   * Some users edit their carts with `follow` until the signal: at home, and from `linked` on in `eu` and `us` by turns.
+   * Call it when every region has all writes.
+   * @returns the duration of each request that changed the region
+   */
+  async alternate(count: number, linked: Promise<void>, signal: AbortSignal): Promise<number[]> {
+    const tripsMs: number[] = []
+    let isLinked = false
+    void linked.then(() => {
+      isLinked = true
+    })
+    const travel = async (user: User, index: number) => {
+      user.isBusy = user.follows = true
+      await pause((index / count) * TRIP_EVERY_MS, signal)
+      while (!signal.aborted) {
+        const away = user.home === 'eu' ? 'us' : 'eu'
+        const region = isLinked ? away : user.home
+        const startedAt = performance.now()
+        if (await this.#request(user, region, this.#nextEdit(user))) user.home = region
+        if (region === away) tripsMs.push(performance.now() - startedAt)
+        await pause(TRIP_EVERY_MS, signal)
+      }
+      user.isBusy = user.follows = false
+    }
+    await Promise.all(
+      this.#live
+        .filter(({ isBusy }) => !isBusy)
+        .slice(0, count)
+        .map(travel),
+    )
+    return tripsMs
+  }
+
   /** Makes one request in the user's own region. */
   async #visit(user: User | undefined, kind: 'read' | 'edit'): Promise<void> {
     if (user === undefined) return
-    const cart = user.ledger.cartIn(user.home)
-    const edit = cart.length < MAX_CART ? { add: `item-${++this.#names}` } : { remove: oneOf(cart, this.#random) }
+    const edit = this.#nextEdit(user)
     user.isBusy = true
     const startedAt = performance.now()
     await this.#request(user, user.home, kind === 'edit' ? edit : {})
