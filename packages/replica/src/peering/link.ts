@@ -336,6 +336,7 @@ export class Link {
         break
       case 'backlog':
         this.peerHead.report = message
+        this.#lag.reviewSpacing()
         this.#lag.reportState()
         break
       default:
@@ -421,7 +422,7 @@ export class Link {
       this.close(new SojournError('LINK_TIMEOUT', `the peer was silent for ${linkTimeoutMs} ms`))
     else if (!isOwner()) this.close(new SojournError('LINK_CLOSED', LEASE_LAPSED))
     else {
-      this.#lanes.tick()
+      this.#lanes.tick(this.heartbeat.rttMs)
       this.sendHeartbeat()
       this.#lag.reportState()
       this.#heartbeatTimer = this.#context.clock.after(heartbeatMs, () => this.#heartbeatTick())

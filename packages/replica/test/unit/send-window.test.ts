@@ -2,7 +2,7 @@
  * Runs the windows of one or more processes over a modelled network in virtual time. Each direction of the network is
  * one queue with a bandwidth, and the answer to a mark waits in the queue of the other direction.
  */
-import { DEFAULT_LIMITS } from '@sojourn/core/internal'
+import { DEFAULT_LIMITS, type Timer } from '@sojourn/core/internal'
 import type { Lane } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import { WorldTime } from '../../../sim/src/machine/time.js'
@@ -43,8 +43,9 @@ const networkOf = (mbit: number, roundTripMs: number) => {
   const time = new WorldTime()
   const out = new Way(time, mbit, roundTripMs)
   const back = new Way(time, mbit, roundTripMs)
+  const after = (ms: number, run: () => void) => time.schedule(ms, run) as Timer
   const newWindow = (skewMs = 0) =>
-    new SendWindow({ now: () => time.wall + skewMs, monotonic: () => time.now }, DEFAULT_LIMITS)
+    new SendWindow({ now: () => time.wall + skewMs, monotonic: () => time.now, after }, DEFAULT_LIMITS)
   /** Starts a link that always has more to send in a lane. A link that hangs gets no answers. */
   const flood = (window: SendWindow, { way = out, lane = 'bulk' as Lane, hangs = false } = {}) => {
     const link: WindowUser & { sentBytes: number } = {
@@ -109,6 +110,21 @@ describe('[CATCH-6] the window of a link', () => {
     },
   )
 
+  it.each([1, 2, 10])(
+    'spacing and a known round trip let two backlogs fill both directions of %d Mbit/s',
+    async (mbit) => {
+      const { out, back, newWindow, flood, measure } = networkOf(mbit, 80)
+      for (const way of [out, back]) {
+        const window = newWindow()
+        window.noteRoundTrip(80)
+        window.spacing.keepFor(MINUTE_MS)
+        flood(window, { way })
+        await measure(300)
+      }
+      for (const way of [out, back]) expect((await measure(12_000, way)).use).toBeGreaterThan(mbit < 10 ? 0.8 : 0.7)
+    },
+  )
+
   it('the queues stay bounded if the clocks of the regions are too far apart for a common pause', async () => {
     const { out, back, newWindow, flood, measure } = networkOf(10, 80)
     flood(newWindow(), { way: out })
@@ -136,7 +152,10 @@ describe('[CATCH-6] the window of a link', () => {
 
   it('confirmations that were held up and arrive together do not widen the window', () => {
     let now = 0
-    const window = new SendWindow({ now: () => now, monotonic: () => now }, DEFAULT_LIMITS)
+    const window = new SendWindow(
+      { now: () => now, monotonic: () => now, after: () => expect.unreachable() },
+      DEFAULT_LIMITS,
+    )
     const slow = window.depart(RECORD_BYTES)
     now += 800
     window.arrive(slow)

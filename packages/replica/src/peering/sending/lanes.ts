@@ -143,7 +143,8 @@ export class Lanes implements WindowUser {
   }
 
   /** Called with each heartbeat. Repeats the last mark if it is overdue, in case a transport has lost it. */
-  tick(): void {
+  tick(rttMs?: number): void {
+    if (rttMs !== undefined) this.#options.window?.noteRoundTrip(rttMs)
     this.resume()
     if (this.#isBlocked && !this.#isSocketFull)
       this.#options.connection.send(encodeMessage({ type: 'mark', number: this.#lastMark }))

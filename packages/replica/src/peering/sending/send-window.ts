@@ -6,8 +6,9 @@
  * The links of all shards share one window, because they share the network. Whenever there is room, the *lane* (the
  * kind of data) that has sent the least goes next, and within a lane the links take turns.
  */
-import type { Clock, Limits } from '@sojourn/core/internal'
+import type { Clock, Limits, Timer } from '@sojourn/core/internal'
 import { LANES, type Lane } from '@sojourn/wire'
+import { Spacing } from './spacing.js'
 import { type WindowFlight, WindowSize } from './window-size.js'
 
 /** The number of frames that fill the window. Small frames free room often, so an urgent one never waits long. */
@@ -35,7 +36,7 @@ interface LaneQueue {
   sentBytes: number
 }
 
-type WindowClock = Pick<Clock, 'now' | 'monotonic'>
+type WindowClock = Pick<Clock, 'now' | 'monotonic' | 'after'>
 type WindowLimits = Pick<Limits, 'maxUnackedBytes' | 'targetFrameBytes'>
 
 export class SendWindow {
@@ -49,11 +50,14 @@ export class SendWindow {
   readonly #flights = new Set<WindowFlight>()
   #flyingBytes = 0
   readonly #size: WindowSize
+  readonly spacing: Spacing
+  #spacingTimer: Timer | undefined
 
   constructor(clock: WindowClock, limits: WindowLimits) {
     this.#clock = clock
     this.#limits = limits
     this.#size = new WindowSize(clock, limits.maxUnackedBytes)
+    this.spacing = new Spacing(clock, this.#size)
   }
 
   /** The size at which a sender should begin the next frame. */
@@ -67,7 +71,7 @@ export class SendWindow {
   }
 
   get #hasRoom(): boolean {
-    return this.#size.hasRoom(this.#flyingBytes)
+    return this.#size.hasRoom(this.#flyingBytes) && this.spacing.waitMs === 0
   }
 
   /** Lets a link send the next frame of a lane when its turn has come, which may be at once. */
@@ -94,6 +98,14 @@ export class SendWindow {
     } finally {
       this.#isGranting = false
     }
+    if (this.#nextQueue && this.#size.hasRoom(this.#flyingBytes)) this.#grantAfterSpacing()
+  }
+
+  #grantAfterSpacing(): void {
+    this.#spacingTimer ??= this.#clock.after(this.spacing.waitMs, () => {
+      this.#spacingTimer = undefined
+      this.grant()
+    })
   }
 
   /** The waiting lane that has sent the least. */
@@ -107,6 +119,7 @@ export class SendWindow {
   /** Counts bytes that were just sent as a flight. Pass the result to {@link arrive} when the peer has confirmed it. */
   depart(bytes: number): WindowFlight {
     this.#flyingBytes += bytes
+    this.spacing.depart(bytes)
     const sentAt = this.#clock.monotonic()
     const flight = { bytes, sentAt, flyingBytes: this.#flyingBytes, earlierTripMs: this.#size.latestMs }
     this.#flights.add(flight)
@@ -117,6 +130,15 @@ export class SendWindow {
   arrive(flight: WindowFlight): void {
     this.#release(flight)
     this.#size.measure(flight)
+    this.spacing.arrive(flight.bytes)
+  }
+
+  /**
+   * Notes the round trip of a heartbeat. Without it, a side that has sent no data yet would take the peer's queue for
+   * distance. Its larger window would then hold up the peer's confirmations, and leave the other direction half idle.
+   */
+  noteRoundTrip(ms: number): void {
+    this.#size.noteRoundTrip(ms)
   }
 
   /** True if a flight has taken so long that the window has given its room to others. Its own link must still wait. */

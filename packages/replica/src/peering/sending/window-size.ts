@@ -73,7 +73,7 @@ export class WindowSize {
   }
 
   /** The round trip of the empty network. 0 until it is known. */
-  get #roundTripMs(): number {
+  get roundTripMs(): number {
     const { currentMs, previousMs, everMs } = this.#shortest
     return everMs === Infinity ? 0 : Math.min(currentMs, previousMs, everMs + MAX_DETOUR_MS)
   }
@@ -88,7 +88,7 @@ export class WindowSize {
     const now = this.#clock.now()
     const periodStart = now - (now % PAUSE_PERIOD_MS)
     if (periodStart !== this.#pause.from) {
-      const hasQueue = this.latestMs > this.#roundTripMs + QUEUE_MS / 2
+      const hasQueue = this.latestMs > this.roundTripMs + QUEUE_MS / 2
       const ms = hasQueue ? Math.min(MAX_PAUSE_MS, PAUSE_ROUND_TRIPS * this.latestMs) : 0
       this.#pause = { from: periodStart, until: periodStart + ms }
     }
@@ -100,9 +100,10 @@ export class WindowSize {
     const now = this.#clock.monotonic()
     const size = this.bytes
     const tripMs = now - sentAt
-    this.#noteRoundTrip(tripMs)
+    this.noteRoundTrip(tripMs)
+    this.latestMs = tripMs
     // Above 1 if the flight has waited less than `QUEUE_MS` in a queue, and below 1 if it has waited longer.
-    const growth = Math.min(MAX_GROWTH, (this.#roundTripMs + QUEUE_MS) / Math.max(tripMs, earlierTripMs))
+    const growth = Math.min(MAX_GROWTH, (this.roundTripMs + QUEUE_MS) / Math.max(tripMs, earlierTripMs))
     const target = Math.min(this.#maxBytes, flyingBytes * growth + MIN_WINDOW_BYTES)
     // The window grows at once. With a long queue, it shrinks within one round trip. Without one, a low target means
     // only that little was sent, so the window shrinks slowly.
@@ -112,13 +113,13 @@ export class WindowSize {
     this.#measuredAt = now
   }
 
-  #noteRoundTrip(ms: number): void {
+  /** Counts a round trip toward the shortest ones. */
+  noteRoundTrip(ms: number): void {
     const shortest = this.#shortest
     const period = Math.floor(this.#clock.now() / PAUSE_PERIOD_MS)
     if (period !== shortest.period) Object.assign(shortest, { period, currentMs: ms, previousMs: shortest.currentMs })
     shortest.currentMs = Math.min(shortest.currentMs, ms)
     shortest.everMs = Math.min(shortest.everMs, ms)
-    this.latestMs = ms
   }
 
   /** Begins with a small window again, after a connection has broken. */

@@ -21,7 +21,7 @@ const LATE_ACK_MS = 200
 type LagState = 'live' | 'lagging'
 
 export interface LinkLagOptions {
-  readonly link: Pick<PeerLink, 'can' | 'send'>
+  readonly link: Pick<PeerLink, 'peer' | 'can' | 'send'>
   /** Knows how far the peer is behind us. */
   readonly outbound: Outbound
   /** Knows how far we are behind the peer. */
@@ -86,6 +86,13 @@ export class LinkLag {
     const lagMs = lacksNothing ? 0 : Math.round(outbound.lagMs)
     this.#hasReportedLevel = lacksNothing
     link.send({ type: 'backlog', bytes, lagMs, isLagging })
+  }
+
+  /** Spaces our frames if both sides have a backlog. Call it with each report of the peer, one per heartbeat. */
+  reviewSpacing(): void {
+    const { windows, heartbeatMs } = this.#context.settings
+    const { link, peerHead } = this.#options
+    if (peerHead.report?.bytes && this.areAcksLate) windows.to(link.peer.region).spacing.keepFor(2 * heartbeatMs)
   }
 
   /** Tells the host the state, if that has changed. */
