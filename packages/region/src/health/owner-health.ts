@@ -25,6 +25,8 @@ export class OwnerHealth {
   readonly #onError: (error: unknown) => void
   /** The owners that were blocked at the last report. */
   #reportedIds: readonly string[] = []
+  /** True if no process could run shards at the last report. */
+  #lackedOwners = false
 
   constructor(membership: RegionParts, timeoutMs: number, onError: (error: unknown) => void) {
     this.#membership = membership
@@ -57,8 +59,11 @@ export class OwnerHealth {
     return `${this.#membership.shards.nameOf(owner)} runs shards, but has not answered for over ${this.#timeoutMs} ms`
   }
 
-  /** Reports each owner that has become blocked as a fault. Call it regularly. */
+  /** Reports a fault when an owner has become blocked, or none is left. Call it regularly. */
   report(): void {
+    const lacksOwners = this.#membership.nonOwners.noCandidateMs >= this.#timeoutMs
+    if (lacksOwners && !this.#lackedOwners) this.#onError(new SojournError('UNAVAILABLE', NO_CANDIDATE_TEXT))
+    this.#lackedOwners = lacksOwners
     const blocked = this.#blockedOwners
     for (const owner of blocked)
       if (!this.#reportedIds.includes(owner.id))

@@ -32,7 +32,7 @@ export interface Roles {
 }
 
 export const NO_CANDIDATE_TEXT =
-  'all processes of the region have processes.runsShards set to false. Start the one that runs the shards'
+  'all processes of the region have processes.runsShards set to false. Start the one that runs the shards, such as `sojourn serve`, with the same location'
 
 export interface DrainingProcesses {
   /** True if this process drains. */
