@@ -40,6 +40,6 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
     }),
     ...host,
   })
-  emptyStart?.watch(region)
+  if (settings.processes.runsShards) emptyStart?.watch(region)
   return region
 }

@@ -23,6 +23,7 @@ import { LINK_DIALECT } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
 import { DEFAULT_MAX_WAIT_MS, DEFAULT_TIMEOUT_MS, REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
+import { type OwnerOptions, ownerOptionsOf } from './owner-options.js'
 import { networkSockets, type SharedSockets } from './process-sockets.js'
 import type { SharedSettings } from './shards/fingerprints.js'
 import { shareListeners } from './shared-listener.js'
@@ -55,6 +56,7 @@ export interface RegionSettings {
   /** The session data that any sink receives. Undefined if no events are recorded. */
   readonly eventData: 'all' | readonly string[] | undefined
   readonly shared: SharedSettings
+  readonly ownerOptions: OwnerOptions
   /** The latest data format that this process's options allow. */
   readonly maxFormat: number
   readonly lifetimes: Lifetimes
@@ -82,6 +84,7 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
   const archive = to === undefined ? undefined : archiveSink({ to, keep, data })
   // A replica checks these, too, but this process may get its first shard much later.
   const events = eventSettings(settings, archive, 1)
+  const sinks = events.sinks.map(({ name }) => name)
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, givenOptions.session?.idleTimeout !== undefined)
@@ -103,7 +106,8 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     links,
     archive,
     eventData: events.isOn ? combinedEventData([events, ...events.sinks]) : undefined,
-    shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
+    shared: { ...settings, session, sinks: events.isOn ? sinks : undefined },
+    ownerOptions: ownerOptionsOf(settings, readRegionOptions({ region, location: IN_MEMORY }), sinks),
     maxFormat: settings.links.maxVersion < LINK_DIALECT.capabilities.format ? FORMATS.first : settings.maxFormat,
     lifetimes: {
       ...idleLifetimeOf(session.idleTimeout, givenOptions.session?.idleTimeout),

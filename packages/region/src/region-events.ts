@@ -61,6 +61,11 @@ export class RegionEvents {
   on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
     checkOption(name, 'event', NAME_RULE)
     checkOption(listener, 'listener', FUNCTION_RULE)
+    if (name !== 'move' && name !== 'fault' && !this.#settings.processes.runsShards && !this.#host.notice)
+      warnOnce(
+        'SOJOURN_NO_EVENTS',
+        `the listener for ${quoted(name)} is never called, because processes.runsShards is false. Listen in the process that runs the shards, or give the servers a sink`,
+      )
     if (name !== 'move') for (const replica of this.#replicas()) replica.on(name as never, listener as never)
     this.#listeners.push([name, listener as Listener[1]])
   }

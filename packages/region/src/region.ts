@@ -24,6 +24,7 @@ import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from 
 import { joinStatuses } from './admin/joined-status.js'
 import { DesiredSettings } from './desired.js'
 import { type Health, HealthCheck } from './health/health-check.js'
+import { OwnerReports } from './health/owner-reports.js'
 import { waitingReasons } from './health/reasons.js'
 import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
@@ -44,6 +45,8 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   readonly #events: RegionEvents
   readonly #desired: DesiredSettings
   readonly #phase: RegionPhase
+  /** Undefined unless `processes.runsShards` is false. */
+  readonly #ownerReports: OwnerReports | undefined
   /** @internal */
   readonly readiness: HealthCheck
   #hasOpened = false
@@ -64,6 +67,8 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#events = events
     this.#desired = desired
     this.#phase = phase
+    if (!settings.processes.runsShards)
+      this.#ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
     const replicaOptions = () => desired.replicaOptions
     const context: RegionContext = {
       settings,
@@ -81,7 +86,9 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
           settings.region,
           this.#shards.all.map(({ replica }) => replica.status()),
         ),
-      catchUpReasons: () => waitingReasons(phase.waitingShards),
+      catchUpReasons: () => [
+        ...new Set([...waitingReasons(phase.waitingShards), ...(this.#ownerReports?.reasons ?? [])]),
+      ],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.isStorageAway,
     })
@@ -95,6 +102,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       await region.#placement.open()
       region.#hasOpened = true
       region.#phase.watch()
+      if (region.#ownerReports) await region.#ownerReports.start()
       return region
     } catch (error) {
       await region.close()
@@ -259,6 +267,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   close(): Promise<void> {
     this.readiness.stop('the region was closed')
     this.#phase.close()
+    this.#ownerReports?.close()
     this.#events.close()
     this.#closing ??= this.#close()
     return this.#closing

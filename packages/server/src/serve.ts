@@ -30,7 +30,7 @@ import { openServerRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
 import { rekeyShards } from './shards/server-calls.js'
 import { StateLog } from './state-log.js'
-import { reportMemory, warnIfRestored, warnOfRiskySettings } from './warnings.js'
+import { createOptionsCheck, reportMemory, warnIfRestored, warnOfRiskySettings } from './warnings.js'
 
 export interface ServeOptions {
   readonly config: Config
@@ -146,6 +146,7 @@ class Server implements ServerContext {
       // The admin listener starts further down, but closes here, so that probes and metrics work until the end.
       { stop: () => this.#adminListener?.close() },
       { start: () => this.#openRegion(), stop: () => this.#closeRegion() },
+      createOptionsCheck(this),
       this.#membership,
       this.#activity,
       { start: () => this.#listenForAdmin() },

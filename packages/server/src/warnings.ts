@@ -7,8 +7,10 @@ import { tryOrUndefined } from '@sojourn/store'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
 import { unquote } from './config/sources.js'
+import type { ServerContext } from './context.js'
 import { ACCESS_MASK, exposureOf, pathExists } from './files.js'
 import type { Logger } from './log.js'
+import type { Part } from './part.js'
 
 /** Logs the settings that are valid but risky or have no effect. `sojourn config check` prints the same. */
 export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
@@ -23,7 +25,10 @@ export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | '
   for (const [name, { dangerouslyAllowAnyone }] of Object.entries({ clients, admin, redis, memcached }))
     if (dangerouslyAllowAnyone) log.warn({ listener: name }, 'accepts anyone without a token')
   if ([clients, redis, memcached].every(({ port }) => port === undefined))
-    log.info({}, 'accepts no clients. Set clients.port (--clients-port) to let apps connect')
+    log.info(
+      {},
+      'accepts no clients. Apps can open its location with openRegion; for connect, set clients.port (--clients-port)',
+    )
   if (settings.keyspace.whole.length > 0 && settings.keyspace.merge.length === 0)
     log.warn({ option: 'keyspace.whole' }, 'has no effect, because no JSON merges. Set keyspace.merge, or remove it')
   for (const option of ['secret', 'acceptedSecret', 'subjectKey'] as const)
@@ -47,6 +52,20 @@ export const warnIfRestored = ({ settings }: Config, log: Pick<Logger, 'warn'>):
       ? `accepts no clients yet: ${RESTORED_WITHOUT_PEERS}`
       : 'accepts no clients yet: restored from a backup, and every peer must first report what ended since',
   )
+}
+
+/** Warns if the server joins processes that have options which it lacks, such as the `peers` of an app. */
+export const createOptionsCheck = (server: ServerContext): Part => {
+  const stopping = new AbortController()
+  const check = async () => {
+    const options = await server.opened.wholeRegion.lackingOptions(stopping.signal)
+    if (options.length > 0)
+      server.log.warn(
+        { code: 'OPTIONS_DIFFER', options },
+        'other processes run their shards with other values for these options. Unless you are changing them, set the same here',
+      )
+  }
+  return { start: () => void check(), stop: () => stopping.abort() }
 }
 
 /** Returns the settings whose key files other users can read, as with a mounted secret that `chmod` cannot fix. */

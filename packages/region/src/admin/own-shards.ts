@@ -36,7 +36,8 @@ export class OwnShards {
   }
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
-    this.region.on(name, listener)
+    // A process that never runs a shard warns of listeners for their events.
+    if (name === 'fault' || this.region.settings.processes.runsShards) this.region.on(name, listener)
   }
 
   status(): ReplicaStatus {

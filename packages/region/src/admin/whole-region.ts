@@ -2,6 +2,8 @@
 import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import { endsCopy } from '@sojourn/store'
+import { askForReports, type OwnerReport, REPORT_REQUEST } from '../health/owner-reports.js'
+import { unmatchedOptions } from '../owner-options.js'
 import type { Region } from '../region.js'
 import { encodeJson } from '../routing/process-requests.js'
 import { isOwnerGone } from '../routing/retry-choice.js'
@@ -72,8 +74,20 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   async *answer(request: unknown): AsyncGenerator<Uint8Array> {
     const received = request as Request
     if ('server' in received) yield encodeJson(await findCall(this.#processCalls, received.server)(...received.args))
+    else if ('call' in received && received.call === REPORT_REQUEST.call) yield encodeJson(this.#ownReport)
     else if ('call' in received) yield encodeJson(await this.#callLocally(received))
     else for await (const rows of this.#localRows(received.rowsOf, received.of)) yield encodeRows(rows)
+  }
+
+  get #ownReport(): OwnerReport {
+    return { reasons: this.#region.readiness.shardReasons(), options: this.#region.settings.ownerOptions }
+  }
+
+  /** Returns the options with which other processes run their shards, and which this one lacks or sets differently. */
+  async lackingOptions(signal: AbortSignal): Promise<string[]> {
+    const { membership, settings } = this.#region
+    const reports = await Promise.all(askForReports(membership, signal))
+    return [...new Set(reports.flatMap((report) => unmatchedOptions(report?.options ?? {}, settings.ownerOptions)))]
   }
 
   /** Performs a call on those of the requested shards that run in this process. */

@@ -39,8 +39,13 @@ export class HealthCheck {
   /** Returns the reasons why the process is not ready, or an empty list if it is. */
   reasons(): string[] {
     if (this.#stopReason) return [this.#stopReason]
+    const isStorageAway = !this.#options.isRemoved() && this.#options.isMember?.() === false
+    return isStorageAway ? ['the storage of the region does not answer'] : this.shardReasons()
+  }
+
+  /** @internal Returns those reasons that also concern the processes which call this one's shards. */
+  shardReasons(): string[] {
     if (this.#options.isRemoved()) return ['this region was removed from the others']
-    if (this.#options.isMember?.() === false) return ['the storage of the region does not answer']
     return [...this.#ownFaults(), ...this.#options.catchUpReasons()]
   }
 

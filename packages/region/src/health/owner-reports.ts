@@ -1,0 +1,100 @@
+/**
+ * Gives a process with `runsShards: false` the health of the processes that run the shards, its *owners* (ADR 103).
+ *
+ * Only an owner knows that the region is half filled, restored, a copy of another, or out of space. But the load
+ * balancer asks the app, which would get users for a region that cannot serve them. So the app asks its owners, and is
+ * unhealthy while all of them are. One healthy owner is enough, or the fault of one server would stop every app.
+ */
+import { backoffMs, isSojournError, type Member, SojournError, Task } from '@sojourn/core/internal'
+import type { Membership } from '../membership.js'
+import type { RegionSettings } from '../options.js'
+import { type OwnerOptions, unmatchedOptions } from '../owner-options.js'
+
+/** What a process tells the others about its shards. */
+export interface OwnerReport {
+  /** Why its shards should get no users. Its own stop is no reason, because it hands them over. */
+  readonly reasons: readonly string[]
+  readonly options: OwnerOptions
+}
+
+/** It has the form of a call to shards, so that earlier versions refuse it with LINK_VERSION. */
+export const REPORT_REQUEST = { call: 'ownerReport', shards: [], args: [] } as const
+
+const HEALTHY_POLL_MS = 5_000
+/** The bounds of the backoff while no owner is healthy. */
+const MIN_POLL_MS = 50
+const MAX_POLL_MS = 1_000
+/** How long `openRegion` waits for the first report. */
+const FIRST_REPORT_MS = 1_000
+
+/** Asks each other owner for its report. One that does not answer gives undefined, and an earlier version no options. */
+export const askForReports = ({ shards, processes }: Membership, signal?: AbortSignal) => {
+  const { members, owners } = shards.roster
+  const ask = (owner: Member) =>
+    processes
+      .askOnce(owner, REPORT_REQUEST, signal)
+      .catch((error: unknown) => (isSojournError(error, 'LINK_VERSION') ? { reasons: [] } : undefined))
+  return members
+    .filter(({ id }) => id !== shards.member.id && owners.some((owner) => owner?.id === id))
+    .map(ask) as Promise<(Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>) | undefined>[]
+}
+
+export class OwnerReports {
+  /** The reasons for the health check. They stay as they are while no owner answers, as during a takeover. */
+  reasons: readonly string[] = ['the processes that run the shards have not answered yet']
+  readonly #settings: RegionSettings
+  readonly #membership: () => Membership
+  readonly #onError: (error: unknown) => void
+  readonly #task: Task
+  readonly #reportedOptions = new Set<string>()
+  /** False while the region opens. The app has no listener for faults yet. */
+  #hasStarted = false
+
+  constructor(settings: RegionSettings, membership: () => Membership, onError: (error: unknown) => void) {
+    this.#settings = settings
+    this.#membership = membership
+    this.#onError = onError
+    this.#task = new Task(settings.clock)
+  }
+
+  /** Begins to ask. Resolves at the first report, so that a process is usually healthy when it has opened. */
+  async start(): Promise<void> {
+    void this.#poll(1)
+    await this.#task.sleep(FIRST_REPORT_MS, true)
+    this.#hasStarted = true
+  }
+
+  async #poll(attempt: number): Promise<void> {
+    const reports = await Promise.all(
+      askForReports(this.#membership(), this.#task.signal).map(async (asking) => {
+        const report = await asking
+        // A healthy owner counts at once, because another one may be frozen.
+        if (report?.reasons.length === 0) this.#adopt([])
+        if (report?.options && this.#hasStarted) this.#checkOptions(report.options)
+        return report ?? []
+      }),
+    )
+    const faults = reports.flat().map(({ reasons }) => reasons)
+    if (faults.length > 0 && faults.every(({ length }) => length > 0)) this.#adopt(faults[0]!)
+    if (this.reasons.length === 0) this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
+    else this.#task.after(backoffMs(attempt, MIN_POLL_MS, MAX_POLL_MS), () => this.#poll(attempt + 1))
+  }
+
+  #adopt(reasons: readonly string[]): void {
+    this.reasons = reasons
+    this.#task.wake()
+  }
+
+  /** Reports each option once that this process sets in vain. */
+  #checkOptions(inForce: OwnerOptions): void {
+    const names = unmatchedOptions(this.#settings.ownerOptions, inForce)
+    if (names.every((name) => this.#reportedOptions.has(name))) return
+    for (const name of names) this.#reportedOptions.add(name)
+    const text = `this process sets ${names.join(', ')}, but runs no shards, and a process that does has other values. Its values apply. Set the same there`
+    this.#onError(new SojournError('OPTIONS_DIFFER', text))
+  }
+
+  close(): void {
+    void this.#task.close()
+  }
+}

@@ -1,0 +1,75 @@
+/** What a process with `runsShards: false` learns from the processes that run its shards. */
+import type { RegionOptions } from '@sojourn/region'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { SECRET } from '#support/regions/regions.js'
+import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
+
+const CALLER = { processes: { runsShards: false } }
+const HEALTHY = { isHealthy: true }
+const peer = (name: string) => ({ peers: { [name]: `ws://${name}:7100` } })
+const unhealthy = (reason: string) => ({ isHealthy: false, reason: expect.stringContaining(reason) })
+const isHealthy = ({ region }: Running) => region.health().isHealthy
+
+const start = () => {
+  const world = new MovingWorld('owner reports')
+  onTestFinished(() => world.close())
+  const open = (name: string, options: Partial<RegionOptions> = {}) =>
+    world.open(name, { location: `db-${name.split('-')[0]}`, shards: 2, secret: SECRET, ...options })
+  return { world, open }
+}
+
+it('[FLEET-2] an app without peers is unhealthy until its restored region has the logouts of the peers', async () => {
+  const { world, open } = start()
+  const [eu, us] = [await open('eu-1', peer('us')), await open('us-1', peer('eu'))]
+  const { id } = await eu.region.create({}, { write: 'all', timeout: '10s' })
+  await eu.region.storage.notes!.write('restored', '0')
+  await world.stop(eu)
+  await us.region.end(id)
+  await world.stop(us)
+  await open('eu-2', peer('us'))
+  const app = await open('eu-3', CALLER)
+  for (let second = 0; second < 15; second++, await world.after(1_000))
+    expect(app.region.health()).toEqual(unhealthy('restored from a backup'))
+  await open('us-2', peer('eu'))
+  await world.until(() => isHealthy(app), 20_000)
+  expect(await app.region.get(id)).toBeUndefined()
+})
+
+it('[FLEET-2] an app is unhealthy only while all owners have a fault', async () => {
+  const { world, open } = start()
+  const owners = [await open('eu-1'), await open('eu-2')]
+  await world.until(() => owners.every(({ region }) => region.replicas.size === 1))
+  const app = await open('eu-3', CALLER)
+  expect(app.region.health()).toEqual(HEALTHY)
+  const [first, second] = owners.map(({ region }) => vi.spyOn(region.readiness, 'shardReasons'))
+  first!.mockReturnValue(['a fault'])
+  await world.after(5_500)
+  expect(app.region.health()).toEqual(HEALTHY)
+  second!.mockReturnValue(['a fault'])
+  await world.after(5_500)
+  expect(app.region.health()).toEqual(unhealthy('a fault'))
+  first!.mockRestore()
+  await world.until(() => isHealthy(app), 1_500)
+})
+
+it('[FLEET-2] an app stays healthy while one owner freezes, and the last one drains', async () => {
+  const { world, open } = start()
+  const owners = [await open('eu-1', peer('us')), await open('eu-2', peer('us'))]
+  await world.until(() => owners.every((owner) => owner.region.replicas.size === 1 && isHealthy(owner)))
+  const app = await open('eu-3', CALLER)
+  for (const fault of [() => owners[0]!.host.pause(), () => owners[1]!.region.drain()]) {
+    fault()
+    for (let step = 0; step < 200; step++, await world.after(100)) expect(app.region.health()).toEqual(HEALTHY)
+  }
+})
+
+it('[FLEET-3] an app reports once which of its options the owners lack', async () => {
+  const { world, open } = start()
+  const common = { reuse: 'end' } as const
+  await open('eu-1', { ...common, purgeGrace: '5m' })
+  const matching = await open('eu-2', { ...CALLER, ...common })
+  const differing = await open('eu-3', { ...CALLER, ...common, ...peer('us'), consistency: { write: 'all' } })
+  await world.after(12_000)
+  expect(matching.faults).toEqual([])
+  expect(differing.faults).toEqual([expect.stringMatching(/OPTIONS_DIFFER.* sets consistency.write, peers.us, but/)])
+})
