@@ -1,14 +1,18 @@
-/** The list of bad days. Each happens to both apps at once, and resolves when its fault is over. */
+/** The list of bad days. Each happens to all apps at once, and resolves when its fault is over. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { pause } from '../pause.js'
 import { ROOT } from '../soak/instance.js'
 import type { DayDatabase } from './database.js'
-import type { Backend, Deployment } from './deployment.js'
+import type { Backend, DeployedServer, Deployment } from './deployment.js'
+
+/** The instances run the shards, as in docs/production.md, or two servers do, as in docs/fleet.md. */
+export const SETUPS = ['embedded', 'servers'] as const
+export type Setup = (typeof SETUPS)[number]
 
 export interface Scene {
   readonly database: DayDatabase
-  /** Sojourn's app first. */
+  /** Sojourn's apps, and then the rival, unless the day is about servers. */
   readonly apps: readonly Deployment[]
 }
 
@@ -16,6 +20,8 @@ export interface Day {
   readonly what: string
   /** The day is skipped for a database without this fault. */
   readonly needs?: 'readOnly' | 'full'
+  /** Set if the day can happen to only one of Sojourn's set-ups. */
+  readonly setup?: Setup
   /** True if Sojourn's instances share a directory. The rival still uses the database. */
   readonly usesDirectory?: boolean
   /** Requests a second, if not the usual rate. */
@@ -55,7 +61,12 @@ const inEachApp =
   ({ apps }) =>
     Promise.all(apps.map(play))
 
-const freeze = ({ instance }: Backend, ms: number): Promise<void> => {
+const withServers = (play: (app: Deployment) => Promise<unknown>): Pick<Day, 'setup' | 'play'> => ({
+  setup: 'servers',
+  play: ({ apps: [app] }) => play(app!),
+})
+
+const freeze = ({ instance }: Backend | DeployedServer, ms: number): Promise<void> => {
   instance.signal('SIGSTOP')
   return during(() => instance.signal('SIGCONT'), ms)
 }
@@ -69,6 +80,9 @@ const SCRIPT = `
   const sessions = await openRegion({ region: 'eu', location, secret, processes: { host: '127.0.0.1' } })
   await sessions.count()
   setTimeout(() => process.exit(), 3000)`
+
+const runScript = ({ env }: Deployment) =>
+  promisify(execFile)(process.execPath, ['--input-type=module', '--eval', SCRIPT], { cwd: ROOT, env })
 
 export const DAYS: { readonly [name: string]: Day } = {
   slow: {
@@ -105,7 +119,7 @@ export const DAYS: { readonly [name: string]: Day } = {
     async play({ database: { proxy }, apps }) {
       await Promise.all(apps.map((app) => app.killAll()))
       proxy.cut()
-      for (const app of apps) await Promise.all([app.add(), app.add()])
+      for (const app of apps) await Promise.all([app.add(), app.add(), app.addServers()])
       await during(() => proxy.heal())
     },
   },
@@ -116,6 +130,7 @@ export const DAYS: { readonly [name: string]: Day } = {
   },
   blocked: {
     what: 'The worker that runs a shared directory is blocked for 12 s',
+    setup: 'embedded',
     usesDirectory: true,
     play: inEachApp(({ backends: [first] }) => freeze(first!, BLOCKED_MS)),
   },
@@ -154,7 +169,29 @@ export const DAYS: { readonly [name: string]: Day } = {
   },
   script: {
     what: 'A script opens the region, and exits after 3 s',
-    play: ({ apps: [app] }) =>
-      promisify(execFile)(process.execPath, ['--input-type=module', '--eval', SCRIPT], { cwd: ROOT, env: app!.env }),
+    play: ({ apps }) => Promise.all(apps.slice(0, -1).map(runScript)),
+  },
+  'servers-deployed': {
+    what: 'The servers are restarted, one at a time',
+    ...withServers(async (app) => {
+      for (const server of [...app.servers]) {
+        await app.stopServer(server, 'SIGTERM')
+        await app.addServer()
+        await app.ready()
+      }
+    }),
+  },
+  'server-killed': { what: 'A server is killed', ...withServers((app) => app.stopServer(app.servers[0]!, 'SIGKILL')) },
+  'server-frozen': { what: 'A server is frozen', ...withServers(({ servers: [first] }) => freeze(first!, FAULT_MS)) },
+  'server-cut': {
+    what: 'Nobody can call one server, which still reaches the database',
+    ...withServers(({ servers: [first] }) => {
+      first!.inbound.stall()
+      return during(() => first!.inbound.flow(), 2 * FAULT_MS)
+    }),
+  },
+  'no-server': {
+    what: 'Both servers are killed, and start again after 20 s',
+    ...withServers((app) => app.killServers().then(() => during(() => app.addServers()))),
   },
 }

@@ -1,9 +1,13 @@
-/** The instances of one app behind a load balancer, which checks their health as docs/production.md advises. */
+/**
+ * The instances of one app behind a load balancer, which checks their health as docs/production.md advises, and the
+ * servers of docs/fleet.md, if it has any.
+ */
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { pause } from '../pause.js'
 import { openProxy, type TcpProxy } from '../proxy.js'
 import { Instance, type Request, type Response } from '../soak/instance.js'
+import { Server } from './server.js'
 
 const HOST = '127.0.0.1'
 const CHECK_EVERY_MS = 1_000
@@ -17,6 +21,12 @@ export interface Backend {
   failedChecks: number
 }
 
+export interface DeployedServer {
+  readonly instance: Server
+  /** The way by which the other processes call this one. */
+  readonly inbound: TcpProxy
+}
+
 const freePort = async (): Promise<number> => {
   const server = createServer().listen(0, HOST)
   await once(server, 'listening')
@@ -25,7 +35,17 @@ const freePort = async (): Promise<number> => {
   return port
 }
 
+/** Chooses a port for the calls of other processes, and puts a proxy in front of it. */
+const openInbound = async () => {
+  const port = await freePort()
+  const inbound = await openProxy({ host: HOST, port })
+  return { port, inbound, advertise: new URL(inbound.url).host }
+}
+
 export class Deployment {
+  readonly servers: DeployedServer[] = []
+  /** True if the instances that start from now on leave the shards to servers. */
+  usesServers = false
   readonly backends: Backend[] = []
   readonly env: NodeJS.ProcessEnv
   readonly printed: string[] = []
@@ -43,14 +63,39 @@ export class Deployment {
 
   /** Starts an instance, which gets requests once it is healthy. */
   async add(): Promise<Backend> {
-    const port = await freePort()
-    const inbound = await openProxy({ host: HOST, port })
-    const PROCESSES = JSON.stringify({ port, advertise: new URL(inbound.url).host })
+    const { inbound, ...address } = await openInbound()
+    const PROCESSES = JSON.stringify({ ...address, ...(this.usesServers && { runsShards: false }) })
     const IS_FIRST = String(this.#startCount++ === 0)
     const instance = new Instance(this.#file, { ...this.env, PROCESSES, IS_FIRST }, (line) => this.printed.push(line))
     const backend = { instance, inbound, failedChecks: CHECKS_TO_FALL }
     this.backends.push(backend)
     return backend
+  }
+
+  /** Starts a server on the app's database. */
+  async addServer(args: readonly string[] = ['--region', 'eu']): Promise<DeployedServer> {
+    const { port, inbound, advertise } = await openInbound()
+    const flags = [...args, '--processes-port', String(port), '--processes-advertise', advertise]
+    const env = { ...this.env, SOJOURN_LOCATION: this.env.DATABASE_URL }
+    const server = { instance: new Server(flags, env, (line) => this.printed.push(line)), inbound }
+    this.servers.push(server)
+    return server
+  }
+
+  /** Starts two servers, if the app uses servers. */
+  async addServers(): Promise<void> {
+    if (this.usesServers) await Promise.all([this.addServer(), this.addServer()])
+  }
+
+  /** Resolves with its exit code or the signal. */
+  async stopServer(server: DeployedServer, signal: 'SIGTERM' | 'SIGKILL'): Promise<number | string> {
+    this.servers.splice(this.servers.indexOf(server), 1)
+    server.instance.signal(signal)
+    return server.instance.ended.finally(() => server.inbound.close())
+  }
+
+  async killServers(): Promise<void> {
+    await Promise.all([...this.servers].map((server) => this.stopServer(server, 'SIGKILL')))
   }
 
   async #check(backend: Backend): Promise<void> {
@@ -61,13 +106,15 @@ export class Deployment {
     if (status === 503) this.unhealthy.add(backend)
   }
 
-  /** @throws unless all instances become healthy in time */
+  async #isReady(): Promise<boolean> {
+    if (this.backends.some(({ failedChecks }) => failedChecks > 0)) return false
+    const probes = await Promise.all(this.servers.map(({ instance }) => instance.ask('/readyz')))
+    return probes.every((response) => response?.ok)
+  }
+
+  /** @throws unless all instances and servers become healthy in time */
   async ready(): Promise<void> {
-    for (
-      const end = Date.now() + MAX_START_MS;
-      this.backends.some(({ failedChecks }) => failedChecks > 0);
-      await pause(100)
-    )
+    for (const end = Date.now() + MAX_START_MS; !(await this.#isReady()); await pause(100))
       if (Date.now() > end) throw new Error(`an instance did not become healthy:\n${this.printed.join('\n')}`)
   }
 
@@ -86,7 +133,7 @@ export class Deployment {
   }
 
   async killAll(): Promise<void> {
-    await Promise.all([...this.backends].map((backend) => this.kill(backend)))
+    await Promise.all([this.killServers(), ...[...this.backends].map((backend) => this.kill(backend))])
   }
 
   close(): Promise<void> {

@@ -2,29 +2,33 @@
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { loadavg, tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { pause } from '../pause.js'
 import { installApp, ROOT } from '../soak/instance.js'
 import { Customers, type TimedRequest } from './customers.js'
 import { DATABASE_KINDS, type DayDatabase, startDatabase } from './database.js'
-import { DAYS, type Day } from './days.js'
+import { DAYS, SETUPS, type Setup } from './days.js'
 import { Deployment } from './deployment.js'
 
 const USAGE = `Runs examples/production, and the same app with express-session, in two instances each, all on 127.0.0.1.
+Sojourn runs in two set-ups at once: embedded in the instances, and in two servers.
 
-  npm run nemesis:days -- [--server ${Object.keys(DATABASE_KINDS).join('|')}] [--verbose] [day]…
+  npm run nemesis:days -- [--server ${Object.keys(DATABASE_KINDS).join('|')}] [--setup ${SETUPS.join('|')}] [--jobs N] [--verbose] [day]…
 
 ${Object.entries(DAYS)
-  .map(([name, { what }]) => `  ${name.padEnd(10)} ${what}`)
+  .map(([name, { what }]) => `  ${name.padEnd(17)} ${what}`)
   .join('\n')}
 
-Each day takes about a minute. Ends with 1 if Sojourn loses a change or undoes a logout without a word, or does not recover.
+Each day takes about a minute, most of it waiting. --jobs plays several days at once, each with its own database.
+Ends with 1 if Sojourn loses a change or undoes a logout without a word, or does not recover.
 `
 
 const RATE = 4
 /** Time for the instances to divide the shards. */
 const SETTLE_MS = 10_000
+/** The time between the starts of two jobs, because the start of a day takes most of its CPU time. */
+const STAGGER_MS = 15_000
 const AFTERMATH_MS = 15_000
 /** An app has recovered once no later request fails, or takes this long. */
 const SLOW_REQUEST_MS = 1_000
@@ -42,10 +46,19 @@ const summarize = (requests: readonly TimedRequest[], healedAt: number): string[
   ]
 }
 
-/** Prints a row for each app. Returns false if Sojourn has broken a promise. */
-const playDay = async (name: string, day: Day, database: DayDatabase, apps: readonly Deployment[]) => {
+/** Matches a fault that an app has printed, or a server has logged. */
+const FAULT_LINE = /SOJOURN_FAULT|"level":"(warn|error)".*"code":/
+
+/**
+ * Prints a row for each app. Returns false if Sojourn has broken a promise.
+ * @param stores the apps by the name of their store. The rival is the last
+ */
+const playDay = async (name: string, database: DayDatabase, stores: ReadonlyMap<string, Deployment>) => {
+  const day = DAYS[name]!
+  const apps = [...stores.values()]
   const crowds = apps.map((app) => new Customers(app))
   for (const [index, app] of apps.entries()) {
+    await app.addServers()
     await app.add().then(() => app.ready())
     await crowds[index]!.logIn()
     await app.add().then(() => app.ready())
@@ -53,7 +66,7 @@ const playDay = async (name: string, day: Day, database: DayDatabase, apps: read
   await day.prepare?.({ database, apps })
   await pause(SETTLE_MS)
   for (const app of apps) app.unhealthy.clear()
-  const printedBefore = apps[0]!.printed.length
+  const printedBefore = apps.map(({ printed }) => printed.length)
   const end = new AbortController()
   const shopping = Promise.all(crowds.map((crowd) => crowd.shop(day.rate ?? RATE, end.signal)))
   let healedAt: number
@@ -67,51 +80,85 @@ const playDay = async (name: string, day: Day, database: DayDatabase, apps: read
     await shopping
   }
   const audits = await Promise.all(crowds.map((crowd) => crowd.audit()))
-  const faults = apps[0]!.printed.slice(printedBefore).filter((line) => line.includes('SOJOURN_FAULT'))
-  for (const [index, { lost, undone, unreadable }] of audits.entries()) {
-    const { size } = apps[index]!.unhealthy
+  const verdicts = [...stores].map(([store, { printed, unhealthy }], index) => {
+    const { lost, undone, unreadable } = audits[index]!
+    const isRival = store === database.kind.rival
+    const faults = printed.slice(printedBefore[index]).filter((line) => FAULT_LINE.test(line))
     const damage = `${lost} / ${undone}${unreadable ? `, ${unreadable} unreadable` : ''}`
-    const cells = [name, index ? database.kind.rival : 'Sojourn', ...summarize(crowds[index]!.requests, healedAt)]
-    const more = [size ? `503 at ${size}` : '200', damage, index ? '' : faults.length, loadavg()[0]!.toFixed(1)]
-    console.log(`| ${[...cells, ...more].join(' | ')} |`)
+    const health = unhealthy.size ? `503 at ${unhealthy.size}` : '200'
+    const cells = [name, store, ...summarize(crowds[index]!.requests, healedAt), health, damage]
+    console.log(`| ${[...cells, isRival ? '' : faults.length, loadavg()[0]!.toFixed(1)].join(' | ')} |`)
+    return isRival || (unreadable === 0 && (lost + undone === 0 || faults.some((line) => line.includes('has lost'))))
+  })
+  return verdicts.every(Boolean)
+}
+
+interface Run {
+  readonly kind: DayDatabase['kind']
+  readonly setups: readonly Setup[]
+  /** The installed app. */
+  readonly file: string
+  readonly isVerbose: boolean
+}
+
+/** Starts a database and the apps, plays a day if it applies to them, and stops them. Returns false if it fails. */
+const runDay = async (name: string, { kind, setups, file, isVerbose }: Run): Promise<boolean> => {
+  const day = DAYS[name]!
+  const affected = setups.filter((setup) => setup === (day.setup ?? setup))
+  if (affected.length === 0 || (day.needs && !kind[day.needs])) return true
+  const database = await startDatabase(kind)
+  const env = { DATABASE_URL: database.url, SOJOURN_SECRET: randomBytes(32).toString('base64') }
+  const stores = new Map<string, Deployment>()
+  for (const setup of affected) {
+    const url = new URL(database.url)
+    url.searchParams.set('prefix', `${setup}_`)
+    const DATABASE_URL = day.usesDirectory ? mkdtempSync(join(dirname(file), 'data-')) : url.href
+    const app = new Deployment(file, { ...env, DATABASE_URL })
+    app.usesServers = setup === 'servers'
+    stores.set(`Sojourn, ${setup}`, app)
   }
-  const { lost, undone, unreadable } = audits[0]!
-  return unreadable === 0 && (lost + undone === 0 || faults.some((line) => line.includes('has lost')))
+  if (day.setup !== 'servers') stores.set(kind.rival, new Deployment(join(ROOT, 'test/nemesis/rival-app.mjs'), env))
+  try {
+    if (!(await playDay(name, database, stores))) throw new Error('Sojourn has broken a promise')
+    return true
+  } catch (error) {
+    console.error(`${name}: ${error}`)
+    return false
+  } finally {
+    for (const [store, app] of stores) {
+      if (isVerbose && store !== kind.rival)
+        console.error([`${name}, ${store}:`, ...app.printed.filter((line) => !/^\s/.test(line))].join('\n'))
+      await app.close()
+    }
+    await database[Symbol.asyncDispose]()
+  }
 }
 
 const main = async (): Promise<number> => {
   const flag = { type: 'boolean' } as const
-  const options = { server: { type: 'string', default: 'postgres' }, verbose: flag, help: flag } as const
+  const text = { type: 'string' } as const
+  const options = { server: text, setup: text, jobs: text, verbose: flag, help: flag }
   const { values, positionals } = parseArgs({ options, allowPositionals: true })
   const names = positionals.length > 0 ? positionals : Object.keys(DAYS)
-  const kind = DATABASE_KINDS[values.server]
-  if (values.help || kind === undefined || names.some((name) => !Object.hasOwn(DAYS, name))) {
+  const kind = DATABASE_KINDS[values.server ?? 'postgres']
+  const setups = SETUPS.filter((setup) => setup === (values.setup ?? setup))
+  const jobs = Number(values.jobs ?? 1)
+  const isValid = setups.length > 0 && jobs >= 1 && names.every((name) => Object.hasOwn(DAYS, name))
+  if (values.help || kind === undefined || !isValid) {
     console.log(USAGE)
     return values.help ? 0 : 2
   }
   const directory = mkdtempSync(join(tmpdir(), 'sojourn-days-'))
-  const files = [installApp(directory, false), join(ROOT, 'test/nemesis/rival-app.mjs')]
-  let [isInterrupted, exitCode] = [false, 0]
-  process.once('SIGINT', () => (isInterrupted = true))
+  const run = { kind, setups, file: installApp(directory, false), isVerbose: values.verbose === true }
+  let exitCode = 0
+  process.once('SIGINT', () => names.splice(0))
   console.log('| day | store | failed | longest wait | recovery | /health | lost / undone | faults printed | load |')
   console.log(`|${'---|'.repeat(9)}`)
-  for (const name of names) {
-    const day = DAYS[name]!
-    if (isInterrupted || (day.needs && !kind[day.needs])) continue
-    const database = await startDatabase(kind)
-    const env = { DATABASE_URL: database.url, SOJOURN_SECRET: randomBytes(32).toString('base64') }
-    const ownEnv = day.usesDirectory ? { ...env, DATABASE_URL: mkdtempSync(join(directory, 'data-')) } : env
-    const apps = files.map((file, index) => new Deployment(file, index === 0 ? ownEnv : env))
-    try {
-      if (!(await playDay(name, day, database, apps))) throw new Error('Sojourn has broken a promise')
-    } catch (error) {
-      console.error(`${name}: ${error}`)
-      exitCode = 1
-    }
-    if (values.verbose) console.error(apps[0]!.printed.filter((line) => !/^\s/.test(line)).join('\n'))
-    await Promise.all(apps.map((app) => app.close()))
-    await database[Symbol.asyncDispose]()
+  const work = async (_: unknown, job: number) => {
+    await pause(job * STAGGER_MS)
+    while (names.length > 0) if (!(await runDay(names.shift()!, run))) exitCode = 1
   }
+  await Promise.all(Array.from({ length: Math.min(jobs, names.length) }, work))
   rmSync(directory, { recursive: true })
   return exitCode
 }
