@@ -213,3 +213,42 @@ describe('[DEPLOY-1] the Kubernetes manifests of the app', () => {
     expect(callers.from).toContainEqual({ podSelector: { matchLabels: backupPod.metadata.labels } })
   })
 })
+
+describe("[DEPLOY-1] the Kubernetes manifests of the app's servers", () => {
+  const app = manifestsIn('deploy/kubernetes-app')
+  const fleet = manifestsIn('deploy/kubernetes-fleet')
+  const appPod = app.find('Deployment', 'app').spec.template
+  const serverPod = fleet.find('Deployment', 'sojourn').spec.template
+  const [{ image, env, ports, command, volumeMounts }] = serverPod.spec.containers
+
+  it("the servers' manifests match the Kubernetes schemas, and let servers and app call each other", () => {
+    expect(fleet.resources).toHaveLength(filesBelow('deploy/kubernetes-fleet', '.yaml').length - 1)
+    for (const manifest of fleet.manifests) expect(unknownNames(manifest)).toEqual([])
+    for (const { selector } of fleet.manifests.flatMap(({ spec }) => (spec?.selector ? spec : [])))
+      expect(selector.matchLabels ?? selector).toEqual(serverPod.metadata.labels)
+    for (const [policy, caller, callee] of [
+      ['sojourn', appPod, serverPod],
+      ['app-from-sojourn', serverPod, appPod],
+    ]) {
+      const { podSelector, ingress } = fleet.find('NetworkPolicy', policy).spec
+      expect(podSelector.matchLabels).toEqual(callee.metadata.labels)
+      expect(ingress[0].from).toContainEqual({ podSelector: { matchLabels: caller.metadata.labels } })
+    }
+  })
+
+  it("the servers have the app's image and secrets, and valid settings for a second region", async () => {
+    const [appContainer] = appPod.spec.containers
+    const sourceOf = (variables: Manifest[], wanted: string) => variables.find(({ name }) => name === wanted).valueFrom
+    expect(image).toBe(appContainer.image)
+    expect(sourceOf(env, 'SOJOURN_LOCATION')).toEqual(sourceOf(appContainer.env, 'DATABASE_URL'))
+    expect(sourceOf(env, 'SOJOURN_SECRET')).toEqual(sourceOf(appContainer.env, 'SOJOURN_SECRET'))
+    expect(command.at(-1)).toBe(`${volumeMounts[0].mountPath}/sojourn.yaml`)
+    const file = join(directory, 'sojourn.yaml')
+    await writeFile(file, fleet.find('ConfigMap', 'sojourn').data['sojourn.yaml'].replace(/^# (?=\w+:)/gm, ''))
+    const { settings } = loadConfig({ file, env: { SOJOURN_SECRET: 'the secret of this test' }, flags: new Map() })
+    expect(ports).toEqual(
+      (['links', 'admin', 'processes'] as const).map((name) => ({ name, containerPort: settings[name].port })),
+    )
+    expect(settings.shutdownTimeout).toBeLessThan(serverPod.spec.terminationGracePeriodSeconds * 1_000)
+  })
+})

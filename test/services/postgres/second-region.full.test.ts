@@ -9,6 +9,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
+import { withoutShards, yamlOfServers } from '#support/pages/fleet.js'
 import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
 import { has, output, run } from '#support/processes/program.js'
 import { CertificateDirectory, type TlsPaths } from '#support/regions/certificates.js'
@@ -51,6 +52,8 @@ const startDatabase = async (): Promise<string> => {
 class Shop {
   /** The output of all instances. */
   printed = ''
+  /** The nginx `location` of the links. */
+  linksLocation = 'location = /sojourn-links'
   readonly databaseUrls: Record<RegionName, string>
   readonly #cwd: string
   readonly #ports: Record<RegionName, Ports>
@@ -90,6 +93,8 @@ class Shop {
   async install(): Promise<void> {
     await writeFile(join(this.#cwd, 'before.mjs'), readSource('examples/production/app.js').text)
     await writeFile(join(this.#cwd, 'app.mjs'), this.#local(codeOf('The app', 'js')))
+    const withoutLinks = codeOf('The app', 'js').replace(/^ {2}(listen|peers):.*\n/gm, '')
+    await writeFile(join(this.#cwd, 'fleet.mjs'), this.#local(withoutShards(withoutLinks)))
   }
 
   async startProxy(region: RegionName, tls = this.#tls): Promise<void> {
@@ -99,6 +104,7 @@ class Shop {
         const { http, links } = instances[Number(number) - 1]!
         return `127.0.0.1:${port === '3000' ? http : links}`
       })
+      .replace('location = /sojourn-links', this.linksLocation)
       .replace('listen 443', `listen 127.0.0.1:${proxy}`)
       .replace('203.0.113.0/24', '127.0.0.1')
       .replace('/etc/nginx/tls/shop.crt', tls.certFile)
@@ -127,6 +133,29 @@ class Shop {
       expect(child.exitCode, this.printed).toBeNull()
       return (await fetch(`http://127.0.0.1:${http}/health`).catch(() => undefined))?.ok
     }, `${region} to be healthy`)
+  }
+
+  /** Starts the two servers of docs/fleet.md at the ports of the links, and then an instance that uses them. */
+  async startFleet(region: RegionName): Promise<void> {
+    const names = { eu: region, us: region === 'eu' ? 'us' : 'eu' }
+    const yaml = yamlOfServers('A second region').replace(/\b(eu|us)\b/g, (name) => names[name as RegionName])
+    const env = { ...this.#envOf(region), SOJOURN_LOCATION: this.databaseUrls[region] }
+    for (const { links } of this.#ports[region].instances) {
+      const local = this.#local(yaml.replace('0.0.0.0, port: 7400', `127.0.0.1, port: ${links}`))
+      await writeFile(join(this.#cwd, `${links}.yaml`), local)
+      const args = ['serve', '--config', `${links}.yaml`, '--admin-port', '0', '--processes-host', '127.0.0.1']
+      const child = spawn('sojourn', args, { cwd: this.#cwd, env })
+      this.#children.set(`${region} server ${links}`, child)
+      for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (this.printed += chunk))
+    }
+    await this.start(region, 0, 'fleet.mjs')
+    await this.awaitHealth(region)
+  }
+
+  /** Kills the instances and servers of a region. */
+  async crash(region: RegionName): Promise<void> {
+    const names = [...this.#children.keys()].filter((name) => name.startsWith(region))
+    await Promise.all(names.map((name) => this.stop(name, 'SIGKILL')))
   }
 
   /** Starts both instances, and waits as the page says: for the health check at the proxy, and for a live link. */
@@ -232,7 +261,6 @@ it.skipIf(!canRun)(
   async () => {
     await using certificates = await CertificateDirectory.open()
     const shop = await openShop(certificates)
-    const crashEu = () => Promise.all([shop.stop('eu 0', 'SIGKILL'), shop.stop('eu 1', 'SIGKILL')])
     const userAt = async (region: RegionName, user: string, path = '') =>
       JSON.parse(await shop.type(`${region} https://shop.example/${path}`, user)).user
 
@@ -254,7 +282,7 @@ it.skipIf(!canRun)(
     for (const path of ['metrics', 'Metrics/'])
       expect(await shop.type(`eu https://shop.example/${path}`)).toContain('403 Forbidden')
 
-    await crashEu()
+    await shop.crash('eu')
     await shop.play('Fail over')
     // Cy logs out, but the cookie of the login is kept, as a thief would keep it.
     await shop.type('cp cookies stolen; us https://shop.example/logout -X POST; mv stolen cookies', 'cy')
@@ -266,11 +294,30 @@ it.skipIf(!canRun)(
     }
     await expectReturn()
     // The same with an empty database.
-    await crashEu()
+    await shop.crash('eu')
     shop.databaseUrls.eu += '?prefix=empty_'
     await expectReturn()
 
     expect(shop.printed).not.toContain('SOJOURN_UNSAFE')
+  },
+  TIMEOUT_MS,
+)
+
+it.skipIf(!canRun)(
+  '[FLEET-1] the servers of two regions link through nginx, and a crashed region returns without its servers',
+  async () => {
+    await using certificates = await CertificateDirectory.open()
+    const shop = await openShop(certificates)
+    shop.linksLocation = /`(location [^`]+)`/.exec(readSource('docs/fleet.md').text)![1]!
+    for (const region of REGIONS) await shop.startProxy(region)
+    for (const region of REGIONS) await shop.startFleet(region)
+    for (const region of REGIONS) await shop.awaitLink(region)
+    await shop.play('See that it works')
+    await shop.crash('eu')
+    await shop.play('Fail over')
+    await shop.startRegion('eu')
+    await shop.play('Return')
+    expect(shop.printed).not.toMatch(/SOJOURN_UNSAFE|OPTIONS_DIFFER/)
   },
   TIMEOUT_MS,
 )

@@ -1,0 +1,14 @@
+/** The code of docs/fleet.md, for the tests that follow it. */
+import { snippetsOfPage } from './snippets.js'
+
+const codeOf = (heading: string): string =>
+  snippetsOfPage('docs/fleet.md').find((snippet) => snippet.heading === heading)!.code
+
+/** Returns the `sojourn.yaml` under a heading. */
+export const yamlOfServers: (heading: 'The servers' | 'A second region') => string = codeOf
+
+/** Applies the page's change to the source of an app. */
+export const withoutShards = (app: string): string => {
+  const [, removed, added] = /^-(.*)\n\+(.*)/.exec(codeOf('The app'))!
+  return app.replace(removed!, added!)
+}
