@@ -305,6 +305,14 @@ export class Membership {
     this.shards.notify()
   }
 
+  /** True if another process runs shards or soon may, and does not drain. */
+  get hasReplacement(): boolean {
+    return this.nonOwners.processes.some(
+      ({ member: { id }, fingerprints }) =>
+        id !== this.shards.member.id && fingerprints?.role === 'app' && !this.#drains.has(id),
+    )
+  }
+
   get hasWaitingCalls(): boolean {
     return this.router.hasWaitingCalls || this.#allShards?.hasWaitingLogins === true
   }

@@ -17,6 +17,7 @@ import {
   type SharedStorage,
   SojournError,
   type SyncSessionCalls,
+  sleep,
   type TouchOptions,
   traceCall,
 } from '@sojourn/core/internal'
@@ -36,6 +37,8 @@ import { type RegionEventMap, RegionEvents } from './region-events.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { memoryStatus, type RegionStatus } from './status.js'
+
+const HANDOVER_POLL_MS = 25
 
 export class Region extends SessionCalls implements SyncSessionCalls, AsyncDisposable {
   /** @internal */
@@ -261,6 +264,18 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#isDraining = true
     this.readiness.stop('the process is stopping')
     this.#shards.requestStep()
+  }
+
+  /**
+   * @internal Drains, and resolves when the shards have left, when no process could take them, or after `maxMs`. A drain
+   * frees shards only as fast as others open them, while {@link close} frees them all, and their calls wait.
+   */
+  async handOver(maxMs: number): Promise<void> {
+    const { clock } = this.#settings
+    const deadline = clock.monotonic() + maxMs
+    this.drain()
+    const isWorthWaiting = () => this.replicas.size > 0 && this.membership.hasReplacement && !this.#shards.isStorageAway
+    while (isWorthWaiting() && clock.monotonic() < deadline) await sleep(clock, HANDOVER_POLL_MS, true)
   }
 
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */

@@ -32,6 +32,12 @@ import { rekeyShards } from './shards/server-calls.js'
 import { StateLog } from './state-log.js'
 import { createOptionsCheck, reportMemory, warnIfRestored, warnOfRiskySettings } from './warnings.js'
 
+/**
+ * The share of `shutdownTimeout` for which a server waits for others to take its shards. By default, that is longer than
+ * the warm-up of a new server, and shorter than the ten seconds after which Docker kills a container.
+ */
+const HANDOVER_SHARE = 0.4
+
 export interface ServeOptions {
   readonly config: Config
   readonly log: Logger
@@ -111,6 +117,7 @@ class Server implements ServerContext {
   #addresses: OwnerAddresses | undefined
   #replicaLog: ReplicaLog | undefined
   #adminListener: HttpListener | undefined
+  #handover: Promise<void> | undefined
 
   constructor(config: Config, log: Logger, clock: Clock, onFatalError: (error: unknown) => void) {
     const { settings } = config
@@ -162,7 +169,7 @@ class Server implements ServerContext {
   #drain(): void {
     const { region } = this.opened
     region.readiness.stop()
-    region.drain()
+    this.#handover = region.handOver(HANDOVER_SHARE * this.config.settings.shutdownTimeout)
   }
 
   isolate(isCutOff: boolean): void {
@@ -238,6 +245,7 @@ class Server implements ServerContext {
   }
 
   async #closeRegion(): Promise<void> {
+    await this.#handover
     await this.opened.region.close()
     this.#replicaLog?.close()
   }
