@@ -71,6 +71,8 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     )
     if ('session.maxPerSubject' in options || [storage, ...later].includes('database') || hasSilentOwner)
       this.expectedFaultCodes.add('UNAVAILABLE')
+    // A process that runs no shards reports that all others are down (FLEET-3).
+    if (this.role === 'caller') this.expectedFaultCodes.add('UNAVAILABLE')
     const rolesIn = (site: SitePlan) => site.processes.map((processPlan) => processPlan.role)
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expectedFaultCodes.add('OPTIONS_DIFFER')
     // A non-owner that takes over a shard records no events, so the sink is notified of a gap.
