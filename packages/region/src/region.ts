@@ -17,6 +17,7 @@ import {
   type SharedStorage,
   SojournError,
   type SyncSessionCalls,
+  sleep,
   type TouchOptions,
   traceCall,
 } from '@sojourn/core/internal'
@@ -24,6 +25,7 @@ import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from 
 import { joinStatuses } from './admin/joined-status.js'
 import { DesiredSettings } from './desired.js'
 import { type Health, HealthCheck } from './health/health-check.js'
+import { OwnerReports } from './health/owner-reports.js'
 import { waitingReasons } from './health/reasons.js'
 import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
@@ -37,6 +39,8 @@ import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { memoryStatus, type RegionStatus } from './status.js'
 
+const HANDOVER_POLL_MS = 25
+
 export class Region extends SessionCalls implements SyncSessionCalls, AsyncDisposable {
   /** @internal */
   readonly probes: Probes = { meter: undefined, onWrite: undefined, onFault: undefined, onClose: [] }
@@ -45,6 +49,8 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   readonly #events: RegionEvents
   readonly #desired: DesiredSettings
   readonly #phase: RegionPhase
+  /** Undefined unless `processes.runsShards` is false. */
+  readonly #ownerReports: OwnerReports | undefined
   /** @internal */
   readonly readiness: HealthCheck
   #hasOpened = false
@@ -70,6 +76,8 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#events = events
     this.#desired = desired
     this.#phase = phase
+    if (!settings.processes.runsShards)
+      this.#ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
     const replicaOptions = () => desired.replicaOptions
     const context: RegionContext = {
       settings,
@@ -88,7 +96,9 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
           settings.region,
           this.#shards.all.map(({ replica }) => replica.status()),
         ),
-      catchUpReasons: () => waitingReasons(phase.waitingShards),
+      catchUpReasons: () => [
+        ...new Set([...waitingReasons(phase.waitingShards), ...(this.#ownerReports?.reasons ?? [])]),
+      ],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.isStorageAway,
     })
@@ -102,6 +112,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       await region.#placement.open()
       region.#hasOpened = true
       region.#phase.watch()
+      if (region.#ownerReports) await region.#ownerReports.start()
       return region
     } catch (error) {
       await region.close()
@@ -262,10 +273,23 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#shards.requestStep()
   }
 
+  /**
+   * @internal Drains, and resolves when the shards have left, when no process could take them, or after `maxMs`. A drain
+   * frees shards only as fast as others open them, while {@link close} frees them all, and their calls wait.
+   */
+  async handOver(maxMs: number): Promise<void> {
+    const { clock } = this.#settings
+    const deadline = clock.monotonic() + maxMs
+    this.drain()
+    const isWorthWaiting = () => this.replicas.size > 0 && this.membership.hasReplacement && !this.#shards.isStorageAway
+    while (isWorthWaiting() && clock.monotonic() < deadline) await sleep(clock, HANDOVER_POLL_MS, true)
+  }
+
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */
   close(): Promise<void> {
     this.readiness.stop('the region was closed')
     this.#phase.close()
+    this.#ownerReports?.close()
     this.#events.close()
     this.#closing ??= this.#close()
     return this.#closing
