@@ -41,6 +41,7 @@ export { reshard } from './moving/reshard.js'
 export { StoreCopy } from './moving/store-copy.js'
 export { Successor } from './moving/successor.js'
 export { wipe } from './moving/wipe.js'
+export { withOpeningRows } from './opening/opening-rows.js'
 export { MAX_ANCESTORS } from './opening/state.js'
 export { RecordStore } from './record-store.js'
 export type {

@@ -19,13 +19,13 @@ export const completeStorage = (storage: Storage): CompleteStorage => {
 }
 
 /**
- * @internal Returns a storage in which some methods that write are replaced.
+ * @internal Returns a storage in which some methods are replaced.
  * @example withOverrides(storage, { sync: async () => {} }, { write: (writes) => storage.rows.write(writes, false) })
  */
 export const withOverrides = (
   storage: CompleteStorage,
   journal: Partial<Pick<Journal, 'append' | 'sync' | 'drop'>>,
-  rows: Pick<Rows, 'write'>,
+  rows: Partial<Pick<Rows, 'get' | 'write'>>,
 ): CompleteStorage => ({
   ...storage,
   journal: forwardJournal(storage.journal, journal),
