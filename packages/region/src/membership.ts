@@ -12,6 +12,7 @@ import {
   type Storage,
 } from '@sojourn/core/internal'
 import { type MoveHost, openShard, type ShardStart } from '@sojourn/replica'
+import { withOpeningRows } from '@sojourn/store'
 import { GRANT_MS } from '@sojourn/wire'
 import { OwnerHealth } from './health/owner-health.js'
 import type { RegionHost } from './host.js'
@@ -22,17 +23,17 @@ import { type Departure, MoveNotes, movedAwayError, NOTE, randomId } from './mov
 import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
-import type { Greeting } from './routing/contacts.js'
 import { Grants } from './routing/grants.js'
+import type { Greeting } from './routing/greeting.js'
 import { adaptToSplit, idOfShard } from './routing/open-writes.js'
 import { type AnswerRequest, encodeJson } from './routing/process-requests.js'
 import { Processes } from './routing/processes.js'
 import { Router } from './routing/router.js'
 import { ServedShards } from './routing/served-shards.js'
 import { SubjectLimit } from './routing/subject-limit.js'
-import { Drains } from './shards/drains.js'
+import { Candidacy } from './shards/candidacy.js'
 import { withFingerprints } from './shards/fingerprints.js'
-import { NonOwners, type Roles } from './shards/non-owners.js'
+import { NonOwners } from './shards/non-owners.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { ReservedShard } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
@@ -79,7 +80,7 @@ export class Membership {
   links!: RegionLinks
   notes!: MoveNotes
   #grants!: Grants
-  #drains!: Drains
+  candidacy!: Candidacy
   readonly nonOwners: NonOwners
   readonly ownerHealth: OwnerHealth
   /** The session API that the other processes call. */
@@ -141,13 +142,9 @@ export class Membership {
     ).catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
     this.notes = new MoveNotes(storage)
     versionStamps.use(storage.marks)
-    this.#drains = this.#makeDrains(id)
+    this.candidacy = this.#makeCandidacy(id, storage)
     this.shards = this.#makeShards(storage, member)
-    if (storage.leaseMs !== undefined)
-      this.processes.useContacts(id, storage.leaseMs, () => {
-        this.shards.requestStep()
-        this.shards.notify()
-      })
+    if (storage.leaseMs !== undefined && location.sockets) this.processes.contacts = this.candidacy.contacts
     this.router = new Router(settings, this.shards, this.processes)
     if (storage.shards === 1) return
     if (settings.session.maxPerSubject !== undefined)
@@ -163,33 +160,35 @@ export class Membership {
   }
 
   async #answerGreeting(greeting: Greeting): Promise<unknown> {
-    const { shards, processes } = this
+    const { shards, processes, candidacy } = this
     const isIn = ({ members }: Roster) => members.some(({ id }) => id === greeting.lists)
     const wasListed = isIn(shards.roster)
     // An error would look like the answer of an earlier version.
     const isListed = wasListed || (await shards.storage.renew().then(isIn, () => false))
-    const hasBegunToDrain = isListed && greeting.isDraining === true && this.#drains.add(greeting.lists)
-    if (hasBegunToDrain || (isListed && !wasListed)) shards.requestStep()
+    if (isListed && (!wasListed || greeting.hasFreeShard)) shards.requestStep()
     processes.silences.onCalledBy(greeting.lists)
-    return (greeting.greets && processes.contacts?.answer(greeting, isListed)) || isListed
+    const answer = candidacy.contacts.answer(greeting, isListed)
+    return greeting.greets ? answer : isListed
   }
 
-  #makeDrains(id: string): Drains {
-    const { settings, isDraining } = this.#context
-    return new Drains({
+  #makeCandidacy(id: string, { leaseMs }: SharedStorage): Candidacy {
+    const { settings, isDraining, onError } = this.#context
+    return new Candidacy({
       id,
       clock: settings.clock,
+      leaseMs: leaseMs ?? settings.leaseMs,
+      isLocal: leaseMs === undefined || this.located.location.sockets === undefined,
+      maxClockSkewMs: settings.maxClockSkewMs,
+      nonOwners: this.nonOwners,
+      ownShards: () => this.shards.all,
       isDraining,
-      greet: (...request) => this.processes.askOnce(...request),
-      onChange: () => this.shards.requestStep(),
+      greet: (...request) => this.processes.greet(...request),
+      onChange: () => {
+        this.shards.requestStep()
+        this.shards.notify()
+      },
+      onError,
     })
-  }
-
-  #rolesIn(roster: Roster): Roles {
-    const listed = this.nonOwners.rolesIn(roster, this.#drains)
-    const roles = this.processes.contacts?.narrow(listed) ?? listed
-    this.#drains.update(roles.roster.members)
-    return { ...roles, hasSuccessor: this.#drains.hasSuccessorIn(roles.eligible.members) }
   }
 
   #makeShards(storage: SharedStorage, member: Member): Shards {
@@ -200,7 +199,8 @@ export class Membership {
       clock: settings.clock,
       grants: this.#grants,
       isMoving,
-      rolesIn: (roster) => this.#rolesIn(roster),
+      rolesIn: (roster) => this.candidacy.rolesIn(roster),
+      prompt: (id) => this.candidacy.contacts.get(id)?.greet({ hasFreeShard: true }),
       nameOf: (id) => this.nonOwners.nameOf(id),
       openReplica: (...shardStorage) => this.#openReplica(...shardStorage),
       onOpened: (ownShard) => {
@@ -224,7 +224,7 @@ export class Membership {
     const { located, links, nonOwners } = this
     const { forShard, onShardChange } = this.#context.phase
     const { around = (engine) => engine } = host
-    const { count, fairShare, storage } = this.shards
+    const { count, fairShare, storage, hasExpiringLeases } = this.shards
     // Called for a shard that was frozen for a move. Aborts that attempt if it is undecided, and throws if it won.
     const checkStayed = async (attempt: string) => {
       const departure = await this.notes.decideOutcome(attempt)
@@ -245,7 +245,7 @@ export class Membership {
         limits: limitsOfShard(settings.limits, fairShare, this.shards.count),
         ports: {
           ...settings.replica.ports,
-          storage: around({ open: async () => shardStorage }),
+          storage: around({ open: async () => (hasExpiringLeases ? withOpeningRows(shardStorage) : shardStorage) }),
           transport: links.transportOf(shard),
         },
       },
@@ -277,7 +277,7 @@ export class Membership {
     const refuseAt = clock.monotonic() + crashExpiryMs
     await shards.waitUntilServed(deadline)
     // A conflicting or silent process may have crashed, so wait until the roster would have dropped it.
-    while ((nonOwners.refusal || this.processes.contacts?.isGreeting) && clock.monotonic() < refuseAt) {
+    while ((nonOwners.refusal || this.candidacy.isGreeting) && clock.monotonic() < refuseAt) {
       // An idle loop may pause for a third of a long lease.
       if (!nonOwners.refusal) shards.requestStep()
       await shards.nextChange()
@@ -328,7 +328,7 @@ export class Membership {
       await this.shards.close()
       await closeLinks?.()
     } finally {
-      this.#drains.close()
+      this.candidacy.close()
       await answering
       await this.processes.close()
     }

@@ -182,7 +182,10 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     const memory = memoryStatus(this.#settings.memory, replicas, this.membership.processes.copiesBytes)
     return {
       region,
-      processes: roster.members,
+      processes: roster.members.map((process) => {
+        const passedOver = this.membership.candidacy.passedOverReason(process.id)
+        return passedOver ? { ...process, passedOver } : process
+      }),
       shards,
       waitingCalls: this.membership.router.waitingCount,
       memory,

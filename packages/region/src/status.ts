@@ -3,6 +3,7 @@ import { cacheWeight } from '@sojourn/core/internal'
 import type { MemoryStatus, MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
 import type { AskOwner } from './routing/router.js'
+import type { PassedOverReason } from './shards/candidacy.js'
 
 export interface ShardStatus {
   readonly number: number
@@ -15,7 +16,12 @@ export interface ShardStatus {
 export interface RegionStatus {
   readonly region: string
   /** The ids and addresses of all processes. */
-  readonly processes: readonly { readonly id: string; readonly address: string }[]
+  readonly processes: readonly {
+    readonly id: string
+    readonly address: string
+    /** The reason why the process is given no shards. Missing if it gets its share. */
+    readonly passedOver?: PassedOverReason
+  }[]
   readonly shards: readonly ShardStatus[]
   /** This process's calls that wait for another process to open their shard, or to answer again. */
   readonly waitingCalls: number

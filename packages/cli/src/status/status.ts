@@ -53,14 +53,16 @@ const regionTable = (reports: readonly RegionReport[], paint: Paint): string =>
 /** Formats a table of the servers and their shards. Empty if every region has a single server. */
 const serverTable = (reports: readonly RegionReport[], paint: Paint): string => {
   const rows = reports.flatMap(({ region, status }) =>
-    (status?.servers ?? []).map(({ host, role, ready, reasons, shards, sessions, clients, uptimeSeconds }) => [
-      `${region} ${host}${role ? ` ${role}` : ''}`,
-      readinessCell({ ready, reasons }),
-      rangesOf(shards) || undefined,
-      sessions,
-      clients,
-      formatDuration(uptimeSeconds * 1_000),
-    ]),
+    (status?.servers ?? []).map(
+      ({ host, role, ready, reasons, shards, passedOver, sessions, clients, uptimeSeconds }) => [
+        `${region} ${host}${role ? ` ${role}` : ''}`,
+        readinessCell({ ready, reasons }),
+        rangesOf(shards) || (passedOver && passedOver !== role ? `none: ${sanitize(passedOver)}` : undefined),
+        sessions,
+        clients,
+        formatDuration(uptimeSeconds * 1_000),
+      ],
+    ),
   )
   return tableIfAny(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
 }

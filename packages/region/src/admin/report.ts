@@ -10,6 +10,8 @@ export interface ProcessReport {
   /** The machine's name and the process id. */
   readonly host: string
   readonly shards: readonly number[]
+  /** The reason why the process is given no shards. */
+  readonly passedOver?: string | undefined
 }
 
 /** The calls that servers and apps answer. Arguments and results are sent as JSON. */
@@ -19,10 +21,11 @@ export type ProcessCalls = {
   readonly activity: (after: number) => Promise<Activity>
 }
 
-export const reportOf = ({ replicas }: Region, status: AdminStatus): ProcessReport => ({
+export const reportOf = ({ replicas, membership, member }: Region, status: AdminStatus): ProcessReport => ({
   status: { ...status, replica: withRelayedAs('down', status.replica) },
   host: processName(),
   shards: [...replicas.keys()],
+  passedOver: membership.candidacy.passedOverReason(member.id),
 })
 
 /** Extends the status of one process to the whole region. @param reports those of all processes, by their ids */
@@ -37,10 +40,10 @@ export const regionStatus = (
     ownStatus.region,
     [...reports.values()].flatMap(({ status, shards }) => (shards.length > 0 ? [status.replica] : [])),
   )
-  const servers = [...reports].map(([id, { status, host, shards }]) => {
+  const servers = [...reports].map(([id, { status, host, shards, passedOver }]) => {
     const { role, version, ready, reasons, uptimeSeconds, calls, replica } = status
     const statistics = { uptimeSeconds, calls, clients: connectionsOf(status), sessions: replica.sessions, shards }
-    return { id, host, role, version, ready, reasons, ...statistics }
+    return { id, host, role, version, ready, reasons, passedOver, ...statistics }
   })
   // Prefer a process that has the new options, because only it knows the target.
   const moves = [ownStatus, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])

@@ -1,11 +1,12 @@
 /**
  * Says why this process cannot serve the sessions that other processes run (ADR 88).
  *
- * In a database, a silent owner loses its leases, so only a broken network makes a process unhealthy (`contacts.ts`). In
+ * In a database, a silent owner loses its leases, so only a broken network makes a process unhealthy (`candidacy.ts`). In
  * a directory, a blocked owner keeps its shards. Nobody can take them over, so the health check names it.
  */
 import { type Member, SojournError } from '@sojourn/core/internal'
 import type { Processes } from '../routing/processes.js'
+import type { Candidacy } from '../shards/candidacy.js'
 import { NO_CANDIDATE_TEXT, type NonOwners } from '../shards/non-owners.js'
 import type { Shards } from '../shards/shards.js'
 
@@ -14,6 +15,7 @@ interface RegionParts {
   readonly shards: Shards
   readonly processes: Processes
   readonly nonOwners: NonOwners
+  readonly candidacy: Candidacy
 }
 
 const BLOCKED_REMEDY =
@@ -34,9 +36,11 @@ export class OwnerHealth {
 
   /** The reasons for the health check. Empty if all owners can be called. */
   get reasons(): string[] {
-    const { processes, nonOwners, shards } = this.#membership
+    const { processes, nonOwners, shards, candidacy } = this.#membership
     if (nonOwners.noCandidateMs >= this.#timeoutMs) return [NO_CANDIDATE_TEXT]
-    if (shards.hasExpiringLeases) return [processes.contacts?.obstacle ?? []].flat()
+    const { obstacle } = candidacy
+    if (obstacle) return [obstacle]
+    if (shards.hasExpiringLeases) return []
     // Open a client for each owner, because only the pings of a client can show that its process is blocked.
     for (const owner of this.#otherOwners) processes.clientFor(owner)
     return this.#blockedOwners.map((owner) => this.#describe(owner))

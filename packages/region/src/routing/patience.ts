@@ -37,6 +37,12 @@ export class Patience {
     return this.#expectsOwner(shard) ? this.maxMs : this.minMs
   }
 
+  /** Greets the owner of a shard for which a call has waited long, to learn whether it can still be reached. */
+  checkOwner(shard: number): void {
+    const owner = this.#shards.otherOwner(shard)
+    if (owner) this.#processes.contacts?.get(owner.id)?.check()
+  }
+
   /** True if there is a reason to expect an answer: the storage works, and the shard has an owner or can get one. */
   #expectsOwner(shard: number): boolean {
     const shards = this.#shards
@@ -45,7 +51,7 @@ export class Patience {
     if (isStorageDown) return false
     const owner = shards.otherOwner(shard)
     const { contacts, silences } = this.#processes
-    if (owner) return !(contacts && (contacts.isOutOfReach(owner.id) || silences.isOutOfReach(owner.id)))
+    if (owner) return !(contacts && (contacts.get(owner.id)?.isOutOfReach || silences.isOutOfReach(owner.id)))
     return shards.hasCandidate && shards.lastingErrorOf(shard) === undefined
   }
 
@@ -63,7 +69,7 @@ export class Patience {
     if (this.#isDatabaseSilent) return true
     const owner = this.#shards.otherOwner(shard)
     const { contacts, silences } = this.#processes
-    return owner !== undefined && (contacts ? !contacts.isReached(owner.id) : silences.isSilent(owner.id, limitMs))
+    return owner !== undefined && (contacts ? !contacts.get(owner.id)?.isReached : silences.isSilent(owner.id, limitMs))
   }
 
   /** Returns the error for a call that has waited `ms` in vain. It names the likeliest cause, and the remedy. */

@@ -19,7 +19,7 @@ import { GRANT_MS } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
 import { MAX_LEASE_FACTOR } from '../shards/lease-length.js'
-import { Contacts } from './contacts.js'
+import type { Contacts } from './contacts.js'
 import { type AnswerRequest, askProcess, dispatchByFirstFrame, serveRequest } from './process-requests.js'
 import type { ServedShards } from './served-shards.js'
 import { Silences } from './silences.js'
@@ -145,17 +145,9 @@ export class Processes {
     return `ws://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`
   }
 
-  /**
-   * Starts to check that this process and the others can reach each other. Only a region in a database needs that,
-   * because its processes can be on different machines.
-   * @param onChange called when more is known about another process
-   */
-  useContacts(id: string, leaseMs: number, onChange: () => void): void {
-    const { clock, sockets, failed: onError } = this.#options
-    if (sockets === undefined) return
-    const greet = (member: Member, greeting: unknown, signal: AbortSignal) =>
-      firstValue(this.#ask(member, greeting, signal))
-    this.contacts = new Contacts({ id, leaseMs, clock, greet, onChange, onError })
+  /** Sends a greeting (`contacts.ts`), and returns its answer. */
+  async greet(member: Member, greeting: unknown, signal: AbortSignal): Promise<unknown> {
+    return firstValue(this.#ask(member, greeting, signal))
   }
 
   /**
@@ -269,7 +261,6 @@ export class Processes {
    * Closes all connections. The others get time to disconnect first, so that none sends a call into a closed socket.
    */
   async close(): Promise<void> {
-    this.contacts?.close()
     this.silences.close()
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))

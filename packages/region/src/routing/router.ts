@@ -276,6 +276,7 @@ export class Router {
     for (const [routed, { startedAt, reject }] of this.#watched) {
       const { shard, call } = routed
       if (this.#forwarder || now - startedAt < patience.minMs) break
+      patience.checkOwner(shard)
       const isAborted = call.isAborted?.() === true
       const limitMs = isAborted ? patience.minMs : patience.msFor(shard)
       if (now - startedAt < limitMs) continue

@@ -1,10 +1,10 @@
 /**
- * Decides which processes may run shards. The others, the *non-owners*, only make calls: those with `runsShards: false`,
- * commands while an app runs, processes whose settings differ from the region's (ADR 44), and those that cannot read its
- * format (ADR 48). A process that drains gets no shards while another one can replace it (ADR 89). Every process computes
- * the same answer from the roster, which lists the live processes and the owners of the shards.
+ * Decides whose options let them run shards. The other processes, the *non-owners*, only make calls: those with
+ * `runsShards: false`, commands while an app runs, processes whose settings differ from the region's (ADR 44), and those
+ * that cannot read its format (ADR 48). Every process computes the same answer from the roster, which lists the live
+ * processes and the owners of the shards. `ranking.ts` chooses among the rest.
  */
-import { type Clock, FORMATS, type Roster, SojournError } from '@sojourn/core/internal'
+import { type Clock, FORMATS, type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import type { FormatHost } from '@sojourn/replica'
 import type { RegionHost } from '../host.js'
 import type { RegionSettings } from '../options.js'
@@ -19,26 +19,18 @@ import {
 } from './fingerprints.js'
 
 /** A roster, and the roles that follow from its members' settings. */
-export interface Roles {
+interface Eligibility {
   readonly roster: Roster
-  /** The roster without the non-owners, whose shards count as free. */
-  readonly eligible: Roster
+  /** The processes that may run shards. */
+  readonly eligibleIds: ReadonlySet<string>
   /** True if this process must not run shards. */
   readonly isNonOwner: boolean
   /** False if no process may run shards, because all apps have `runsShards: false`. */
   readonly hasCandidate: boolean
-  /** True if this process drains, and another one is ready for its shards. */
-  readonly hasSuccessor?: boolean
 }
 
 export const NO_CANDIDATE_TEXT =
   'all processes of the region have processes.runsShards set to false. Start the one that runs the shards'
-
-export interface DrainingProcesses {
-  /** True if this process drains. */
-  readonly isDraining: boolean
-  has(id: string): boolean
-}
 
 interface SettingsGroup {
   readonly fingerprints: Fingerprints
@@ -73,9 +65,9 @@ const leadingGroupIn = (processes: readonly ListedProcess[], { owners }: Roster,
 }
 
 /** True if a process could run the shards of another one, even if their settings differ. */
-const canReplace = ({ fingerprints }: ListedProcess, other: ListedProcess, needsSecret: boolean): boolean =>
+const canReplace = ({ fingerprints }: ListedProcess, other: Fingerprints | undefined, needsSecret: boolean): boolean =>
   fingerprints === undefined ||
-  (fingerprints.role === 'app' && conflictOf(fingerprints, other.fingerprints ?? {}, needsSecret) === undefined)
+  (fingerprints.role === 'app' && conflictOf(fingerprints, other ?? {}, needsSecret) === undefined)
 
 const CONFLICT_MESSAGES = {
   secret:
@@ -96,6 +88,7 @@ export class NonOwners implements FormatHost {
   readonly fingerprints: Fingerprints
   /** The processes of the last roster. */
   processes: readonly ListedProcess[] = []
+  #processesById = new Map<string, ListedProcess>()
   /** True for a command that waits for an app's restart before it takes the shards. */
   readonly #awaitsRestart: boolean
   readonly #needsSecret: boolean
@@ -120,16 +113,21 @@ export class NonOwners implements FormatHost {
     this.#onError = onError
   }
 
-  /** @param storedRoster the roster as stored, with fingerprints */
-  rolesIn(storedRoster: Roster, drains: DrainingProcesses): Roles {
-    const processes = storedRoster.members.map(parseMember)
-    const owners = storedRoster.owners.map(
-      (owner) => owner && (processes.find(({ member }) => member.id === owner.id) ?? parseMember(owner)),
-    )
+  /**
+   * @param storedRoster the roster as stored, with fingerprints
+   * @param isDraining true if this process drains
+   * @param isLeaving true for a process whose settings give way to those of any process that can replace it (ADR 89)
+   */
+  read(storedRoster: Roster, isDraining: boolean, isLeaving: (id: string) => boolean): Eligibility {
+    // A process publishes its settings only once, so they are parsed only once.
+    const parse = (member: Member) => this.#processesById.get(member.id) ?? parseMember(member)
+    const processes = storedRoster.members.map(parse)
     this.processes = processes
-    const staying = processes.filter(({ member }) => !drains.has(member.id))
-    const isReplaced = (process: ListedProcess) =>
-      drains.has(process.member.id) && staying.some((other) => canReplace(other, process, this.#needsSecret))
+    this.#processesById = new Map(processes.map((process) => [process.member.id, process]))
+    const owners = storedRoster.owners.map((owner) => owner && parse(owner))
+    const staying = processes.filter(({ member }) => !isLeaving(member.id))
+    const isReplaced = ({ member, fingerprints }: ListedProcess) =>
+      isLeaving(member.id) && staying.some((other) => canReplace(other, fingerprints, this.#needsSecret))
     const remaining = processes.filter((process) => !isReplaced(process))
     const leading = leadingGroupIn(remaining, storedRoster, this.#needsSecret)
     const hasApp = this.#hasApp()
@@ -139,19 +137,18 @@ export class NonOwners implements FormatHost {
     const { role } = this.fingerprints
     const isApp = role !== 'command'
     // A process that drains keeps its own settings in force until its successor has taken over, which may fail.
-    const inForce = drains.isDraining ? leadingGroupIn(processes, storedRoster, this.#needsSecret) : leading
+    const inForce = isDraining ? leadingGroupIn(processes, storedRoster, this.#needsSecret) : leading
     const hasOtherSettings =
       isApp && inForce !== undefined && differingOptions(this.fingerprints, inForce.fingerprints).length > 0
-    this.#recordDifference(hasOtherSettings && !drains.isDraining ? inForce.fingerprints : undefined)
+    this.#recordDifference(hasOtherSettings && !isDraining ? inForce.fingerprints : undefined)
     const apps = processes.filter(({ isCommand }) => !isCommand)
     const hasCandidate = apps.length === 0 || apps.some(({ fingerprints }) => fingerprints?.role !== 'caller')
     this.#noCandidateSince = hasCandidate ? undefined : (this.#noCandidateSince ?? this.#clock.monotonic())
-    const ownersThat = (counts: (owner: ListedProcess) => boolean) =>
-      owners.map((owner) => (owner && counts(owner) ? owner.member : undefined))
+    // An app's calls wait until a command has handed its shards over.
+    const callableOwners = owners.map((owner) => (isApp && owner?.isCommand ? undefined : owner?.member))
     return {
-      // An app's calls wait until a command has handed its shards over.
-      roster: { members: membersOf(processes), owners: ownersThat(({ isCommand }) => !(isApp && isCommand)) },
-      eligible: { members: membersOf(processes.filter(mayRunShards)), owners: ownersThat(mayRunShards) },
+      roster: { members: membersOf(processes), owners: callableOwners },
+      eligibleIds: new Set(processes.filter(mayRunShards).map(({ member }) => member.id)),
       isNonOwner: isApp ? hasOtherSettings || role === 'caller' : hasApp,
       hasCandidate,
     }
@@ -163,9 +160,20 @@ export class NonOwners implements FormatHost {
     return now - (this.#noCandidateSince ?? now)
   }
 
+  /** True if another process could run the shards instead of this one. */
+  canSucceed(id: string): boolean {
+    const other = this.#processesById.get(id)
+    return other !== undefined && canReplace(other, this.fingerprints, this.#needsSecret)
+  }
+
+  /** Returns the role that a process has published (`fingerprints.ts`). */
+  roleOf(id: string): string | undefined {
+    return this.#processesById.get(id)?.fingerprints?.role
+  }
+
   /** Names a process for an operator, who needs its pid. Earlier versions publish none. */
   nameOf(id: string): string {
-    const pid = this.processes.find(({ member }) => member.id === id)?.pid
+    const pid = this.#processesById.get(id)?.pid
     return pid === undefined ? `process ${id}` : `process ${id} (pid ${pid})`
   }
 

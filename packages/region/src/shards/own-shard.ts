@@ -21,6 +21,8 @@ export class OwnShard {
   readonly replica: Replica
   /** Knows whether the replica is behind its peers. It can still be read while the replica closes. */
   readonly standings: Replica['runtime']['links']['standings']
+  /** Knows whether the peers agree with this process's clock. It, too, outlasts the replica. */
+  readonly clock: Replica['runtime']['clock']
   readonly #states: ShardStates
   readonly #grants: Grants
   readonly #calls = new WorkCounter()
@@ -29,6 +31,7 @@ export class OwnShard {
     this.number = number
     this.replica = replica
     this.standings = replica.runtime.links.standings
+    this.clock = replica.runtime.clock
     this.#states = states
     this.#grants = grants
   }

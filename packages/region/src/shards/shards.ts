@@ -21,8 +21,9 @@ import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
 import { LeaseLength } from './lease-length.js'
-import { NO_CANDIDATE_TEXT, type Roles } from './non-owners.js'
+import { NO_CANDIDATE_TEXT } from './non-owners.js'
 import { OwnShard, type ShardStates } from './own-shard.js'
+import type { WantedShards } from './ranking.js'
 import {
   countFailure,
   ELSEWHERE,
@@ -32,7 +33,7 @@ import {
   type ShardEvent,
   type ShardState,
 } from './shard-state.js'
-import { HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, type RegionView, ROSTER_MS } from './shares.js'
+import { assignShards, HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, ROSTER_MS } from './shares.js'
 
 /** A lease is renewed this many times within its period. */
 export const RENEWALS_PER_LEASE = 3
@@ -40,10 +41,28 @@ export const RENEWALS_PER_LEASE = 3
 const CLOCK_MARGIN = 0.1
 /** How precisely the silence of a database is counted. */
 const SILENCE_TICKS_PER_LEASE = 12
+/**
+ * Urgent rounds pause for this many times the length of the last one, up to a limit. A renewal shares its connection with
+ * reads, so on a busy machine or database, constant renewals would delay the very opening that they wait for.
+ */
+const PAUSE_PER_ROUND = 3
+const MAX_URGENT_PAUSE_MS = 150
 /** How often a closing process checks whether its database is away. */
 const OUTAGE_POLL_MS = 250
 /** How often the loop runs while the region moves. */
 export const MOVE_STEP_MS = 500
+
+/** A roster, and the roles of its processes. */
+export interface Roles {
+  readonly roster: Roster
+  /** The roster of the processes that divide the shards between them. The shards of the others have no owner in it. */
+  readonly takers: Roster
+  readonly wants: WantedShards
+  /** False if no process may run shards, because all apps have `runsShards: false`. */
+  readonly hasCandidate: boolean
+  /** True if every owner is known to say when it has freed a shard. Otherwise, a taker must watch the roster. */
+  readonly isToldOfFreeShards?: boolean
+}
 
 export interface ShardsOptions {
   readonly storage: SharedStorage
@@ -51,6 +70,8 @@ export interface ShardsOptions {
   readonly clock: Clock
   readonly grants: Grants
   readonly rolesIn: (roster: Roster) => Roles
+  /** Tells another process that a shard is free for it. */
+  readonly prompt: (id: string) => void
   /** Names a process in an error message. */
   readonly nameOf: (id: string) => string
   /** @param isHandover true if this process has seen the shard run before */
@@ -90,6 +111,8 @@ export class Shards implements ShardStates {
   readonly #states: ShardState<OwnShard>[]
   /** The id of the process that was last seen to run each shard. */
   readonly #previousOwners = new Map<number, string>()
+  /** The id of the process that should take each free shard. */
+  #assigned: ReadonlyMap<number, string> = new Map()
   readonly #handoverBackoff = new HandoverBackoff()
   /** Schedules the rounds. It is closed after the last shard. */
   readonly #task: Task
@@ -99,10 +122,11 @@ export class Shards implements ShardStates {
    */
   #phase: 'joined' | 'running' | 'closing' | 'gone' = 'joined'
   /** The last roster, and which processes may run shards. A shard that is still opening here has no owner in it. */
-  #roles: Roles = { roster: NO_ROSTER, eligible: NO_ROSTER, isNonOwner: false, hasCandidate: true }
+  #roles: Roles = { roster: NO_ROSTER, takers: NO_ROSTER, wants: 'keep', hasCandidate: true }
   /** The monotonic times of the last round, and of the expiry of this process's leases. */
   #lastRoundAt = Number.NEGATIVE_INFINITY
   #leasesValidUntil = 0
+  #lastRoundMs = 0
   /** The monotonic time of the first renewal since the last answer. Undefined while none is unanswered. */
   #unansweredSince: number | undefined
   /** Runs the timer of {@link #beginSilence}. */
@@ -132,7 +156,7 @@ export class Shards implements ShardStates {
 
   /** The number of shards for each process, if they are evenly divided. */
   get fairShare(): number {
-    return Math.ceil(this.count / Math.max(1, this.#roles.eligible.members.length))
+    return Math.ceil(this.count / Math.max(1, this.#roles.takers.members.length))
   }
 
   get #isClosing(): boolean {
@@ -293,10 +317,12 @@ export class Shards implements ShardStates {
       this.#isRoundRequested ||
       (this.hasExpiringLeases && !this.areLeasesValid()) ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
-      (this.#wants === 'fewer' && this.all.length > 0) ||
-      (this.#roles.isNonOwner ? this.all.length > 0 : isBelowShare(this.member.id, this.#roles.eligible))
+      ((this.#wants === 'fewer' || this.#roles.wants === 'none') && this.all.length > 0) ||
+      (!this.#roles.isToldOfFreeShards && isBelowShare(this.member.id, this.#roles.takers))
     const idleMs = Math.min(leaseMs / RENEWALS_PER_LEASE, isMoving() ? MOVE_STEP_MS : leaseMs)
-    const pauseMs = isUrgent ? backoffMs((this.#rosterFailure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : idleMs
+    const retryMs = backoffMs((this.#rosterFailure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS)
+    const restMs = Math.min(PAUSE_PER_ROUND * this.#lastRoundMs, MAX_URGENT_PAUSE_MS, idleMs)
+    const pauseMs = isUrgent ? Math.max(retryMs, restMs) : idleMs
     const dueAt = Math.max(clock.monotonic(), this.#lastRoundAt + pauseMs)
     this.#task.after(dueAt - clock.monotonic(), () => this.#round(dueAt))
     if (this.#pendingChange) this.#task.timer?.hold()
@@ -326,6 +352,7 @@ export class Shards implements ShardStates {
       this.#task.leave()
     }
     this.#lastRoundAt = clock.monotonic()
+    this.#lastRoundMs = this.#lastRoundAt - requestedAt
     this.notify()
     this.#schedule()
   }
@@ -346,15 +373,11 @@ export class Shards implements ShardStates {
 
   /** Applies a roster. The leases count from `requestedAt`, because the storage renewed them no earlier than that. */
   #reconcile(roles: Roles, requestedAt: number, leaseMs: number | undefined): void {
-    const { roster, eligible, isNonOwner } = roles
+    const { roster, wants } = roles
     const hadAllOwners = this.roster.owners.length > 0 && !this.roster.owners.includes(undefined)
     const isListedAsOwn = (shard: number) => roster.owners[shard]?.id === this.member.id
     const owners = roster.owners.map((owner, shard) => (isListedAsOwn(shard) && !this.own(shard) ? undefined : owner))
-    this.#roles = {
-      ...roles,
-      roster: { ...roster, owners },
-      eligible: { ...eligible, owners: eligible.owners.map((owner, shard) => owner && owners[shard]) },
-    }
+    this.#roles = { ...roles, roster: { ...roster, owners } }
     const hadLeasesExpired = !this.areLeasesValid()
     // If our leases have expired because the database was silent, so have those of the others. They get time to regain
     // them, which is faster than reopening their shards. They get none if only this process was paused, or if a shard
@@ -365,7 +388,7 @@ export class Shards implements ShardStates {
     this.#leasesValidUntil = expiryOf(requestedAt, leaseMs)
     for (let shard = 0; shard < this.count; shard++) {
       const listedOwner = roster.owners[shard]
-      const isBarred = listedOwner || isNonOwner || this.#isSpared(shard, roster)
+      const isBarred = listedOwner || wants === 'none' || this.#isSpared(shard, roster)
       const owner = isListedAsOwn(shard) ? 'self' : isBarred ? 'other' : 'none'
       if (listedOwner) this.#previousOwners.set(shard, listedOwner.id)
       this.#apply(shard, { name: 'listed', owner, requestedAt, hadLeasesExpired })
@@ -374,7 +397,22 @@ export class Shards implements ShardStates {
       if (isListedAsOwn(shard)) void this.#acquire(shard, reserved)
       else reserved.storage.close().catch(() => {})
     this.#reservedShards.clear()
+    this.#assignFreeShards()
     this.#rebalance()
+  }
+
+  /** Finds the taker of each free shard, and tells it. An idle one would notice the shard only in its next round. */
+  #assignFreeShards(): void {
+    const { roster, takers } = this.#roles
+    // The roster may be older than the leases that this process has just taken.
+    const isHere = (shard: number) => !['elsewhere', 'free'].includes(this.#states[shard]!.name)
+    const free = roster.owners.flatMap((owner, shard) => (owner || isHere(shard) ? [] : shard))
+    const self = takers.members.find(({ id }) => id === this.member.id)
+    const owners = takers.owners.map((owner, shard) => (isHere(shard) ? self : owner))
+    const assigned = assignShards(free, { ...takers, owners }, this.#previousOwners)
+    const untold = [...assigned].filter(([shard, id]) => id !== this.member.id && id !== this.#assigned.get(shard))
+    this.#assigned = assigned
+    for (const id of new Set(untold.map(([, id]) => id))) this.#options.prompt(id)
   }
 
   /** True while a shard is starting. If it moved now, its calls would wait for its links twice: here, and at the next owner. */
@@ -383,24 +421,23 @@ export class Shards implements ShardStates {
   }
 
   /** The shards that this process wants now, for `planHandovers`. */
-  get #wants(): RegionView['wants'] {
-    const { isNonOwner, hasSuccessor } = this.#roles
-    if (isNonOwner || this.#isClosing) return 'none'
+  get #wants(): WantedShards {
+    const { wants } = this.#roles
+    if (wants === 'none' || this.#isClosing) return 'none'
     const isPaused = this.#handoverBackoff.isPaused(this.#options.clock.monotonic())
-    if (!this.areLeasesValid() || isPaused || this.#isStarting) return 'keep'
-    return hasSuccessor ? 'fewer' : 'share'
+    return !this.areLeasesValid() || isPaused || this.#isStarting ? 'keep' : wants
   }
 
   #rebalance(): void {
     const now = this.#options.clock.monotonic()
-    const { eligible, hasSuccessor } = this.#roles
-    const hasOtherOwners = hasSuccessor || eligible.members.length > 1
+    const { takers } = this.#roles
+    const hasOtherOwners = takers.members.some(({ id }) => id !== this.member.id)
     if (this.#phase === 'closing' && this.#isStarting && hasOtherOwners) return void this.requestStep()
     const wants = this.#wants
     const { take, give } = planHandovers(this.#states, {
       id: this.member.id,
-      eligible,
-      previousOwners: this.#previousOwners,
+      takers,
+      assigned: this.#assigned,
       wants,
       now,
     })
@@ -471,6 +508,7 @@ export class Shards implements ShardStates {
       if (!isSojournError(error, 'STORE_FENCED')) onError(error)
     }
     this.#apply(ownShard.number, { name: 'closed' })
+    this.requestStep()
     this.notify()
   }
 

@@ -3,6 +3,7 @@
  * coordinator: each process applies these pure functions to the same *roster*, the list of processes and shard owners.
  */
 import { backoffMs, type Limits, type Roster } from '@sojourn/core/internal'
+import type { WantedShards } from './ranking.js'
 import type { ShardState } from './shard-state.js'
 
 /** How often the roster is read if leases do not expire. */
@@ -11,25 +12,21 @@ export const ROSTER_MS = 1_000
 export const RETRY_MS = 25
 /** If a shard stays free for this long, a process takes it even beyond its fair share. */
 const ORPHANED_MS = 250
-/**
- * How long a shard must stay free before a draining process takes it back. Its successor has had every chance by then.
- */
+/** How long a shard must stay free before a process with a handicap takes it. The takers have had every chance by then. */
 const UNWANTED_MS = 3_000
+/** A shard that has opened within this time is the last to be given away, because its calls would wait twice in a row. */
+const REST_MS = 1_000
 /** How many shards may open or close at once. More would delay each other, and the renewal of the leases. */
 const MAX_CONCURRENT_HANDOVERS = 4
 
 /** The region as one process sees it. */
 export interface RegionView {
   readonly id: string
-  /** The roster without the processes that must not run shards. */
-  readonly eligible: Roster
-  /** The process that was last seen to run each shard. */
-  readonly previousOwners: ReadonlyMap<number, string>
-  /**
-   * The shards that it wants: `none` if it closes or is a non-owner, `keep` the current ones, its fair `share`, or
-   * `fewer` if it drains and has a successor.
-   */
-  readonly wants: 'none' | 'keep' | 'share' | 'fewer'
+  /** The roster of the processes that divide the shards between them (`ranking.ts`). */
+  readonly takers: Roster
+  /** The result of {@link assignShards}. Anybody may take a free shard that it lacks. */
+  readonly assigned: ReadonlyMap<number, string>
+  readonly wants: WantedShards
   /** The monotonic time. */
   readonly now: number
 }
@@ -37,7 +34,7 @@ export interface RegionView {
 /** Returns the shards that a process takes now, and those that it gives away. */
 export const planHandovers = (
   states: readonly ShardState<unknown>[],
-  { id, eligible, previousOwners, wants, now }: RegionView,
+  { id, takers, assigned, wants, now }: RegionView,
 ) => {
   const shardsIn = (...names: string[]) => states.flatMap(({ name }, shard) => (names.includes(name) ? shard : []))
   const freeShards = shardsIn('free')
@@ -51,20 +48,21 @@ export const planHandovers = (
     const count = shardsIn('paused').length > 0 ? 0 : Math.max(0, capacity - freeShards.length)
     return { take: unwanted.slice(0, capacity), give: ownShards.slice(0, count) }
   }
-  const assignedShards = shardsToTake(id, freeShards, eligible, previousOwners)
   // After failing to open a shard, wait long enough for another process to take it, because that one may succeed.
-  const retryMs = eligible.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
+  const retryMs = takers.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
   const isDue = (shard: number) => {
     const { since, failure } = freeState(shard)
     return (
       now - since >=
-      (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : assignedShards.includes(shard) ? 0 : ORPHANED_MS)
+      (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : (assigned.get(shard) ?? id) === id ? 0 : ORPHANED_MS)
     )
   }
   // Giving a paused shard away would abort a move's switch.
   const isSettled = shardsIn('elsewhere', 'open').length === states.length
-  const isGiving = isSettled && wants === 'share' && hasSurplus(id, eligible)
-  return { take: freeShards.filter(isDue).slice(0, capacity), give: isGiving ? ownShards.slice(-1) : [] }
+  const isGiving = isSettled && wants === 'share' && hasSurplus(id, takers)
+  const rested = states.flatMap((state, shard) => ('openedAt' in state && now - state.openedAt >= REST_MS ? shard : []))
+  const spare = (rested.length > 0 ? rested : ownShards).slice(-1)
+  return { take: freeShards.filter(isDue).slice(0, capacity), give: isGiving ? spare : [] }
 }
 
 /** Returns the number of shards that each process runs, by its id. */
@@ -75,22 +73,24 @@ const shardCounts = ({ members, owners }: Roster): Map<string, number> => {
 }
 
 /**
- * Returns the free shards that a process takes. Each goes to the process that then has the fewest.
+ * Returns the id of the process that should take each free shard: the one that then has the fewest.
  * @param previousOwners the previous owner of each shard. It is passed over, because it may be about to exit
  */
-export const shardsToTake = (
-  processId: string,
+export const assignShards = (
   free: readonly number[],
   roster: Roster,
   previousOwners: ReadonlyMap<number, string>,
-): readonly number[] => {
+): Map<number, string> => {
   const counts = shardCounts(roster)
-  return free.filter((shard) => {
-    const others = [...counts].filter(([otherId]) => otherId !== previousOwners.get(shard))
-    const [taker, count] = others.reduce((least, entry) => (entry[1] < least[1] ? entry : least), [processId, Infinity])
-    counts.set(taker, count + 1)
-    return taker === processId
-  })
+  const takerIds = new Map<number, string>()
+  for (const shard of free) {
+    const others = [...counts].filter(([id]) => id !== previousOwners.get(shard))
+    if (others.length === 0) continue
+    const [id, count] = others.reduce((least, entry) => (entry[1] < least[1] ? entry : least))
+    counts.set(id, count + 1)
+    takerIds.set(shard, id)
+  }
+  return takerIds
 }
 
 /** True if a process has fewer shards than any fair division gives it, so that others will give some away. */

@@ -114,7 +114,8 @@ describe('[LIVE-4] an owner in a database', () => {
   it('calls wait for a lease that stalls have lengthened, and their process stays healthy', async () => {
     const { world, first, addSecond, write } = await startSharedRegion()
     const second = await addSecond()
-    for (let stall = 0; stall < 4; stall++) {
+    // After a third stall, the process would give its shards away.
+    for (let stall = 0; stall < 2; stall++) {
       first.host.pause()
       await world.after(2_500)
       first.host.resume()

@@ -2,7 +2,7 @@
 import type { Member } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
 import { ELSEWHERE, nextState, type ShardEvent, type ShardState } from '../../src/shards/shard-state.js'
-import { planHandovers, type RegionView } from '../../src/shards/shares.js'
+import { assignShards, planHandovers, type RegionView } from '../../src/shards/shares.js'
 
 /** `none`, `other` and `self` are rosters. `old` was asked for at the start, and `lapsed` after the lease had run out. */
 const eventOf = (text: string, now: number): ShardEvent<string> => {
@@ -65,6 +65,7 @@ describe('[PROC-2] a process that balances shards', () => {
     '!': { name: 'free', since: 0, failure: { error: 'an error', count: 1 } },
     '+': { name: 'opening', since: 0, failure: undefined, isLost: false },
     a: { name: 'open', own: 'replica', openedAt: 0 },
+    n: { name: 'open', own: '', openedAt: 5_000 },
     p: { name: 'paused', own: 'replica', openedAt: 0 },
     b: ELSEWHERE,
   }
@@ -76,18 +77,20 @@ describe('[PROC-2] a process that balances shards', () => {
     ['leaves a shard to others after a failure', '!b', { now: 499 }, [], []],
     ['tries that shard again later', '!b', { now: 500 }, [0], []],
     ['gives one surplus shard away', 'aaaa', {}, [], [3]],
+    ['keeps the shard that it has just opened', 'aaan', { now: 5_000 }, [], [2]],
     ['keeps its shards during a switch', 'pppp', {}, [], []],
     ['keeps its shards while they come back', 'aaaa', { wants: 'keep' }, [], []],
     ['gives four shards away at a time when it closes', '.apaaaab', { wants: 'none' }, [], [1, 2, 3, 4]],
   ])('a process that balances shards %s', (_, shards, outlook, take, give) => {
-    const owners = [...shards].map((shard) => ({ a, p: a, b })[shard])
+    const owners = [...shards].map((shard) => ({ a, p: a, n: a, b })[shard])
     const runners = { members: [a!, b!], owners }
     const states = [...shards].map((shard) => STATES[shard]!)
+    const free = states.flatMap(({ name }, shard) => (name === 'free' ? shard : []))
     expect(
       planHandovers(states, {
         id: 'a',
-        eligible: runners,
-        previousOwners: new Map(),
+        takers: runners,
+        assigned: assignShards(free, runners, new Map()),
         wants: 'share',
         now: 0,
         ...outlook,

@@ -1,7 +1,7 @@
 /** The even division of shards between processes. */
 import type { Member, Roster } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
-import { hasSurplus, isBelowShare, shardsToTake } from '../../src/shards/shares.js'
+import { assignShards, hasSurplus, isBelowShare } from '../../src/shards/shares.js'
 
 const members: Member[] = ['a', 'b', 'c'].map((id) => ({ id, address: id }))
 /** @param owners an id for each shard, a dot for a free one */
@@ -14,7 +14,8 @@ describe('[PROC-2] a process that divides shards evenly', () => {
   it('a process takes only those free shards that no other process takes', () => {
     const takes = (owners: string, former: readonly [number, string][] = []) => {
       const free = [...owners].flatMap((owner, shard) => (owner === '.' ? shard : []))
-      return members.map(({ id }) => shardsToTake(id, free, rosterOf(owners), new Map(former)))
+      const assigned = assignShards(free, rosterOf(owners), new Map(former))
+      return members.map(({ id }) => free.filter((shard) => assigned.get(shard) === id))
     }
     expect(takes('........')).toEqual([
       [0, 3, 6],

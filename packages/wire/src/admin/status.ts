@@ -327,6 +327,8 @@ const server = struct({
   sessions: count,
   /** The numbers of the shards that it runs. */
   shards: list(count),
+  /** The reason why the process is given no shards, such as `stalling`. */
+  passedOver: maybe(text()),
 })
 
 const move = struct({

@@ -1,0 +1,62 @@
+/** The messages with which the processes of a region *greet* each other, and their forms in earlier versions. */
+import { isSojournError } from '@sojourn/core/internal'
+import type { Handicap } from '../shards/ranking.js'
+
+/** The handicap of a process, by its own account. */
+export interface HandicapNotice {
+  readonly handicap?: Handicap | undefined
+  /** Counts the changes of the handicap, because a greeting can overtake an earlier answer. */
+  readonly revision: number
+}
+
+/** The favors that a greeting can ask of its receiver. Earlier versions ignore them. */
+export interface GreetingWishes {
+  /** Read the roster now, because a shard is free for you. */
+  readonly hasFreeShard?: boolean
+  /** Greet the sender, which suspects that it cannot be called. */
+  readonly wantsCall?: boolean
+}
+
+/** A request that asks another process whether its roster lists the sender. */
+export interface Greeting extends GreetingWishes {
+  /** The id of the sender. The name asks: does your roster list this id? */
+  readonly lists: string
+  /** Asks for a full {@link GreetingAnswer}. Earlier versions omit it, and answer only whether they list the sender. */
+  readonly greets?: boolean
+  readonly notice?: HandicapNotice
+  /** Stands in for `notice` in earlier versions. */
+  readonly isDraining?: boolean
+}
+
+/** The view that the answering process has of itself and of the sender. Earlier versions omit the optional fields. */
+export interface GreetingAnswer {
+  readonly id: string
+  /** True if its roster lists the sender. */
+  readonly isListed: boolean
+  /** True if it has reached the sender. */
+  readonly reaches: boolean
+  /** For how long its calls to the sender have failed. Undefined if they work. */
+  readonly failingMs?: number | undefined
+  /** Stands in for `failingMs` in earlier versions: true if that exceeds `CUT_OFF_LEASES`. */
+  readonly isCutOff?: boolean
+  readonly notice?: HandicapNotice
+  /** Stands in for `notice` in earlier versions: true if it may be given shards. */
+  readonly isReady: boolean
+  /** The length of its recent stalls (`shards/stalls.ts`). */
+  readonly stalledMs?: number
+  /** Its wall clock, milliseconds since the epoch. */
+  readonly time?: number
+}
+
+/** Interprets the reply to a greeting, or its error. Returns undefined if the process was not reached. */
+export const answerIn = (id: string, reply: unknown): GreetingAnswer | undefined => {
+  const ofEarlierVersion = (isListed: boolean) => ({ id, isListed, reaches: true, isReady: true })
+  if (typeof reply === 'boolean') return ofEarlierVersion(reply)
+  // Check the id, because another process may listen at that address by now.
+  if (!(reply instanceof Error)) return Object(reply).id === id ? (reply as GreetingAnswer) : undefined
+  if (!isSojournError(reply) || /^(CONNECTION_LOST|LINK_)/.test(reply.code)) return undefined
+  // The process has another secret. Let our calls through: it refuses them with an error that names the cause.
+  if (reply.code === 'TOKEN_REFUSED') return { id, isListed: true, reaches: false, isReady: false }
+  // Versions without this request answer with an error.
+  return ofEarlierVersion(true)
+}

@@ -1,0 +1,255 @@
+/**
+ * Turns each *roster* (the list of processes and shard owners) into this process's role: it finds its own handicap,
+ * tells the others, and ranks all whose options let them run shards (ADR 102). The decisions are pure functions in
+ * `separation.ts`, `wrong-clock.ts`, `stalls.ts` and `ranking.ts`. This class keeps their evidence. Times are monotonic.
+ */
+import { backoffMs, type Member, type Roster, SojournError } from '@sojourn/core/internal'
+import { type Contact, type ContactOptions, OWNER_LEASES } from '../routing/contact.js'
+import { Contacts } from '../routing/contacts.js'
+import type { HandicapNotice } from '../routing/greeting.js'
+import type { NonOwners } from './non-owners.js'
+import type { OwnShard } from './own-shard.js'
+import { HANDICAPS, type Handicap, rank } from './ranking.js'
+import {
+  DEADLOCK_LEASES,
+  isDeadlocked,
+  OWNERLESS_LEASES,
+  type Separation,
+  separationOf,
+  shutsUsOut,
+} from './separation.js'
+import type { Roles } from './shards.js'
+import { Stalls } from './stalls.js'
+import { isClockWrong } from './wrong-clock.js'
+
+/** The reason why a process is given no shards: a handicap, or its options. */
+export type PassedOverReason = Handicap | 'caller' | 'command' | 'other-options'
+
+export interface CandidacyOptions extends Omit<ContactOptions, 'own'> {
+  readonly nonOwners: NonOwners
+  readonly maxClockSkewMs: number
+  readonly ownShards: () => readonly OwnShard[]
+  readonly isDraining: () => boolean
+  readonly onError: (error: unknown) => void
+}
+
+/** In a database, a process is `new` for this many lease periods, so that a short script does not make shards move. */
+const WARM_UP_LEASES = 2
+const MAX_WARM_UP_MS = 6_000
+/** How long the handicap `stalling` outlasts its evidence. It doubles with each relapse, so that shards come to rest. */
+const MIN_PROBATION_MS = 60_000
+const MAX_PROBATION_MS = 3_600_000
+
+const STALLING_TEXT =
+  'this process keeps blocking its thread for a second or more, so it leaves its shards to the others. If it runs long jobs, set processes.runsShards to false in it'
+const WRONG_CLOCK_TEXT =
+  'the clock of this process is wrong, so it leaves its shards to the others. Run NTP on its machine'
+
+export class Candidacy {
+  readonly contacts: Contacts
+  readonly stalls: Stalls
+  /** The handicap that the others are told. */
+  notice: HandicapNotice
+  readonly #options: CandidacyOptions
+  readonly #warmAt: number
+  #candidateIds: ReadonlySet<string> = new Set()
+  #takerIds: ReadonlySet<string> = new Set()
+  #hasShards = false
+  /** Since when the rosters have shown no owner at all. */
+  #ownerlessSince: number | undefined
+  /** True once an owner has shut this process out (`separation.ts`). */
+  #wasShutOut = false
+  #stallingUntil = Number.NEGATIVE_INFINITY
+  #probationCount = 0
+  /** How the other regions have judged our clock. While that is wrong, the judgment outlasts the shards that got it. */
+  #clockVerdict: { readonly offByMs: number; readonly isCertain: boolean } | undefined
+  #reportedHandicap: Handicap | undefined
+
+  constructor(options: CandidacyOptions) {
+    const { clock, leaseMs, isLocal } = options
+    this.#options = options
+    this.stalls = new Stalls(clock)
+    this.#warmAt = clock.monotonic() + (isLocal ? 0 : Math.min(WARM_UP_LEASES * leaseMs, MAX_WARM_UP_MS))
+    this.notice = { handicap: isLocal ? undefined : 'new', revision: 0 }
+    this.contacts = new Contacts({ ...options, own: this })
+  }
+
+  /** True if this process may be given shards. */
+  get isReady(): boolean {
+    const { handicap } = this.notice
+    return handicap === undefined || (handicap !== 'new' && this.#takerIds.has(this.#options.id))
+  }
+
+  /** @param storedRoster the roster as stored, with fingerprints */
+  rolesIn(storedRoster: Roster): Roles {
+    const { id, nonOwners, isDraining } = this.#options
+    const { contacts } = this
+    const isLeaving = (other: string) => this.#isLeaving(other)
+    const { roster, eligibleIds, isNonOwner, hasCandidate } = nonOwners.read(storedRoster, isDraining(), isLeaving)
+    contacts.update(roster)
+    this.#recordOwners(roster)
+    const rivals = contacts.all.filter((contact) => eligibleIds.has(contact.id))
+    const separation = this.#separation
+    if (nonOwners.fingerprints.role !== 'caller') this.#judgeSelf(rivals, separation)
+    const { handicap } = this.notice
+    contacts.greet(handicap === 'wrong-clock')
+    if (this.#hasShards) this.#askIfInDoubt(rivals)
+    const candidates = isNonOwner ? rivals : [{ id, handicap }, ...rivals]
+    const { takerIds, wants } = rank(id, candidates)
+    this.#candidateIds = new Set(candidates.map((candidate) => candidate.id))
+    this.#takerIds = takerIds
+    this.#report(separation)
+    const isTaker = (member: Member | undefined) => member !== undefined && takerIds.has(member.id)
+    const owners = roster.owners.map((owner) => (isTaker(owner) ? owner : undefined))
+    const isToldOfFreeShards = contacts.all.every(({ hasShards, sendsNews }) => sendsNews || !hasShards)
+    return {
+      roster,
+      takers: { members: roster.members.filter(isTaker), owners },
+      wants,
+      hasCandidate,
+      isToldOfFreeShards,
+    }
+  }
+
+  /** True if a process will run no shards, so that its options must not keep others from running them. */
+  #isLeaving(id: string): boolean {
+    if (id === this.#options.id) return this.#options.isDraining()
+    const contact = this.contacts.get(id)
+    if (contact === undefined) return false
+    return contact.ownHandicap === 'draining' || (!this.#options.isLocal && contact.isOutOfReach && !contact.isOwner)
+  }
+
+  #recordOwners({ owners }: Roster): void {
+    const { id, clock } = this.#options
+    this.#hasShards = owners.some((owner) => owner?.id === id)
+    this.#ownerlessSince = owners.some(Boolean) ? undefined : (this.#ownerlessSince ?? clock.monotonic())
+    if (this.#ownerlessLeases >= OWNERLESS_LEASES) this.#wasShutOut = false
+    else this.#wasShutOut ||= !this.#hasShards && this.contacts.all.some(shutsUsOut)
+  }
+
+  get #ownerlessLeases(): number {
+    const { clock, leaseMs } = this.#options
+    return this.#ownerlessSince === undefined ? 0 : (clock.monotonic() - this.#ownerlessSince) / leaseMs
+  }
+
+  get #separation(): Separation<Contact> {
+    const { id, isLocal, nonOwners } = this.#options
+    return separationOf({
+      id,
+      hasShards: this.#hasShards,
+      isReady: this.isReady,
+      isOutsider: this.#wasShutOut && !this.contacts.wasCalled,
+      ownerlessLeases: this.#ownerlessLeases,
+      others: isLocal ? [] : this.contacts.all,
+      canSucceed: (other) => nonOwners.canSucceed(other.id),
+    })
+  }
+
+  /** Brings {@link notice} up to date. @param rivals the other processes whose options let them run shards */
+  #judgeSelf(rivals: readonly Contact[], { mustYield }: Separation<Contact>): void {
+    const { clock, isDraining } = this.#options
+    if (rivals.length > 0) this.stalls.watch()
+    const applies: Record<Handicap, boolean> = {
+      new: !this.#hasShards && clock.monotonic() < this.#warmAt,
+      stalling: this.#judgeStalls(rivals),
+      'wrong-clock': this.#judgeClock(rivals),
+      draining: isDraining(),
+      unreachable: mustYield,
+    }
+    const handicap = HANDICAPS.findLast((name) => applies[name])
+    if (handicap !== this.notice.handicap) this.notice = { handicap, revision: this.notice.revision + 1 }
+  }
+
+  /** Returns true if this process keeps stalling while at least half of all are calmer, or is on probation for that. */
+  #judgeStalls(rivals: readonly Contact[]): boolean {
+    const now = this.#options.clock.monotonic()
+    const isOnProbation = now < this.#stallingUntil
+    if (!this.stalls.keepsStalling) {
+      for (const rival of rivals) rival.isCalmer = false
+      return isOnProbation
+    }
+    if (!isOnProbation) {
+      if (2 * rivals.filter(({ isCalmer }) => isCalmer).length <= rivals.length) return false
+      this.#probationCount = now < this.#stallingUntil + MAX_PROBATION_MS ? this.#probationCount + 1 : 1
+    }
+    this.#stallingUntil = now + backoffMs(this.#probationCount, MIN_PROBATION_MS, MAX_PROBATION_MS)
+    return true
+  }
+
+  /** Returns true if our clock is wrong. */
+  #judgeClock(rivals: readonly Contact[]): boolean {
+    const { clock, maxClockSkewMs, ownShards } = this.#options
+    const clocks = ownShards().map((shard) => shard.clock)
+    const judged = clocks.find(({ isTrusted }) => !isTrusted) ?? clocks.find(({ verifiedTime }) => verifiedTime)
+    // Each shard learns of an error by itself, so one that has not yet must not acquit the clock while the others leave.
+    const isStale = judged?.isTrusted && this.passedOverReason(this.#options.id) === 'wrong-clock'
+    if (judged && !isStale) this.#clockVerdict = { offByMs: judged.offByMs, isCertain: !judged.isDisputed }
+    const ownOffset = clock.now() - clock.monotonic()
+    const othersAheadMs = rivals.flatMap(({ clockOffset }) =>
+      clockOffset === undefined ? [] : clockOffset - ownOffset,
+    )
+    const isWrong = isClockWrong(this.#clockVerdict?.offByMs, othersAheadMs, maxClockSkewMs)
+    if (!isWrong && !judged) this.#clockVerdict = undefined
+    return isWrong
+  }
+
+  /** An owner that suspects a handicap needs the current view of all others, and cannot wait for their turns. */
+  #askIfInDoubt(rivals: readonly Contact[]): void {
+    const { all } = this.contacts
+    const isUndecided = ({ hasShards, apartLeases, missesUsLeases }: Contact) =>
+      (hasShards ? apartLeases : missesUsLeases) >= 1 && apartLeases <= DEADLOCK_LEASES
+    if (!this.#options.isLocal && all.some(isUndecided)) for (const contact of all) contact.check({ wantsCall: true })
+    else if (this.stalls.keepsStalling || this.#clockVerdict?.offByMs) for (const rival of rivals) rival.check()
+  }
+
+  /** Reports a fault of this process once, when it begins. */
+  #report({ apart }: Separation<Contact>): void {
+    const { id, onError } = this.#options
+    // Report only a separation that lasts. A process that has just died is out of reach, too, but soon leaves the roster.
+    const lasting = apart.find(({ listedLeases }) => listedLeases > OWNER_LEASES + 1)
+    const reason = this.passedOverReason(id)
+    const handicap = lasting ? 'unreachable' : reason === 'stalling' || reason === 'wrong-clock' ? reason : undefined
+    if (handicap === this.#reportedHandicap) return
+    this.#reportedHandicap = handicap
+    if (lasting) onError(new SojournError('UNAVAILABLE', lasting.obstacle))
+    if (handicap === 'stalling') onError(new SojournError('OVERLOADED', STALLING_TEXT))
+    if (handicap === 'wrong-clock') onError(new SojournError('CLOCK_UNTRUSTED', WRONG_CLOCK_TEXT))
+  }
+
+  /** Returns the reason why a process is given no shards, or undefined if it gets its share. */
+  passedOverReason(id: string): PassedOverReason | undefined {
+    if (this.#takerIds.has(id)) return undefined
+    const handicap = id === this.#options.id ? this.notice.handicap : this.contacts.get(id)?.handicap
+    if (this.#candidateIds.has(id)) return handicap
+    const role = this.#options.nonOwners.roleOf(id)
+    if (role === 'caller' || role === 'command') return role
+    return this.#isLeaving(id) ? handicap : 'other-options'
+  }
+
+  /**
+   * The reason why this process should get no users, for its health check. Undefined if there is none, or if the first
+   * greetings may still remove it.
+   */
+  get obstacle(): string | undefined {
+    const { apart, mustYield } = this.#separation
+    const contact = apart.find((other) => (mustYield ? !other.isNew : isDeadlocked(other)))
+    // While the process has shards, they report the clock themselves.
+    const isClockBlamed = !this.#hasShards && this.notice.handicap === 'wrong-clock' && this.#clockVerdict?.isCertain
+    return contact?.obstacle ?? (isClockBlamed ? WRONG_CLOCK_TEXT : undefined)
+  }
+
+  /**
+   * True while the start of this process should wait for an owner. That owner has not answered yet, does not list this
+   * process, or may still call back.
+   */
+  get isGreeting(): boolean {
+    return this.#separation.apart.some(
+      ({ firstGreeting, answer, isNew }) => firstGreeting !== undefined || answer?.isListed === false || isNew,
+    )
+  }
+
+  close(): void {
+    this.contacts.close()
+    this.stalls.close()
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Ranks the processes of a region, so that shards run where they are served well (ADR 102).
+ *
+ * A *handicap* is a reason why a process would serve shards badly. Each process finds its own (`candidacy.ts`), and
+ * tells the others. The processes with the mildest one, usually none, are the *takers*: they divide the shards between
+ * them. So a handicap moves shards only while a better process exists.
+ */
+
+/** The handicaps, from the mildest to the worst. */
+export const HANDICAPS = ['new', 'stalling', 'wrong-clock', 'draining', 'unreachable'] as const
+export type Handicap = (typeof HANDICAPS)[number]
+
+/** A process whose options let it run shards. */
+export interface RankedProcess {
+  readonly id: string
+  readonly handicap: Handicap | undefined
+  /** True if it has confirmed that it knows our handicap. So it is not blocked, and will give us no shard back. */
+  readonly isInformed?: boolean
+}
+
+/**
+ * The shards that a process wants:
+ * - `share`: as many as the other takers have.
+ * - `keep`: those that it has, and those that the takers leave free.
+ * - `fewer`: it hands them over as fast as the takers open them, and takes back one that stays free.
+ * - `none`: it releases them at once.
+ */
+export type WantedShards = 'share' | 'keep' | 'fewer' | 'none'
+
+export interface Ranking {
+  readonly takerIds: ReadonlySet<string>
+  readonly wants: WantedShards
+}
+
+/** Ranks the candidates for the process `ownId`, which is one of them unless its options forbid it to run shards. */
+export const rank = (ownId: string, candidates: readonly RankedProcess[]): Ranking => {
+  const countOf = (wanted: Handicap | undefined) => candidates.filter(({ handicap }) => handicap === wanted).length
+  // If most processes stall, the whole app is overloaded. Their shards would only overload the calm ones, too.
+  const isOverload = countOf('stalling') > countOf(undefined)
+  const placeOf = ({ handicap }: RankedProcess) =>
+    handicap === undefined || (handicap === 'stalling' && isOverload) ? -1 : HANDICAPS.indexOf(handicap)
+  const reachable = candidates.filter(({ handicap }) => handicap !== 'unreachable')
+  const bestPlace = Math.min(...reachable.map(placeOf))
+  const takers = reachable.filter((candidate) => placeOf(candidate) === bestPlace)
+  const own = reachable.find(({ id }) => id === ownId)
+  return { takerIds: new Set(takers.map(({ id }) => id)), wants: own ? wantsOf(own, takers) : 'none' }
+}
+
+const wantsOf = (own: RankedProcess, takers: readonly RankedProcess[]): WantedShards => {
+  if (own.handicap === 'new') return 'keep'
+  if (takers.includes(own)) return own.handicap === 'draining' ? 'keep' : 'share'
+  // A new process may be a script that exits in a moment. It takes free shards, but nobody frees one for it.
+  return takers.some(({ handicap, isInformed }) => isInformed && handicap !== 'new') ? 'fewer' : 'keep'
+}
