@@ -42,8 +42,8 @@ export class Contact implements OtherProcess {
   hasShards = false
   /** True if, at its latest answer, this process kept stalling and that one did not. */
   isCalmer = false
-  /** The offset of its wall clock from our monotonic one. */
-  clockOffset: number | undefined
+  /** How far its wall clock was ahead of ours at its latest answer. */
+  clockAheadMs: number | undefined
   readonly #options: ContactOptions
   readonly #task: Task
   readonly #listedAt: number
@@ -196,6 +196,12 @@ export class Contact implements OtherProcess {
     this.#calledUsAt = undefined
   }
 
+  compareClocksAgain(): void {
+    if (this.clockAheadMs === undefined) return
+    this.clockAheadMs = undefined
+    this.greet()
+  }
+
   /** Greets the process if it does not know our handicap, unless a greeting is under way or planned. */
   inform(): void {
     if (!this.isInformed && !this.#task.isBusy && !this.#task.timer) this.greet()
@@ -263,8 +269,8 @@ export class Contact implements OtherProcess {
     this.isCalmer = typeof stalledMs === 'number' && own.stalls.isCalmer(stalledMs)
     if (typeof time !== 'number') return
     // It has read its clock at some time during the greeting. A slow greeting must not look like a change of the clock.
-    const expectedOffset = this.clockOffset ?? clock.now() - now
-    this.clockOffset = Math.min(Math.max(expectedOffset, time - now), time - this.greetedAt)
+    const leastMs = time - clock.now()
+    this.clockAheadMs = Math.min(Math.max(this.clockAheadMs ?? 0, leastMs), leastMs + now - this.greetedAt)
   }
 
   #recordNotice(notice: HandicapNotice | undefined): void {

@@ -20,7 +20,7 @@ import {
 } from './separation.js'
 import type { Roles } from './shards.js'
 import { Stalls } from './stalls.js'
-import { isClockWrong } from './wrong-clock.js'
+import { isClockWrong, MIN_DIFFERENCE_MS } from './wrong-clock.js'
 
 /** The reason why a process is given no shards: a handicap, or its options. */
 export type PassedOverReason = Handicap | 'caller' | 'command' | 'other-options'
@@ -63,6 +63,8 @@ export class Candidacy {
   #probationCount = 0
   /** How the other regions have judged our clock. While that is wrong, the judgment outlasts the shards that got it. */
   #clockVerdict: { readonly offByMs: number; readonly isCertain: boolean } | undefined
+  /** The offset of the wall clock from the monotonic one, at the last roster. */
+  #clockOffset: number | undefined
   #reportedHandicap: Handicap | undefined
 
   constructor(options: CandidacyOptions) {
@@ -70,8 +72,13 @@ export class Candidacy {
     this.#options = options
     this.stalls = new Stalls(clock)
     this.#warmAt = clock.monotonic() + (isLocal ? 0 : Math.min(WARM_UP_LEASES * leaseMs, MAX_WARM_UP_MS))
-    this.notice = { handicap: isLocal ? undefined : 'new', revision: 0 }
+    this.notice = { handicap: isLocal || this.#isCaller ? undefined : 'new', revision: 0 }
     this.contacts = new Contacts({ ...options, own: this })
+  }
+
+  /** True with `runsShards: false`. Such a process needs no handicap, because nobody ranks it. */
+  get #isCaller(): boolean {
+    return this.#options.nonOwners.fingerprints.role === 'caller'
   }
 
   /** True if this process may be given shards. */
@@ -90,7 +97,7 @@ export class Candidacy {
     this.#recordOwners(roster)
     const rivals = contacts.all.filter((contact) => eligibleIds.has(contact.id))
     const separation = this.#separation
-    if (nonOwners.fingerprints.role !== 'caller') this.#judgeSelf(rivals, separation)
+    if (!this.#isCaller) this.#judgeSelf(rivals, separation)
     const { handicap } = this.notice
     contacts.greet(handicap === 'wrong-clock')
     if (this.#hasShards) this.#askIfInDoubt(rivals)
@@ -184,10 +191,12 @@ export class Candidacy {
     // Each shard learns of an error by itself, so one that has not yet must not acquit the clock while the others leave.
     const isStale = judged?.isTrusted && this.passedOverReason(this.#options.id) === 'wrong-clock'
     if (judged && !isStale) this.#clockVerdict = { offByMs: judged.offByMs, isCertain: !judged.isDisputed }
-    const ownOffset = clock.now() - clock.monotonic()
-    const othersAheadMs = rivals.flatMap(({ clockOffset }) =>
-      clockOffset === undefined ? [] : clockOffset - ownOffset,
-    )
+    const offset = clock.now() - clock.monotonic()
+    // After a jump, the comparisons are void. The other clocks may have jumped, too, as they do on one machine.
+    if (Math.abs(offset - (this.#clockOffset ?? offset)) >= MIN_DIFFERENCE_MS)
+      for (const rival of rivals) rival.compareClocksAgain()
+    this.#clockOffset = offset
+    const othersAheadMs = rivals.flatMap(({ clockAheadMs }) => clockAheadMs ?? [])
     const isWrong = isClockWrong(this.#clockVerdict?.offByMs, othersAheadMs, maxClockSkewMs)
     if (!isWrong && !judged) this.#clockVerdict = undefined
     return isWrong

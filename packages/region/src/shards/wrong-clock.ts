@@ -1,7 +1,7 @@
 /** Decides whether this process's wall clock is worse than that of another process of its region. */
 
 /** Clocks that differ by less count as equally good, so that an error of measurement moves no shard. */
-const MIN_DIFFERENCE_MS = 500
+export const MIN_DIFFERENCE_MS = 500
 
 /**
  * If other regions have judged the clock, it is wrong only while they would accept that of another process. So a wrong

@@ -107,6 +107,19 @@ describe('[RANK-3] a process with a wrong clock', () => {
     expect(second.region.health()).toMatchObject({ reason: expect.stringContaining('clock') })
   })
 
+  it('is outvoted in a region without peers, but not if all clocks jump together', async () => {
+    const { world, open, first, addSecond } = await startSharedRegion()
+    const processes = [first, await addSecond(), await open('eu-3')]
+    await world.after(10_000)
+    const moves = watchMoves(...processes)
+    for (const { machineClock } of processes) machineClock.step(60_000)
+    await world.after(10_000)
+    expect(moves()).toBe(0)
+    first.machineClock.step(60_000)
+    await world.after(4_000)
+    expect(countsOf(...processes)).toEqual([0, 2, 2])
+  })
+
   it('moves no shard of another region', async () => {
     const { world, open, first } = await startSharedRegion({ ...optionsFor('us'), shards: 1 })
     await open('eu-2')
