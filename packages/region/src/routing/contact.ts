@@ -103,6 +103,12 @@ export class Contact implements OtherProcess {
     return this.#options.isLocal || (this.isReached && this.isMutual) ? this.ownHandicap : 'unreachable'
   }
 
+  /** See `RankedProcess`. The answer that made this process `stalling` counts, because another one would take long. */
+  get hasAnswered(): boolean {
+    return this.isInformed || this.isCalmer
+  }
+
+  /** True if it has confirmed that it knows our handicap. */
   get isInformed(): boolean {
     return this.isReached && this.#knownRevision === this.#options.own.notice.revision
   }

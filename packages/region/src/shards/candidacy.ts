@@ -70,7 +70,7 @@ export class Candidacy {
   constructor(options: CandidacyOptions) {
     const { clock, leaseMs, isLocal } = options
     this.#options = options
-    this.stalls = new Stalls(clock)
+    this.stalls = new Stalls(clock, () => this.#askIfInDoubt())
     this.#warmAt = clock.monotonic() + (isLocal ? 0 : Math.min(WARM_UP_LEASES * leaseMs, MAX_WARM_UP_MS))
     this.notice = { handicap: isLocal || this.#isCaller ? undefined : 'new', revision: 0 }
     this.contacts = new Contacts({ ...options, own: this })
@@ -100,11 +100,11 @@ export class Candidacy {
     if (!this.#isCaller) this.#judgeSelf(rivals, separation)
     const { handicap } = this.notice
     contacts.greet(handicap === 'wrong-clock')
-    if (this.#hasShards) this.#askIfInDoubt(rivals)
     const candidates = isNonOwner ? rivals : [{ id, handicap }, ...rivals]
     const { takerIds, wants } = rank(id, candidates)
     this.#candidateIds = new Set(candidates.map((candidate) => candidate.id))
     this.#takerIds = takerIds
+    this.#askIfInDoubt()
     this.#report(separation)
     const isTaker = (member: Member | undefined) => member !== undefined && takerIds.has(member.id)
     const owners = roster.owners.map((owner) => (isTaker(owner) ? owner : undefined))
@@ -114,6 +114,7 @@ export class Candidacy {
       takers: { members: roster.members.filter(isTaker), owners },
       wants,
       hasCandidate,
+      isStalling: handicap === 'stalling',
       isToldOfFreeShards,
     }
   }
@@ -203,8 +204,10 @@ export class Candidacy {
   }
 
   /** An owner that suspects a handicap needs the current view of all others, and cannot wait for their turns. */
-  #askIfInDoubt(rivals: readonly Contact[]): void {
+  #askIfInDoubt(): void {
+    if (!this.#hasShards) return
     const { all } = this.contacts
+    const rivals = all.filter(({ id }) => this.#candidateIds.has(id))
     const isUndecided = ({ hasShards, apartLeases, missesUsLeases }: Contact) =>
       (hasShards ? apartLeases : missesUsLeases) >= 1 && apartLeases <= DEADLOCK_LEASES
     if (!this.#options.isLocal && all.some(isUndecided)) for (const contact of all) contact.check({ wantsCall: true })

@@ -14,8 +14,8 @@ export type Handicap = (typeof HANDICAPS)[number]
 export interface RankedProcess {
   readonly id: string
   readonly handicap: Handicap | undefined
-  /** True if it has confirmed that it knows our handicap. So it is not blocked, and will give us no shard back. */
-  readonly isInformed?: boolean
+  /** True if it has answered since our handicap began, which shows that it is not blocked. */
+  readonly hasAnswered?: boolean
 }
 
 /**
@@ -50,5 +50,5 @@ const wantsOf = (own: RankedProcess, takers: readonly RankedProcess[]): WantedSh
   if (own.handicap === 'new') return 'keep'
   if (takers.includes(own)) return own.handicap === 'draining' ? 'keep' : 'share'
   // A new process may be a script that exits in a moment. It takes free shards, but nobody frees one for it.
-  return takers.some(({ handicap, isInformed }) => isInformed && handicap !== 'new') ? 'fewer' : 'keep'
+  return takers.some(({ handicap, hasAnswered }) => hasAnswered && handicap !== 'new') ? 'fewer' : 'keep'
 }

@@ -16,6 +16,7 @@ import {
   type SharedStorage,
   SojournError,
   Task,
+  type Timer,
 } from '@sojourn/core/internal'
 import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
@@ -47,6 +48,8 @@ const SILENCE_TICKS_PER_LEASE = 12
  */
 const PAUSE_PER_ROUND = 3
 const MAX_URGENT_PAUSE_MS = 150
+/** How long a process that keeps stalling tries to close a shard cleanly, before it just releases the lease. */
+const STALLING_CLOSE_MS = 1_000
 /** How often a closing process checks whether its database is away. */
 const OUTAGE_POLL_MS = 250
 /** How often the loop runs while the region moves. */
@@ -62,6 +65,8 @@ export interface Roles {
   readonly hasCandidate: boolean
   /** True if every owner is known to say when it has freed a shard. Otherwise, a taker must watch the roster. */
   readonly isToldOfFreeShards?: boolean
+  /** True if this process has the handicap `stalling`. */
+  readonly isStalling?: boolean
 }
 
 export interface ShardsOptions {
@@ -113,6 +118,8 @@ export class Shards implements ShardStates {
   readonly #previousOwners = new Map<number, string>()
   /** The id of the process that should take each free shard. */
   #assigned: ReadonlyMap<number, string> = new Map()
+  /** The storage of each shard that runs here. Closing it releases the lease. */
+  readonly #storages = new WeakMap<OwnShard, OpenedStorage>()
   readonly #handoverBackoff = new HandoverBackoff()
   /** Schedules the rounds. It is closed after the last shard. */
   readonly #task: Task
@@ -488,6 +495,7 @@ export class Shards implements ShardStates {
       replica.on('fenced', () => this.dispatch(own, 'lose'))
       onOpened(own)
       this.#handoverBackoff.recordAcquisition(shard, clock.monotonic())
+      this.#storages.set(own, shardStorage)
       this.#apply(shard, { name: 'opened', own })
       if (this.#isClosing) this.#apply(shard, { name: 'give' })
     } catch (error) {
@@ -500,6 +508,7 @@ export class Shards implements ShardStates {
   async #drainAndClose(ownShard: OwnShard): Promise<void> {
     const { onLeaving, onError } = this.#options
     const draining = ownShard.drain()
+    const deadline = this.#limitHandover(ownShard)
     this.#callHook(onLeaving)
     try {
       await draining
@@ -507,9 +516,22 @@ export class Shards implements ShardStates {
     } catch (error) {
       if (!isSojournError(error, 'STORE_FENCED')) onError(error)
     }
+    deadline?.cancel()
     this.#apply(ownShard.number, { name: 'closed' })
     this.requestStep()
     this.notify()
+  }
+
+  /**
+   * A handover takes many round trips to a database, and a process that keeps stalling may need seconds for each. So that
+   * one ends its lease early. The next owner then fences it, and reads the journal, as if the lease had expired.
+   */
+  #limitHandover(ownShard: OwnShard): Timer | undefined {
+    if (!this.hasExpiringLeases || !this.#roles.isStalling) return undefined
+    return this.#options.clock.after(STALLING_CLOSE_MS, () => {
+      this.dispatch(ownShard, 'lose')
+      this.#storages.get(ownShard)!.close().catch(this.#options.onError)
+    })
   }
 
   /** Resolves when every shard has an owner. @throws UNAVAILABLE at the monotonic `deadline`; errors of the storage */

@@ -29,12 +29,15 @@ const sumOf = (stalls: readonly { readonly ms: number }[]): number => stalls.red
 export class Stalls {
   readonly #clock: Clock
   readonly #task: Task
+  readonly #onStalling: () => void
   /** The stalls within the window, with the monotonic times of their ends. */
   #stalls: { readonly endedAt: number; readonly ms: number }[] = []
   #preciseUntil = Number.NEGATIVE_INFINITY
   #tickCount = 0
 
-  constructor(clock: Clock) {
+  /** @param onStalling called after each stall of a process that keeps stalling */
+  constructor(clock: Clock, onStalling: () => void) {
+    this.#onStalling = onStalling
     this.#clock = clock
     this.#task = new Task(clock)
   }
@@ -70,6 +73,7 @@ export class Stalls {
     if (lateMs >= MIN_STALL_MS) this.#stalls.push({ endedAt: now, ms: Math.min(lateMs, MAX_STALL_MS) })
     this.#stalls = this.#stalls.filter(({ endedAt }) => now - endedAt < WINDOW_MS)
     this.watch()
+    if (lateMs >= LONG_STALL_MS && this.keepsStalling) this.#onStalling()
   }
 
   close(): void {

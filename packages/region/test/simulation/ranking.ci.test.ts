@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
 import type { MovingWorld, Running } from '#support/simulation/moving-world.js'
 import { SHARDS, startSharedRegion } from '#support/simulation/shared-region.js'
+import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
 import { LINK_PORT } from '../../../sim/src/regions/region.js'
 
 const countsOf = (...processes: Running[]) => processes.map(({ region }) => region.replicas.size)
@@ -44,6 +45,22 @@ describe('[RANK-2] a process that keeps stalling', () => {
     expect([moves(), first.region.health().isHealthy]).toEqual([0, true])
     expect(first.faults).toEqual([expect.stringContaining('keeps blocking')])
     await world.until(() => first.region.replicas.size === SHARDS / 2, 40_000)
+  })
+
+  it('loses its shards in time, and no write, if each answer of the database waits for a job', async () => {
+    const { world, first, addSecond, write, ids } = await startSharedRegion()
+    const second = await addSecond()
+    ;(world.places.get('db') as SimulatedDatabase).answerDelayMs = 25
+    // One stall lengthens the leases, so that they do not simply expire.
+    await runJobs(world, first, 1_900, 1)
+    await world.after(1_500)
+    const jobs = runJobs(world, first, 2_000, 30_000)
+    const errors = []
+    for (let step = 0; step < 8; step++, await world.after(2_000)) errors.push(write(second.region))
+    expect(countsOf(second)).toEqual([SHARDS])
+    expect((await Promise.all(errors)).flat()).toEqual([])
+    await jobs
+    for (const id of ids) expect((await first.region.get(id))?.data).toEqual({ n: 8 })
   })
 
   it('takes the shards back if it is the last process', async () => {

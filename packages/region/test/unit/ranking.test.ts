@@ -4,13 +4,13 @@ import { HANDICAPS, type Handicap, rank } from '../../src/shards/ranking.js'
 import { type OtherProcess, type SeparationView, separationOf } from '../../src/shards/separation.js'
 import { isClockWrong } from '../../src/shards/wrong-clock.js'
 
-const processesOf = (handicaps: string, isInformed = true) =>
+const processesOf = (handicaps: string, hasAnswered = true) =>
   handicaps
     .split(' ')
-    .map((name, at) => ({ id: `${at}`, handicap: name === 'fit' ? undefined : (name as Handicap), isInformed }))
+    .map((name, at) => ({ id: `${at}`, handicap: name === 'fit' ? undefined : (name as Handicap), hasAnswered }))
 
-const wantsOf = (handicaps: string, isInformed?: boolean) => {
-  const processes = processesOf(handicaps, isInformed)
+const wantsOf = (handicaps: string, hasAnswered?: boolean) => {
+  const processes = processesOf(handicaps, hasAnswered)
   return processes.map(({ id }) => rank(id, processes).wants).join(' ')
 }
 
