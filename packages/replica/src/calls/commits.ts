@@ -92,7 +92,7 @@ export class Commits {
     toResult: (committed: CommitResult) => T,
     onDenied?: () => DecisionOrRefusal,
   ): MaybePromise<T> {
-    const { store, clock } = this.#runtime
+    const { store, clock, intake } = this.#runtime
     const { writeId, nextId } = contextOf(options)
     const commit = () => {
       const committed = store.transact(
@@ -106,7 +106,7 @@ export class Commits {
           // So does a caller that repeats a login or rotation. Its old id must not count as reused.
           if (nextId && hasSecretOf(nextId, entry, now)) return this.decideRetry(id, { newId: nextId }, reading)
           if (onDenied && entry && !this.idOpensSession(id, entry, now)) return onDenied()
-          return decide(entry?.record, now, entry)
+          return (entry && intake.refusedLogouts.refusalOf(id.key, entry.record)) ?? decide(entry?.record, now, entry)
         },
         { checkSize: this.#checkSize, writeId, bookmark: id },
       )
@@ -135,7 +135,7 @@ export class Commits {
   isLive(key: SessionKey): MaybePromise<boolean> {
     const { store, subjects, clock } = this.#runtime
     const isLiveReading = (reading: RecordRead) =>
-      reading.state === 'held' && subjects.isLive(key, reading.record, clock.now())
+      reading.state === 'held' && subjects.isLive(key, reading.record, clock.now()) && this.#mayShow(key, reading)
     const readStored = () => andThen(store.readCommitted(key), isLiveReading)
     return store.whenJournaled(key) ? this.#afterJournal(key, isLiveReading, readStored) : readStored()
   }
@@ -255,9 +255,16 @@ export class Commits {
     const now = this.#runtime.clock.now()
     const isUnexpired = entry?.state === 'held' && now < entry.expiresAt
     if (!isUnexpired && entry?.state !== 'held') this.#runtime.settings.host?.missed(id)
-    return isUnexpired && this.idOpensSession(resolved, entry, now)
+    return isUnexpired && this.idOpensSession(resolved, entry, now) && this.#mayShow(resolved.key, entry)
       ? this.toSession<T>(id, resolved.key, entry)
       : undefined
+  }
+
+  /** @throws UNAVAILABLE if the storage has refused a peer's logout of this session */
+  #mayShow(key: SessionKey, { record }: Entry): true {
+    const refused = this.#runtime.intake.refusedLogouts.refusalOf(key, record)
+    if (refused) throw refused.refusal
+    return true
   }
 
   decideEnd(key: SessionKey, record: SessionRecord | undefined, now: number, reason: EndReason) {

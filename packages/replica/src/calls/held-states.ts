@@ -30,14 +30,15 @@ export class HeldStates {
 
   /** Returns the latest state of a session if it is live, journaled and in memory, and otherwise undefined. */
   latest(key: SessionKey): HeldState | undefined {
-    const { store, subjects, clock, fenced } = this.#runtime
+    const { store, subjects, clock, fenced, intake } = this.#runtime
     if (fenced || !this.catchUp.isComplete || store.whenJournaled(key)) return undefined
     const reading = store.read(key, 'memory') as RecordRead
     const now = clock.now()
     const isLive =
       reading.state === 'held' &&
       subjects.isLive(key, reading.record, now) &&
-      subjects.cutoffs.isCurrent(key, reading.record)
+      subjects.cutoffs.isCurrent(key, reading.record) &&
+      !intake.refusedLogouts.refusalOf(key, reading.record)
     return isLive ? new HeldState(store, reading, now) : undefined
   }
 }

@@ -36,7 +36,6 @@ export class Reads {
   get<T extends object>(id: string, options: ReadOptions | undefined): MaybePromise<Session<T> | undefined> {
     const { ids, order } = this.#commits
     if (options?.after === UNKNOWN_WRITE && this.#runtime.settings.peers.size === 0) return undefined
-    this.#runtime.links.standings.checkMayRead()
     const cached = ids.get(id)
     const resolved = cached ?? hashId(id)
     // A quorum read asks the peers anyway, so only a local read needs the catch-up lookup.
@@ -49,7 +48,6 @@ export class Reads {
   }
 
   isLive(key: SessionKey): MaybePromise<boolean> {
-    this.#runtime.links.standings.checkMayRead()
     this.#commits.fetchIfCatchingUp(key)
     return this.#commits.order.runInOrder(key, () => this.#commits.isLive(key))
   }

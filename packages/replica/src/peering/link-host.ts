@@ -31,11 +31,17 @@ export interface LinkHost<Link> {
   readonly frameCache: FrameCache
   readonly format: FormatGate
   readonly split: SplitGate
-  readonly standings: { onHeartbeat(link: Link): void; isCompleteFor(region: string): boolean }
+  readonly standings: {
+    onHeartbeat(link: Link): void
+    onUnstored(link: Link): void
+    isCompleteFor(region: string): boolean
+  }
   /** The feeds that we receive over our own links, except stalled and paused ones. Other peers need not relay them. */
   readonly directFeeds: readonly FeedId[]
   /** Called when a link has learned that a region has replicated more, which the other links may have to relay. */
   onPeerProgress(from: Link): void
+  /** Decides again which feeds are paused. */
+  chooseSources(): void
   /** Completes all possible acknowledgements on all links. */
   settleAcks(): void
   /** Called when we have everything that the peer has sent, which shows that it is not stalled. */

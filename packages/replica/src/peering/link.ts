@@ -15,7 +15,7 @@
  * `LinkLag` judges whether the link keeps up.
  */
 import type { Connection, FeedId, Timer, VectorEntry } from '@sojourn/core/internal'
-import { heldThrough, isSojournError, resumeFrom, SojournError } from '@sojourn/core/internal'
+import { heldThrough, isSojournError, quoted, resumeFrom, SojournError } from '@sojourn/core/internal'
 import {
   type Acks,
   type Agreement,
@@ -88,7 +88,7 @@ export class Link {
     const { hello } = peer
     const { store, settings, backlogs } = context
     const onProgress = () => this.pump()
-    const onError = (error: unknown) => this.#fail(error)
+    const onError = (error: unknown) => this.#onReceiveError(error)
     this.#context = context
     this.#host = host
     this.#connection = connection
@@ -114,7 +114,7 @@ export class Link {
     const window = this.can('lanes') ? settings.windows.to(peer.region) : undefined
     const lanes = new Lanes({ connection, window, limits: settings.limits, onIdle: onProgress })
     this.#lanes = lanes
-    this.#supply = new RecordSupply(context, lanes, { onProgress, onError })
+    this.#supply = new RecordSupply(context, lanes, { onProgress, onError: (error) => this.#fail(error) })
     this.#peerResumeSequence = this.#compareWithOwnFeed(hello.vector)
     this.#backlog = backlogs.of(peer.region, hello.feed)
     this.#backlog.resumeAt(this.#peerResumeSequence)
@@ -220,9 +220,14 @@ export class Link {
     return this.#outbound.isLive
   }
 
-  /** True if this replica has everything that the peer had when the link opened. */
+  /** True if this replica has everything that the peer had when the link opened, and that was refused since. */
   get hasCaughtUp(): boolean {
-    return this.peerHead.hasCaughtUp
+    return this.peerHead.hasCaughtUp && !this.peerHead.lacksRefused
+  }
+
+  /** True while the peer's feed is paused because our storage refuses it. */
+  get awaitsStorage(): boolean {
+    return this.peerHead.refusedUntil === Number.POSITIVE_INFINITY
   }
 
   /** Starts to send. Call it after the link was registered with the host. */
@@ -282,7 +287,11 @@ export class Link {
    */
   received(frame: Uint8Array): void {
     this.heartbeat.frameReceived()
-    this.#dispatch(decodeMessage(frame, this.#context.settings.limits.maxFrameBytes))
+    try {
+      this.#dispatch(decodeMessage(frame, this.#context.settings.limits.maxFrameBytes))
+    } catch (error) {
+      if (!this.#pauseIfRefused(error)) throw error
+    }
   }
 
   #dispatch(message: Message): void {
@@ -361,11 +370,10 @@ export class Link {
       throw new SojournError('LINK_OVERLOADED', `${limit} frames wait for the disk (limits.maxPendingFrames)`, {
         limit,
       })
-    const confirming = storeAhead(this.#context, this.peer, message).then((reply) => {
-      this.#storingAhead--
-      this.send(reply)
-    })
-    confirming.catch((error: unknown) => this.#fail(error))
+    storeAhead(this.#context, this.peer, message)
+      .then((reply) => this.send(reply))
+      .catch((error: unknown) => this.#onReceiveError(error))
+      .finally(() => this.#storingAhead--)
   }
 
   /** Records how far the peer, and the regions for which it relays, have each feed. That may make room to send more. */
@@ -419,6 +427,7 @@ export class Link {
     else if (!isOwner()) this.close(new SojournError('LINK_CLOSED', LEASE_LAPSED))
     else {
       this.#lanes.tick()
+      this.#reviewRefusal()
       this.sendHeartbeat()
       this.#lag.reportState()
       this.#heartbeatTimer = this.#context.clock.after(heartbeatMs, () => this.#heartbeatTick())
@@ -461,7 +470,37 @@ export class Link {
     this.#sideMessages.compareSum(message)
   }
 
-  /** Reports an error in the work that a frame has started, and closes the link. */
+  /**
+   * Pauses the peer's feed if the error says that our storage refuses writes (ADR 108). The link stays open, because it
+   * still carries our own feed, the peer's logouts, and questions. Returns false for any other error.
+   */
+  #pauseIfRefused(error: unknown): boolean {
+    const { store, reportFault } = this.#context
+    if (!isSojournError(error, 'STORE_FAILED') || !store.isRefusing || !this.can('lanes')) return false
+    if (this.awaitsStorage || this.#isClosed) return true
+    this.peerHead.refusedUntil = Number.POSITIVE_INFINITY
+    this.#host.standings.onUnstored(this)
+    this.#host.chooseSources()
+    const text = `the storage refuses the writes of ${quoted(this.peer.region)}, so this region serves older data, and asks that peer for logouts. Free some space, or repair the storage`
+    reportFault(new SojournError('STORE_FAILED', text, { cause: error }))
+    return true
+  }
+
+  /** Continues the peer's feed once the storage takes writes again, and forgets refused logouts once they are stored. */
+  #reviewRefusal(): void {
+    const { store, clock, intake } = this.#context
+    if (this.hasCaughtUp) intake.refusedLogouts.forget(this.peer.region)
+    if (!this.awaitsStorage || store.isRefusing) return
+    this.peerHead.refusedUntil = clock.monotonic()
+    this.#host.chooseSources()
+  }
+
+  /** Handles an error in the work that a received frame has started. */
+  #onReceiveError(error: unknown): void {
+    if (!this.#pauseIfRefused(error)) this.#fail(error)
+  }
+
+  /** Reports an error, and closes the link. */
   #fail(error: unknown): void {
     const closeError = isSojournError(error)
       ? error

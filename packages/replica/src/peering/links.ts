@@ -94,19 +94,22 @@ export class Links implements LinkHost<Link> {
     settleAcknowledgements(inbounds, this.#context.progress)
     this.standings.onProgress()
     this.#stalls.watchBlockedAcks()
-    if (inbounds.some(({ isPaused }) => isPaused)) this.#chooseSources()
+    if (inbounds.some(({ isPaused }) => isPaused)) this.chooseSources()
   }
 
-  /** Pauses the links whose past another peer supplies, and continues the others. See `sources.ts`. */
-  #chooseSources(): void {
+  /** Pauses the links whose past another peer supplies (`sources.ts`) or that await our storage. The others continue. */
+  chooseSources(): void {
     const links = [...this.#links.values()].filter(({ isClosed }) => !isClosed)
-    const candidates = links.map((link) => ({
-      link,
-      feed: link.peer.feed,
-      canPause: link.can('lanes'),
-      isStalled: this.#stalls.isStalled(link),
-    }))
+    const candidates = links
+      .filter((link) => !link.awaitsStorage)
+      .map((link) => ({
+        link,
+        feed: link.peer.feed,
+        canPause: link.can('lanes'),
+        isStalled: this.#stalls.isStalled(link),
+      }))
     const paused = new Set(linksToPause(candidates, this.#context.progress).map(({ link }) => link))
+    for (const link of links) if (link.awaitsStorage) paused.add(link)
     const changed = links.filter((link) => link.inbound.isPaused !== paused.has(link))
     if (changed.length === 0) return
     for (const link of changed) link.inbound.setPaused(paused.has(link))
@@ -448,7 +451,7 @@ export class Links implements LinkHost<Link> {
       reads.onLinkReplaced(current.peer, link.peer)
       healing.requestMissing(link)
     }
-    this.#chooseSources()
+    this.chooseSources()
     const hasFeedChanged = current !== undefined && current.peer.feed !== link.peer.feed
     for (const other of this.#links.values()) if (other !== link) other.linksChanged({ mustResend: hasFeedChanged })
     return link
@@ -461,7 +464,7 @@ export class Links implements LinkHost<Link> {
     // A replaced connection ends after its replacement was registered.
     if (this.#links.get(region) !== link) return
     this.#links.delete(region)
-    this.#chooseSources()
+    this.chooseSources()
     for (const other of this.#links.values()) other.linksChanged({ mustResend: true })
     if (hasBeenAccepted(link)) this.#history.of(region).isOurNameTaken = false
     const { reason } = this.#recordFailure({ region, code, fault, why })

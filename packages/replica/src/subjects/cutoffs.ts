@@ -88,9 +88,7 @@ export class Cutoffs {
     if (verdict === undefined || this.#isSettled(verdict)) return undefined
     const { index, committed } = this.#store
     const { identity } = verdict
-    const subject = identity.authentication?.subject
-    const keys = identity.credentials ? secretsIn(identity.credentials).map((secret) => idEndKey(key, secret)) : []
-    if (subject !== undefined) keys.push(...keysOfLogin(subject, providerSessionOf(record)))
+    const keys = cutoffKeysFor(key, record)
     const changedKeys = keys.filter((each) => (index.get(each)?.sequence ?? -1) > verdict.checkedThrough)
     return andThen(this.#read(changedKeys), (cutoffs): undefined => {
       if (sameIdentity(verdict.identity, identity)) verdict.checkedThrough = Math.max(verdict.checkedThrough, committed)
@@ -137,6 +135,15 @@ const providerScopesOf = (subject: SubjectHash, providerSession: ProviderSession
 
 const keysOfLogin = (subject: SubjectHash, providerSession: ProviderSession | undefined): SessionKey[] =>
   [subject, ...providerScopesOf(subject, providerSession)].map(cutoffKey)
+
+/** Returns the keys of all cutoffs that could end a session. */
+export const cutoffKeysFor = (key: SessionKey, record: LiveRecord): SessionKey[] => {
+  const { authentication, credentials } = record.identity ?? {}
+  const keys = credentials ? secretsIn(credentials).map((secret) => idEndKey(key, secret)) : []
+  if (authentication?.subject !== undefined)
+    keys.push(...keysOfLogin(authentication.subject, providerSessionOf(record)))
+  return keys
+}
 
 /** Returns the first entry of a session's cutoffs that ends it. */
 export const endAmong = (cutoffs: readonly Cutoff[], key: SessionKey, record: LiveRecord): CutoffEntry | undefined =>

@@ -5,8 +5,8 @@
  * cannot protect a storage that is smaller than they are, so history also gets only a share of the free space. While the
  * storage is full, the store accepts only *essential* commits, which add no data: ends, renewals and purges.
  *
- * Commits of peers also get a small *reserve*, because a region that refuses one must stop serving. Regions of equal size
- * fill up together, so without it, the writes that are on their way would stop them all.
+ * Commits of peers also get a small *reserve*, because a region that refuses one must ask that peer about every call
+ * (ADR 108). Regions of equal size fill up together, so without it, the writes on their way would slow them all.
  */
 import { DEFAULT_LIMITS, SojournError } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'

@@ -47,7 +47,7 @@ export interface InboundOptions {
   readonly from: number
   /** Called after an acknowledgement. `coversWholeFeed` is false if it only records the progress of a scan. */
   readonly onAcknowledged: (isUrgent: boolean, coversWholeFeed: boolean) => void
-  /** Called when a commit has failed. Later segments can then never be acknowledged. */
+  /** Called when a commit has failed. Later segments can be acknowledged only after a restart. */
   readonly onError: (error: unknown) => void
 }
 
@@ -119,7 +119,11 @@ export class Inbound {
         this.#afterApply(segment, result)
         while (this.#queuedSegments.length > 0 && !this.#isLoadingRecords) this.#applyNext()
       })
-      .catch(onError)
+      .catch((error: unknown) => {
+        this.#isLoadingRecords = false
+        this.close()
+        onError(error)
+      })
   }
 
   /** Delays the ack until no process of this region caches an older copy, because the write may be a logout. */
@@ -161,9 +165,10 @@ export class Inbound {
     else Promise.all(writes).then(onWritten, onError)
   }
 
-  /** Drops the queued segments. The peer resends them on the next link. */
+  /** Drops the queued segments. The peer resends them on the next link, or after a {@link restart}. */
   close(): void {
     this.#queuedSegments = []
+    this.#queuedBytes = 0
   }
 
   /** Queues an ack for the end of a segment. For a live segment, it also queues one before each left-out entry. */
@@ -284,7 +289,7 @@ export class Inbound {
     )
   }
 
-  /** True while the peer is asked to send no segments, because another one supplies its past. See `sources.ts`. */
+  /** True while the peer is asked to send no segments, because another one supplies its past, or we cannot store them. */
   get isPaused(): boolean {
     return this.#isPaused
   }

@@ -18,6 +18,7 @@ import type { Actors } from '../../actors.js'
 import type { Conflicts } from '../../conflicts.js'
 import type { ReplicaContext } from '../../context.js'
 import type { Outbox } from '../../outbox/outbox.js'
+import { RefusedLogouts } from './refused-logouts.js'
 
 interface IntakeContext extends ReplicaContext {
   readonly actors: Actors
@@ -60,6 +61,7 @@ export const recordOf = (reading: RecordRead): SessionRecord | undefined =>
   reading.state === 'held' ? reading.record : undefined
 
 export class Intake {
+  readonly refusedLogouts = new RefusedLogouts()
   readonly #context: IntakeContext
   /** The previous idle deadlines of the sessions whose app-chosen timeout the current merges have overwritten. */
   readonly #overwrittenDeadlines = new Map<SessionKey, IdleDeadline>()
@@ -158,7 +160,8 @@ export class Intake {
     // `restoreIdleTimeout` changes nothing. It returns a deadline if the merge has overwritten a timeout of our app.
     if (before?.kind === 'live' && next?.kind === 'live' && restoreIdleTimeout(before.idle, next.idle, store.actor))
       this.#overwrittenDeadlines.set(key, before.idle)
-    const committed = store.commitDecision(key, reading, decision, options)
+    const commit = () => store.commitDecision(key, reading, decision, options)
+    const committed = this.refusedLogouts.watch(options.source!, key, before, next!, commit)
     conflicts.reportLostEdits(key, committed, options.source!)
     return committed.done
   }

@@ -41,7 +41,7 @@ export interface SideMessagesOptions {
   }
   readonly lanes: Lanes
   readonly supply: RecordSupply
-  /** Called if the work that a message has started fails. The link must be closed. */
+  /** Called if the work that a message has started fails. */
   readonly onError: (error: unknown) => void
 }
 

@@ -31,6 +31,8 @@ export class PeerHead {
   #awaited: Announcement | undefined
   /** The arrival time of the last announcement that we have reached. */
   #completeAt = Number.NEGATIVE_INFINITY
+  /** When our storage stopped refusing the peer's commits (monotonic). Infinite while it refuses them. */
+  refusedUntil = Number.NEGATIVE_INFINITY
   /** The peer's latest report of our backlog. Only the peer knows the size and the age of the commits that we lack. */
   report: BacklogReport | undefined
   /** The records that the commits up to the target change, once the peer has listed them. */
@@ -71,8 +73,9 @@ export class PeerHead {
     for (const check of this.#waiters) check()
   }
 
-  /** True if the peer may have had a later state of this record when the link opened. */
+  /** True if the peer may have had a later state of this record when the link opened, or during a refusal. */
   mayLack(key: SessionKey): boolean {
+    if (this.lacksRefused) return true
     return !this.hasCaughtUp && this.#backlogKeys?.mayHave(key) !== false && !this.#fetched.has(key)
   }
 
@@ -101,6 +104,11 @@ export class PeerHead {
   /** True if this replica has everything that the peer had when the link opened. */
   get hasCaughtUp(): boolean {
     return this.target !== undefined && this.#receivedThrough >= this.target
+  }
+
+  /** True from a commit that our storage refuses until we have all that the peer has committed during that refusal. */
+  get lacksRefused(): boolean {
+    return !this.isCompleteAt(this.refusedUntil)
   }
 
   get hasCompleteCopy(): boolean {

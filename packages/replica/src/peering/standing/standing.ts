@@ -29,6 +29,8 @@ export type Standing =
 export type StandingEvent =
   /** `answered`: the peer has echoed a heartbeat. `progressed`: more of its commits have arrived. */
   | { readonly name: 'linked' | 'answered' | 'progressed' | 'reached' | 'lost' | 'tick' }
+  /** Our storage has refused commits of the linked peer, so the shard is behind, even if it was level. */
+  | { readonly name: 'unstored' }
   /** The shard has not run for this time, which counts toward no wait. */
   | { readonly name: 'paused'; readonly ms: number }
 
@@ -68,6 +70,8 @@ export const nextStanding = (standing: Standing, event: StandingEvent, now: numb
       return standing.name === 'behind' ? { name: 'behind', stallsAt: deadline, isMute: false } : standing
     case 'reached':
       return standing.name === 'behind' ? { name: 'level' } : standing
+    case 'unstored':
+      return { name: 'behind', stallsAt: stallsAtOf(standing) ?? deadline, isMute: false }
     case 'lost':
       if (standing.name === 'expected' || standing.name === 'alone') return standing
       return { name: 'expected', until: deadline, stallsAt: stallsAtOf(standing) }

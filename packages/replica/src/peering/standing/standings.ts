@@ -319,13 +319,20 @@ export class Standings {
     }
   }
 
+  /** Called when our storage has refused commits of a peer. Calls must ask that peer, so no copy may answer them. */
+  onUnstored(link: Link): void {
+    const peer = this.#peers.get(link.peer.region)
+    if (peer?.link !== link) return
+    this.#changeStanding(peer, { name: 'unstored' })
+    this.#dropCopies()
+  }
+
   onLinkLost({ peer: { region } }: Link): void {
     this.noticePause()
     const peer = this.#peers.get(region)
     if (peer === undefined) return
     peer.link = undefined
     this.#changeStanding(peer, { name: 'lost' })
-    if (this.#missesCommits) this.#dropCopies()
   }
 
   /** True if a question to this peer would get no answer, even if there is a link. */
@@ -354,7 +361,7 @@ export class Standings {
   get isSettled(): boolean {
     if (this.#peers.size === 0) return true
     this.#isSettled ||= this.linksBehind.length === 0 && !this.#expectsFirstLink && this.#phase.name !== 'restored'
-    return this.#isSettled && !this.#wasPaused && !this.#missesCommits
+    return this.#isSettled && !this.#wasPaused
   }
 
   /** True while a peer that has had no link since the start or the pause may still connect. */
@@ -369,19 +376,6 @@ export class Standings {
   }
 
   /**
-   * Refuses a read while the storage refuses a peer's commits, which may be logouts. Writes need no such check: they
-   * fail by themselves, and show when there is space again.
-   * @throws UNAVAILABLE
-   */
-  checkMayRead(): void {
-    if (this.#missesCommits)
-      throw new SojournError(
-        'UNAVAILABLE',
-        'the storage of this region refuses writes, so it misses the logouts of other regions, and serves no session. Free some space, or repair it',
-      )
-  }
-
-  /**
    * Refuses a call to a restored store until all peers have reported their ends.
    * @throws UNAVAILABLE
    */
@@ -391,19 +385,6 @@ export class Standings {
         'UNAVAILABLE',
         'this region was restored from a backup, and serves no session until every peer has reported what ended since. Check the links, or remove a peer that is lost',
       )
-  }
-
-  /**
-   * True while a peer has commits for us that the storage refuses. Asking the peer would not help, because its answer
-   * could not be stored either.
-   */
-  get #missesCommits(): boolean {
-    if (!this.#context.store.isRefusing) return false
-    return [...this.#peers].some(([region, { link }]) =>
-      link && !link.isClosed
-        ? !link.hasCaughtUp
-        : (link?.closeError ?? this.#links.historyOf(region).lastError)?.code === 'STORE_FAILED',
-    )
   }
 
   /**
