@@ -95,7 +95,6 @@ export class PostgresDatabase implements Database {
     const { usingReserve } = this.#vacuum
     if (usingReserve && appends.some(({ isEssential }) => !isEssential))
       return usingReserve.then(() => this.append(appends))
-    for (const { bytes } of appends) this.#vacuum.onWrite(bytes.length)
     const rows = appends.map((append) => [...writeParameters(append), this.#ctidHints.get(append.opening) ?? null])
     const [statement, values] =
       appends.length === 1
@@ -103,6 +102,7 @@ export class PostgresDatabase implements Database {
         : [this.#sql.appendAll, toColumnParameters(rows, appends)]
     return this.#pool.run('appends', async (session, isRetry) => {
       const written = await session.query<{ shard: number; hint: string }>(statement, values)
+      for (const { bytes } of appends) this.#vacuum.onWrite(bytes.length)
       const hintByShard = new Map(written.map(({ shard, hint }) => [shard, hint]))
       for (const { opening } of appends) this.#ctidHints.set(opening, hintByShard.get(opening.shard))
       const errors =

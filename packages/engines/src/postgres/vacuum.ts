@@ -2,23 +2,34 @@
  * Vacuums the journal and the rows, to erase deleted data or to make space on a full disk.
  *
  * On a full disk, a plain VACUUM has two problems:
- * - It needs some space itself, for the maps of free and visible pages. So a note of half a megabyte is kept as a
- *   *reserve*, and deleted first.
+ * - It needs some space itself, for the maps of free and visible pages. So 700 kB of notes are kept as a *reserve*, and
+ *   deleted first. A part is stored again at once, because checkpoints would take it all, and the next VACUUM would fail.
  * - It gives back only the end of a file, where the newest journal entries are. The rows could then never grow into the
  *   space of a dropped journal. So those entries are written again, which moves them to the front.
  */
-import type { Clock } from '@sojourn/core/internal'
+import { type Clock, pause } from '@sojourn/core/internal'
 import { Batcher } from '../shared/batcher.js'
 import { isFullFailure } from '../shared/failure.js'
 import type { PostgresSession } from './session.js'
-import type { TableNames } from './tables.js'
+import { quoteLiteral, type TableNames } from './tables.js'
 
 /** Aborts a VACUUM that hangs. */
 const TIMEOUT_MS = 3_600_000
 /** The reserve is stored after this many written bytes, so that the database of a test or a script gets none. */
 const RESERVE_AFTER_BYTES = 1024 * 1024
-/** The reserve consists of this many random numbers, which do not compress. Its index must fit into one page. */
-const RESERVE_NUMBERS = 28_000
+/** Each note of the reserve has this many random numbers, which do not compress. */
+const NUMBERS_PER_NOTE = 3_200
+/** The index of all these notes must fit into one page, or their own VACUUM would need space. */
+const RESERVE_NOTES = 12
+/** The notes that stay for the next VACUUM. The space of the others lets the first checkpoints through. */
+const KEPT_NOTES = 4
+/** The longest that writes wait for a VACUUM that uses the reserve. */
+const MAX_WRITE_WAIT_MS = 3_000
+/** The journal is moved in parts, because each needs as much unused space in its file as it is large. */
+const MOVED_PARTS = 8
+/** A journal that uses more of its file is not moved, because its file would grow into the reserve. */
+const MAX_USED_SHARE = 0.8
+const ENTRY_OVERHEAD_BYTES = 48
 /** A larger journal is not moved, because its copy in the write-ahead log could stop the server. */
 const MAX_MOVED_BYTES = 32 * 1024 * 1024
 
@@ -53,25 +64,40 @@ export class Vacuum {
     this.#bytesUntilReserve -= bytes
     if (this.#bytesUntilReserve > 0) return
     this.#bytesUntilReserve = Number.POSITIVE_INFINITY
+    this.#execute(this.#storeReserve(RESERVE_NOTES)).catch(() => {})
+  }
+
+  /** Returns the statements that store as many of these notes as fit. */
+  #storeReserve(count: number): string[] {
     const { notes } = this.#tables
-    const store = `insert into ${notes} select 'reserve', string_agg(random()::text, '')
-      from generate_series(1, ${RESERVE_NUMBERS}) on conflict do nothing`
-    this.#execute([store, `vacuum ${notes}`]).catch(() => {})
+    const store = (number: number) => `insert into ${notes} select 'reserve ${number}', string_agg(random()::text, '')
+      from generate_series(1, ${NUMBERS_PER_NOTE}) on conflict do nothing`
+    // The first VACUUM creates the maps of the notes, before those take the last space.
+    return [store(0), `vacuum ${notes}`, ...Array.from({ length: count - 1 }, (_, at) => store(at + 1))]
   }
 
   async #makeSpace(): Promise<void> {
     const { rows, journal, notes } = this.#tables
-    const useReserve = [`delete from ${notes} where name = 'reserve'`, `vacuum ${notes}`]
-    // An index reuses its empty pages only after a second vacuum, and a transaction in between.
-    const vacuumJournal = [`vacuum ${journal}`, 'select txid_current()', `vacuum ${journal}`]
-    this.usingReserve = this.#execute([...useReserve, ...vacuumJournal]).catch(() => {})
-    await this.usingReserve
-    this.usingReserve = undefined
-    this.#bytesUntilReserve = RESERVE_AFTER_BYTES
-    const moveEntries = `update ${journal} set bytes = bytes || '' where ctid = any(array(
-      select ctid from ${journal} where (select sum(octet_length(bytes)) from ${journal}) <= ${MAX_MOVED_BYTES}
+    const vacuumJournal = `vacuum (index_cleanup) ${journal}`
+    const move = (part: number) => `update ${journal} set bytes = bytes || '' where ctid = any(array(
+      select ctid from ${journal} where (shard + number) % ${MOVED_PARTS} = ${part}
+        and (select sum(octet_length(bytes) + ${ENTRY_OVERHEAD_BYTES}) from ${journal})
+          <= least(${MAX_MOVED_BYTES}, ${MAX_USED_SHARE} * pg_table_size(${quoteLiteral(journal)}))
       for update skip locked))`
-    await this.#execute([moveEntries, `vacuum ${journal}`, `vacuum ${rows}`])
+    const wait = pause(this.#clock, MAX_WRITE_WAIT_MS)
+    this.usingReserve = wait.over.then(() => {
+      this.usingReserve = undefined
+    })
+    this.#bytesUntilReserve = RESERVE_AFTER_BYTES
+    await this.#execute([
+      `delete from ${notes} where name like 'reserve%'`,
+      `vacuum ${notes}`,
+      // An index reuses its empty pages only after a second vacuum, and a transaction in between.
+      ...[vacuumJournal, 'select txid_current()', vacuumJournal],
+      ...Array.from({ length: MOVED_PARTS }, (_, part) => [move(part), vacuumJournal]).flat(),
+      `vacuum ${rows}`,
+      ...this.#storeReserve(KEPT_NOTES),
+    ]).finally(wait.end)
   }
 
   /** Uses a separate connection, because VACUUM can take minutes. Stops early if the database is closed. */
