@@ -315,7 +315,7 @@ export class RecordStore {
       return { key, decision, entry, sequence, bytes, done: this.whenJournaled(key) }
     }
     // `lease` is the item type of a renewal.
-    const isEssential = next.kind === 'ended' || decision.item?.type === 'lease'
+    const isEssential = next.kind === 'ended' || decision.item?.type === 'lease' || decision.onlyDeletes === true
     if (!isEssential && options.source === undefined) this.#parts.room.admit()
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1, options.bytes)
     if (!isEssential && options.source !== undefined) this.#parts.room.admitFromPeer((options.bytes ?? encoded).length)

@@ -15,15 +15,16 @@ import { formatOpId, idOf, isCounter, isMap, type Registers } from './live.js'
  * Returns the change that creates a counter of 0 in an existing object, or undefined if none is needed or possible. The
  * change depends only on the object, the key, and the number of earlier creations. Its actor (writer id) is a hash of
  * the field, and each creation after a deletion is that actor's next change.
+ * @param spareBytes the space that the actors of deleted counters may take
  */
-export const counterCreationFor = (fold: FoldedDocument, edit: Increment): Change | undefined => {
+export const counterCreationFor = (fold: FoldedDocument, edit: Increment, spareBytes = 0): Change | undefined => {
   const slot = fieldSlotOf(edit, readerOf(fold.registers), ROOT_SCOPE)
   if (slot === undefined || slot.visible !== undefined) return undefined
   const { objects, key } = slot
   const obj = objects[0] && idOf(objects[0])
   const actor = hash('sha256', `sojourn counter\0${obj ? formatOpId(obj) : ''}\0${key}`, 'hex').slice(0, 32)
   const seq = (fold.seen.get(actor)?.seq ?? 0) + 1
-  if (seq === 1 && hasMaxSpareActors(fold)) return undefined
+  if (seq === 1 && hasMaxSpareActors(fold, spareBytes)) return undefined
   const field = { actor, obj, key }
   return seq <= MAX_CREATIONS ? counterChange(field, seq, counterHash(field, seq - 1)) : undefined
 }
@@ -34,14 +35,17 @@ export const counterCreationFor = (fold: FoldedDocument, edit: Increment): Chang
  */
 const MAX_CREATIONS = 10_000
 
-/**
- * A document keeps every actor forever, about 20 bytes each, even after its counter is deleted. So counters under
- * changing keys would fill it. With this many more actors than counters, a new field is written as a plain value.
- */
-const MAX_SPARE_ACTORS = 64
+const ACTOR_BYTES = 20
+const MIN_SPARE_ACTORS = 64
 
-const hasMaxSpareActors = ({ seen, registers }: FoldedDocument): boolean =>
-  seen.size >= MAX_SPARE_ACTORS && seen.size - countCounters(registers) >= MAX_SPARE_ACTORS
+/**
+ * A document keeps every actor forever, even after its counter is deleted. So counters under changing keys would fill
+ * it. With too many more actors than counters, a new field is written as a plain value.
+ */
+const hasMaxSpareActors = ({ seen, registers }: FoldedDocument, spareBytes: number): boolean => {
+  const limit = Math.max(MIN_SPARE_ACTORS, spareBytes / ACTOR_BYTES)
+  return seen.size >= limit && seen.size - countCounters(registers) >= limit
+}
 
 const countCounters = (registers: Registers): number => {
   let count = 0

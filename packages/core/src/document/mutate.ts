@@ -49,6 +49,8 @@ export interface MutateOptions {
   readonly maxKeyBytes?: number | undefined
   /** True if the record is too close to its size limit to convert more arrays into lists. */
   readonly isCrowded?: boolean
+  /** The space that deleted counters may take (first-increment.ts). */
+  readonly deletedCounterBytes?: number | undefined
   /** Receives the edits that are lost. */
   readonly conflicts?: ConflictSet | undefined
 }
@@ -92,7 +94,7 @@ const writeChange = (
   }
   const wholeData = wholeDataAfter(fold, edits)
   for (const edit of wholeData ? [] : edits) {
-    const creation = edit.kind === 'increment' && counterCreationFor(current, edit)
+    const creation = edit.kind === 'increment' && counterCreationFor(current, edit, options.deletedCounterBytes)
     if (creation) addChange(creation)
   }
   for (let remaining = wholeData || isCrowded ? 0 : MAX_CONVERSIONS; remaining > 0; remaining--) {

@@ -49,6 +49,8 @@ export interface Decision {
   readonly encoded?: Uint8Array | undefined
   /** The fields that were set, if they suffice to update the cached data (the view) without decoding the document. */
   readonly sets?: readonly FieldAssignment[] | undefined
+  /** True for a local write that only deletes fields, as many apps do to log a user out. */
+  readonly onlyDeletes?: boolean
   /** For `end`: true if the session was live. */
   readonly wasVisible?: boolean
   /** For a delta from a peer: it builds on missing changes, so the whole record must be requested. */
@@ -72,6 +74,8 @@ export type DecisionOrRefusal = Decision | Refusal
 export interface Writer {
   /** The newest document format that it may write. Default: 1. */
   readonly format?: DocumentFormat
+  /** The space that deleted counters may take in a document, so that first increments of regions keep adding up. */
+  readonly deletedCounterBytes?: number
   /** The actor for the stamps of renewals and ends. */
   readonly stamps: ActorId
   /** Returns the actor for the next change, given the actors that the document already has. */
@@ -162,7 +166,7 @@ export const changeSession = (
   const edits = timeAfter ? edit(data) : edit(data).map(toFormat1)
   const conflictSet = new ConflictSet()
   conflictSet.detectInEdits(edits, data, ROOT_SCOPE)
-  const options = { timeAfter, maxKeyBytes, conflicts: conflictSet }
+  const options = { timeAfter, maxKeyBytes, conflicts: conflictSet, deletedCounterBytes: writer.deletedCounterBytes }
   let edited = editRecord(current, data, writer, edits, options)
   // Lists take more space than plain arrays. If the record has grown too large, write again without converting arrays.
   if (edited && exceedsHalfOfLimit(current, edited, maxRecordBytes))
@@ -181,11 +185,14 @@ export const changeSession = (
       idle: renewedIdle,
       ...(order && { order }),
     }
-    return { next, item, event: { name: 'updated' }, sets: edited?.sets, conflicts }
+    return { next, item, event: { name: 'updated' }, sets: edited?.sets, conflicts, onlyDeletes: onlyDeletes(edits) }
   }
   if (renewedIdle === undefined) return conflicts ? { ...UNCHANGED, conflicts } : UNCHANGED
   return { next: withIdleDeadline(current, idle), item: { type: 'lease', key, idle }, event: undefined, conflicts }
 }
+
+const onlyDeletes = (edits: readonly Edit[]): boolean =>
+  edits.length > 0 && edits.every(({ kind }) => kind === 'delete')
 
 /** Returns the record's part for the order of keys after a write, or undefined if the stored order still fits. */
 const newOrderPart = (

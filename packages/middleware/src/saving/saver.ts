@@ -161,7 +161,7 @@ export class Saver implements Tracked {
       case 'copy':
         return this.#copy(next, id, change === 'step-up')
       case 'log out':
-        return this.#logOut().then(() => this.write(next, id, isLate))
+        return this.#logOut().then(() => this.#keepAfterLogout(next, id, isLate))
       case 'drop':
         return this.#drop(next, this.state.name === 'away' ? 'away' : 'ended')
       case 'drop late':
@@ -323,6 +323,16 @@ export class Saver implements Tracked {
     this.state = ENDED
     this.base = NO_DATA
     return this.#context.queue.end({ state, reason: 'logout' })
+  }
+
+  /** Stores the data that a logout has left. If the storage refuses it, it is dropped: the logout has succeeded. */
+  async #keepAfterLogout(next: Snapshot, id: string | undefined, isLate: boolean): Promise<void> {
+    try {
+      await this.write(next, id, isLate)
+    } catch (error) {
+      if (!isSojournError(error, 'STORE_FAILED') || error.mayHaveApplied) throw error
+      this.#drop(next, 'ended')
+    }
   }
 
   /** Handles a write that has found its session ended. */

@@ -48,6 +48,9 @@ import type { Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
 
+/** The share of `limits.maxSessionBytes` that a session's deleted counters may take (ADR 2). */
+const DELETED_COUNTERS_SHARE = 1 / 4
+
 /** A write to a session's data. The edits lead from `base` to `next`, and those two give the order of keys. */
 interface Write {
   readonly edits: readonly Edit[]
@@ -99,8 +102,15 @@ export class Changes {
   }
 
   #writerFor(key: SessionKey): Writer {
-    const { store, actors } = this.#runtime
-    return { format: this.format, stamps: store.actor, actorFor: (seen) => actors.actorFor(key, seen) }
+    const { store, actors, settings } = this.#runtime
+    // Without peers, no two first increments are concurrent.
+    const deletedCounterBytes = settings.peers.size > 0 ? settings.limits.maxSessionBytes * DELETED_COUNTERS_SHARE : 0
+    return {
+      format: this.format,
+      deletedCounterBytes,
+      stamps: store.actor,
+      actorFor: (seen) => actors.actorFor(key, seen),
+    }
   }
 
   /** Replaces the data of an expired session that is being reopened. Peers get the whole record, with its lifetime. */

@@ -91,6 +91,27 @@ describe('counters', () => {
     }
   })
 
+  it.each([
+    [16_384, 2],
+    [2_500, 1],
+  ])(
+    '[ROOM-5] after 150 deleted counters in a session of %i bytes, two first increments give %i',
+    async (maxSessionBytes, sum) => {
+      await using regions = await openRegions(['eu', 'us'], { limits: { maxSessionBytes } })
+      const { id } = await regions.eu.create({ cart: {} })
+      for (let sku = 0; sku < 150; sku++) {
+        await regions.eu.increment(id, `/cart/${sku}`, 1)
+        await regions.eu.replace(id, { cart: {} })
+      }
+      await regions.settled()
+      await regions.cutAll()
+      for (const region of regions.all) await region.increment(id, '/cart/tea', 1)
+      regions.healAll()
+      await regions.settled()
+      expect((await regions.us.get(id))!.data).toEqual({ cart: { tea: sum } })
+    },
+  )
+
   it('[ROOM-5] concurrent first increments add up, however many counters a session has', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { id } = await regions.eu.create({ cart: {} })
