@@ -38,6 +38,7 @@ import {
   NO_DATA,
   RecentIds,
   type ResilientSessions,
+  reportDrop,
   type Snapshot,
   Sources,
   touchSession,
@@ -101,6 +102,8 @@ export class SojournStore extends session.Store {
   readonly #unknownIds = new RecentIds<string>()
   /** The ids of new sessions that were neither saved nor presented. No other region can know them. */
   readonly #unusedIds = new RecentIds<true>()
+  /** By the context of koa-session: the id in its cookie, if that has opened nothing. */
+  readonly #unknownKoaIds = new WeakMap<object, string>()
   /** With `auth`, by id: the logins that requests have read. `destroy` gets only an id, which a step-up may replace. */
   readonly #readLogins = new RecentIds<DeviceLogin>()
   /** express-session's function that gives a request a new session, as wrapped by this store. */
@@ -137,11 +140,16 @@ export class SojournStore extends session.Store {
     // express-session found no session for this id, but another region may have one.
     const unknownId = request.session ? undefined : request.sessionID
     generate(request)
-    this.#unusedIds.set(request.sessionID, true)
-    if (unknownId) this.#unknownIds.set(request.sessionID, unknownId)
+    this.#onNewId(request.sessionID, unknownId)
     if (this.#settings.subject) withChangeableId(request as SessionRequest)
     capCookieExpiry(this.#settings, request.session.cookie)
     this.#settleBeforeResponse(request)
+  }
+
+  /** @param unknownId the id in the cookie that the new one replaces, if this region does not know it */
+  #onNewId(sid: string, unknownId: string | undefined): void {
+    this.#unusedIds.set(sid, true)
+    if (unknownId) this.#unknownIds.set(sid, unknownId)
   }
 
   /** The region or client, which `#runAndDeliver` has opened. */
@@ -242,6 +250,7 @@ export class SojournStore extends session.Store {
     data = found && fieldsOf(found),
   ): SessionData | null {
     const now = this.#settings.clock.now()
+    if (!found && koaContext) this.#unknownKoaIds.set(koaContext, sid)
     if (!found || !data || isCookieExpired(data, now)) return null
     if (koaContext) this.#renewAtRequestStart(found)
     const sources = new Sources()
@@ -447,8 +456,28 @@ export class SojournStore extends session.Store {
   }
 
   override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {
-    const destroy = () => andThen(this.#tracker.pendingIds.storedIdOf(sid), (id) => this.#end(id))
-    return this.#runAndDeliver(callback, destroy)
+    const koaContext = koaContextIn(callback)
+    // koa-session passes only the id of its request. If the request has neither read nor saved that, it is new.
+    if (koaContext && !this.#tracker.find(sid, {}, koaContext)) {
+      this.#onNewId(sid, this.#unknownKoaIds.get(koaContext))
+      this.#unknownKoaIds.delete(koaContext)
+    }
+    // Both also call this in `regenerate`. @fastify/session does not say so, and unlike express-session sets no `generate`.
+    const mayBeLogin = koaContext
+      ? Reflect.get(koaContext, 'session') !== null
+      : typeof callback === 'function' && this.#generate === undefined
+    const end = (id: string) =>
+      this.#end(id).catch((error: unknown) => {
+        if (!mayBeLogin || !this.#excuse(error)) throw error
+      })
+    return this.#runAndDeliver(callback, () => andThen(this.#tracker.pendingIds.storedIdOf(sid), end))
+  }
+
+  /** Returns true, and reports it, if the region has no room for the end of an unknown id. That must stop no login. */
+  #excuse(error: unknown): boolean {
+    if (!isUnknownEndRefusal(error)) return false
+    reportDrop('logout', this.#settings.onDropped)
+    return true
   }
 
   /** Ends a session. If it replaced a cookie whose id this region did not know, that id is ended, too. */
@@ -465,8 +494,7 @@ export class SojournStore extends session.Store {
   /** express-session starts a new session even if it could not end the present one. The browser then keeps its cookie. */
   override regenerate(request: Request, callback: (error?: unknown) => void): this {
     super.regenerate(request, (error) => {
-      // A login must work even if the region has no room for the end of the browser's unknown cookie.
-      if (isUnknownEndRefusal(error)) return callback()
+      if (this.#excuse(error)) return callback()
       if (error && this.#settings.sync) omitCookie(request, request.sessionID)
       callback(error)
     })

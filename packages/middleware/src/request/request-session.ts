@@ -105,7 +105,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.sessions = sessions
     this.settings = settings
     this.request = request
-    this.queue = new SaveQueue(sessions)
+    this.queue = new SaveQueue(sessions, settings.onDropped)
     this.#saver = new Saver(this, state)
     const found = this.#saver.live
     this.found = found

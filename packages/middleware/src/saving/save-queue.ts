@@ -5,6 +5,7 @@
 import { types } from 'node:util'
 import { isSojournError, isUnknownEndRefusal, type MaybePromise } from '@sojourn/core/internal'
 import { endDevice, endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
+import { type DropReason, reportDrop } from './drops.js'
 import type { RequestSessionState } from './session-state.js'
 
 /** The state of a sequence of saves, for {@link saveInOrder}. */
@@ -34,7 +35,7 @@ export interface SessionToEnd {
    * logout has ended this session first.
    */
   readonly onLoggedOut?: (() => Promise<void>) | undefined
-  /** True if the request goes on when the store has no room for the end of an unknown id. */
+  /** True if the request goes on, with a report, when the store has no room for the end of an unknown id. */
   readonly isOptional?: boolean
 }
 
@@ -43,10 +44,12 @@ const NO_ENDS: readonly SessionToEnd[] = []
 export class SaveQueue implements SaveOrder {
   saving: Promise<void> | undefined
   readonly #sessions: OpenSessions
+  readonly #onDropped: ((reason: DropReason) => void) | undefined
   /** The sessions that could not be ended. There is at most one for each logout and login of the request. */
   #failedEnds = NO_ENDS
 
-  constructor(sessions: OpenSessions) {
+  constructor(sessions: OpenSessions, onDropped?: (reason: DropReason) => void) {
+    this.#onDropped = onDropped
     this.#sessions = sessions
   }
 
@@ -78,7 +81,7 @@ export class SaveQueue implements SaveOrder {
       await this.#endInStore(end)
     } catch (error) {
       if (end.onLoggedOut && isSojournError(error, 'SESSION_NOT_FOUND')) return end.onLoggedOut()
-      if (end.isOptional && isUnknownEndRefusal(error)) return
+      if (end.isOptional && isUnknownEndRefusal(error)) return reportDrop('logout', this.#onDropped)
       this.#failedEnds = [...this.#failedEnds, end]
       throw error
     }

@@ -12,10 +12,14 @@ it('[ROOM-3] a request leaves one tombstone at most, and beyond the limit users 
   const { eu } = regions
   const known = await eu.create({})
   await regions.cutAll()
-  const handle = sessionHandler({ sessions: eu, cookie: {} }, async ({ url }, session) => {
-    await (url.endsWith('login') ? session.regenerate() : session.destroy())
-    return new Response()
-  })
+  const drops: string[] = []
+  const handle = sessionHandler(
+    { sessions: eu, cookie: {}, onDropped: (reason) => drops.push(reason) },
+    async ({ url }, session) => {
+      await (url.endsWith('login') ? session.regenerate() : session.destroy())
+      return new Response()
+    },
+  )
   const send = (path: string, ...cookies: string[]) =>
     handle(new Request(`https://shop.test/${path}`, { headers: { cookie: cookies.join('; ') } }))
   const junk = () => ['__Host-sid', '__Host-sid', '__Host-sid-guest'].map(madeUp)
@@ -25,7 +29,8 @@ it('[ROOM-3] a request leaves one tombstone at most, and beyond the limit users 
   expect(eu.status().tombstones).toBe(1)
   await send('logout', ...junk())
   expect((await send('logout', ...junk())).status).toBe(503)
-  expect((await send('login', ...junk())).status).toBe(200)
+  expect(drops).toEqual([])
+  expect([(await send('login', ...junk())).status, drops]).toEqual([200, ['logout']])
   await send('logout', `__Host-sid=${known.id}`, madeUp('__Host-sid-guest'))
   expect([await eu.get(known.id), eu.status().tombstones]).toEqual([undefined, 3])
 })
