@@ -259,7 +259,7 @@ export class Contacts {
   #describe({ member, answer, failedSince }: Contact): string {
     const owner = `the process at ${member.address}, which runs shards`
     if (failedSince !== undefined)
-      return `cannot reach ${owner}. Open the network between them, or set its processes.host or processes.advertise`
+      return `cannot reach ${owner}. If it has crashed, its shards move within a lease. Otherwise, open the network between them, or set its processes.host or processes.advertise`
     if (!answer!.isListed) return `${owner}, does not list this one. It may use a copy of the database`
     return `${owner}, cannot reach this one. If that lasts, open the network between them, or set processes.host or processes.advertise`
   }
