@@ -26,6 +26,7 @@ import { DesiredSettings } from './desired.js'
 import { type Health, HealthCheck } from './health/health-check.js'
 import { waitingReasons } from './health/reasons.js'
 import { RegionPhase } from './health/region-phase.js'
+import { StorageWatch } from './health/storage-watch.js'
 import type { RegionHost } from './host.js'
 import type { Membership, RegionContext } from './membership.js'
 import type { RegionSettings } from './options.js'
@@ -44,6 +45,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   readonly #events: RegionEvents
   readonly #desired: DesiredSettings
   readonly #phase: RegionPhase
+  readonly #storageWatch: StorageWatch
   /** @internal */
   readonly readiness: HealthCheck
   #hasOpened = false
@@ -75,6 +77,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       phase,
     }
     this.#placement = new Placement(context, (status) => events.emitMove(status))
+    this.#storageWatch = new StorageWatch(settings.clock, () => this.membership)
     this.readiness = new HealthCheck({
       replica: () =>
         joinStatuses(
@@ -84,6 +87,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       catchUpReasons: () => waitingReasons(phase.waitingShards),
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.isStorageAway,
+      areOwnersRefused: () => this.#shards.all.length === 0 && this.#storageWatch.check(),
     })
   }
 
@@ -259,6 +263,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   close(): Promise<void> {
     this.readiness.stop('the region was closed')
     this.#phase.close()
+    this.#storageWatch.close()
     this.#events.close()
     this.#closing ??= this.#close()
     return this.#closing

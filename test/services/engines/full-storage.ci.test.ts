@@ -8,6 +8,7 @@ import { redisEngine } from '@sojourn/engines/redis'
 import { openRegion, type Region, type RegionOptions } from '@sojourn/region'
 import { levelEngine } from '@sojourn/store'
 import { type ContractRunner, describeEngine } from '@sojourn/store/contract'
+import { sessionHandler } from 'sojourn/fetch'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '#support/free-port.js'
 import { SECRET } from '#support/regions/regions.js'
@@ -21,9 +22,12 @@ import { until } from '#support/until.js'
 afterEach(closeOpened)
 
 const STORAGES = await smallStorages()
+/** The space of each storage. On PostgreSQL, it is so small that the journal fills it before the first checkpoint. */
+const SPACE_BYTES = { directory: SMALL_BYTES, redis: SMALL_BYTES / 3, postgres: SMALL_BYTES / 3 }
 const ENGINES = { directory: levelEngine, redis: oneShardOf(redisEngine()), postgres: oneShardOf(postgresEngine()) }
 const DRAFT_BYTES = 50_000
 const USERS = 20
+const LOGIN = { user: 'ada', theme: 'dark' }
 
 const draft = () => ({ draft: randomBytes(DRAFT_BYTES / 2).toString('hex') })
 const forAllUsers = <T>(call: () => Promise<T>) => Promise.all(Array.from({ length: USERS }, call))
@@ -42,7 +46,8 @@ const FULL_CASE_ONLY: ContractRunner = {
 
 for (const kind of ['directory', 'redis', 'postgres'] as const)
   describe.runIf(STORAGES[kind])(`a small storage: ${kind}`, () => {
-    const start = STORAGES[kind]!
+    const spaceBytes = SPACE_BYTES[kind]
+    const start = () => STORAGES[kind]!(spaceBytes)
     const regionTest = it.runIf(kind === 'redis' || EVERYTHING)
     const newPlace = async () => {
       const storage = await start()
@@ -64,7 +69,7 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
       // PostgreSQL cannot tell its free space, so it refuses writes for a moment before history goes.
       const save = (id: string) =>
         kind === 'postgres' ? until(() => eu.update(id, draft()).catch(orIfFull), 'space') : eu.update(id, draft())
-      for (let bytes = 0; bytes < 2 * SMALL_BYTES; bytes += USERS * DRAFT_BYTES)
+      for (let bytes = 0; bytes < 2 * spaceBytes; bytes += USERS * DRAFT_BYTES)
         await Promise.all(users.map(({ id }) => save(id)))
 
       await using us = await openUs()
@@ -94,7 +99,7 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
         await first.close()
 
         await using second = await openAt(3 * HOUR)
-        for (let bytes = 0; bytes < SMALL_BYTES / 4; bytes += USERS * DRAFT_BYTES)
+        for (let bytes = 0; bytes < spaceBytes / 4; bytes += USERS * DRAFT_BYTES)
           await forAllUsers(() => until(() => second.create(draft()).catch(orIfFull), 'space'))
         await until(() => second.health().isHealthy, 'health')
         expect([(await second.get(kept.id))?.data, await second.get(ended.id)]).toEqual([{ user: 'ada' }, undefined])
@@ -103,7 +108,8 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
   })
 
 describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
-  const fill = (url: string) => execFileSync('redis-cli', ['-u', url, 'config', 'set', 'maxmemory', '1'])
+  const fill = (url: string, maxBytes = 1) =>
+    execFileSync('redis-cli', ['-u', url, 'config', 'set', 'maxmemory', `${maxBytes}`])
 
   it.each([
     ['the same entry', () => undefined],
@@ -121,26 +127,63 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     await expect(eu.create({})).rejects.toMatchObject({ code: 'STORE_FAILED' })
   })
 
-  it("[ROOM-2] a full region stores a peer's writes and keeps serving, until its reserve is used up", async () => {
-    await using redis = await startService('redis')
+  it('[ROOM-2] [ROOM-6] two regions that fill during a cut use their reserves, serve, log out, and recover', async () => {
+    await using euRedis = await startService('redis')
+    await using usRedis = await startService('redis')
     const listen = { host: '127.0.0.1', port: await freePort() }
-    await using eu = await open({ location: redis.url, shards: 1, listen, peers: { us: null } })
+    const common = { shards: 1, links: { heartbeat: '100ms' } } as const
+    await using eu = await open({ ...common, location: euRedis.url, listen, peers: { us: null } })
     const peers = { eu: `ws://127.0.0.1:${listen.port}` }
-    await using us = await open({ region: 'us', location: await temporary(), peers })
-    const ended = await us.create({})
-    await until(() => eu.get(ended.id), 'the first copy')
-    fill(redis.url)
-    await expect(eu.create({})).rejects.toMatchObject({ code: 'STORE_FAILED' })
-
-    const users = await forAllUsers(() => us.create(draft()))
-    await us.end(ended.id)
-    for (const { id } of users) await until(() => eu.get(id), 'the copy')
-    await until(async () => !(await eu.get(ended.id)), 'the logout')
-
-    const readAfterMoreWrites = async () => {
-      await us.create(draft())
-      return eu.get(ended.id).catch((error: unknown) => error)
+    await using us = await open({ ...common, region: 'us', location: usRedis.url, peers })
+    const [kept, ended] = [await eu.create({}), await eu.create({})]
+    await until(() => us.get(ended.id), 'the first copy')
+    const [replica] = us.replicas.values()
+    replica!.isolate()
+    const drafts = 6 * USERS
+    for (const region of [eu, us]) await Promise.all(Array.from({ length: drafts }, () => region.create(draft())))
+    for (const { url } of [euRedis, usRedis]) fill(url)
+    const paused = new Set<Region>()
+    for (const region of [eu, us]) {
+      region.on('fault', ({ message }) => message.includes('asks that peer') && paused.add(region))
+      await until(
+        async () => !(await region.update(kept.id, draft()).catch(orIfFull)) && !region.health().isHealthy,
+        'a full storage',
+      )
     }
-    expect(await until(readAfterMoreWrites, 'the end of the reserve')).toMatchObject({ code: 'UNAVAILABLE' })
+    replica!.rejoin()
+    await until(() => paused.size === 2, 'the end of both reserves')
+    for (const region of [eu, us]) {
+      expect(await region.get(kept.id)).toBeDefined()
+      await until(async () => (await region.count()) > drafts + USERS, 'the sessions in the reserve')
+    }
+    await eu.end(ended.id, { write: 'all', timeout: '1m' })
+    expect(await us.get(ended.id)).toBeUndefined()
+
+    for (const { url } of [euRedis, usRedis]) fill(url, 0)
+    for (const region of [eu, us]) await until(async () => (await region.count()) === 2 * drafts + 1, 'all sessions')
+  })
+
+  it('[HEALTH-1] [ROOM-2] an app without shards is unhealthy meanwhile, and its users log out by deleting a field', async () => {
+    await using redis = await startService('redis')
+    await using owner = await open({ location: redis.url })
+    await using app = await open({ location: redis.url, processes: { host: '127.0.0.1', runsShards: false } })
+    const ids = [(await app.create(LOGIN)).id, (await app.create(LOGIN, { subject: 'ada' })).id]
+    fill(redis.url)
+    await expect(app.create({})).rejects.toMatchObject({ code: 'STORE_FAILED' })
+    await until(() => owner.status().shards.every(({ replica }) => replica?.isRefusingWrites), 'a full storage')
+    await until(() => !app.health().isHealthy, 'the health of the app')
+    expect(app.health()).toEqual(owner.health())
+
+    for (const [at, options] of [{}, { subject: (data: { user?: string }) => data.user }].entries()) {
+      const logOut = sessionHandler({ sessions: app, cookie: {}, ...options }, (_request, session) => {
+        delete session.user
+        return new Response()
+      })
+      const headers = { cookie: `__Host-sid=${ids[at]}` }
+      expect((await logOut(new Request('https://shop.test/', { headers }))).status).toBe(200)
+      expect((await app.get(ids[at]!))?.data.user).toBeUndefined()
+    }
+    fill(redis.url, 0)
+    await until(() => app.health().isHealthy, 'the recovery')
   })
 })

@@ -19,6 +19,8 @@ export interface HealthCheckOptions {
   readonly isRemoved: () => boolean
   /** Returns false if the process has dropped out of its region because the storage does not answer. Default: true. */
   readonly isMember?: () => boolean
+  /** For a process without shards: returns true if the storage refuses the writes of their owners. */
+  readonly areOwnersRefused?: () => boolean
 }
 
 export class HealthCheck {
@@ -65,7 +67,9 @@ export class HealthCheck {
       ...(clock.isTrusted || clock.isDisputed
         ? []
         : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
-      ...(isRefusingWrites ? ['its storage refuses writes, and may be full'] : []),
+      ...(isRefusingWrites || this.#options.areOwnersRefused?.()
+        ? ['its storage refuses writes, and may be full']
+        : []),
       ...(isUnknown ? ['this region was removed from the others: all refuse it with LINK_REGION'] : []),
     ]
   }
