@@ -212,7 +212,7 @@ export class RecordReader {
 
   /** Reads a record's journaled state, from the rows that await a checkpoint or from the engine. */
   #readRow<Result>(key: SessionKey, fromRow: FromRow<Result>): MaybePromise<Result | MissingRecord> {
-    const { index, checkpoint, rows } = this.#context
+    const { index, checkpoint, rows, writer } = this.#context
     const sequence = index.sequenceOf(key)
     if (sequence === undefined) return ABSENT
     if (index.isCorrupt(key)) return CORRUPT
@@ -222,18 +222,23 @@ export class RecordReader {
       const rowKey = recordRowKey(key)
       const value = this.#prefetcher.take(key, sequence) ?? rows.get(rowKey)
       // An older version, which a damaged engine may return, is treated as corrupt.
-      const verifyAndBuild = (bytes: Uint8Array | undefined) => {
+      const buildIfIntact = (bytes: Uint8Array | undefined) => {
         const stored = decodeRecordRow(rowKey, bytes)
-        return stored?.sequence === sequence ? this.#build(key, stored, fromRow) : this.#reportCorrupt(key)
+        return stored?.sequence === sequence ? this.#build(key, stored, fromRow) : undefined
       }
-      if (!(value instanceof Promise)) return verifyAndBuild(value)
+      if (!(value instanceof Promise)) return buildIfIntact(value) ?? this.#reportCorrupt(key)
       // If the record changed meanwhile, the row is out of date.
       const isOutdated = () => {
         this.#checkOwner()
         return index.sequenceOf(key) !== sequence
       }
-      return value.then(
-        (loaded) => (isOutdated() ? this.#readRow(key, fromRow) : verifyAndBuild(loaded)),
+      // A database may instead have lost its last writes in a failover. An append reveals that, and fences the store.
+      const onWrongRow = async () => {
+        if (writer.isRemote) await writer.write().catch(() => {})
+        return isOutdated() ? this.#readRow(key, fromRow) : this.#reportCorrupt(key)
+      }
+      return value.then<Result | MissingRecord, Result | MissingRecord>(
+        (loaded) => (isOutdated() ? this.#readRow(key, fromRow) : (buildIfIntact(loaded) ?? onWrongRow())),
         (error: unknown) => (isOutdated() ? this.#readRow(key, fromRow) : this.#handleReadError(key, error)),
       )
     } catch (error) {
