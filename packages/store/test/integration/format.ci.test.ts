@@ -43,6 +43,36 @@ describe('earlier storage formats', () => {
     await replica.close()
   })
 
+  test('[STORE-1] a region of version 0.4 opens whole, and its logouts also end the logins that arrive later', async () => {
+    const fixture = join(import.meta.dirname, '../../../../test/support/fixtures/store-logouts')
+    const wrote = JSON.parse(readFileSync(`${fixture}.json`, 'utf8')) as {
+      now: number
+      secret: string
+      live: Record<string, object>
+      ended: Record<string, string>
+    }
+    const root = await temporary()
+    await cp(fixture, root, { recursive: true })
+    const offset = wrote.now - Date.now()
+    const common = { secret: wrote.secret, ports: { clock: { ...systemClock, now: () => Date.now() + offset } } }
+    const listen = { host: '127.0.0.1', port: 0 }
+    await using eu = await openRegion({
+      ...common,
+      region: 'eu',
+      location: join(root, 'eu'),
+      listen,
+      peers: { us: null },
+    })
+    const peers = { eu: `ws://127.0.0.1:${eu.address!.port}` }
+    await using us = await openRegion({ ...common, region: 'us', location: join(root, 'us'), peers })
+    for (const region of [eu, us]) {
+      await until(() => region.isCaughtUp(), 'the catch-up')
+      for (const [id, data] of Object.entries(wrote.live)) expect((await region.get(id))?.data).toEqual(data)
+      for (const [name, id] of Object.entries(wrote.ended)) expect(await region.get(id), name).toBeUndefined()
+      await until(async () => (await region.count()) === Object.keys(wrote.live).length, 'the number of sessions')
+    }
+  })
+
   describe.each([
     ['clear', undefined],
     ['sealed', { keys: { fixture: Buffer.alloc(32, 9) }, active: 'fixture' }],
