@@ -98,16 +98,18 @@ describe('[KV-1] key-value storage in two regions', () => {
     }
   })
 
-  it('changes to different fields of a value merge, and a delete wins over a change', async () => {
+  it('[KV-1] of two objects that regions set, the later one stays whole, and a delete wins over a change', async () => {
     const [eu, us] = [sojournDriver({ sessions: regions.eu }), sojournDriver({ sessions: regions.us })]
-    for (const key of ['merged', 'gone']) await eu.setItem(key, '{"a":0,"b":0}')
-    await until(async () => (await us.hasItem('merged')) && (await us.hasItem('gone')), 'the values in us')
+    for (const key of ['object', 'gone']) await eu.setItem(key, '{"a":0,"b":0}')
+    await until(async () => (await us.hasItem('object')) && (await us.hasItem('gone')), 'the values in us')
     await regions.cut('eu', 'us')
-    await Promise.all([eu.setItem('merged', '{"a":1,"b":0}'), us.setItem('merged', '{"a":0,"b":1}')])
+    await eu.setItem('object', '{"a":1,"b":0}')
+    clock.advance(1_000)
+    await us.setItem('object', '{"a":0,"b":1}')
     await Promise.all([eu.removeItem('gone'), us.setItem('gone', '{"a":0,"b":1}')])
     regions.heal('eu', 'us')
     for (const each of [eu, us]) {
-      await until(async () => (await each.getItem('merged')) === '{"a":1,"b":1}', 'both changes')
+      await until(async () => (await each.getItem('object')) === '{"a":0,"b":1}', 'the later value')
       await until(async () => !(await each.hasItem('gone')), 'the delete')
     }
   })

@@ -252,22 +252,47 @@ describe('[KV-5] the calls of a key', () => {
     expect(site.calls.length).toBeLessThanOrEqual(20)
   })
 
-  it("are one lookup for nearly all reads of a busy app's requests", async () => {
-    const { eu, calls } = await open(['eu'])
+  it('are one lookup for each read of a request', async () => {
+    const { eu, calls, clock } = await open(['eu'])
     await eu.set(TOKEN, loginOf('user'), 600)
-    for (let request = 0; request < 500; request++)
+    for (let request = 0; request <= 50; request++) {
+      if (request === 1) calls.length = 0
       for (const key of [TOKEN, 'revoked-sessions-before-ada']) await eu.get(key)
-    expect(calls.length).toBeLessThan(1_100)
+      clock.advance(1_000)
+    }
+    expect(calls).toEqual(Array(100).fill('getNow'))
   })
 })
 
 describe('[KV-6] beside version 0.4', () => {
-  it('its logouts of logins that had not arrived hold, beyond the sampled reads', async () => {
-    const { eu, clock, storeEarlier } = await open(['eu'])
-    const tokens = Array.from({ length: 50 }, (_, number) => tokenOf(number))
-    for (const token of tokens) await eu.set(token, loginOf('user'), 600)
-    for (const token of tokens) await storeEarlier(token, { deletedUntil: clock.now() + DAY_MS })
-    for (const token of tokens) expect(await eu.get(token)).toBe(null)
+  /** A busy process on a store of version 0.4, none of whose values it has read. */
+  const upgraded = async () => {
+    const site = await open(['eu'])
+    await site.storeEarlier('unread', { text: '1', isTimed: true })
+    site.clock.advance(6 * DAY_MS)
+    for (const token of [TOKEN, tokenOf(1)]) await site.eu.set(token, loginOf('user'), 20 * DAY_S)
+    const readOften = async () => {
+      for (let read = 0; read < 50; read++) expect(await site.eu.get(TOKEN)).toBe(loginOf('user'))
+    }
+    await readOften()
+    site.clock.advance(6 * DAY_MS)
+    await readOften()
+    await site.storeEarlier(TOKEN, { deletedUntil: site.clock.now() + 7 * DAY_MS })
+    return site
+  }
+
+  it('its logout of a login that had not arrived holds at the next read', async () => {
+    expect(await (await upgraded()).eu.get(TOKEN)).toBe(null)
+  })
+
+  it('that logout holds in a process that starts after the upgrade, which lists each older value once', async () => {
+    const { regions, clock, calls } = await upgraded()
+    clock.advance(2 * DAY_MS)
+    const restarted = secondaryStorage({ sessions: recording(regions.eu, calls) })
+    await restarted.get(tokenOf(1))
+    calls.length = 0
+    expect([await restarted.get(tokenOf(1)), calls]).toEqual([loginOf('user'), ['getNow']])
+    expect(await restarted.get(TOKEN)).toBe(null)
   })
 
   it('a logout during a cut holds for its login, even after deletedFor', async () => {
@@ -342,13 +367,20 @@ describe("[KV-8] a user's row", () => {
   })
 })
 
-describe('[KV-9] a code that was mistyped during a cut', () => {
+describe('[KV-9] a one-time code', () => {
   const KEY = 'verification:otp'
   const codeOf = (attempts: number, sentAt = 0) =>
     JSON.stringify({ value: `123:${attempts}`, createdAt: dateOf(sentAt), expiresAt: dateOf(sentAt + 300) })
 
+  it('replaces the previous code, even if it is typed before it arrives', async () => {
+    const { eu, us, beforeArrival } = await open()
+    await eu.set(KEY, codeOf(0), 300)
+    const resend = () => eu.set(KEY, codeOf(0, 1), 300)
+    expect(await beforeArrival(resend, () => us.getAndDelete(KEY))).toBe(codeOf(0, 1))
+  })
+
   it.each([
-    ['is refused if the other region has used it', null],
+    ['is refused if it was mistyped in one region and used in the other', null],
     ['still works if it was mistyped in both regions', codeOf(1)],
   ])('%s, and the next code works', async (_, writtenBack) => {
     const { eu, us, apart } = await open()

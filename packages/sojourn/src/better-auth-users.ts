@@ -31,11 +31,13 @@ const writeRows = async (store: KeyValues, userId: UserId, rows: Rows): Promise<
   await store.set(keyOf(userId), JSON.stringify(rows), Math.floor(maxLifetimeMs / 1_000))
 }
 
+const asLogin = (value: Partial<Login>): Login | undefined =>
+  value.session?.userId === undefined ? undefined : (value as Login)
+
 /** Returns undefined for other values. Plugins may store any text under a key that looks like a token. */
 export const parseLogin = (stored: string | null): Login | undefined => {
   try {
-    const login = JSON.parse(stored ?? '{}')
-    return login.session?.userId === undefined ? undefined : login
+    return asLogin(JSON.parse(stored ?? '{}'))
   } catch {
     return undefined
   }
@@ -68,8 +70,9 @@ export const forgetUser = async (store: KeyValues, userId: UserId): Promise<void
 }
 
 /** Returns a token's value with the newest row of its user. A login has read all earlier changes from the database. */
-export const withNewestUser = async (store: KeyValues, stored: string | null): Promise<string | null> => {
-  const login = parseLogin(stored)
+export const readLogin = async (store: KeyValues, token: string): Promise<string | null> => {
+  const { text: stored, fields } = await store.getContent(token, 'ask')
+  const login = fields ? asLogin(fields) : parseLogin(stored)
   if (!login?.user?.updatedAt) return stored
   const knownUntil = Math.max(timeOf(login.user.updatedAt), timeOf(login.session.createdAt))
   const [newest] = Object.entries(await readRows(store, login.session.userId))

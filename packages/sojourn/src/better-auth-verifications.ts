@@ -29,6 +29,8 @@ export const readVerification = async (store: KeyValues, key: string): Promise<s
 }
 
 export const takeVerification = async (store: KeyValues, key: string): Promise<string | null> => {
+  // Another region may just have sent a new code, which an attempt against the old one would delete.
+  if (counterOf(key, await store.get(key))) await store.awaitPeers(key)
   if ((await readVerification(store, key)) === null) return null
   const taken = await store.take(key)
   const counter = counterOf(key, taken)

@@ -3,7 +3,7 @@
  * overwrites a user's whole list of sessions. This storage keeps each entry separately, so concurrent logins merge.
  */
 import { type KeyValueOptions, KeyValues, type OnMiss } from '@sojourn/middleware'
-import { forgetUser, parseLogin, saveChangedUser, saveUser, type UserRow, withNewestUser } from './better-auth-users.js'
+import { forgetUser, parseLogin, readLogin, saveChangedUser, saveUser, type UserRow } from './better-auth-users.js'
 import { readVerification, takeVerification, writeVerification } from './better-auth-verifications.js'
 import { withRegion } from './region-access.js'
 
@@ -56,8 +56,7 @@ const writeList = async (store: KeyValues, key: string, list: readonly ListEntry
 const read = async (store: KeyValues, key: string): Promise<string | null> => {
   if (key.startsWith(LIST_PREFIX)) return readList(store, key)
   if (key.startsWith(VERIFICATION_PREFIX)) return readVerification(store, key)
-  const stored = await store.get(key, onMissOf(key))
-  return TOKEN.test(key) ? withNewestUser(store, stored) : stored
+  return TOKEN.test(key) ? readLogin(store, key) : store.get(key, onMissOf(key))
 }
 
 const write = async (store: KeyValues, key: string, value: string, ttl: number): Promise<void> => {

@@ -23,7 +23,8 @@ export const sojournDriver = (options: KeyValueOptions) => {
     /** @param itemOptions its `ttl`, in seconds, overrides the driver's */
     setItem: (key: string, value: string, itemOptions?: { readonly ttl?: number }) => {
       if (!(itemOptions?.ttl ?? options.ttl) && !SESSION_KEY.test(key)) warnOfUntimedValue()
-      return values.set(key, value, itemOptions?.ttl)
+      // A merge of two objects would be a value that nobody has set.
+      return values.set(key, value, itemOptions?.ttl, /* atomic */ [''])
     },
     removeItem: (key: string) => values.delete(key),
     getKeys: (base: string) => values.keys(base),

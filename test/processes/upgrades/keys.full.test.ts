@@ -109,6 +109,8 @@ describe('[KV-6] the current build and an earlier one (commit 9c5e5e72)', () => 
     await using regions = await openRegions(['eu', 'us'])
     const [old, current] = [siteOf(earlier, regions.eu), siteOf(CURRENT, regions.us)]
     const [first, kept, ofOld, ofCurrent] = [randomUUID(), randomUUID(), randomUUID(), randomUUID()]
+    await old.save(randomUUID(), 1, Date.now())
+    await regions.settled()
     await current.save(first, 1, Date.now())
     await regions.settled()
     await regions.cut('eu', 'us')
@@ -117,6 +119,7 @@ describe('[KV-6] the current build and an earlier one (commit 9c5e5e72)', () => 
     await Promise.all([old.logOut(first), old.logOut(ofCurrent), current.logOut(ofOld)])
     regions.heal('eu', 'us')
     await regions.settled()
+    expect((await current.read(ofCurrent))[0]).toBe(null)
     for (const site of [current, old]) {
       expect(await site.read(kept)).toEqual([1, 1, true])
       for (const id of [first, ofOld]) expect((await site.read(id)).slice(0, 2)).toEqual([null, null])

@@ -1,40 +1,98 @@
 /**
- * Decides when a read lists all sessions of a key, although it has found the first one (ADR 109).
+ * Decides when a read lists all sessions of a key, although it has found the first one (ADR 111).
  *
  * Version 0.4 gives every session of a key a random id. If it deletes or sets a key whose first session has not reached
- * its region yet, only the listing shows that. Nothing tells a process whether that version still runs somewhere, and a
- * listing asks every shard. So a few reads a second list, and all do once a recent write of that version has been seen.
+ * its region yet, only the listing shows that. So every read lists while that version may run, and afterwards each older
+ * value is listed once more. A *note* in the store shares the end of that time between processes, regions and restarts.
+ * A store without values of that version gets no note, and no read that finds a value lists.
  */
 import type { SessionApi } from '@sojourn/core/internal'
+import { ignoreRefusal } from '../store/store-calls.js'
+import { hasEarlierFormat, type ValueSession } from './stored-value.js'
 
-const SAMPLE_EVERY_MS = 100
-/** The samples that a quiet process saves up. */
-const MAX_SAVED_SAMPLES = 20
-/** How long after one of its writes the earlier version is assumed to run. */
-const PRESENT_FOR_MS = 86_400_000
+/** How long the earlier version is assumed to run after an upgrade has begun, and after each write that is seen. */
+const PRESENT_FOR_MS = 7 * 86_400_000
+const REFRESH_EVERY_MS = 60_000
+/** The note is written again when it lacks this much. */
+const NOTE_TOLERANCE_MS = 3_600_000
+/** The sessions in which a starting process looks for values of the earlier version. Their order is random. */
+const SAMPLED_SESSIONS = 64
+/** Beyond this many listed values, the process forgets them, and lists each again. */
+const MAX_LISTED_VALUES = 32_768
+
+interface Note {
+  read(): Promise<string | null>
+  write(text: string, lifeMs: number): Promise<void>
+}
 
 export class EarlierWriters {
   static readonly #ofStores = new WeakMap<SessionApi, EarlierWriters>()
-  #presentUntil = Number.NEGATIVE_INFINITY
-  /** The samples up to this time have been taken. */
-  #sampledUntil = Number.NEGATIVE_INFINITY
+  readonly #sessions: SessionApi
+  #presentUntil = 0
+  #refreshedAt = Number.NEGATIVE_INFINITY
+  #hasReadNote = false
+  /** The handles of the older values that were listed since the earlier version has gone. */
+  readonly #listed = new Set<string>()
+
+  private constructor(sessions: SessionApi) {
+    this.#sessions = sessions
+  }
 
   /** All adapters on one region or client share what they have seen. */
   static of(sessions: SessionApi): EarlierWriters {
-    if (!EarlierWriters.#ofStores.has(sessions)) EarlierWriters.#ofStores.set(sessions, new EarlierWriters())
+    if (!EarlierWriters.#ofStores.has(sessions)) EarlierWriters.#ofStores.set(sessions, new EarlierWriters(sessions))
     return EarlierWriters.#ofStores.get(sessions)!
   }
 
-  noteWrite(writtenAt: number): void {
-    this.#presentUntil = Math.max(this.#presentUntil, writtenAt + PRESENT_FOR_MS)
+  onWriteSeen(writtenAt: number): void {
+    this.#extendTo(writtenAt + PRESENT_FOR_MS)
   }
 
-  /** Returns true if this read must list, and counts it as a sample. */
-  claimListing(now: number): boolean {
-    if (now < this.#presentUntil) return true
-    this.#sampledUntil = Math.min(now, Math.max(this.#sampledUntil, now - MAX_SAVED_SAMPLES * SAMPLE_EVERY_MS))
-    if (this.#sampledUntil + SAMPLE_EVERY_MS > now) return false
-    this.#sampledUntil += SAMPLE_EVERY_MS
-    return true
+  #extendTo(time: number): void {
+    if (time <= this.#presentUntil) return
+    this.#presentUntil = time
+    this.#listed.clear()
+  }
+
+  needsRefresh(now: number): boolean {
+    return Math.abs(now - this.#refreshedAt) >= REFRESH_EVERY_MS
+  }
+
+  /** Reads the note, and extends it if this process knows of a later write. */
+  async refresh(note: Note, now: number): Promise<void> {
+    this.#refreshedAt = now
+    const notedUntil = Number(await note.read()) || 0
+    this.#extendTo(notedUntil)
+    // A client's token may not allow the sample. Reads of earlier values then show the upgrade.
+    const mayBeUpgrade = notedUntil === 0 && !this.#hasReadNote
+    if (mayBeUpgrade && (await this.#hasEarlierValues().catch(ignoreRefusal))) this.onWriteSeen(now)
+    this.#hasReadNote = true
+    const { maxLifetimeMs } = this.#sessions.lifetimes()
+    const isNeeded = now < this.#presentUntil + maxLifetimeMs
+    if (isNeeded && this.#presentUntil > notedUntil + NOTE_TOLERANCE_MS)
+      await note.write(String(this.#presentUntil), maxLifetimeMs)
+  }
+
+  async #hasEarlierValues(): Promise<boolean> {
+    let count = 0
+    for await (const { data } of this.#sessions.sessions()) {
+      if (hasEarlierFormat(data)) return true
+      if (++count === SAMPLED_SESSIONS) break
+    }
+    return false
+  }
+
+  /** Returns true if the earlier version may have superseded this first session. */
+  needsListing({ createdAt, handle }: ValueSession, now: number): boolean {
+    if (!this.#hasReadNote) return true
+    if (createdAt >= this.#presentUntil || this.#listed.has(handle)) return false
+    // A value that lives longer was listed when its lifetime was extended.
+    return now < this.#presentUntil + this.#sessions.lifetimes().maxLifetimeMs
+  }
+
+  onListed({ handle }: ValueSession, now: number): void {
+    if (now < this.#presentUntil) return
+    if (this.#listed.size >= MAX_LISTED_VALUES) this.#listed.clear()
+    this.#listed.add(handle)
   }
 }

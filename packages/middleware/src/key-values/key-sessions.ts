@@ -11,6 +11,7 @@ import {
   isSojournError,
   KEY_DEVICE_PREFIX,
   MAX_SUBJECT_CHARS,
+  type MaybePromise,
   readFromPeers,
   sha256Of,
   systemClock,
@@ -62,6 +63,11 @@ export class SessionsOfKey {
     this.firstId = this.#idOf(FIRST_DEVICE)
   }
 
+  /** True for a key that the adapters keep for themselves, and that version 0.4 does not know. */
+  get isInternal(): boolean {
+    return this.#subject.includes(':sojourn-')
+  }
+
   get now(): number {
     return currentTime(this.sessions)
   }
@@ -70,11 +76,11 @@ export class SessionsOfKey {
     return `${this.#subject}:${device}`
   }
 
-  async #get(id: string): Promise<ValueSession | undefined> {
+  #get(id: string): MaybePromise<ValueSession | undefined> {
     return getSession(this.sessions, id)
   }
 
-  first(): Promise<ValueSession | undefined> {
+  first(): MaybePromise<ValueSession | undefined> {
     return this.#get(this.firstId)
   }
 
@@ -100,11 +106,11 @@ export class SessionsOfKey {
   async list(attempt = 1): Promise<ValueSession[]> {
     const ids: string[] = []
     for await (const { device } of this.sessions.sessionsOf(this.#subject)) ids.push(this.#idOf(device))
-    const found = (await mapInBatches(ids, (id) => this.#get(id))).filter((session) => session !== undefined)
+    const found = (await mapInBatches(ids, async (id) => this.#get(id))).filter((session) => session !== undefined)
     // A session has ended, and its successor may be missing from the listing.
     if (found.length < ids.length && attempt < MAX_LISTINGS) return this.list(attempt + 1)
     for (const { createdAt } of found.filter(isFromEarlierVersion))
-      EarlierWriters.of(this.sessions).noteWrite(createdAt)
+      EarlierWriters.of(this.sessions).onWriteSeen(createdAt)
     return found.sort((a, b) => a.createdAt - b.createdAt || (a.handle < b.handle ? -1 : 1))
   }
 

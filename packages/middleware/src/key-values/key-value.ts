@@ -3,10 +3,10 @@
  * key each create a later one. Then the newest has the value, and whoever lists them ends the others, so that an older
  * value never reappears.
  */
-import { isSojournError, KEY_EXPIRY_FIELD, SojournError, sameValue } from '@sojourn/core/internal'
-import { ignoring } from '../store/store-calls.js'
+import { KEY_EXPIRY_FIELD, SojournError, sameValue } from '@sojourn/core/internal'
+import { ignoreRefusal, ignoring } from '../store/store-calls.js'
 import { EarlierWriters } from './earlier-writers.js'
-import { LIFETIME_TOLERANCE_MS, type SessionsOfKey, withUnit } from './key-sessions.js'
+import { LIFETIME_TOLERANCE_MS, SessionsOfKey, withUnit } from './key-sessions.js'
 import {
   asText,
   decodeValue,
@@ -18,6 +18,8 @@ import {
   withStoredExpiry,
 } from './stored-value.js'
 
+/** The key of the note of `earlier-writers.ts`. */
+const WRITERS_KEY = 'sojourn:sojourn-earlier-writers'
 /** How often a counter's session can end or expire during one `increment`. */
 const MAX_COUNTER_RESTARTS = 8
 
@@ -30,6 +32,12 @@ const MAX_COUNTER_RESTARTS = 8
  */
 export type OnMiss = 'accept' | 'ask' | 'ask and wait' | 'remember'
 
+export interface KeyContent {
+  readonly text: string | null
+  /** The parsed text, if the value is stored as fields. */
+  readonly fields: object | undefined
+}
+
 interface KeyState {
   /** The session that a write changes. It may be a placeholder, or have a value that has just expired. */
   readonly current: ValueSession | undefined
@@ -39,11 +47,6 @@ interface KeyState {
 }
 
 const isMarker = ({ data }: ValueSession): boolean => data.deletedUntil !== undefined
-
-/** For work that a read does on the side. If the store refuses it, the read still has its answer. */
-const ignoreRefusal = (error: unknown): undefined => {
-  if (!isSojournError(error)) throw error
-}
 
 export class KeyValue {
   readonly #key: SessionsOfKey
@@ -60,8 +63,23 @@ export class KeyValue {
     const key = this.#key
     const current = await key.first()
     if (current === undefined || isMarker(current)) return this.#settle()
-    const settled = EarlierWriters.of(key.sessions).claimListing(key.now) && (await this.#settle().catch(ignoreRefusal))
-    return settled || { current, markers: [], isDeleted: false }
+    const found = { current, markers: [], isDeleted: false }
+    if (key.isInternal) return found
+    const writers = EarlierWriters.of(key.sessions)
+    const { now } = key
+    if (writers.needsRefresh(now)) await writers.refresh(this.#noteOfWriters(), now).catch(ignoreRefusal)
+    const settled = writers.needsListing(current, now) && (await this.#settle().catch(ignoreRefusal))
+    if (settled) writers.onListed(current, now)
+    return settled || found
+  }
+
+  #noteOfWriters() {
+    const note = new KeyValue(new SessionsOfKey(this.#key.sessions, WRITERS_KEY))
+    return {
+      read: () => note.get('accept'),
+      write: (text: string, lifeMs: number) =>
+        note.set({ ...asText(text), isTimed: true, [KEY_EXPIRY_FIELD]: null }, lifeMs),
+    }
   }
 
   /**
@@ -90,9 +108,16 @@ export class KeyValue {
   }
 
   async get(onMiss: OnMiss): Promise<string | null> {
+    return (await this.use(onMiss)).text
+  }
+
+  /** Reads the value, and renews it if it has no time to live. */
+  async use(onMiss: OnMiss): Promise<KeyContent> {
     const session = await this.#read(onMiss)
-    if (session && !session.data.isTimed) await this.#key.sessions.touch(session.id)
-    return decodeValue(session?.data, this.#key.now)
+    const data = session?.data
+    if (data && !data.isTimed) await this.#key.sessions.touch(session.id)
+    const text = decodeValue(data, this.#key.now)
+    return { text, fields: (text !== null && data!.fields) || undefined }
   }
 
   async take(onMiss: OnMiss): Promise<string | null> {

@@ -8,7 +8,7 @@ import { SessionsSource } from '../store/opening.js'
 import type { ResilientSessions } from '../store/store-calls.js'
 import { type Entries, ExpiryList, type IsRemoved } from './expiry-list.js'
 import { currentTime, SessionsOfKey } from './key-sessions.js'
-import { KeyValue, type OnMiss } from './key-value.js'
+import { type KeyContent, KeyValue, type OnMiss } from './key-value.js'
 import { asFields, asText, decodeValue, type ValueSessionData } from './stored-value.js'
 
 const MAX_LISTED_KEYS = 10_000
@@ -67,13 +67,23 @@ export class KeyValues {
     return this.#valueOf(await this.source.get(), key).get(onMiss)
   }
 
+  /** Like {@link get}, but also returns the fields of an object, which saves parsing it. */
+  async getContent(key: string, onMiss: OnMiss): Promise<KeyContent> {
+    return this.#valueOf(await this.source.get(), key).use(onMiss)
+  }
+
+  /** Waits for a round trip to the linked peers, in which their latest writes of a key arrive. */
+  async awaitPeers(key: string): Promise<void> {
+    await new SessionsOfKey(await this.source.get(), this.#nameOf(key)).awaitPeers()
+  }
+
   /**
    * Replaces a key's whole value. Only concurrent writes in different regions merge by field.
    *
    * It writes nothing, and reports no error, while the key rejects new values after a {@link delete}, or if a
    * concurrent call deletes the value. So a slow request cannot undo a logout.
    * @param ttl in seconds. 0 means none
-   * @param atomic JSON pointers of objects in the value that do not merge by field
+   * @param atomic JSON pointers of objects in the value that do not merge by field. `''` is the whole value
    */
   async set(key: string, value: string, ttl = this.#settings.ttl, atomic?: readonly string[]): Promise<void> {
     const sessions = await this.source.get()
@@ -84,7 +94,7 @@ export class KeyValues {
       [KEY_EXPIRY_FIELD]: ttl ? currentTime(sessions) + lifeMs : null,
     }
     const write = (data: ValueSessionData) => this.#valueOf(sessions, key, atomic).set({ ...data, ...labels }, lifeMs)
-    const fields = asFields(value)
+    const fields = atomic?.includes('') ? undefined : asFields(value)
     if (fields === undefined) return write(asText(value))
     return write(fields).catch((error: unknown) => {
       // Sessions refuse some JSON, such as very deep objects and reserved or long keys.

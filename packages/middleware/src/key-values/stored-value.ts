@@ -25,6 +25,12 @@ export const PLACEHOLDER: ValueSessionData = { isTimed: true }
 
 export const isPlaceholder = ({ fields, text }: ValueSessionData): boolean => fields === undefined && text === undefined
 
+const EARLIER_FIELDS = ['fields', 'text', 'isTimed', 'key']
+
+/** True for data that looks like a value of version 0.4, which stored no exact expiry. */
+export const hasEarlierFormat = (data: ValueSessionData): boolean =>
+  !isPlaceholder(data) && Object.keys(data).every((name) => EARLIER_FIELDS.includes(name))
+
 export const asText = (text: string): ValueSessionData => ({ fields: null, text: text.toWellFormed() })
 
 /** Returns undefined unless the text is a JSON object whose fields give exactly this text again. */
@@ -53,12 +59,20 @@ export const withStoredExpiry = (data: ValueSessionData, stored: ValueSessionDat
   return isSame ? { ...data, [KEY_EXPIRY_FIELD]: expiry } : undefined
 }
 
+/** The JSON of the values that the store has cached. Their fields are frozen. */
+const texts = new WeakMap<Data, string>()
+
+const textOf = (fields: Data): string => {
+  if (!texts.has(fields)) texts.set(fields, JSON.stringify(fields))
+  return texts.get(fields)!
+}
+
 /** Returns null for a marker, a placeholder, and a value that has expired. */
 export const decodeValue = (data: ValueSessionData | undefined, now: number): string | null => {
   if (data === undefined || data.deletedUntil !== undefined) return null
   if (now >= (data[KEY_EXPIRY_FIELD] ?? Number.POSITIVE_INFINITY)) return null
   const { fields, text = null, count } = data
-  if (fields) return JSON.stringify(fields)
+  if (fields) return textOf(fields)
   return count !== undefined && isInteger(text) ? String(Number(text) + count) : text
 }
 

@@ -80,6 +80,11 @@ export const ignoring =
     if (!isSojournError(error, code)) throw error
   }
 
+/** A handler for `catch`, for work that a read does on the side. If the store refuses it, the read still has its answer. */
+export const ignoreRefusal = (error: unknown): undefined => {
+  if (!isSojournError(error)) throw error
+}
+
 /** Repeats a write whose response was lost. If that fails, the first attempt may still have applied. */
 const repeat = <T>(call: () => MaybePromise<T>): Promise<T> =>
   callAsPromise(call).catch((error: unknown) => {
