@@ -145,10 +145,9 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     const paused = new Set<Region>()
     for (const region of [eu, us]) {
       region.on('fault', ({ message }) => message.includes('asks that peer') && paused.add(region))
-      await until(
-        async () => !(await region.update(kept.id, draft()).catch(orIfFull)) && !region.health().isHealthy,
-        'a full storage',
-      )
+      // The reserve counts from the moment at which the store refuses writes by itself.
+      const refusal = () => region.create({}).catch(String)
+      await until(async () => `${await refusal()}`.includes('the storage is full'), 'a full storage')
     }
     replica!.rejoin()
     await until(() => paused.size === 2, 'the end of both reserves')
