@@ -162,7 +162,12 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   }
 
   override now(): number {
-    return this.#shards.all[0]?.replica.now() ?? this.#settings.clock.now()
+    // Each read of a key asks for the time, and listing all shards would cost more than that read.
+    for (let shard = 0; shard < this.#shards.count; shard++) {
+      const own = this.#shards.own(shard)
+      if (own) return own.replica.now()
+    }
+    return this.#settings.clock.now()
   }
 
   override get answersWithinMs(): number {
