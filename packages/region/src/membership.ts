@@ -304,7 +304,9 @@ export class Membership {
   get hasReplacement(): boolean {
     return this.nonOwners.processes.some(
       ({ member: { id }, fingerprints }) =>
-        id !== this.shards.member.id && fingerprints?.role === 'app' && this.candidacy.contacts.get(id)?.ownHandicap !== 'draining',
+        id !== this.shards.member.id &&
+        fingerprints?.role === 'app' &&
+        this.candidacy.contacts.get(id)?.ownHandicap !== 'draining',
     )
   }
 

@@ -49,8 +49,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   readonly #events: RegionEvents
   readonly #desired: DesiredSettings
   readonly #phase: RegionPhase
-  /** Undefined unless `processes.runsShards` is false. */
-  readonly #ownerReports: OwnerReports | undefined
+  readonly #ownerReports: OwnerReports
   /** @internal */
   readonly readiness: HealthCheck
   #hasOpened = false
@@ -76,8 +75,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
     this.#events = events
     this.#desired = desired
     this.#phase = phase
-    if (!settings.processes.runsShards)
-      this.#ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
+    this.#ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
     const replicaOptions = () => desired.replicaOptions
     const context: RegionContext = {
       settings,
@@ -96,9 +94,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
           settings.region,
           this.#shards.all.map(({ replica }) => replica.status()),
         ),
-      catchUpReasons: () => [
-        ...new Set([...waitingReasons(phase.waitingShards), ...(this.#ownerReports?.reasons ?? [])]),
-      ],
+      catchUpReasons: () => [...new Set([...waitingReasons(phase.waitingShards), ...this.#ownerReports.reasons])],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.isStorageAway,
     })
@@ -112,7 +108,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       await region.#placement.open()
       region.#hasOpened = true
       region.#phase.watch()
-      if (region.#ownerReports) await region.#ownerReports.start()
+      await region.#ownerReports.start()
       return region
     } catch (error) {
       await region.close()
@@ -176,7 +172,12 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   }
 
   override now(): number {
-    return this.#shards.all[0]?.replica.now() ?? this.#settings.clock.now()
+    // Each read of a key asks for the time, and listing all shards would cost more than that read.
+    for (let shard = 0; shard < this.#shards.count; shard++) {
+      const own = this.#shards.own(shard)
+      if (own) return own.replica.now()
+    }
+    return this.#settings.clock.now()
   }
 
   override get answersWithinMs(): number {
@@ -292,7 +293,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
   close(): Promise<void> {
     this.readiness.stop('the region was closed')
     this.#phase.close()
-    this.#ownerReports?.close()
+    this.#ownerReports.close()
     this.#events.close()
     this.#closing ??= this.#close()
     return this.#closing

@@ -9,6 +9,8 @@ import { isLinkOpen } from '@sojourn/wire'
 /** The result of `Region.health`. */
 export type Health = { readonly isHealthy: true } | { readonly isHealthy: false; readonly reason: string }
 
+export const FULL_STORAGE = 'its storage refuses writes, and may be full'
+
 export interface HealthCheckOptions {
   /** Returns the status of this process's shards, joined into one. */
   readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt' | 'isRefusingWrites'> &
@@ -70,7 +72,7 @@ export class HealthCheck {
       ...(clock.isTrusted || clock.isDisputed
         ? []
         : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
-      ...(isRefusingWrites ? ['its storage refuses writes, and may be full'] : []),
+      ...(isRefusingWrites ? [FULL_STORAGE] : []),
       ...(isUnknown ? ['this region was removed from the others: all refuse it with LINK_REGION'] : []),
     ]
   }

@@ -4,11 +4,15 @@
  * Only an owner knows that the region is half filled, restored, a copy of another, or out of space. But the load
  * balancer asks the app, which would get users for a region that cannot serve them. So the app asks its owners, and is
  * unhealthy while all of them are. One healthy owner is enough, or the fault of one server would stop every app.
+ *
+ * Any other process without shards asks one owner, and adopts only a full storage. It may be about to replace an owner
+ * that has another fault.
  */
 import { backoffMs, isSojournError, type Member, SojournError, Task } from '@sojourn/core/internal'
 import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
 import { type OwnerOptions, unmatchedOptions } from '../owner-options.js'
+import { FULL_STORAGE } from './health-check.js'
 
 /** What a process tells the others about its shards. */
 export interface OwnerReport {
@@ -28,7 +32,7 @@ const MAX_POLL_MS = 1_000
 const FIRST_REPORT_MS = 1_000
 
 /** Asks each other owner for its report. One that does not answer gives undefined, and an earlier version no options. */
-export const askForReports = ({ shards, processes }: Membership, signal?: AbortSignal) => {
+export const askForReports = ({ shards, processes }: Membership, signal?: AbortSignal, maxOwners = Infinity) => {
   const { members, owners } = shards.roster
   const ask = (owner: Member) =>
     processes
@@ -36,19 +40,20 @@ export const askForReports = ({ shards, processes }: Membership, signal?: AbortS
       .catch((error: unknown) => (isSojournError(error, 'LINK_VERSION') ? { reasons: [] } : undefined))
   return members
     .filter(({ id }) => id !== shards.member.id && owners.some((owner) => owner?.id === id))
+    .slice(0, maxOwners)
     .map(ask) as Promise<(Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>) | undefined>[]
 }
 
 export class OwnerReports {
-  /** The reasons for the health check. They stay as they are while no owner answers, as during a takeover. */
-  reasons: readonly string[] = ['the processes that run the shards have not answered yet']
+  /** The owners' reasons. They stay as they are while no owner answers, as during a takeover. */
+  #reasons: readonly string[] = ['the processes that run the shards have not answered yet']
   readonly #settings: RegionSettings
   readonly #membership: () => Membership
   readonly #onError: (error: unknown) => void
   readonly #task: Task
   readonly #reportedOptions = new Set<string>()
-  /** False while the region opens. The app has no listener for faults yet. */
-  #hasStarted = false
+  /** True once a region that runs no shards has opened. Until then, the app has no listener for faults. */
+  #checksOptions = false
 
   constructor(settings: RegionSettings, membership: () => Membership, onError: (error: unknown) => void) {
     this.#settings = settings
@@ -57,20 +62,34 @@ export class OwnerReports {
     this.#task = new Task(settings.clock)
   }
 
+  /** The reasons for the health check. */
+  get reasons(): readonly string[] {
+    return this.#mayRunShards ? this.#reasons.filter((reason) => reason === FULL_STORAGE) : this.#reasons
+  }
+
+  get #mayRunShards(): boolean {
+    return this.#settings.processes.runsShards
+  }
+
   /** Begins to ask. Resolves at the first report, so that a process is usually healthy when it has opened. */
   async start(): Promise<void> {
+    if (this.#mayRunShards) return this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
     void this.#poll(1)
     await this.#task.sleep(FIRST_REPORT_MS, true)
-    this.#hasStarted = true
+    this.#checksOptions = true
   }
 
   async #poll(attempt: number): Promise<void> {
+    const membership = this.#membership()
+    const hasShards = membership.shards.all.length > 0
+    if (hasShards) this.#adopt([])
+    const maxOwners = this.#mayRunShards ? Number(!hasShards) : Infinity
     const reports = await Promise.all(
-      askForReports(this.#membership(), this.#task.signal).map(async (asking) => {
+      askForReports(membership, this.#task.signal, maxOwners).map(async (asking) => {
         const report = await asking
         // A healthy owner counts at once, because another one may be frozen.
         if (report?.reasons.length === 0) this.#adopt([])
-        if (report?.options && this.#hasStarted) this.#checkOptions(report.options)
+        if (report?.options && this.#checksOptions) this.#checkOptions(report.options)
         return report ?? []
       }),
     )
@@ -81,7 +100,7 @@ export class OwnerReports {
   }
 
   #adopt(reasons: readonly string[]): void {
-    this.reasons = reasons
+    this.#reasons = reasons
     this.#task.wake()
   }
 

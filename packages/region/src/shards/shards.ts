@@ -235,9 +235,9 @@ export class Shards implements ShardStates {
     return isSojournError(error, 'STORE_FENCED') ? undefined : error
   }
 
-  /** True while this process's leases are certainly valid. @param forMs requires them to last this much longer */
-  areLeasesValid(forMs = 0): boolean {
-    return this.#options.clock.monotonic() + forMs < this.#leasesValidUntil
+  /** True while this process's leases are certainly valid. */
+  areLeasesValid(): boolean {
+    return this.#options.clock.monotonic() < this.#leasesValidUntil
   }
 
   /** How long a database has not answered the renewals. */

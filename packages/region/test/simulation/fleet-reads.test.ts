@@ -29,7 +29,7 @@ it('[PROC-21] a write does not wait for a blocked process that has read the sess
   expect((await reading)?.data).toEqual({ n: 1 })
 })
 
-describe('[FLEET-11] the cached rows of a database', () => {
+describe('[FLEET-5] the cached rows of a database', () => {
   const SESSIONS = 50
   const token = 'x'.repeat(4_400)
   const readAfterCheckpoints = async (maxRowCacheBytes?: number) => {
@@ -63,7 +63,7 @@ it.each([
   ['pages of 170 ms', [170, 113], 1, 0.051],
   ['a rare stall', [1_500, 40_000], 0, 0.025],
 ])(
-  '[FLEET-12] an owner with %s measures how long calls wait, and warns if it is busy',
+  '[FLEET-6] an owner with %s measures how long calls wait, and warns if it is busy',
   async (_, times, count, mean) => {
     const [pageMs, gapMs] = times as [number, number]
     const { world, owner, caller } = await openPair()
