@@ -141,8 +141,12 @@ export class Contact implements OtherProcess {
     return this.#isCutOff || (this.#calledUsAt !== undefined && this.#now - this.#calledUsAt > GREETING_MS)
   }
 
+  get isCallable(): boolean {
+    return this.answer?.isListed === true && !this.answer.isRefusal && !this.#isCutOff
+  }
+
   get isMutual(): boolean {
-    return this.answer?.isListed === true && this.answer.reaches && !this.#isCutOff
+    return this.isCallable && this.answer!.reaches
   }
 
   get reachesUs(): boolean {

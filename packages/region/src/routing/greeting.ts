@@ -46,6 +46,8 @@ export interface GreetingAnswer {
   readonly stalledMs?: number
   /** Its wall clock, milliseconds since the epoch. */
   readonly time?: number
+  /** Set by {@link answerIn} if the process has refused the sender's secret. */
+  readonly isRefusal?: boolean
 }
 
 /** Interprets the reply to a greeting, or its error. Returns undefined if the process was not reached. */
@@ -56,7 +58,7 @@ export const answerIn = (id: string, reply: unknown): GreetingAnswer | undefined
   if (!(reply instanceof Error)) return Object(reply).id === id ? (reply as GreetingAnswer) : undefined
   if (!isSojournError(reply) || /^(CONNECTION_LOST|LINK_)/.test(reply.code)) return undefined
   // The process has another secret. Let our calls through: it refuses them with an error that names the cause.
-  if (reply.code === 'TOKEN_REFUSED') return { id, isListed: true, reaches: false, isReady: false }
+  if (reply.code === 'TOKEN_REFUSED') return { id, isListed: true, reaches: false, isReady: false, isRefusal: true }
   // Versions without this request answer with an error.
   return ofEarlierVersion(true)
 }

@@ -146,6 +146,7 @@ export class Candidacy {
       id,
       hasShards: this.#hasShards,
       isReady: this.isReady,
+      isCaller: this.#isCaller,
       isOutsider: this.#wasShutOut && !this.contacts.wasCalled,
       ownerlessLeases: this.#ownerlessLeases,
       others: isLocal ? [] : this.contacts.all,

@@ -32,6 +32,8 @@ export interface OtherProcess {
   readonly mayBeReady: boolean
   /** True if it has joined the region after this process. */
   readonly isYounger: boolean
+  /** True if it has answered that it lists us, and our calls have not been cut off since. */
+  readonly isCallable: boolean
   /** True if calls have worked in both directions, and neither side is cut off. */
   readonly isMutual: boolean
   /** True if its calls reach us, as far as we know. */
@@ -47,6 +49,8 @@ export interface SeparationView<Other> {
   readonly hasShards: boolean
   readonly isReady: boolean
   readonly isOutsider: boolean
+  /** True with `runsShards: false`. Nobody needs to call such a process, so only its own calls count. */
+  readonly isCaller?: boolean
   readonly ownerlessLeases: number
   readonly others: readonly Other[]
   /** True if the options of a process let it run the shards instead of this one. */
@@ -69,6 +73,10 @@ export const separationOf = <Other extends OtherProcess>(view: SeparationView<Ot
   const { id, hasShards, isReady, ownerlessLeases, others, canSucceed } = view
   if (ownerlessLeases >= OWNERLESS_LEASES) return { apart: [], mustYield: false }
   const owners = others.filter(({ isOwner }) => isOwner)
+  if (view.isCaller) {
+    const apart = owners.filter(({ isCallable }) => !isCallable)
+    return { apart, mustYield: apart.length > 0 }
+  }
   const successors = betterConnected(view).filter(canSucceed)
   if (!hasShards) {
     // Without owners, the processes that will take the free shards stand in for them.

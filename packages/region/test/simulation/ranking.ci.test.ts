@@ -183,6 +183,15 @@ describe('[RANK-4] a laptop that nobody can call', () => {
   })
 })
 
+it('[GUEST-4] a process with `runsShards: false` is healthy as long as its own calls work', async () => {
+  const { world, open, write, setWire } = await startSharedRegion()
+  const { region, faults } = await open('eu-2', { processes: { runsShards: false, advertise: 'eu-2:1' } })
+  await world.after(30_000)
+  expect([region.health(), await write(region), faults]).toEqual([{ isHealthy: true }, [], []])
+  setWire('block', 'eu-1', 'eu-2')
+  await world.until(() => !region.health().isHealthy, 35_000)
+})
+
 describe('[RANK-5] eight processes', () => {
   const startFleet = async () => {
     const region = await startSharedRegion({ shards: 16 })

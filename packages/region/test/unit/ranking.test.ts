@@ -66,10 +66,10 @@ it.each([
 describe('[RANK-4] an owner', () => {
   const linked: OtherProcess = {
     ...{ id: 'z', hasShards: false, isOwner: false, mayBeReady: true, isYounger: true },
-    ...{ isMutual: true, reachesUs: true, missesUsLeases: 0, apartLeases: 0 },
+    ...{ isCallable: true, isMutual: true, reachesUs: true, missesUsLeases: 0, apartLeases: 0 },
   }
-  const silent = { ...linked, isMutual: false, reachesUs: false, apartLeases: 7 }
-  const missing = { ...silent, missesUsLeases: 7 }
+  const silent = { ...linked, isCallable: false, isMutual: false, reachesUs: false, apartLeases: 7 }
+  const missing = { ...silent, isCallable: true, missesUsLeases: 7 }
   const own = { id: 'm', hasShards: true, isReady: true, isOutsider: false, ownerlessLeases: 0, canSucceed: () => true }
 
   it.each<[string, OtherProcess[], Partial<SeparationView<OtherProcess>>]>([
