@@ -66,14 +66,16 @@ describe('corrupt records', () => {
     for (const name of ['a', 'b'] as const) await regions.shut(name)
     await rewrite(regions.location('a'), 'r', (value) => flip(value, 12))
     await regions.reopen('c')
-    const read = (name: 'a' | 'c', id: string) => regions[name].get(id, { read: 'majority', timeout: '30s' })
+    const read = (name: 'a' | 'c', id: string, timeout: '30s' | '500ms' = '30s') =>
+      regions[name].get(id, { read: 'majority', timeout })
     const isLinked = (from: 'a' | 'c', to: string) => regions[from].status().links[to]!.state === 'live'
     for (let start = 0; start < 2; start++) {
       await regions.reopen('a')
       await until(() => isLinked('a', 'c') && isLinked('c', 'a'), 'the link')
       for (const id of [updated, ended]) {
         expect((await until(() => regions.a.get(id).catch(() => undefined), 'the repair')).data.n).not.toBe('new')
-        for (const name of ['a', 'c'] as const) await refuses(read(name, id), 'QUORUM_UNMET')
+        // These reads wait until their timeout, because b is still expected.
+        for (const name of ['a', 'c'] as const) await refuses(read(name, id, '500ms'), 'QUORUM_UNMET')
       }
     }
     await regions.reopen('b')
