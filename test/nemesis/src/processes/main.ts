@@ -1,7 +1,7 @@
 /** The command `npm run nemesis:processes`: kills, pauses and restarts the processes of one region under load. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { RegionOptions } from '@sojourn/region'
 import { bugEnv, REGION_BUGS } from '../bugs.js'
@@ -34,6 +34,7 @@ const USAGE = `Runs one region in several processes of this machine, and judges 
   npm run nemesis:processes -- --server redis                   on a database that it starts, and kills
   npm run nemesis:processes -- --rounds 200 --seed 7 --shards 4 --lease 3000 --faults kill,pause
   npm run nemesis:processes -- --bug mark-after-the-answer      with a seeded bug of the simulator
+  npm run nemesis:processes -- --beside ../earlier              every second process from another built checkout
 
 Servers: ${Object.keys(SERVERS).join(', ')}.
 Faults: kill a process, pause one for longer than its lease, close one, drain one and then kill it,
@@ -46,6 +47,7 @@ const { values } = parseArgs({
   options: {
     location: { type: 'string' },
     server: { type: 'string' },
+    beside: { type: 'string' },
     bug: { type: 'string' },
     faults: { type: 'string' },
     lease: { type: 'string', default: '1000' },
@@ -83,6 +85,7 @@ class Round {
   readonly #members: Member[] = []
   readonly #options: RegionOptions
   readonly #random: () => number
+  #startCount = 0
 
   constructor(options: RegionOptions, random: () => number) {
     this.#options = options
@@ -91,8 +94,13 @@ class Round {
 
   readonly running = (): readonly Member[] => this.#members.filter(({ isRunning }) => isRunning)
 
+  #startMember(): Promise<Member> {
+    const checkout = this.#startCount++ % 2 === 0 ? values.beside : undefined
+    return Member.start(this.#options, checkout && resolve(checkout, 'test/nemesis/dist/processes/worker.js'))
+  }
+
   async scale(count: number): Promise<void> {
-    while (this.#members.length < count) this.#members.push(await Member.start(this.#options))
+    while (this.#members.length < count) this.#members.push(await this.#startMember())
     while (this.#members.length > count) await this.#members.shift()!.close()
   }
 
@@ -108,7 +116,7 @@ class Round {
     if (fault === 'drain') await member.make('drain').then(() => pause(this.#random() * 2 * LEASE_MS))
     this.#members.splice(at, 1)
     await (fault === 'close' ? member.close() : member.kill())
-    this.#members.push(await Member.start(this.#options))
+    this.#members.push(await this.#startMember())
   }
 }
 

@@ -23,8 +23,8 @@ export class Member {
   #number = 0
   #state: 'starting' | 'serving' | 'stopped' = 'starting'
 
-  constructor(options: RegionOptions, listener?: Listener) {
-    const child = fork(WORKER, [], {
+  constructor(options: RegionOptions, listener?: Listener, worker = WORKER) {
+    const child = fork(worker, [], {
       env: { ...process.env, NEMESIS_REGION: JSON.stringify(options), ...(listener && { NEMESIS_TELLS: '1' }) },
       // Contenders overwrite each other's values on purpose.
       execArgv: ['--expose-gc', listener ? '--no-warnings' : '--disable-warning=SojournConflictWarning'],
@@ -57,8 +57,9 @@ export class Member {
   }
 
   /** Resolves when the process takes part in the region. */
-  static async start(options: RegionOptions): Promise<Member> {
-    const member = new Member(options)
+  /** @param worker the file that the process runs, if it is that of another checkout */
+  static async start(options: RegionOptions, worker?: string): Promise<Member> {
+    const member = new Member(options, undefined, worker)
     if (!(await member.started)) throw new Error('a process of the region did not start')
     return member
   }

@@ -1,7 +1,8 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
  * event sinks, locks, `endAll`, subjects, the limits of logins and of size, unknown ids, states for clients, the status,
- * splits, the warning of `close`, and inspection. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
+ * moves and splits, the upkeep of a disk, the warning of `close`, and inspection. vite.config.mjs redirects their imports
+ * here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
 import { optionalGroup } from '@sojourn/core/internal'
@@ -11,6 +12,8 @@ import { completeStorage } from '@sojourn/store'
 function absent(): never {
   throw new Error('files, sockets, encryption at rest, backups and event sinks are not available in the browser')
 }
+
+const STATE_KEY = new TextEncoder().encode('s')
 
 type RealOutbox = Replica['runtime']['outbox']
 
@@ -38,10 +41,25 @@ export class EncryptedEngine {
   }
 }
 
-export class CertificateWatch {
+/** Stands for each background task. */
+class Idle {
   start(): void {}
+  onDataReplaced(): void {}
   close(): void {}
 }
+
+/** Memory refuses no write. */
+export class RefusedLogouts {
+  watch = (...args: unknown[]) => (args.at(-1) as () => unknown)()
+  forget(): void {}
+  refusalOf(): void {}
+}
+
+export const checkAndHideMoveMarker = async (storage: ReturnType<typeof completeStorage>) => ({
+  hadMarker: false,
+  stateRow: await storage.rows.get(STATE_KEY),
+  storage,
+})
 
 export class SplitGate {
   sendState(): void {}
@@ -65,6 +83,7 @@ export const eventSettings = () => ({ isOn: false, sinks: [] })
 export const reportUnsafeLinks = (): void => {}
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
+export const ERASURE_INTERVAL_MS = Infinity
 export const KEY_BYTES = 0
 export const NONCE_BYTES = 0
 export const ENCRYPTION_OVERHEAD_BYTES = 0
@@ -81,6 +100,9 @@ export const ARCHIVE_OPTION = optionalGroup({}, '', '')
 export const EVENTS_OPTION = ARCHIVE_OPTION
 export const LINK_TLS_OPTIONS = {}
 export {
+  absent as moveMarkerWrite,
+  absent as decodeMoveMarker,
+  absent as removeMoveMarker,
   absent as archiveSink,
   absent as reportingLevelEngine,
   absent as webSocketTransport,
@@ -110,4 +132,8 @@ export {
   absent as fillStore,
   absent as checkedRows,
   absent as refuseUnlessEmpty,
+  Idle as CertificateWatch,
+  Idle as Scrub,
+  Idle as Erasure,
+  Idle as Reclaimer,
 }
