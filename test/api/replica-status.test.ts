@@ -71,6 +71,7 @@ describe('the status of a replica', () => {
       store: {
         backlogBytes: expect.any(Number),
         bufferBytes: 0,
+        rowCacheBytes: 0,
         indexBytes: expect.any(Number),
         journalBytes: expect.any(Number),
         uncheckpointed: { records: 2, bytes: expect.any(Number) },

@@ -109,9 +109,9 @@ const duringDeploy = async (fleet: Fleet, sceneMs: number): Promise<Figures> => 
 
 const whileIdle = async (fleet: Fleet, sceneMs: number): Promise<Figures> => {
   await fleet.growTo(24)
-  // Each instance connects to each owner, and then V8 collects the garbage of that.
+  // Each instance connects to each owner. V8 then shrinks its heap, which must not count.
   await fleet.visitDuring(pause(1.5 * sceneMs), { perSecond: 120 })
-  await pause(sceneMs)
+  await pause(4 * sceneMs)
   const processes = fleet.workers.map(({ child }) => child)
   const sends = () => processes.reduce((sum, { process }) => sum + sendCount(process), 0)
   const before = { cpuMs: await cpuMsOf({ processes }), sends: sends() }
@@ -150,6 +150,9 @@ export const fleet = async (run: Run): Promise<Table> => {
     values: mapColumns(figures, (each) => each[name as keyof Figures]),
   }))
   const apps = await eachColumn(setUps, async (setUp) => new App(run, ...(await setUp(run, 1))))
+  // A session is renewed by its first request in 90 seconds. Had one set-up warmed up before the other, it would write more.
+  for (const columns of [COLUMNS.slice(0, 2), COLUMNS.slice(2)])
+    await Promise.all(columns.map((column) => apps[column]?.growTo(2)))
   const loads = ['a mix', 'reads of 64 users'] as const
   const rates = await compareApps(run, apps, { title: 'two instances', workers: 2, loads })
   return { columns: COLUMNS, rows: [...rows, ...rates.map(({ row }) => row)] }

@@ -97,6 +97,7 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
       catchUpReasons: () => [...new Set([...waitingReasons(phase.waitingShards), ...this.#ownerReports.reasons])],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.isStorageAway,
+      openingError: () => this.#shards.keyError,
     })
   }
 
@@ -419,6 +420,11 @@ export class Region extends SessionCalls implements SyncSessionCalls, AsyncDispo
    */
   async rekey(encryption?: Encryption): Promise<void> {
     await this.#desired.setKeys(encryption)
+    if (!this.#settings.processes.runsShards)
+      this.#events.warn(
+        'SOJOURN_NO_REKEY',
+        'rekey() changes nothing in a process with processes.runsShards set to false. Call it where the shards run, or run `sojourn rekey` for servers',
+      )
     await this.#placement.outgoingMove?.restartCopies()
     await this.#desired.waitForRekey(() => {
       this.#checkOpen()

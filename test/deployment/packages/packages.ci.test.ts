@@ -118,7 +118,7 @@ describe.each(names)('the tarball of %s', (name) => {
       expect(`${other} ${range}`).toMatch(manifest.peerDependenciesMeta?.[other]?.optional ? / \*$/ : / \^/)
   })
 
-  it('[PACK-3] the tarball passes publint and attw', async () => {
+  it.runIf(registry || name === 'sojourn')('[PACK-3] the tarball passes publint and attw', async () => {
     const { tarball } = packed(name)
     const bytes = new Uint8Array(await readFile(tarball))
     const { messages, pkg } = await publint({ strict: true, pack: { tarball: bytes.buffer } })

@@ -49,5 +49,6 @@ describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () 
       expect(code).toBe(0)
       expect(results.flatMap(rowsOf)).toEqual(savedResults().flatMap(rowsOf))
     },
+    1_200_000,
   )
 })

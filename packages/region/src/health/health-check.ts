@@ -21,6 +21,8 @@ export interface HealthCheckOptions {
   readonly isRemoved: () => boolean
   /** Returns false if the process has dropped out of its region because the storage does not answer. Default: true. */
   readonly isMember?: () => boolean
+  /** Returns the error that keeps this process from opening any shard. */
+  readonly openingError?: () => Error | undefined
 }
 
 export class HealthCheck {
@@ -48,6 +50,8 @@ export class HealthCheck {
   /** @internal Returns those reasons that also concern the processes which call this one's shards. */
   shardReasons(): string[] {
     if (this.#options.isRemoved()) return ['this region was removed from the others']
+    const error = this.#options.openingError?.()
+    if (error) return [`it cannot open the shards: ${error.message}`]
     return [...this.#ownFaults(), ...this.#options.catchUpReasons()]
   }
 

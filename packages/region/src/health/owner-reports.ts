@@ -31,15 +31,24 @@ const MAX_POLL_MS = 1_000
 /** How long `openRegion` waits for the first report. */
 const FIRST_REPORT_MS = 1_000
 
-/** Asks each other owner for its report. One that does not answer gives undefined, and an earlier version no options. */
-export const askForReports = ({ shards, processes }: Membership, signal?: AbortSignal, maxOwners = Infinity) => {
+/**
+ * Asks each other owner for its report or, without any owner, each process that should be one. One that does not answer
+ * gives undefined, and an earlier version no options.
+ */
+export const askForReports = (
+  { shards, processes, nonOwners }: Membership,
+  signal?: AbortSignal,
+  maxOwners = Infinity,
+) => {
   const { members, owners } = shards.roster
   const ask = (owner: Member) =>
     processes
       .askOnce(owner, REPORT_REQUEST, signal)
       .catch((error: unknown) => (isSojournError(error, 'LINK_VERSION') ? { reasons: [] } : undefined))
+  const isAsked = (id: string) =>
+    owners.some(Boolean) ? owners.some((owner) => owner?.id === id) : nonOwners.roleOf(id) === 'app'
   return members
-    .filter(({ id }) => id !== shards.member.id && owners.some((owner) => owner?.id === id))
+    .filter(({ id }) => id !== shards.member.id && isAsked(id))
     .slice(0, maxOwners)
     .map(ask) as Promise<(Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>) | undefined>[]
 }

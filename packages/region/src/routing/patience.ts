@@ -92,7 +92,9 @@ export class Patience {
         `${this.#shards.nameOf(owner)} runs shard ${shard}, but did not answer within ${ms} ms. If it is paused or blocked, continue or kill it`,
       )
     const cause = this.#shards.errorOf(shard)
-    const advice = hasCandidate ? '. If its owner is paused or blocked, continue or kill it' : `: ${NO_CANDIDATE_TEXT}`
+    const advice = hasCandidate
+      ? '. If its owner is paused or blocked, continue or kill it. If it has none, see health()'
+      : `: ${NO_CANDIDATE_TEXT}`
     const why = cause instanceof Error ? `: ${cause.message}` : advice
     return new SojournError('UNAVAILABLE', `no process ran shard ${shard} within ${ms} ms${why}`, { cause })
   }

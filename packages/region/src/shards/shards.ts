@@ -40,6 +40,8 @@ import { assignShards, HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, R
 export const RENEWALS_PER_LEASE = 3
 /** This share of a lease stays unused, because clocks may run at slightly different speeds. */
 const CLOCK_MARGIN = 0.1
+/** How long a wrong key counts. The others offer a shard again within half of that, and the key may work by then. */
+const KEY_FAILURE_MS = 120_000
 /** How precisely the silence of a database is counted. */
 const SILENCE_TICKS_PER_LEASE = 12
 /**
@@ -142,6 +144,8 @@ export class Shards implements ShardStates {
   /** After an outage of the database, a process leaves the others until this monotonic time to regain their leases. */
   #sparesOthersUntil = 0
   /** The failed attempts to read the roster since the last success. */
+  /** The last opening that has failed for its key, and its monotonic time. */
+  #keyFailure: { readonly error: SojournError; readonly at: number } | undefined
   #rosterFailure: Failure | undefined
   #isRoundRequested = false
   /** Shards that a move has copied into this location. They are opened when a roster has confirmed their leases. */
@@ -233,6 +237,12 @@ export class Shards implements ShardStates {
   lastingErrorOf(shard: number): unknown {
     const error = this.errorOf(shard)
     return isSojournError(error, 'STORE_FENCED') ? undefined : error
+  }
+
+  /** Set while this process runs no shard because its keys do not open them, even if others run all shards for now. */
+  get keyError(): SojournError | undefined {
+    const { error, at = 0 } = this.#keyFailure ?? {}
+    return this.all.length === 0 && this.#options.clock.monotonic() - at < KEY_FAILURE_MS ? error : undefined
   }
 
   /** True while this process's leases are certainly valid. */
@@ -466,6 +476,7 @@ export class Shards implements ShardStates {
       if (shardStorage) await this.#open(shard, shardStorage, { isAlone, isHandover }, reserved)
       else this.#apply(shard, { name: 'missed' })
     } catch (error) {
+      if (isSojournError(error, 'ENCRYPTION_KEY')) this.#keyFailure = { error, at: this.#options.clock.monotonic() }
       this.#apply(shard, { name: 'failed', error })
       this.#options.onError(error)
     }
@@ -494,6 +505,7 @@ export class Shards implements ShardStates {
       grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCopies)
       replica.on('fenced', () => this.dispatch(own, 'lose'))
       onOpened(own)
+      this.#keyFailure = undefined
       this.#handoverBackoff.recordAcquisition(shard, clock.monotonic())
       this.#storages.set(own, shardStorage)
       this.#apply(shard, { name: 'opened', own })

@@ -33,7 +33,7 @@ describe('[FLEET-5] the cached rows of a database', () => {
   const SESSIONS = 50
   const token = 'x'.repeat(4_400)
   const readAfterCheckpoints = async (maxRowCacheBytes?: number) => {
-    const { world, owner, caller } = await openPair({ maxCacheEntries: 1, checkpointBytes: 1, maxRowCacheBytes })
+    const { world, owner, caller } = await openPair({ maxCacheBytes: 1, checkpointBytes: 1, maxRowCacheBytes })
     const sessions = await Promise.all(Array.from({ length: SESSIONS }, () => caller.region.create({ token, n: 0 })))
     await world.after(100)
     for (const [n, { id }] of sessions.entries()) await caller.region.update(id, { n })

@@ -2,7 +2,7 @@
  * Keeps rows of a database in memory, so that a read needs no query (ADR 96). They stay encoded: that takes a third of
  * a decoded session's memory, and an owner sends other processes bytes anyway.
  */
-import { Cache, type Clock, type SessionKey } from '@sojourn/core/internal'
+import { Cache, type Clock, DEFAULT_LIMITS, type Limits, type SessionKey } from '@sojourn/core/internal'
 import type { RecordRow } from './row.js'
 
 const MAX_ROW_HEADER_BYTES = 128
@@ -26,8 +26,11 @@ export class RowCache {
   readonly #rows: Cache<CachedRow>
   readonly #writer: { readonly isRemote: boolean }
 
-  constructor(maxBytes: number, clock: Clock, writer: { readonly isRemote: boolean }) {
-    this.#rows = new Cache({ maxEntries: Infinity, maxBytes }, clock)
+  constructor(limits: Limits, clock: Clock, writer: { readonly isRemote: boolean }) {
+    this.#rows = new Cache(
+      { maxEntries: limits.maxCacheEntries, maxBytes: limits.maxRowCacheBytes ?? DEFAULT_LIMITS.maxRowCacheBytes },
+      clock,
+    )
     this.#writer = writer
   }
 

@@ -65,6 +65,19 @@ export class SplitGate {
   sendState(): void {}
 }
 
+/** No region of the demo is restored. */
+export class Vouching {
+  offer(): void {}
+}
+
+/** Its links have no limit of bandwidth. */
+export class Spacing {
+  readonly waitMs = 0
+  keepFor(): void {}
+  depart(): void {}
+  arrive(): void {}
+}
+
 export class HeldStates {}
 export class SessionLocks {}
 export class SubjectCalls {}
