@@ -42,6 +42,7 @@ const slow = () => {
       unverified: { save: () => undefined },
       readers: { isRetaining: false, checkpointWrites: () => [], drop: async () => {} },
       feedLog: { keptBytes: 0, dropOld() {}, toStored: () => undefined },
+      rowCache: { delete() {} },
       room: { checkpointBytes: DEFAULT_LIMITS.checkpointBytes },
       extraWrites: () => [],
       stateAt: (through: number) => ({
