@@ -4,7 +4,7 @@
  * later logouts overtake the backlog.
  */
 import type { Duration, SessionKey } from '@sojourn/core/internal'
-import { pause, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
+import { deferred, pause, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
 import { callTimeoutMs } from '../options.js'
 import type { Link } from '../peering/link.js'
 import { LINK_WAIT_MS, type Standings } from '../peering/standing/standings.js'
@@ -37,6 +37,8 @@ export class CatchUp {
   readonly #standings: Standings
   /** When a link failed to respond (monotonic). It is not asked again until it answers a heartbeat. */
   readonly #unresponsiveSince = new WeakMap<Link, number>()
+  /** Ends each lookup's wait for a link. */
+  readonly #waits = new Map<() => void, Link>()
   readonly #lookups = new WorkCounter()
   #lookupCount = 0
   /** The latest lookups, oldest first, and the number of links that had opened before them. */
@@ -156,8 +158,15 @@ export class CatchUp {
       )
       if (links.length === 0) return
       for (const link of links) asked.add(link)
-      await Promise.all(links.map((link) => this.#fetchFrom(link, key)))
+      await Promise.all(links.map((link) => this.#whileResponsive(link, this.#fetchFrom(link, key))))
     } while (this.#standings.ageMs < LINK_WAIT_MS)
+  }
+
+  /** Waits for an answer until the link has missed any question. Otherwise, calls in a row would each wait for it. */
+  #whileResponsive(link: Link, answer: Promise<unknown>): Promise<unknown> {
+    const { promise: missed, resolve } = deferred()
+    this.#waits.set(resolve, link)
+    return Promise.race([answer, missed]).finally(() => this.#waits.delete(resolve))
   }
 
   #fetchFrom(link: Link, key: SessionKey): Promise<unknown> {
@@ -175,7 +184,10 @@ export class CatchUp {
     const now = this.#clock.monotonic()
     const hasAnswered = answered.includes(link.peer.region)
     // The request has probably timed out. Compare with half the timeout, because timers may fire a little early.
-    if (!hasAnswered && now - askedAt > this.askTimeoutMs / 2) this.#unresponsiveSince.set(link, now)
+    if (!hasAnswered && now - askedAt > this.askTimeoutMs / 2) {
+      this.#unresponsiveSince.set(link, now)
+      for (const [end, awaited] of this.#waits) if (awaited === link) end()
+    }
     return hasAnswered
   }
 

@@ -20,3 +20,7 @@ it('[HEALTH-2] an empty shard of a filled region does not wait for a stalled pee
 it('[HEALTH-2] nothing waits for a link that carries heartbeats until its first large frame', async () => {
   expect((await runPeers(924_026)).violations).toEqual([])
 })
+
+it('[CATCH-4] after a crash, calls wait only once for a peer that hangs', async () => {
+  expect((await runPeers(3_100_074)).violations).toEqual([])
+})
