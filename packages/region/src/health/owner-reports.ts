@@ -14,7 +14,7 @@ import type { RegionSettings } from '../options.js'
 import { type OwnerOptions, unmatchedOptions } from '../owner-options.js'
 import { FULL_STORAGE } from './health-check.js'
 
-/** What a process tells the others about its shards. */
+/** The report of a process about its shards, for the others. */
 export interface OwnerReport {
   /** Why its shards should get no users. Its own stop is no reason, because it hands them over. */
   readonly reasons: readonly string[]

@@ -1,5 +1,5 @@
 /**
- * Decides whose options let them run shards. The other processes, the *non-owners*, only make calls: those with
+ * Decides by their options which processes may run shards. The others, the *non-owners*, only make calls: those with
  * `runsShards: false`, commands while an app runs, processes whose settings differ from the region's (ADR 44), and those
  * that cannot read its format (ADR 48). Every process computes the same answer from the roster, which lists the live
  * processes and the owners of the shards. `ranking.ts` chooses among the rest.

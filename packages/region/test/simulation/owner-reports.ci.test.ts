@@ -1,4 +1,4 @@
-/** What a process with `runsShards: false` learns from the processes that run its shards. */
+/** The reports that a process with `runsShards: false` gets from the processes that run its shards. */
 import type { RegionOptions } from '@sojourn/region'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
