@@ -1,4 +1,4 @@
-/** The manifests in `deploy` on a real cluster, under a checking load. CONTRIBUTING.md says how to name the cluster. */
+/** The manifests in `deploy` on a real cluster, under a checking load. README.md says how to name the cluster. */
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -84,23 +84,38 @@ const startServers = async (namespace: Namespace, folder: string, workload: stri
 
 const APP_SECRET = randomBytes(32).toString('base64')
 
-/** @param links the options with which the app is one of two regions */
-const startApp = async (namespace: Namespace, links?: object): Promise<void> => {
-  const literals = { secret: APP_SECRET, database_url: await namespace.startPostgres() }
-  await namespace.apply({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'app' }, stringData: literals })
+/** Deploys the app, or replaces it by a rolling update. @param options replace those that it gives `openRegion` */
+const deployApp = async (namespace: Namespace, options?: object): Promise<void> => {
   const manifests = await namespace.manifestsIn('deploy/kubernetes-app')
-  if (links) {
-    const specOf = (kind: string) => manifests.find((each) => each.kind === kind).spec
-    const [{ template, selector }, policy] = [specOf('Deployment'), specOf('NetworkPolicy')]
-    const app = readSource('examples/production/app.js').text.replace("region: 'eu',", `...${JSON.stringify(links)},`)
+  const specOf = (kind: string) => manifests.find((each) => each.kind === kind).spec
+  const { template, selector } = specOf('Deployment')
+  if (options) {
+    const app = readSource('examples/production/app.js').text.replace(
+      /processes: .*/,
+      `$& ...${JSON.stringify(options)},`,
+    )
     template.spec.volumes.push({ name: 'app', configMap: { name: 'app' } })
     template.spec.containers[0].volumeMounts.push({ name: 'app', mountPath: '/app/app.js', subPath: 'app.js' })
-    policy.ingress.push({ ports: [{ port: 7400 }] })
-    const service = serviceOf('links', selector.matchLabels, 7400, { publishNotReadyAddresses: true })
-    manifests.unshift(configMapOf('app', { 'app.js': app }), service)
+    manifests.unshift(configMapOf('app', { 'app.js': app }))
+  }
+  if (options && 'listen' in options) {
+    specOf('NetworkPolicy').ingress.push({ ports: [{ port: 7400 }] })
+    manifests.unshift(serviceOf('links', selector.matchLabels, 7400, { publishNotReadyAddresses: true }))
   }
   await namespace.apply(...manifests)
   await namespace.settled('deployment/app', 2)
+}
+
+/** Starts the app on a new database. */
+const startApp = async (namespace: Namespace, options?: object): Promise<void> => {
+  const literals = { secret: APP_SECRET, database_url: await namespace.startPostgres() }
+  await namespace.apply({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'app' }, stringData: literals })
+  await deployApp(namespace, options)
+}
+
+const statusOfApp = (namespace: Namespace, flags = ''): Promise<string> => {
+  const command = `./node_modules/.bin/sojourn status --location "$DATABASE_URL" ${flags}`
+  return namespace.kubectl('exec', 'deploy/app', '--', 'sh', '-c', command)
 }
 
 describe.runIf(hasCluster)('[CLUSTER-6] the manifests on Kubernetes', { timeout: HOUR_MS }, () => {
@@ -116,8 +131,7 @@ describe.runIf(hasCluster)('[CLUSTER-6] the manifests on Kubernetes', { timeout:
     await using namespace = await Namespace.create()
     await startApp(namespace)
     using load = await namespace.startLoad('app')
-    const status = './node_modules/.bin/sojourn status --location "$DATABASE_URL"'
-    expect(await namespace.kubectl('exec', 'deploy/app', '--', 'sh', '-c', status)).toMatch(/eu\s+ready/)
+    expect(await statusOfApp(namespace)).toMatch(/eu\s+ready/)
     await namespace.kubectl('create', 'job', 'backup', '--from=cronjob/app-backup')
     await namespace.kubectl('wait', 'job/backup', '--for=jsonpath={.status.ready}=1', '--timeout=10m')
     const size = await namespace.kubectl('exec', 'job/backup', '--', 'sh', '-c', 'wc -c </tmp/eu.backup')
@@ -125,6 +139,26 @@ describe.runIf(hasCluster)('[CLUSTER-6] the manifests on Kubernetes', { timeout:
     await namespace.kubectl('delete', 'job', 'backup')
     await scaleUpAndDown(namespace, load, 'deployment/app', 2)
     await disturb(namespace, load, 'deployment/app', 2)
+  })
+
+  it('the app moves to servers and back, and loses nothing when they are replaced or killed', async () => {
+    await using namespace = await Namespace.create()
+    await startApp(namespace)
+    using load = await namespace.startLoad('app')
+    await during(load, 'a fleet: from embedded to servers', async () => {
+      await namespace.apply(...(await namespace.manifestsIn('deploy/kubernetes-fleet')))
+      await namespace.settled('deployment/sojourn', 2)
+      await deployApp(namespace, { processes: { runsShards: false } })
+    })
+    const processes: { role?: string; shards: number[] }[] = JSON.parse(await statusOfApp(namespace, '--json')).regions
+      .eu.servers
+    expect(processes.filter(({ role }) => role === 'app').map(({ shards }) => shards)).toEqual([[], []])
+    await disturb(namespace, load, 'deployment/sojourn', 2)
+    await during(load, 'a fleet: back to embedded', async () => {
+      await deployApp(namespace)
+      await namespace.kubectl('delete', '--kustomize', 'deploy/kubernetes-fleet')
+      await namespace.untilPods('deployment/sojourn', (pods) => pods.length === 0)
+    })
   })
 
   it('a region of the app serves while the other is scaled to zero, and that one returns with all changes', async () => {
