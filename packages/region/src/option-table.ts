@@ -95,7 +95,10 @@ export const REGION_OPTIONS = {
         'If false, this process only makes calls, so it delays no other process when it is blocked. Another process must run the shards',
       ),
       maxWaiting: budgeted(
-        limit(32_768, 'Calls that wait for a process to open their shard, or to answer again. Beyond it: `OVERLOADED`'),
+        limit(
+          32_768,
+          'Calls that wait for a process to open their shard, or to answer an earlier call. Beyond it: `OVERLOADED`',
+        ),
         4_096,
       ),
       maxGrants: budgeted(

@@ -23,7 +23,7 @@ export interface RegionStatus {
     readonly passedOver?: PassedOverReason
   }[]
   readonly shards: readonly ShardStatus[]
-  /** This process's calls that wait for another process to open their shard, or to answer again. */
+  /** This process's calls that wait for another process to open their shard, or to answer an earlier call. */
   readonly waitingCalls: number
   /** The estimated memory use of this process, and its budget. */
   readonly memory: MemoryStatus

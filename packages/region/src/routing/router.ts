@@ -81,8 +81,8 @@ export class Router {
   /** The calls in the loop of retries, oldest first. The watchdog fails them through `reject`. */
   readonly #watched = new Map<RoutedCall, { readonly startedAt: number; readonly reject: (error: unknown) => void }>()
   /**
-   * The calls that have had to wait for an owner, which `processes.maxWaiting` limits. A call that was sent at once is
-   * not among them, because its client has a limit for it.
+   * The calls that have had to wait for an owner or an earlier call, which `processes.maxWaiting` limits. A call that
+   * was sent at once is not among them, because its client has a limit for it.
    */
   readonly #waiting = new Set<RoutedCall>()
   /** One timer for all open calls. It runs only while there are some. */
@@ -368,7 +368,7 @@ export class Router {
     const remainingMs = startedAt + limitMs - clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
       throw this.patience.errorFor(routed.shard, limitMs)
-    if (!order.hasConfirmedOwner || this.#mayRerun(routed.call)) this.#enterWaiting(routed)
+    this.#enterWaiting(routed)
     const { over, end } = pause(clock, remainingMs > 0 ? remainingMs : timeoutMs)
     position.wake = end
     await over

@@ -68,6 +68,23 @@ describe('[LIVE-4] an owner that is blocked', () => {
     expect((await errors).map(({ code }) => code)).toEqual(Array(ids.length - 10).fill('OVERLOADED'))
   })
 
+  it('[LIVE-13] the limit includes calls that wait behind an update with a function', async () => {
+    const { world, first, other, ids } = await blockOwner({ maxWaiting: 10 })
+    const update = other.region.update(ids[0]!, (data) => {
+      data.n = 7
+    })
+    const read = () =>
+      other.region.get(ids[0]!).then(
+        (session) => session?.data.n,
+        ({ code }) => code,
+      )
+    const reads = Array.from({ length: 12 }, read)
+    await world.after(100)
+    first.host.resume()
+    await update
+    expect(await Promise.all(reads)).toEqual([...Array(10).fill(7), 'OVERLOADED', 'OVERLOADED'])
+  })
+
   it('[LIVE-12] the read of an aborted request stops waiting, but not before the usual timeout', async () => {
     const { world, first, other, ids, elapsedMs } = await blockOwner()
     await world.after(1_000)
