@@ -21,6 +21,8 @@ export class Fleet {
   readonly members: Member[] = []
   /** Processes that have ended by themselves. */
   crashes = 0
+  /** What {@link isSettled} has last seen, which tells a move that hangs from shards that are divided unevenly. */
+  lastFacts: readonly (Facts | undefined)[] = []
   readonly #listener: Listener
   #held: Promise<unknown> | undefined
   #failedStarts = 0
@@ -88,6 +90,7 @@ export class Fleet {
     const { shards = 1 } = this.options
     if (!this.members.every((_, at) => this.#isUp(at))) return false
     const all = await Promise.all(this.members.map((member) => member.facts()))
+    this.lastFacts = all
     const isFine = (facts: Facts | undefined) =>
       facts?.shards === shards && !facts.isMoving && facts.isLinked && facts.own <= Math.ceil(shards / all.length)
     return all.every(isFine) && all.reduce((sum, facts) => sum + facts!.own, 0) === shards

@@ -101,7 +101,8 @@ export class Journey {
       await visiting
       await visitors.settle()
     } catch (error) {
-      tally.broken.push(`${this.#name}, ${visitors.fault}: ${(error as Error).message}`)
+      const facts = JSON.stringify(fleet.lastFacts)
+      tally.broken.push(`${this.#name}, ${visitors.fault}: ${(error as Error).message}. Last seen: ${facts}`)
     }
     visitors.stop()
     await Promise.all([contenders.stop(), fleet.stop()])
