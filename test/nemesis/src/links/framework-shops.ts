@@ -18,7 +18,7 @@ export type Shops = { readonly [kind: string]: (sessions: Region) => RequestList
 const build = async (cwd: string): Promise<{ loadShops(adapters: string): Promise<Shops> }> => {
   const options = { cwd, env: { ...process.env, ASTRO_TELEMETRY_DISABLED: '1' } }
   await cp(SOURCES, cwd, { recursive: true })
-  await promisify(execFile)('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund'], options)
+  await promisify(execFile)('npm', ['install', '--no-audit', '--no-fund'], options)
   await promisify(execFile)('npm', ['exec', '--no', 'astro', 'build'], options)
   return import(pathToFileURL(join(cwd, 'shops.mjs')).href)
 }
