@@ -218,10 +218,11 @@ describe('the installed package', () => {
   it("[PACK-4] the README's app runs in strict TypeScript, with nodenext", async () =>
     countsViews(await compile('app.mts', app, { module: 'nodenext' }), 'app.mjs'))
 
-  it("[PACK-4] the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
-    countsViews(await compile('app.cts', asCommonTs(app), { module: 'nodenext' }), 'app.cjs'))
+  it.runIf(registry)("[PACK-4] the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
+    countsViews(await compile('app.cts', asCommonTs(app), { module: 'nodenext' }), 'app.cjs'),
+  )
 
-  it("[PACK-4] the README's app runs in strict TypeScript, with a bundler", async () => {
+  it.runIf(registry)("[PACK-4] the README's app runs in strict TypeScript, with a bundler", async () => {
     const options = { module: 'esnext', moduleResolution: 'bundler' }
     await countsViews(await compile('app.ts', app, options), 'app.mjs')
   })

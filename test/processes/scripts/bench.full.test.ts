@@ -4,7 +4,6 @@ import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { EVERYTHING } from '#support/runs.js'
 import { hasPostgres } from '#support/services/postgres.js'
 import { hasRedis } from '#support/services/redis.js'
 import { ROOT } from '#support/sources.js'
@@ -41,14 +40,10 @@ describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () 
     expect(readdirSync(stores)).toEqual([])
   })
 
-  it.runIf(EVERYTHING)(
-    '`npm run bench` measures every benchmark target and every row of the documented tables',
-    async () => {
-      const { code, stdout, results } = await bench(['--beside', ROOT])
-      expect(stdout).not.toMatch(/not measured|suite \w+ failed/)
-      expect(code).toBe(0)
-      expect(results.flatMap(rowsOf)).toEqual(savedResults().flatMap(rowsOf))
-    },
-    1_200_000,
-  )
+  it('`npm run bench` measures every benchmark target and every row of the documented tables', async () => {
+    const { code, stdout, results } = await bench(['--beside', ROOT])
+    expect(stdout).not.toMatch(/not measured|suite \w+ failed/)
+    expect(code).toBe(0)
+    expect(results.flatMap(rowsOf)).toEqual(savedResults().flatMap(rowsOf))
+  }, 1_200_000)
 })
