@@ -42,6 +42,11 @@ const ROUTES = {
     session.user = 'ada'
     session.remember('30 days')
   },
+  /** Calls `save`, `reload` or `destroy` at the level `all`, and returns the code of its error. */
+  '/quorum': (session, { name, timeout }) => {
+    if (name === 'save') session.paid = true
+    return session[name]({ [name === 'reload' ? 'read' : 'write']: 'all', timeout }).catch(({ code }) => ({ code }))
+  },
   '/tell': (session, { name }) => session.flash('info', name),
   '/hear': (session) => ({ heard: session.flash('info') }),
 }

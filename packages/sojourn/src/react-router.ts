@@ -1,5 +1,5 @@
 /** The entry point `sojourn/react-router`: a middleware and a session storage for React Router. */
-import { type AnyData, SojournError, systemClock } from '@sojourn/core'
+import { type AnyData, SojournError, systemClock, type WriteOptions } from '@sojourn/core'
 import {
   type AppSession,
   checkPeer,
@@ -61,12 +61,15 @@ export const session = <T extends object = { [key: string]: AnyData }>(
   })
 }
 
-/** How long a session lives after its last use. Other cookie options belong in the storage's `cookie` option. */
-interface CommitOptions {
+/** A session's idle timeout, and the write's quorum. Other cookie options belong in the storage's `cookie` option. */
+interface CommitOptions extends WriteOptions {
   /** Seconds. */
   readonly maxAge?: number | undefined
   readonly expires?: Date | undefined
 }
+
+const quorumOf = ({ write, timeout }: CommitOptions): WriteOptions | undefined =>
+  (write ?? timeout) === undefined ? undefined : { write, timeout }
 
 /**
  * A session storage like that of `createSessionStorage`. It writes only what changed since `getSession`, so that
@@ -89,10 +92,10 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
     if (!requestSessions.has(session)) requestSessions.set(session, middleware.open({ headers: {} }) as RequestSession)
     return requestSessions.get(session)!
   }
-  const destroySession = async (session: Session<Data, FlashData>): Promise<string> => {
+  const destroySession = async (session: Session<Data, FlashData>, commit: CommitOptions = {}): Promise<string> => {
     // A later commit, such as for a flash message, must not log the user in again.
     for (const key of Object.keys(session.data)) session.unset(key as keyof Data & string)
-    return (await requestSessionOf(session).close(null)).at(-1) ?? ''
+    return (await requestSessionOf(session).close(null, /* isLate */ false, quorumOf(commit))).at(-1) ?? ''
   }
   return withRegion(middleware, {
     async getSession(cookie?: string | null): Promise<Session<Data, FlashData>> {
@@ -104,14 +107,15 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       return session
     },
     /** Returns the value of the `Set-Cookie` header, which is empty for a session without data. */
-    async commitSession(session: Session<Data, FlashData>, { maxAge, expires }: CommitOptions = {}): Promise<string> {
+    async commitSession(session: Session<Data, FlashData>, commit: CommitOptions = {}): Promise<string> {
+      const { maxAge, expires } = commit
       const requestSession = requestSessionOf(session)
       const lifetimeMs =
         maxAge === undefined ? expires && expires.getTime() - (options.clock ?? systemClock).now() : maxAge * 1_000
-      if (lifetimeMs !== undefined && lifetimeMs < 1) return destroySession(session)
+      if (lifetimeMs !== undefined && lifetimeMs < 1) return destroySession(session, commit)
       if (lifetimeMs !== undefined) requestSession.remember(lifetimeMs)
       requestSession.resendCookie()
-      const cookies = await requestSession.close(session.data)
+      const cookies = await requestSession.close(session.data, /* isLate */ false, quorumOf(commit))
       // A loader that only reads the session sends no cookie, so this one must last for the maximum lifetime.
       const needsFullLifetime = lifetimeMs === undefined && requestSession.id !== undefined
       return (needsFullLifetime ? requestSession.lastingCookies() : cookies).at(-1) ?? ''

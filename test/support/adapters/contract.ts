@@ -100,6 +100,27 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(withOldCookie, '/')).before).toEqual({})
     })
 
+    it('[WEB-55] save, reload and destroy take a quorum, which a partition leaves unmet', async () => {
+      await using linked = await openRegions(['eu', 'us'], { ports: { clock } })
+      store.state.region = linked.eu
+      onTestFinished(() => {
+        store.state.region = regions.eu
+      })
+      const outcomes = async (timeout: string) => {
+        const browser = new Browser()
+        const answers = []
+        for (const name of ['save', 'reload', 'destroy'])
+          answers.push(await get(browser, `/quorum?name=${name}&timeout=${timeout}`))
+        expect(answers.at(-1).before).toEqual({ paid: true })
+        return answers.map(({ code }) => code)
+      }
+      await linked.settled()
+      expect(await outcomes('20s')).toEqual([undefined, undefined, undefined])
+      await linked.cut('eu', 'us')
+      expect(await outcomes('5ms')).toEqual(['QUORUM_UNMET', 'QUORUM_UNMET', 'QUORUM_UNMET'])
+      expect(await linked.eu.count()).toBe(0)
+    })
+
     it('[WEB-1] three concurrent requests that each write one field keep all three fields', async () => {
       const browser = await loggedIn()
       await Promise.all(['a', 'b', 'c'].map((field) => get(browser.copy(), `/add?name=${field}&of=3`)))

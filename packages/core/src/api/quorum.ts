@@ -65,7 +65,7 @@ export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unkno
   new SojournError(
     'QUORUM_UNMET',
     `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${
-      isWrite ? '. The write is durable here and will spread' : ''
+      isWrite ? '. The write is stored here and will spread' : ''
     }. Check the links with \`sojourn status\``,
     {
       need: tally.need,

@@ -1,11 +1,11 @@
 /**
- * Compatibility with express-session for Sojourn's own Express middleware: `session.cookie`, `reload`, `touch`,
+ * Compatibility with express-session for Sojourn's own Express middleware: `session.cookie`, `touch`,
  * `request.sessionID` and other members that existing apps and libraries use.
  */
 import type { IncomingMessage } from 'node:http'
 import { types } from 'node:util'
 import { type Data, formatValue, isPlainObject, refuseOption } from '@sojourn/core/internal'
-import { answer, BaseSession, type Callback, type SessionOwner } from '@sojourn/middleware'
+import { answer, BaseSession, type SessionOwner } from '@sojourn/middleware'
 
 /** The attributes of the cookie that an app can read in a request, but not change. */
 const ATTRIBUTES = ['domain', 'path', 'httpOnly', 'secure', 'sameSite', 'partitioned'] as const
@@ -97,10 +97,6 @@ export class ExpressSession extends BaseSession {
 
   get cookie(): Cookie {
     return new Cookie(ownerOf(this))
-  }
-
-  reload(callback?: Callback): Promise<void> {
-    return answer(ownerOf(this).reload(), callback)
   }
 
   /** Renews the session. Only a socket needs this, because every request does it anyway. */

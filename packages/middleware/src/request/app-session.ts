@@ -5,13 +5,16 @@
 import type { Duration, SessionKey } from '@sojourn/core'
 import {
   type AnyData,
+  callAsPromise,
   type Data,
+  isPlainObject,
   isProduction,
   mutableCopy,
   type OnCopy,
   reportUnsafe,
   SojournError,
   slotsOf,
+  type WriteOptions,
   warnOnce,
 } from '@sojourn/core/internal'
 import type { Lockable } from '../locks/lockable.js'
@@ -19,6 +22,7 @@ import type { MiddlewareSettings } from '../options.js'
 import { withOutageStatus } from '../responses/error-status.js'
 import { type Fields, ordinaryField, setOrigin, unreadField } from '../snapshots/unread-fields.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
+import { methodOptions, type ReloadOptions, warnOfOption } from './method-options.js'
 
 /** An error-first callback. Without one, a method returns a promise. */
 export type Callback = (error?: unknown) => void
@@ -29,8 +33,27 @@ export interface SessionMethods {
   readonly id: string
   /** The session's public identifier, as used in lists of devices. Undefined until the session is stored. */
   readonly handle: SessionKey | undefined
+  /**
+   * Saves now, and waits until a quorum of regions holds the session.
+   * @example await session.save({ write: 'majority' })
+   * @throws QUORUM_UNMET, after which the changes are stored here and will spread; SESSION_NOT_FOUND if it has ended
+   */
+  save(options: WriteOptions, callback?: Callback): Promise<void>
   /** Saves now, instead of when the response is sent. */
   save(callback?: Callback): Promise<void>
+  /**
+   * Reads the session again, from a quorum of regions, and discards unsaved changes.
+   * @example await session.reload({ read: 'majority' })
+   * @throws QUORUM_UNMET; SESSION_NOT_FOUND if the session has ended, or is not stored yet
+   */
+  reload(options: ReloadOptions, callback?: Callback): Promise<void>
+  reload(callback?: Callback): Promise<void>
+  /**
+   * Ends the session, and waits until a quorum of regions knows that.
+   * @example await session.destroy({ write: 'all' })
+   * @throws QUORUM_UNMET, after which the logout is stored here and will spread
+   */
+  destroy(options: WriteOptions, callback?: Callback): Promise<void>
   /** Ends the session permanently, in all regions. The request continues with an empty session at once. */
   destroy(callback?: Callback): Promise<void>
   /**
@@ -81,11 +104,11 @@ export interface SessionOwner {
   takeBackId(value: unknown): boolean
   /** Renews the session in the background, if that is due. */
   touch(): void
-  save(): Promise<void>
-  reload(): Promise<void>
+  save(quorum?: WriteOptions): Promise<void>
+  reload(options?: ReloadOptions): Promise<void>
   lockable(): Lockable
   /** @param keep set by `regenerate`: the names of the fields to carry over to the new session */
-  destroy(keep?: readonly string[]): Promise<void>
+  destroy(keep?: readonly string[], quorum?: WriteOptions): Promise<void>
   remember(duration: Duration | 'default' | false): void
 }
 
@@ -98,6 +121,20 @@ export const answer = (operation: Promise<void>, callback: Callback | undefined)
   operation.catch(withOutageStatus)
   if (typeof callback === 'function') return operation.then(() => callback(), callback)
   return operation
+}
+
+/** The arguments of a method that takes options, a callback, or both. */
+type MethodArguments = [options?: object | Callback, callback?: Callback]
+
+const callbackIn = (args: MethodArguments) => args.find((arg): arg is Callback => typeof arg === 'function')
+
+/** Implements `session.destroy`. A wrong option is an error, but must not leave the user logged in. */
+const logOut = (owner: SessionOwner, options: unknown): Promise<void> => {
+  try {
+    return owner.destroy(undefined, methodOptions('destroy', options))
+  } catch (error) {
+    return owner.destroy().then(() => Promise.reject(error))
+  }
 }
 
 /**
@@ -152,19 +189,26 @@ export class BaseSession {
     return createFlashMember(this, undefined)
   }
 
-  save(callback?: Callback) {
-    return answer(ownerOf(this).save(), callback)
+  save(...args: MethodArguments) {
+    const saving = callAsPromise(() => ownerOf(this).save(methodOptions('save', args[0])))
+    return answer(saving, callbackIn(args))
   }
 
-  destroy(callback?: Callback) {
-    return answer(ownerOf(this).destroy(), callback)
+  reload(...args: MethodArguments) {
+    const reloading = callAsPromise(() => ownerOf(this).reload(methodOptions('reload', args[0])))
+    return answer(reloading, callbackIn(args))
+  }
+
+  destroy(...args: MethodArguments) {
+    return answer(logOut(ownerOf(this), args[0]), callbackIn(args))
   }
 
   regenerate(...args: [keep?: readonly string[] | Callback, callback?: Callback]) {
+    if (isPlainObject(args[0]))
+      warnOfOption('regenerate', 'it takes none. For a quorum, use destroy({ write }) or save({ write })')
     const hasList = Array.isArray(args[0])
     const keep = hasList ? (args[0] as readonly string[]) : []
-    const callback = hasList ? args[1] : (args[0] as Callback | undefined)
-    return answer(ownerOf(this).destroy(keep), callback)
+    return answer(ownerOf(this).destroy(keep), callbackIn(args))
   }
 
   remember(duration: Duration | false) {

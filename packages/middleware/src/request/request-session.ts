@@ -18,6 +18,7 @@ import {
   rejectOnThrow,
   type Session,
   SojournError,
+  type WriteOptions,
   warnOnce,
 } from '@sojourn/core/internal'
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
@@ -35,6 +36,7 @@ import { decodeUserAgent } from '../saving/subject.js'
 import { hasSameData, Sources, snapshotOf } from '../snapshots/snapshot.js'
 import { getSession, type OpenSessions } from '../store/store-calls.js'
 import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
+import type { ReloadOptions } from './method-options.js'
 import { ReplacedSession } from './replaced-session.js'
 
 const CLOSED_TEXT = 'changes were dropped: a handler was still running when the sessions were closed'
@@ -73,7 +75,6 @@ interface PreviousLifetime {
 }
 
 export class RequestSession implements SessionOwner, SaverContext {
-  readonly sessions: OpenSessions
   readonly settings: MiddlewareSettings
   readonly request: IncomingRequest
   readonly queue: SaveQueue
@@ -101,7 +102,6 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   constructor(options: RequestSessionOptions) {
     const { sessions, settings, request, state, expose } = options
-    this.sessions = sessions
     this.settings = settings
     this.request = request
     this.queue = new SaveQueue(sessions, settings.onDropped)
@@ -170,6 +170,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (previous === undefined || this.#saver.idleTimeout !== undefined || !previous.isDataKept()) return
     this.#saver.idleTimeout = previous.idleTimeoutMs
     this.#browserCookies.chooseEnd(previous.endsWithBrowser)
+  }
+
+  get sessions(): OpenSessions {
+    return this.queue.sessions
   }
 
   get session(): AppSession {
@@ -266,11 +270,11 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Implements `session.save()`. */
-  async save(): Promise<void> {
+  async save(quorum?: WriteOptions): Promise<void> {
     // After the headers, `#save` does not renew an unchanged session, but a socket that calls `save` needs that.
     if (this.#areCookiesFinal) this.touch()
     try {
-      await this.#save(this.#session, this.#areCookiesFinal)
+      await this.#save(this.#session, this.#areCookiesFinal, quorum)
     } catch (error) {
       this.#options.send?.(this.failureCookies())
       throw withStatus(error)
@@ -280,10 +284,10 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Implements `session.reload()`, which discards unsaved changes. @throws SESSION_NOT_FOUND */
-  async reload(): Promise<void> {
+  async reload(options?: ReloadOptions): Promise<void> {
     await this.queue.saving
     const saver = this.#saver
-    const found = await this.#readAgain()
+    const found = await this.#readAgain(options)
     if (found === undefined || saver !== this.#saver)
       throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
     // Refill the same object, because the app may still use it, as the handler of a socket does.
@@ -292,27 +296,27 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Reads the stored session again, and gives it to the present saver. Returns undefined if there is none. */
-  async #readAgain(): Promise<Session | undefined> {
+  async #readAgain(options?: ReloadOptions): Promise<Session | undefined> {
     const saver = this.#saver
     const { id } = this
-    const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
+    const found = id === undefined ? undefined : await getSession(await this.sessions(), id, options)
     if (found) saver.stored(found)
     return found
   }
 
   /** Returns the operations with which `withLock` works on this session. */
   lockable(): Lockable {
-    const { lock, send } = this.#options
+    const { lock, send, sessions } = this.#options
     return {
       request: this,
-      sessions: this.sessions,
+      sessions,
       settings: this.settings,
       requestLock: lock,
       newLock: async () => {
         await this.queue.saving
-        const sessions = await this.sessions()
+        const store = await sessions()
         const { handle } = this
-        return handle === undefined ? undefined : new RequestLock(sessions, handle, this.settings, {})
+        return handle === undefined ? undefined : new RequestLock(store, handle, this.settings, {})
       },
       save: async () => {
         const { id } = this
@@ -338,7 +342,7 @@ export class RequestSession implements SessionOwner, SaverContext {
    * Ends the session. The object is replaced synchronously, because apps often respond without awaiting this.
    * @param keep given by `regenerate`: the names of the fields that the next session keeps
    */
-  async destroy(keep?: readonly string[]): Promise<void> {
+  async destroy(keep?: readonly string[], quorum?: WriteOptions): Promise<void> {
     const previousSaver = this.#saver
     const isRegenerated = keep !== undefined
     if (!isRegenerated) this.#options.lock?.destroyed()
@@ -358,9 +362,14 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (isRegenerated) this.#saver.idleTimeout = previousSaver.idleTimeout
     this.#browserCookies.onLogout(isRegenerated)
     // The previous saver's state is read only when the earlier saves are done, because they may change its id.
-    const ending = this.queue.run(() =>
-      this.queue.endAll([{ state: previousSaver.state, reason: 'logout' }, ...this.#otherCookies(isRegenerated)]),
-    )
+    const end = () =>
+      this.queue.endAll([
+        { state: previousSaver.state, reason: 'logout' },
+        ...this.#otherCookies(isRegenerated),
+        // A session that has already ended here is ended again, because the quorum may not know of that yet.
+        ...(quorum && this.found && !previousSaver.live ? this.#logoutsOf([this.found], /* isOptional */ false) : []),
+      ])
+    const ending = quorum ? this.queue.atQuorum(quorum, end) : this.queue.run(end)
     try {
       this.#options.send?.(this.#responseCookies())
     } finally {
@@ -402,23 +411,30 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Writes the changes, or only renews the session if there are none. @param isLate true after the headers */
-  #save(sessionObject: object, isLate: boolean): MaybePromise<void> {
+  #save(sessionObject: object, isLate: boolean, quorum?: WriteOptions): MaybePromise<void> {
     this.#forwardReplacedChanges()
     const saver = this.#saver
     // After the headers, a renewal is needed only to store an idle timeout that the app has set.
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewBeforeResponse(saver))
-    const { isIdle } = this.queue
-    if (isIdle && !saver.ids.hasReserved && hasSameData(sessionObject, saver.base.data)) return this.queue.run(renew)
+    const mayOnlyRenew = this.queue.isIdle && !quorum
+    if (mayOnlyRenew && !saver.ids.hasReserved && hasSameData(sessionObject, saver.base.data))
+      return this.queue.run(renew)
     const next = snapshotOf(sessionObject, undefined, saver.base)
     if (this.#assignsIdsEarly && Object.keys(next.data).length > 0) saver.ids.idFor(next.data)
     const id = saver.ids.takeReserved(next.data)
-    return this.queue.write(() => {
+    const write = () => {
       // Compare again when this save's turn comes, because the saves before it may have stored the same data.
-      const isStored = !id && (isLate || !isIdle) && hasSameData(next.data, saver.base.data)
-      if (isStored) return renew()
+      const isStored = !id && (isLate || !mayOnlyRenew) && hasSameData(next.data, saver.base.data)
+      if (isStored) return quorum ? saver.confirm() : renew()
       const isLogout = this.#options.unusedCookie && saver.loginChangeTo(next.data) === 'logout'
       const written = this.#writeUnderLock(saver, next.data, () => saver.write(next, id, isLate))
       return isLogout ? andThen(written, () => this.queue.endAll(this.#unusedCookies())) : written
+    }
+    if (!quorum) return this.queue.write(write)
+    return this.queue.atQuorum(quorum, async () => {
+      await this.queue.endAll([])
+      await write()
+      saver.checkStored()
     })
   }
 
@@ -436,9 +452,11 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Makes the save before the response, and then releases the lock. */
-  #saveAndUnlock(sessionObject: object | null, isLate = false): MaybePromise<void> {
+  #saveAndUnlock(sessionObject: object | null, isLate = false, quorum?: WriteOptions): MaybePromise<void> {
     if (isLate) this.#options.lock?.allowLateMerge()
-    const saved = rejectOnThrow(() => (sessionObject === null ? this.destroy() : this.#save(sessionObject, isLate)))
+    const saved = rejectOnThrow(() =>
+      sessionObject === null ? this.destroy(undefined, quorum) : this.#save(sessionObject, isLate, quorum),
+    )
     const onFinished = (areCookiesFinal: boolean) => {
       this.#areCookiesFinal = areCookiesFinal
       void this.leave()
@@ -475,8 +493,14 @@ export class RequestSession implements SessionOwner, SaverContext {
    * @param isLate true for a second call, at the end of a response whose headers were sent
    * @returns the `Set-Cookie` headers of the response
    */
-  close(sessionObject: object | null = this.#session, isLate = false): MaybePromise<readonly string[]> {
-    return andThen(this.#saveAndUnlock(sessionObject, isLate), () => (isLate ? NO_COOKIES : this.#responseCookies()))
+  close(
+    sessionObject: object | null = this.#session,
+    isLate = false,
+    quorum?: WriteOptions,
+  ): MaybePromise<readonly string[]> {
+    return andThen(this.#saveAndUnlock(sessionObject, isLate, quorum), () =>
+      isLate ? NO_COOKIES : this.#responseCookies(),
+    )
   }
 
   /** Returns the cookies for an error response: a logout or a new id, but no renewal, as that id may have ended. */

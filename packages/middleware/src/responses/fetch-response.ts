@@ -180,9 +180,12 @@ const isRefused = (error: unknown): error is SojournError =>
  */
 export const refusal = (error: unknown): Response => {
   if (!isRefused(error)) throw error
-  const message =
-    error.code === 'CSRF_REFUSED'
-      ? 'The request comes from another site. The options origins and checkOrigin can allow it'
-      : 'Sessions are unavailable'
-  return Response.json({ error: error.code, message }, { status: statusOf(error) })
+  return Response.json({ error: error.code, message: refusalText(error) }, { status: statusOf(error) })
+}
+
+const refusalText = ({ code, mayHaveApplied }: SojournError): string => {
+  if (code === 'CSRF_REFUSED')
+    return 'The request comes from another site. The options origins and checkOrigin can allow it'
+  if (code === 'QUORUM_UNMET' && mayHaveApplied) return 'The write is stored, but too few regions have confirmed it'
+  return 'Sessions are unavailable'
 }

@@ -3,9 +3,10 @@
  * sessions that the request leaves behind at a logout or a login, and keeps an end that failed for the next save.
  */
 import { types } from 'node:util'
-import { isSojournError, isUnknownEndRefusal, type MaybePromise } from '@sojourn/core/internal'
+import { isSojournError, isUnknownEndRefusal, type MaybePromise, type WriteOptions } from '@sojourn/core/internal'
 import { endDevice, endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
 import { type DropReason, reportDrop } from './drops.js'
+import { saveAtQuorum } from './quorum-save.js'
 import type { RequestSessionState } from './session-state.js'
 
 /** The state of a sequence of saves, for {@link saveInOrder}. */
@@ -43,7 +44,7 @@ const NO_ENDS: readonly SessionToEnd[] = []
 
 export class SaveQueue implements SaveOrder {
   saving: Promise<void> | undefined
-  readonly #sessions: OpenSessions
+  #sessions: OpenSessions
   readonly #onDropped: ((reason: DropReason) => void) | undefined
   /** The sessions that could not be ended. There is at most one for each logout and login of the request. */
   #failedEnds = NO_ENDS
@@ -51,6 +52,11 @@ export class SaveQueue implements SaveOrder {
   constructor(sessions: OpenSessions, onDropped?: (reason: DropReason) => void) {
     this.#onDropped = onDropped
     this.#sessions = sessions
+  }
+
+  /** The store for the step that is running. During {@link atQuorum}, its writes have the handler's level. */
+  get sessions(): OpenSessions {
+    return this.#sessions
   }
 
   /** True if no save is running, and no end has to be retried. */
@@ -66,6 +72,19 @@ export class SaveQueue implements SaveOrder {
   /** Runs a write after the earlier saves. Failed ends are retried first, so that no write outruns a logout. */
   write(write: () => MaybePromise<void>): MaybePromise<void> {
     return saveInOrder(this, () => (this.#failedEnds.length === 0 ? write() : this.endAll(NO_ENDS).then(write)))
+  }
+
+  /** Like {@link run}, at the level that the handler has chosen. The step must call {@link endAll} before it writes. */
+  async atQuorum(quorum: WriteOptions, step: () => Promise<void>): Promise<void> {
+    await this.run(() => {
+      const usual = this.#sessions
+      return saveAtQuorum(usual, quorum, (sessions) => {
+        this.#sessions = sessions
+        return step().finally(() => {
+          this.#sessions = usual
+        })
+      })
+    })
   }
 
   /** Ends these sessions now, together with those that an earlier attempt has failed to end. */

@@ -175,6 +175,27 @@ export class Saver {
     })
   }
 
+  /** Renews the session even if that is not due. Like any write, this waits until its quorum has the whole session. */
+  async confirm(): Promise<void> {
+    const { live } = this
+    if (live === undefined) return
+    const sessions = await this.#context.sessions()
+    const stored = await touchSession(sessions, live.id, { idleTimeout: this.#idleTimeoutMs(sessions) })
+    this.state = stored ? { name: 'live', stored } : { name: 'displaced', id: live.id }
+  }
+
+  /** @throws SESSION_NOT_FOUND, UNAVAILABLE if the request's data has been dropped, so that no quorum can hold it */
+  checkStored(): void {
+    const { name } = this.state
+    if (name === 'away')
+      throw new SojournError('UNAVAILABLE', 'save: nothing was saved, because the store is unavailable')
+    if (name === 'displaced' || (name !== 'live' && !isEmpty(this.base.data)))
+      throw new SojournError(
+        'SESSION_NOT_FOUND',
+        'save: nothing was saved, because the session has ended, or needs a new cookie after the headers were sent',
+      )
+  }
+
   /**
    * Writes the data, as a change, a new session, a login or a logout. Call it from the request's `SaveQueue`.
    * @param id the id that the session must have afterwards. Without it, the saver chooses

@@ -1,0 +1,62 @@
+/**
+ * A save or logout at the consistency level that its handler has chosen, as in `session.save({ write: 'all' })`.
+ *
+ * One save can take several writes: a login changes the id, and then the data. If the first write's QUORUM_UNMET ended
+ * the save, the error would promise that a write is stored, of which half is missing. So the error is kept until the
+ * end, and the remaining writes are made locally, without another wait (ADR 114).
+ */
+import { andThen, isSojournError, type SojournError, type WriteOptions } from '@sojourn/core/internal'
+import type { OpenSessions, ResilientSessions } from '../store/store-calls.js'
+
+interface WriteCall {
+  /** The position of the options among the call's arguments. */
+  readonly optionsAt: number
+  /** The result after an unmet quorum, for a call whose error carries no session. */
+  readonly unmetResult?: unknown
+}
+
+/** The writes that a save can make. An unconfirmed end counts as having found nothing, so the logout looks further. */
+const WRITE_CALLS = new Map<PropertyKey, WriteCall>([
+  ['create', { optionsAt: 1 }],
+  ['elevate', { optionsAt: 1 }],
+  ['replace', { optionsAt: 2 }],
+  ['replaceNow', { optionsAt: 2 }],
+  ['touch', { optionsAt: 1 }],
+  ['touchNow', { optionsAt: 1 }],
+  ['end', { optionsAt: 1, unmetResult: false }],
+  ['endHandle', { optionsAt: 1, unmetResult: { ended: 0, regions: {} } }],
+])
+
+const LOCAL: WriteOptions = { write: 'local' }
+
+/**
+ * Runs a save with a view of the store in which every write has these options.
+ * @throws QUORUM_UNMET once the whole save is stored in this region
+ */
+export const saveAtQuorum = async (
+  open: OpenSessions,
+  quorum: WriteOptions,
+  save: (sessions: OpenSessions) => unknown,
+): Promise<void> => {
+  let unmet: SojournError | undefined
+  const get = (sessions: ResilientSessions, name: PropertyKey) => {
+    const member: unknown = Reflect.get(sessions, name)
+    if (typeof member !== 'function') return member
+    const call = WRITE_CALLS.get(name)
+    if (call === undefined) return member.bind(sessions)
+    return async (...args: unknown[]) => {
+      args[call.optionsAt] = { ...(args[call.optionsAt] as object), ...(unmet ? LOCAL : quorum) }
+      try {
+        return await member.apply(sessions, args)
+      } catch (error) {
+        if (!isSojournError(error, 'QUORUM_UNMET')) throw error
+        unmet ??= error
+        const result = call.unmetResult ?? error.session
+        if (result === undefined) throw error
+        return result
+      }
+    }
+  }
+  await save(() => andThen(open(), (sessions) => new Proxy(sessions, { get })))
+  if (unmet) throw unmet
+}

@@ -1,0 +1,132 @@
+/** A handler chooses the quorum of `save`, `destroy` and `reload`. The adapter contract repeats this in each framework. */
+import type { AnyData, SessionApi } from '@sojourn/core'
+import { type AppSession, sessionHandler } from 'sojourn/fetch'
+import { createSojournSessionStorage } from 'sojourn/react-router'
+import { describe, expect, it } from 'vitest'
+import { openRegions } from '#support/simulation/virtual-regions.js'
+
+type Handler = (session: AppSession) => unknown
+
+const UNMET = { code: 'QUORUM_UNMET', status: 503, message: expect.stringContaining('The write is stored') }
+
+/** Runs one request. Returns its response, and the id that the browser has afterwards. */
+const request = async (sessions: SessionApi, id: string | undefined, handler: Handler) => {
+  const options = { sessions, cookie: {}, counters: ['/views'], subject: (data: AnyData) => data.user }
+  const response = await sessionHandler(options, async (_, session) => {
+    await handler(session)
+    return new Response()
+  })(new Request('https://shop.test/', { headers: id ? { cookie: `__Host-sid=${id}` } : {} }))
+  return { response, id: /=([\w-]{22}\.[\w-]{22})/.exec(response.headers.get('set-cookie') ?? '')?.[1] ?? id! }
+}
+
+describe.each<[string, AnyData, AnyData]>([
+  ["a visitor's first write", undefined, { paid: true }],
+  ['a change', { views: 1 }, { views: 2 }],
+  ['no change', { views: 1 }, { views: 1 }],
+  ['a login', { views: 1 }, { views: 2, user: 'ada' }],
+  ['a change of the user', { user: 'bob' }, { user: 'ada' }],
+  ['the removal of the user', { user: 'bob', theme: 'dark' }, { user: undefined, theme: 'dark' }],
+])('[WEB-55] %s', (_, before, after) => {
+  const stored = async (sessions: SessionApi) => before && (await sessions.create(before, { subject: before.user })).id
+
+  it('is stored whole if its quorum is unmet, and the response says so', async () => {
+    await using regions = await openRegions(['eu', 'us'])
+    await regions.cutAll()
+    const { eu } = regions
+    const { response, id } = await request(eu, await stored(eu), (session) =>
+      Object.assign(session, after).save({ write: 'all' }),
+    )
+    expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('The write is stored')])
+    expect([(await eu.get(id))?.data, await eu.count()]).toEqual([after, 1])
+  })
+
+  it('applies once if the handler repeats the call until the partition has healed', async () => {
+    await using regions = await openRegions(['eu', 'us'])
+    await regions.cutAll()
+    const { response } = await request(regions.eu, await stored(regions.eu), async (session) => {
+      Object.assign(session, after)
+      for (const write of ['all', 2] as const) await expect(session.save({ write })).rejects.toMatchObject(UNMET)
+      regions.heal('eu', 'us')
+      await session.save({ write: 'all', timeout: '30s' })
+      expect((await regions.us.get(session.id))?.data).toEqual(after)
+    })
+    expect(response.status).toBe(200)
+  })
+})
+
+it("[WEB-55] a level applies only to its call, and can be lower than the region's", async () => {
+  await using regions = await openRegions(['eu', 'us'], { consistency: { write: 'all' } })
+  await regions.cutAll()
+  let handle: string | undefined
+  const { response } = await request(regions.eu, undefined, async (session) => {
+    await Object.assign(session, { step: 1 }).save({ write: 'local' })
+    handle = session.handle
+    session.step = 2
+  })
+  expect([handle, response.status]).toEqual([expect.any(String), 503])
+})
+
+it('[WEB-55] a logout holds if its quorum is unmet, and fails for as long as the partition lasts', async () => {
+  await using regions = await openRegions(['eu', 'us'])
+  const { id } = await regions.eu.create({ user: 'ada' }, { subject: 'ada', write: 'all' })
+  await regions.cutAll()
+  const { response } = await request(regions.eu, id, async (session) => {
+    await expect(session.destroy({ write: 'all' })).rejects.toMatchObject(UNMET)
+    expect(await new Promise((done) => session.destroy({ write: 'all' }, done))).toMatchObject(UNMET)
+  })
+  expect([response.status, await regions.eu.get(id)]).toEqual([200, undefined])
+  expect((await request(regions.eu, id, (session) => session.destroy({ write: 'all' }))).response.status).toBe(503)
+})
+
+it('[WEB-55] a quorum read sees a write that has not arrived yet', async () => {
+  await using regions = await openRegions(['eu', 'us'])
+  const { id } = await regions.eu.create({ paid: false }, { write: 'all' })
+  const seen: boolean[] = []
+  await request(regions.eu, id, async (session) => {
+    await regions.us.update(id, { paid: true })
+    for (const read of ['local', 'all'] as const) seen.push(await session.reload({ read }).then(() => session.paid))
+  })
+  expect(seen).toEqual([false, true])
+})
+
+it('[WEB-55] a save with a level fails if a logout has dropped its data, but not for a visitor without data', async () => {
+  await using regions = await openRegions(['eu'])
+  const { id } = await regions.eu.create({})
+  const paying = request(regions.eu, id, async (session) => {
+    await regions.eu.end(id)
+    await Object.assign(session, { paid: true }).save({ write: 'all' })
+  })
+  await expect(paying).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })
+  const { response } = await request(regions.eu, undefined, (session) => session.save({ write: 'all' }))
+  expect([response.status, await regions.eu.count()]).toEqual([200, 0])
+})
+
+it.each<[string, unknown, RegExp]>([
+  ['save', { wirte: 'all' }, /wirte.*write/],
+  ['save', { write: 'most' }, /most.*majority/],
+  ['save', 'all', /give an object/],
+  ['reload', { write: 'all' }, /write/],
+  ['destroy', { read: 'all' }, /read/],
+])('[WEB-56] %s refuses %j, and a logout still holds', async (method, options, message) => {
+  await using regions = await openRegions(['eu'])
+  const { id } = await regions.eu.create({})
+  await expect(request(regions.eu, id, (session) => session[method](options))).rejects.toThrow(message)
+  expect(await regions.eu.count()).toBe(method === 'destroy' ? 0 : 1)
+})
+
+it('[WEB-56] destroy ignores an id as its argument', async () => {
+  await using regions = await openRegions(['eu'])
+  const { id } = await regions.eu.create({})
+  await request(regions.eu, id, (session) => session.destroy(id as never))
+  expect(await regions.eu.count()).toBe(0)
+})
+
+it("[WEB-55] React Router's storage takes a quorum", async () => {
+  await using regions = await openRegions(['eu', 'us'])
+  await regions.cutAll()
+  const { getSession, commitSession, destroySession } = createSojournSessionStorage({ sessions: regions.eu })
+  const session = await getSession()
+  session.set('paid', true)
+  await expect(commitSession(session, { write: 'all' })).rejects.toMatchObject(UNMET)
+  await expect(destroySession(session, { write: 'all' })).rejects.toMatchObject(UNMET)
+})
