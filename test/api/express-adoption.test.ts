@@ -162,6 +162,10 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     ['throws', () => expect.fail('away')],
     ['rejects', async () => expect.fail('away')],
     ['calls back with an error', (_, done) => done(new Error('away'))],
+    [
+      'has lost its socket',
+      (_, done) => done(Object.assign(new Error('away'), { code: 'ENOENT', syscall: 'connect' })),
+    ],
   ])(
     '[EXPR-32] a request fails if the previous store %s, and the login is found again once that store is back',
     async (_, get) => {

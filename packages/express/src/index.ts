@@ -1,5 +1,6 @@
 /** The entry point of `@sojourn/express`: session middleware for Express, and a store for express-session. */
 
+export type { SyncedStore } from '@sojourn/middleware'
 export {
   type AppSession,
   type AuthOf,
@@ -19,7 +20,6 @@ export {
   type SojournStoreOptions,
   STORE_OPTIONS,
 } from './options.js'
-export type { SyncedStore } from './store/previous-store.js'
 export type { SaveFailure } from './store/save-failure.js'
 export { SojournStore } from './store/sojourn-store.js'
 export type { SyncCounts } from './store/store-sync.js'

@@ -25,8 +25,8 @@ import {
   MIDDLEWARE_OPTIONS,
   SESSIONS_RULE,
   SessionsSource,
+  type SyncedStore,
 } from '@sojourn/middleware'
-import type { SyncedStore } from './store/previous-store.js'
 import type { SaveFailure } from './store/save-failure.js'
 import { type StoreSource, StoreSync } from './store/store-sync.js'
 import { Warnings } from './store/warnings.js'

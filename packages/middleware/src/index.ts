@@ -8,18 +8,16 @@ export {
   Adoption,
   type FormerSessions,
   idleTimeoutOf,
-  isUnstorable,
-  type LegacyStore,
-  reasonOf,
 } from './adoption/adoption.js'
+export { createCopy, createFromEntry, isUnstorable, keptWithEntry, overwriteCopy } from './adoption/entry-writes.js'
 export { formerSessionOf } from './adoption/former-entry.js'
 export { formerSessions } from './adoption/former-sessions.js'
+export { type LegacyStore, PreviousStore, type SyncedStore } from './adoption/previous-store.js'
 export { warnOfDefaultLifetime, warnOfDefaultTimeout } from './adoption/shorter-timeout.js'
 export {
   bareCookieOf,
   checksumOf,
   DETACH_PATCH,
-  type EntryTag,
   emptiedCopy,
   hasTag,
   isAttached,
@@ -28,11 +26,9 @@ export {
   isSyncable,
   markOf,
   type SyncMark,
-  tagFor,
   versionOfEntry,
   withMark,
 } from './adoption/sync-marks.js'
-export { createCopy, keptWithEntry, overwriteCopy } from './adoption/synced-copies.js'
 export { isRenewal } from './cookies/browser-cookies.js'
 export { type FollowCookieScope, formatFollowCookie, LOGGED_OUT, readFollowCookie } from './cookies/follow-cookie.js'
 export type { IncomingRequest, IncomingRequest as VisitedRequest } from './cookies/other-sites.js'

@@ -28,7 +28,8 @@ import {
   wholeNumberRule,
 } from '@sojourn/core/internal'
 import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
-import type { FormerSessions, LegacyStore } from './adoption/adoption.js'
+import type { FormerSessions } from './adoption/adoption.js'
+import type { LegacyStore } from './adoption/previous-store.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
 import type { UntypedMiddlewareOptions } from './options.generated.js'
 import type { DropReason } from './saving/drops.js'

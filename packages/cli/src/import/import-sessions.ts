@@ -14,7 +14,7 @@ import {
   sessionKey,
   withContext,
 } from '@sojourn/core/internal'
-import { hasTag, isSyncable, isUnstorable, withMark } from '@sojourn/middleware'
+import { createFromEntry, hasTag, isSyncable, isUnstorable, withMark } from '@sojourn/middleware'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
 import { type ImportedSession, normalizeSession } from './imported-session.js'
@@ -186,10 +186,8 @@ const createSession = async (
   idleTimeout: number | undefined,
 ): Promise<Outcome> => {
   try {
-    // `loggedInAt: 0` dates the login before any logout of this user in Sojourn, so such a logout also applies.
-    const options = { id, subject, idleTimeout, loggedInAt: 0, write: 'local' } as const
     const keptForMs = Math.ceil(remainingMs ?? sessions.lifetimes().maxLifetimeMs)
-    const created = await sessions.create(data, withContext(options, { keptForMs }))
+    const created = await createFromEntry(sessions, data, withContext({ id, subject, idleTimeout }, { keptForMs }))
     return created.expiresAt - created.createdAt < (idleTimeout ?? 0) ? 'shortened' : 'imported'
   } catch (error) {
     if (!isSojournError(error, 'SESSION_EXISTS')) throw error

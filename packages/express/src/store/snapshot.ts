@@ -15,6 +15,9 @@ export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
   return snapshot
 }
 
+/** Converts an entry of a previous store to the stored form. */
+export const dataOfEntry = (entry: object): Data => snapshotOf(entry as SessionData).data
+
 /** Returns true for a session in which the app has stored nothing. */
 export const hasOnlyCookie = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')
 

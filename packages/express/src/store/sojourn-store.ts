@@ -25,18 +25,10 @@ import {
 } from '@sojourn/core/internal'
 import {
   Adoption,
-  boundToUser,
-  DETACH_PATCH,
   type DeviceLogin,
-  getFollowedSession,
-  getPresentedSession,
   getSession,
-  isAttached,
-  isEmptied,
   isReauthenticated,
-  isSyncable,
   LOGGED_OUT,
-  markOf,
   NO_DATA,
   RecentIds,
   type ResilientSessions,
@@ -46,7 +38,6 @@ import {
   touchSession,
   userIdOf,
   warnOfDefaultLifetime,
-  withMark,
   withOutageStatus,
 } from '@sojourn/middleware'
 import session, { type Session, type SessionData } from 'express-session'
@@ -65,6 +56,7 @@ import { type FollowedRead, StoreFollowing } from './follow.js'
 import { withChangeableId } from './id-changes.js'
 import { capCookieExpiry, idleTimeoutFor, isRenewed, maxExpiryOf } from './lifetimes.js'
 import { StoreLocks } from './locks.js'
+import { clearPrevious, findOrAdopt, hasLostEntry } from './migration.js'
 import { isFastifySession, type KoaCall, koaContextIn, requestOf, type SessionRequest } from './requests.js'
 import { createErrorReporter } from './save-failure.js'
 import { fillSession, hasOnlyCookie, snapshotOf, withoutCookie } from './snapshot.js'
@@ -167,7 +159,7 @@ export class SojournStore extends session.Store {
     const toResult = (found?: StoredSession, data?: Data) =>
       this.#toSessionData(sid, found, koaContextIn(callback) ?? koaContextIn(call), data)
     const followed = this.#following.takeRead(sid)
-    const find = () => this.#findOrAdopt(sid, followed)
+    const find = () => this.#find(sid, followed)
     const lockedRead = this.#locks.readUnderLock(() => this.#runAndDeliver(undefined, find))
     if (lockedRead)
       return this.#delivery.deliver(
@@ -179,38 +171,12 @@ export class SojournStore extends session.Store {
   }
 
   /** Reads a session, or adopts it from the previous store. A new id that is still being saved is waited for. */
-  #findOrAdopt(sid: string, followed: FollowedRead | undefined): MaybePromise<StoredSession | undefined> {
+  #find(sid: string, followed: FollowedRead | undefined): MaybePromise<StoredSession | undefined> {
     this.#unusedIds.take(sid)
     if (followed?.position === LOGGED_OUT) return undefined
     const saving = this.#tracker.pendingIds.outcomeOf(sid)
-    if (saving) return saving.then(() => this.#findOrAdopt(sid, followed))
-    const { clock, subject, auth } = this.#settings
-    const adopt = () => this.adoption.take(sid, { clock, subject, auth, dataOf, sessions: this.#sessions })
-    return andThen(this.#read(sid, followed), (found) =>
-      found ? boundToUser(found, this.#sessions, this.#settings) : adopt(),
-    )
-  }
-
-  #read(sid: string, followed: FollowedRead | undefined): MaybePromise<StoredSession | undefined> {
-    const sessions = this.#sessions
-    if (this.#settings.sync) return sessions.get(sid)
-    const read = followed
-      ? getFollowedSession(sessions, sid, followed.position, followed.request)
-      : getPresentedSession(sessions, sid)
-    return andThen(read, (found) => {
-      if (!found) return undefined
-      const mark = markOf(fieldsOf(found))
-      if (isEmptied(mark)) return undefined
-      return isAttached(mark) ? this.#detach(found) : found
-    })
-  }
-
-  /**
-   * Records that a session no longer depends on the previous store. This instance does not renew its entry there, so an
-   * instance with `syncWith` would otherwise take the entry's expiry for a logout. After a failure, the next read retries.
-   */
-  #detach(found: StoredSession): Promise<StoredSession> {
-    return this.#sessions.update<Data>(found.id, DETACH_PATCH, { touch: false, write: 'local' }).catch(() => found)
+    if (saving) return saving.then(() => this.#find(sid, followed))
+    return findOrAdopt(this.#settings, this.adoption, sid, followed)
   }
 
   /**
@@ -425,22 +391,16 @@ export class SojournStore extends session.Store {
     const { base, live } = tracked.saver
     if (live === undefined) return
     const cookie = toStoredCookie(data.cookie, base.data.cookie)
-    const { sync } = this.#settings
+    const renew = (storedCookie: unknown) =>
+      andThen(touchSession(this.#sessions, live.id, { idleTimeout }), (renewed) =>
+        this.#restoreIdleTimeout(renewed, storedCookie),
+      )
     // With `syncWith`, a write would replace the whole session, which a request without changes must never do.
-    if (sync)
-      return sync.previous
-        .touch(live.id, { ...base.data, cookie } as Data)
-        .then(() =>
-          andThen(touchSession(this.#sessions, live.id, { idleTimeout }), (renewed) =>
-            this.#restoreIdleTimeout(renewed, base.data.cookie),
-          ),
-        )
+    const entryRenewal = this.#settings.sync?.previous.touch(live.id, { ...base.data, cookie } as Data)
+    if (entryRenewal) return entryRenewal.then(() => renew(base.data.cookie))
     if (cookie !== undefined && !sameValue(cookie, base.data.cookie))
       return this.#write(tracked, { ...base, data: { ...base.data, cookie } as Data }, live.id, idleTimeout)
-    if (isRenewed(live, idleTimeout)) return
-    return andThen(touchSession(this.#sessions, live.id, { idleTimeout }), (renewed) =>
-      this.#restoreIdleTimeout(renewed, cookie),
-    )
+    if (!isRenewed(live, idleTimeout)) return renew(cookie)
   }
 
   /**
@@ -517,7 +477,7 @@ export class SojournStore extends session.Store {
       for await (const { data, expiresAt } of this.#sessions.sessions()) {
         onProgress()
         const now = this.#settings.clock.now()
-        if (!isCookieExpired(data, now) && !isEmptied(markOf(data))) allSessions.push(fillSession(data, expiresAt, now))
+        if (!isCookieExpired(data, now) && !hasLostEntry(data)) allSessions.push(fillSession(data, expiresAt, now))
       }
       return allSessions
     })
@@ -530,9 +490,8 @@ export class SojournStore extends session.Store {
   /** Ends all sessions in this region. The timeout restarts as long as their number falls. */
   override clear(callback?: SecondArgument<void>): Promise<void> {
     return this.#runAndDeliver(callback, async (onProgress) => {
-      const { clock, timeoutMs, sync, warnings } = this.#settings
-      const leavesEntries = sync ? !(await sync.previous.clear()) : this.adoption.from
-      if (leavesEntries) warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
+      const { clock, timeoutMs } = this.#settings
+      await clearPrevious(this.#settings)
       const stop = pollForChange(clock, timeoutMs() / 2, () => this.#sessions.count(), onProgress)
       await this.#sessions.endAll({ reason: 'revoked' }).finally(stop)
     })
@@ -550,12 +509,6 @@ export class SojournStore extends session.Store {
 }
 
 const noop = () => {}
-
-/** Converts a session of the previous store to the stored form. Its mark lets the app change to `syncWith` later. */
-const dataOf = (legacy: object): Data => {
-  const { data } = snapshotOf(legacy as SessionData)
-  return isSyncable(data) ? withMark(data) : data
-}
 
 /** Returns true if the app's fields differ from those that the request has read, or has last tried to save. */
 const hasUnsavedChanges = (session: object, tracked: TrackedRequest | undefined): boolean => {

@@ -16,9 +16,9 @@ import {
   type Session,
   sameInOrder,
   sessionNotFound,
-  warnOnce,
 } from '@sojourn/core/internal'
 import {
+  boundToUser,
   checksumOf,
   createCopy,
   emptiedCopy,
@@ -34,13 +34,14 @@ import {
   loginIn,
   markOf,
   overwriteCopy,
+  PreviousStore,
   type ResilientSessions,
-  reasonOf,
   type SessionsSource,
+  type SyncedStore,
   versionOfEntry,
   withMark,
 } from '@sojourn/middleware'
-import { PreviousStore, type SyncedStore } from './previous-store.js'
+import { dataOfEntry } from './snapshot.js'
 
 /** The events that one process has seen since it started, with `syncWith`. */
 export interface SyncCounts {
@@ -73,7 +74,7 @@ export class StoreSync implements StoreSource {
   constructor(source: StoreSource, store: SyncedStore, settings: SyncSettings) {
     this.#source = source
     this.#settings = settings
-    this.previous = new PreviousStore(store, settings.clock, settings.adoptTimeout, () => this.counts.failed++)
+    this.previous = new PreviousStore('syncWith', store, settings.clock, settings.adoptTimeout, this.counts)
     const calls = {
       get: (id: string) => this.#read(id),
       create: this.#create.bind(this),
@@ -102,16 +103,23 @@ export class StoreSync implements StoreSource {
     return this.#source.store!
   }
 
+  /** Reads the session of a cookie. An old instance may have logged its user in without changing the id. */
+  async find(id: string): Promise<Session | undefined> {
+    const found = await this.#read(id)
+    return found && boundToUser(found, this.#syncedSessions, this.#settings)
+  }
+
   /** Returns the session, once both stores agree about it. */
   async #read(id: string, attempt = 1): Promise<Session | undefined> {
     const isLastAttempt = attempt === MAX_READ_ATTEMPTS
     const found = await getPresentedSession(this.#sessions, id)
-    const entry = await this.previous.get(id)
+    const stored = await this.previous.get(id)
+    const entry = stored && dataOfEntry(stored)
     try {
       const copy = found ?? (entry && (await this.#adopt(id, entry)))
       return copy && (await this.#reconcile(copy, entry, isLastAttempt))
     } catch (error) {
-      if (isUnstorable(error)) return this.#skip(error)
+      if (isUnstorable(error)) return this.previous.skip(error)
       if (isLastAttempt || !isOvertaken(error)) throw error
       return this.#read(id, attempt + 1)
     }
@@ -156,15 +164,6 @@ export class StoreSync implements StoreSource {
     if (checksum === version?.checksum) await this.previous.touch(id, data)
     else await this.previous.set(id, data, 'repair')
     return this.#attach(id, data)
-  }
-
-  /** Counts a session that Sojourn cannot store. Its request goes on without it. */
-  #skip(error: unknown): undefined {
-    this.counts.failed++
-    warnOnce(
-      'SOJOURN_NOT_ADOPTED',
-      `a session of syncWith could not be taken over (${reasonOf(error)}), and its request went on without it. \`failed\` counts these`,
-    )
   }
 
   /**

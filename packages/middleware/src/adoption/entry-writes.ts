@@ -1,12 +1,24 @@
-/** The two writes with which Sojourn follows an entry of a previous store, for `syncWith` and `sojourn import`. */
+/** The writes that bring an entry of a previous store into Sojourn, for `adoptFrom`, `syncWith` and `sojourn import`. */
 import {
   type CreateOptions,
   type Data,
   isSojournError,
   type Session,
   type SessionApi,
+  type SojournError,
   withContext,
 } from '@sojourn/core/internal'
+
+/** Returns true if Sojourn has refused this one session. A request or an import then continues without it. */
+export const isUnstorable = (error: unknown): error is SojournError =>
+  isSojournError(error) && ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'].includes(error.code)
+
+/**
+ * Creates a session from an entry. The time of its login is unknown, so it counts as earlier than any `endSubject`. No
+ * other region has to confirm the write, because the previous store still has the session.
+ */
+export const createFromEntry = (sessions: SessionApi, data: Data, options: CreateOptions): Promise<Session> =>
+  sessions.create(data, { ...options, loggedInAt: 0, write: 'local' })
 
 /**
  * The time for which most stores keep a session whose cookie has no lifetime. If the region's idle timeout is shorter,
@@ -25,11 +37,7 @@ export const keptWithEntry = (options: CreateOptions, { cookie }: Data): CreateO
  * @throws SESSION_EXISTS if the session is live, has ended, or has reached its maximum lifetime
  */
 export const createCopy = (sessions: SessionApi, marked: Data, options: CreateOptions): Promise<Session> =>
-  // The time of the login is unknown, so it counts as earlier than any `endSubject`.
-  sessions.create(
-    marked,
-    withContext({ ...keptWithEntry(options, marked), loggedInAt: 0, write: 'local' as const }, { renewsExpired: true }),
-  )
+  createFromEntry(sessions, marked, withContext(keptWithEntry(options, marked), { renewsExpired: true }))
 
 /**
  * Gives a copy the data of its entry.

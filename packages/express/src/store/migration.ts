@@ -1,0 +1,57 @@
+/**
+ * The steps of `SojournStore` that depend on a move from another store. The app has `adoptFrom`, or `syncWith`, or
+ * neither. Even with neither, a session can have the mark of a sync that other instances still run (ADR 105).
+ */
+import { andThen, type Data, fieldsOf, type MaybePromise, type Session, type SessionApi } from '@sojourn/core/internal'
+import {
+  type Adoption,
+  boundToUser,
+  DETACH_PATCH,
+  getFollowedSession,
+  getPresentedSession,
+  isAttached,
+  isEmptied,
+  isSyncable,
+  markOf,
+  withMark,
+} from '@sojourn/middleware'
+import type { StoreSettings } from '../options.js'
+import type { FollowedRead } from './follow.js'
+import { dataOfEntry } from './snapshot.js'
+
+/** Reads the session of a cookie, from Sojourn or from the previous store. */
+export const findOrAdopt = (settings: StoreSettings, adoption: Adoption, sid: string, followed?: FollowedRead) => {
+  if (settings.sync) return settings.sync.find(sid)
+  const sessions = settings.source.store!
+  const read = followed
+    ? getFollowedSession(sessions, sid, followed.position, followed.request)
+    : getPresentedSession(sessions, sid)
+  return andThen(read, (found) =>
+    found && !hasLostEntry(fieldsOf(found))
+      ? andThen(detach(sessions, found), (detached) => boundToUser(detached, sessions, settings))
+      : adoption.take(sid, { ...settings, dataOf, sessions }),
+  )
+}
+
+/** Returns true if a sync has found the session's entry missing. The store then hides the session. */
+export const hasLostEntry = (data: Data): boolean => isEmptied(markOf(data))
+
+/**
+ * Records that a session no longer depends on the previous store. This instance does not renew its entry there, so an
+ * instance with `syncWith` would otherwise take the entry's expiry for a logout. After a failure, the next read retries.
+ */
+const detach = (sessions: SessionApi, found: Session): MaybePromise<Session> =>
+  isAttached(markOf(fieldsOf(found)))
+    ? sessions.update<Data>(found.id, DETACH_PATCH, { touch: false, write: 'local' }).catch(() => found)
+    : found
+
+/** Deletes the entries of the previous store, or warns that they stay. */
+export const clearPrevious = async ({ sync, adoptFrom, warnings }: StoreSettings): Promise<void> => {
+  if (sync ? !(await sync.previous.clear()) : adoptFrom) warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
+}
+
+/** Converts an adopted entry to the stored form. Its mark lets the app change to `syncWith` later. */
+const dataOf = (entry: object): Data => {
+  const data = dataOfEntry(entry)
+  return isSyncable(data) ? withMark(data) : data
+}

@@ -1,0 +1,146 @@
+/** Calls an app's previous store for `adoptFrom` and `syncWith`, within a time limit, and counts the failures. */
+import { types } from 'node:util'
+import { type AnyData, type Clock, type Data, deferred, SojournError, warnOnce } from '@sojourn/core/internal'
+import { bareCookieOf, type EntryTag, tagFor } from './sync-marks.js'
+
+/** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
+export interface LegacyStore {
+  /** Delivers the session by callback or as a promise. */
+  get(sid: string, callback: (error: unknown, session?: object | null) => void): unknown
+}
+
+type Done = (error?: unknown, result?: AnyData) => void
+
+/** Any store for express-session. */
+export interface SyncedStore {
+  get(sid: string, callback: Done): unknown
+  set(sid: string, session: AnyData, callback: Done): unknown
+  destroy(sid: string, callback: Done): unknown
+  touch?(sid: string, session: AnyData, callback: Done): unknown
+  clear?(callback: Done): unknown
+}
+
+const ADVICE = {
+  adoptFrom: 'If you have switched it off, remove it from the options',
+  syncWith: 'Both stores must be up until you remove syncWith',
+}
+
+export class PreviousStore {
+  readonly #option: keyof typeof ADVICE
+  readonly #store: Partial<SyncedStore> & { readonly prefix?: unknown; quotedTable?(): unknown }
+  readonly #clock: Clock
+  readonly #timeoutMs: number
+  readonly #counts: { failed: number }
+
+  constructor(
+    option: keyof typeof ADVICE,
+    store: LegacyStore,
+    clock: Clock,
+    timeoutMs: number,
+    counts: { failed: number },
+  ) {
+    this.#option = option
+    this.#store = store
+    this.#clock = clock
+    this.#timeoutMs = timeoutMs
+    this.#counts = counts
+  }
+
+  /** The prefix of a store such as connect-redis, or the table of connect-pg-simple. */
+  get name(): string | undefined {
+    const name = this.#store.prefix ?? this.#store.quotedTable?.()
+    return typeof name === 'string' ? name : undefined
+  }
+
+  async get(sid: string): Promise<object | undefined> {
+    return (await this.#call('get', sid)) || undefined
+  }
+
+  async set(sid: string, data: Data, tag: EntryTag): Promise<void> {
+    await this.#call('set', sid, toEntry(data, tag, this.#clock.now()))
+  }
+
+  async touch(sid: string, data: Data): Promise<void> {
+    if (this.#store.touch) await this.#call('touch', sid, toEntry(data, 'save', this.#clock.now()))
+  }
+
+  async destroy(sid: string): Promise<void> {
+    await this.#call('destroy', sid)
+  }
+
+  /** Deletes all entries. Returns false if the store has no such method. */
+  async clear(): Promise<boolean> {
+    if (this.#store.clear) await this.#call('clear')
+    return this.#store.clear !== undefined
+  }
+
+  /** Counts an entry that is damaged, or that Sojourn cannot store. Its request goes on without it. */
+  skip(error: unknown): undefined {
+    this.#counts.failed++
+    warnOnce(
+      'SOJOURN_NOT_ADOPTED',
+      `a session of ${this.#option} could not be taken over (${reasonOf(error)}), and its request went on without it. \`failed\` counts these`,
+    )
+  }
+
+  /**
+   * Calls a method as express-session does, with a callback. `adoptFrom` also accepts a promised result, as koa-session
+   * does, and skips invalid JSON. `syncWith` does neither, because there, a missing entry logs its user out.
+   * @throws UNAVAILABLE
+   */
+  async #call(method: keyof SyncedStore, ...args: unknown[]): Promise<AnyData> {
+    const isAdopting = this.#option === 'adoptFrom'
+    const { promise, resolve, reject } = deferred<unknown>()
+    let onTimeout = () => reject(new SojournError('TIMEOUT', `no answer within ${this.#timeoutMs} ms`))
+    const timer = this.#clock.after(this.#timeoutMs, () => onTimeout())
+    timer.hold()
+    const onPromised = (result: unknown) => {
+      // An async `get` that takes a callback may resolve to undefined, and call back later.
+      if (result === undefined && this.#store.get!.length !== 1) onTimeout = () => resolve(undefined)
+      else resolve(result)
+    }
+    try {
+      const done: Done = (error, result) => (error ? reject(error) : resolve(result))
+      const returned: unknown = Reflect.apply(this.#store[method]!, this.#store, [...args, done])
+      if (types.isPromise(returned)) returned.then(isAdopting ? onPromised : undefined, reject)
+      return await promise
+    } catch (cause) {
+      const reason = reasonOf(cause)
+      // File-based stores report a missing session as ENOENT. A driver says the same of a server's missing socket.
+      if (reason === 'ENOENT' && (cause as NodeJS.ErrnoException).syscall !== 'connect' && method !== 'set')
+        return undefined
+      if (reason === 'SyntaxError' && isAdopting) return this.skip(cause)
+      this.#counts.failed++
+      const message = `${this.#option}: \`${method}\` of the previous store has failed (${reason}). ${ADVICE[this.#option]}`
+      throw new SojournError('UNAVAILABLE', message, { cause })
+    } finally {
+      timer.cancel()
+    }
+  }
+}
+
+/** Returns an error's code or name, but not its message, which may quote session data. */
+const reasonOf = (error: unknown): unknown => {
+  const { code, name } = Object(error) as { readonly code?: unknown; readonly name?: unknown }
+  return code ?? name
+}
+
+/** Copies stored data for a store, which may change its argument. Bytes become the `Buffer` that the app has set. */
+const copyForStore = (value: unknown): unknown => {
+  if (typeof value !== 'object' || value === null) return value
+  if (types.isUint8Array(value)) return Buffer.from(value)
+  if (types.isDate(value)) return new Date(value)
+  if (Array.isArray(value)) return value.map(copyForStore)
+  return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, copyForStore(field)]))
+}
+
+/** Builds the session that express-session would pass. Stores take its lifetime from `expires` or from `maxAge`. */
+const toEntry = (data: Data, tag: EntryTag, now: number): object => {
+  const attributes = bareCookieOf(data)
+  const { originalMaxAge = null, expires: fixedEnd } = attributes
+  const end = typeof originalMaxAge === 'number' ? now + originalMaxAge : (fixedEnd as string | Date | undefined)
+  const expires = end ? new Date(end) : null
+  const cookie = { ...attributes, originalMaxAge, expires, ...tagFor(data, tag) }
+  Object.defineProperty(cookie, 'maxAge', { value: expires && expires.getTime() - now })
+  return { ...(copyForStore(data) as object), cookie }
+}
