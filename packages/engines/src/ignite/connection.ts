@@ -3,7 +3,14 @@
  * matches responses to concurrent requests by their ids.
  */
 import type { Socket } from 'node:net'
-import { type Clock, type Deferred, deferred, isSojournError, type SojournError } from '@sojourn/core/internal'
+import {
+  blameClockOf,
+  type Clock,
+  type Deferred,
+  deferred,
+  isSojournError,
+  type SojournError,
+} from '@sojourn/core/internal'
 import { dialStream } from '@sojourn/net'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { codeOf, NETWORK_ERROR, storeError } from '../shared/failure.js'
@@ -56,7 +63,7 @@ export class IgniteConnection implements DatabaseSession {
     timeoutMs: number,
   ): Promise<IgniteConnection> {
     const connection = new IgniteConnection(host, location)
-    const timer = clock.after(timeoutMs, () => connection.abort())
+    const timer = blameClockOf(clock).after(timeoutMs, () => connection.abort())
     try {
       await connection.#handshake(location)
       return connection

@@ -2,7 +2,7 @@
  * A connection to one Redis server. It checks that the server is safe for sessions (a primary that does not evict
  * them), runs the engine's Lua scripts, and converts driver errors to STORE_FAILED.
  */
-import { isSojournError, type SojournError } from '@sojourn/core/internal'
+import { blameClockOf, isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { codeOf, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared/failure.js'
@@ -95,7 +95,7 @@ export class RedisConnection implements DatabaseSession {
   /** @throws STORE_FAILED if the server is unreachable or unsuitable, such as a replica outside a cluster */
   static async open(host: DatabaseHost, options: ConnectionOptions): Promise<RedisConnection> {
     const connection = new RedisConnection(host, options)
-    const timer = options.clock.after(options.limits.connectTimeoutMs, () => connection.abort())
+    const timer = blameClockOf(options.clock).after(options.limits.connectTimeoutMs, () => connection.abort())
     try {
       await connection.#connectAndCheck()
       return connection

@@ -1,5 +1,13 @@
 /** A database connection that opens on demand, reconnects with backoff, and retries calls until their timeout. */
-import { type Clock, isSojournError, messageOf, type Random, SojournError, sleep } from '@sojourn/core/internal'
+import {
+  blameClockOf,
+  type Clock,
+  isSojournError,
+  messageOf,
+  type Random,
+  SojournError,
+  sleep,
+} from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net'
 import { TIMED_OUT, withTimeout } from './deadline.js'
 import { isTransientFailure } from './failure.js'
@@ -48,7 +56,7 @@ export class ReconnectingConnection<Session extends DatabaseSession> {
   #isClosed = false
 
   constructor(options: ReconnectOptions<Session>) {
-    this.#options = options
+    this.#options = { ...options, clock: blameClockOf(options.clock) }
     const { random, limits } = options
     this.#backoff = new Backoff({ random, minMs: limits.minBackoffMs, maxMs: limits.maxBackoffMs, leastShare: 0.5 })
   }

@@ -1,0 +1,113 @@
+/**
+ * The clock by which a process judges the silence of others (ADR 121). It stands still while the event loop is blocked.
+ *
+ * By the real clock, a process that has been busy for ten seconds finds that its database and all other processes have
+ * been silent for ten seconds, while their answers lie unread in its sockets. So this clock runs a timer, and leaves
+ * out the time by which that is late. A block of any length then counts as one tick at most.
+ *
+ * Never use it for the validity of a lease or a cache entry: those expire in real time.
+ */
+import type { Clock, Timer } from './ports.js'
+
+const TICK_MS = 250
+/** Real timers may fire this much too early. */
+const TIMER_ERROR_MS = 1
+
+export class BlameClock implements Clock {
+  readonly #real: Clock
+  /** The blocked time up to the last tick. */
+  #blockedMs = 0
+  #nextTick: { readonly timer: Timer; readonly dueAt: number } | undefined
+  #watchCount = 0
+
+  constructor(real: Clock) {
+    this.#real = real
+  }
+
+  /** The total time for which the event loop was blocked while the clock was watching. */
+  get blockedMs(): number {
+    return this.#blockedMsAt(this.#real.monotonic())
+  }
+
+  #blockedMsAt(now: number): number {
+    return this.#blockedMs + Math.max(0, now - (this.#nextTick?.dueAt ?? now))
+  }
+
+  /** Leaves out blocks only during a {@link watch}, or while a timer of this clock is pending. */
+  monotonic(): number {
+    const now = this.#real.monotonic()
+    return now - this.#blockedMsAt(now)
+  }
+
+  /** Watches the event loop until the returned function is called. A region does so while it is open. */
+  watch(): () => void {
+    let isWatching = true
+    if (++this.#watchCount === 1) this.#tick()
+    return () => {
+      if (isWatching && --this.#watchCount === 0) this.#tick()
+      isWatching = false
+    }
+  }
+
+  /** Adds up the blocked time, and plans the next tick if the clock is watching. */
+  readonly #tick = (): void => {
+    const now = this.#real.monotonic()
+    this.#blockedMs = this.#blockedMsAt(now)
+    this.#nextTick?.timer.cancel()
+    this.#nextTick =
+      this.#watchCount > 0 ? { timer: this.#real.after(TICK_MS, this.#tick), dueAt: now + TICK_MS } : undefined
+  }
+
+  after(delayMs: number, callback: () => void): Timer {
+    const unwatch = this.watch()
+    const dueAt = this.monotonic() + delayMs
+    let isHeld = false
+    const check = () => {
+      // A test's fake timers may have swallowed the planned tick, which would stop this clock for good.
+      this.#tick()
+      const remainingMs = dueAt - this.monotonic()
+      if (remainingMs <= TIMER_ERROR_MS) {
+        unwatch()
+        return callback()
+      }
+      timer = this.#real.after(remainingMs, check)
+      if (isHeld) timer.hold()
+    }
+    let timer = this.#real.after(delayMs, check)
+    return {
+      cancel() {
+        timer.cancel()
+        unwatch()
+      },
+      hold() {
+        isHeld = true
+        timer.hold()
+      },
+      release() {
+        isHeld = false
+        timer.release()
+      },
+    }
+  }
+
+  now(): number {
+    return this.#real.now()
+  }
+
+  soon(callback: () => void): void {
+    this.#real.soon(callback)
+  }
+
+  endOfTurn(callback: () => void): void {
+    this.#real.endOfTurn(callback)
+  }
+}
+
+const blameClocks = new WeakMap<Clock, BlameClock>()
+
+/** Returns the one {@link BlameClock} of a process's clock. */
+export const blameClockOf = (clock: Clock): BlameClock => {
+  if (clock instanceof BlameClock) return clock
+  if (!blameClocks.has(clock)) blameClocks.set(clock, new BlameClock(clock))
+  return blameClocks.get(clock)!
+}
