@@ -7,6 +7,7 @@
  * that is about a timeout uses virtual time, or a short timeout and a peer that never answers. A test that waits for a
  * real timer of the product hangs here, and belongs in a file of CI's tier. One that sets such a timer itself is told so.
  */
+import timers from 'node:timers'
 
 /** Shorter timers are left alone: they pace heartbeats and new attempts, for which tests wait. */
 const SHORTEST_TIMEOUT_MS = 1_000
@@ -41,3 +42,5 @@ const setPatientTimeout = (
 // Many files share a process, and each loads this one again.
 if (!(IS_PATIENT in setTimeout))
   globalThis.setTimeout = new Proxy(Object.assign(setTimeout, { [IS_PATIENT]: true }), { apply: setPatientTimeout })
+// The product takes its timers from this module.
+timers.setTimeout = globalThis.setTimeout

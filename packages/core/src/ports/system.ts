@@ -8,15 +8,20 @@ const uptime = node?.getBuiltinModule?.('node:os')?.uptime
 const randomBytes =
   node?.getBuiltinModule?.('node:crypto')?.randomBytes ??
   ((count: number) => crypto.getRandomValues(new Uint8Array(count)))
-/** Taken now, because a batch of writes that waits for a test's fake timer would hold up all later ones. */
-const immediately =
-  node?.getBuiltinModule?.('node:timers')?.setImmediate ?? ((callback: () => void) => setImmediate(callback))
+/**
+ * The real timers and monotonic clock, taken before an app's test can fake them. The store's background work must go on
+ * meanwhile, as that of a database server would. `Date` is not taken, so such a test can still let sessions expire.
+ */
+const realTimers = node?.getBuiltinModule?.('node:timers')
+const { setTimeout: startTimer, clearTimeout: cancelTimer } = realTimers ?? globalThis
+const immediately = realTimers?.setImmediate ?? ((callback: () => void) => setImmediate(callback))
+const stopwatch = node?.getBuiltinModule?.('node:perf_hooks')?.performance
 const nextTick = node?.nextTick ?? queueMicrotask
 
 /** Its callbacks serve many requests, such as a batch of writes, so they run in the async context of none. */
 export const systemClock: Clock = {
   now: () => Date.now(),
-  monotonic: () => performance.now(),
+  monotonic: () => (stopwatch ?? performance).now(),
   uptime() {
     try {
       return uptime && 1_000 * uptime()
@@ -27,10 +32,10 @@ export const systemClock: Clock = {
   },
   after(delayMs, callback) {
     // Node.js changes longer delays to 1 ms, and warns about negative ones.
-    const timer = detached(() => setTimeout(callback, Math.max(0, Math.min(delayMs, 2 ** 31 - 1))))
+    const timer = detached(() => startTimer(callback, Math.max(0, Math.min(delayMs, 2 ** 31 - 1))))
     timer.unref?.()
     return {
-      cancel: () => clearTimeout(timer),
+      cancel: () => cancelTimer(timer),
       hold: () => void timer.ref?.(),
       release: () => void timer.unref?.(),
     }
