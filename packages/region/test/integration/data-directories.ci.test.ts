@@ -82,6 +82,30 @@ it.each([
   expect(await readdir(parent)).toEqual([])
 })
 
+it.each([
+  ['file:./dev.db', 'has the prefix file:'],
+  ['sqlite:dev.db', 'has the prefix sqlite:'],
+  ['~/data', 'has a folder named ~'],
+])('the location %s is refused for a new store, and opens if it exists', async (path, cause) => {
+  const parent = await temporary()
+  const options = { region: 'eu', location: `${parent}/${path}` }
+  for (const start of [
+    () => openRegion(options),
+    () => openReplica(options),
+    () => startServer('eu', options.location),
+  ])
+    await expect(start()).rejects.toThrow(cause)
+  expect(await readdir(parent)).toEqual([])
+  await mkdir(options.location, { recursive: true })
+  await using region = await openRegion(options)
+  expect(await region.count()).toBe(0)
+})
+
+it.each(['data~', '~data', 'profile:eu'])('a new directory may be named %s', async (name) => {
+  await using region = await openRegion({ region: 'eu', location: `${await temporary()}/${name}` })
+  expect(await region.count()).toBe(0)
+})
+
 it('a directory that is named like an address opens if it exists', async () => {
   const location = `${await temporary()}/host=a user=b`
   await mkdir(location)

@@ -14,11 +14,34 @@ const FILE_MODE = 0o600
 const DATABASE_ADDRESS =
   /:\/\/|\b(postgres(ql)?|rediss?|valkeys?|mongodb(\+srv)?|ignites?):\/|\b(host|dbname|user|password)=\S+ +\w+=|(^|[/@])[\w.-]{2,}:\d{4,5}(\/|$)|\$\{?\w*_UR[LI]\b/i
 
+/** Matches a folder that is the scheme of a file's URL, as in Prisma's `file:./dev.db`. */
+const FILE_SCHEME = /(?:^|[/\\])((?:file|sqlite3?):)/i
+/** Matches a folder named `~`. */
+const UNEXPANDED_HOME = /(^|[/\\])~([/\\]|$)/
+
 /** Returns the part of a path that does not exist yet. */
 const missingPartOf = (path: string): string => {
   let existingPart = path
   while (!existsSync(existingPart) && dirname(existingPart) !== existingPart) existingPart = dirname(existingPart)
   return existingPart === '.' ? path : path.slice(existingPart.length)
+}
+
+/** Refuses new folders whose names were meant as something else. Existing ones may hold a store, and so still open. */
+const refuseMistakenPath = (missingPart: string): void => {
+  const [, scheme] = FILE_SCHEME.exec(missingPart) ?? []
+  if (scheme)
+    refuseOption(
+      'location',
+      `has the prefix ${scheme}, but Sojourn takes neither a file's URL nor a SQLite database. Give the plain path of a directory, such as ./data/eu`,
+    )
+  if (UNEXPANDED_HOME.test(missingPart))
+    refuseOption('location', 'has a folder named ~, which only a shell replaces with your home. Give the whole path')
+  // Otherwise, each machine would silently keep its own sessions, in a directory whose name contains the password.
+  if (DATABASE_ADDRESS.test(missingPart))
+    refuseOption(
+      'location',
+      'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
+    )
 }
 
 /** Detects Node.js's `--permission` flag by syncing an invalid descriptor: the permission is checked first. */
@@ -36,15 +59,10 @@ const isSyncDenied = (): boolean => {
  * depend on the process's umask.
  * @example
  * makePrivateDirectory('/var/lib/sojourn') // mode 0700
- * @throws STORE_FAILED if it cannot be created; INVALID_OPTION for the address of a database, and under --permission
+ * @throws STORE_FAILED if it cannot be created; INVALID_OPTION for a mistaken path, and under --permission
  */
 export const makePrivateDirectory = (path: string): void => {
-  // Otherwise, each machine would silently keep its own sessions, in a directory whose name contains the password.
-  if (DATABASE_ADDRESS.test(missingPartOf(path)))
-    refuseOption(
-      'location',
-      'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
-    )
+  refuseMistakenPath(missingPartOf(path))
   if (isSyncDenied())
     refuseOption(
       'location',
