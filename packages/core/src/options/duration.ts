@@ -72,36 +72,58 @@ export const optionalDuration = (value: unknown, option: string): number | undef
 /** A lower number was most likely meant as seconds or minutes. */
 const SUSPICIOUSLY_SHORT_MS = 1_000
 
+/** True for a number that is round in seconds, but not in milliseconds: 3600 (1 h or 3.6 s), 2592000 (30 d or 43.2 min). */
+const looksLikeSeconds = (value: number): boolean => {
+  const meantMs = value * SECOND
+  return meantMs < DAY
+    ? meantMs % (10 * MINUTE) === 0 && value % SECOND !== 0
+    : meantMs % DAY === 0 && value % MINUTE !== 0
+}
+
+/** Formats a duration in the largest unit that fits: `43.2m`. */
+const formatInUnit = (ms: number): string => {
+  const unit = (['d', 'h', 'm'] as const).find((name) => ms >= UNIT_MS[name] && ms % (UNIT_MS[name] / 100) === 0) ?? 's'
+  return `${ms / UNIT_MS[unit]}${unit}`
+}
+
+/** Returns a warning if a duration is a bare number that was probably not meant as milliseconds. */
+export const unitWarning = (option: string, value: unknown): string | undefined => {
+  if (typeof value !== 'number' || value <= 0) return undefined
+  if (value < SUSPICIOUSLY_SHORT_MS)
+    return `${option}: ${value} is ${value} milliseconds; for ${value} minutes write '${value}m'`
+  return looksLikeSeconds(value)
+    ? `${option}: ${value} is ${value} milliseconds (${formatInUnit(value)}); for ${value} seconds write '${formatInUnit(value * SECOND)}'`
+    : undefined
+}
+
+/** Returns computed milliseconds in a form that causes no {@link unitWarning}, which is meant for the app's numbers. */
+export const exactDuration = (ms: number): Duration => (unitWarning('', ms) === undefined ? ms : `${ms}ms`)
+
 interface Timeouts {
   readonly idleTimeout?: unknown
   readonly maxLifetime?: unknown
 }
 
-/** Returns a warning for a timeout of a few milliseconds, which would silently log everybody out. */
-export const shortTimeoutWarning = ({ idleTimeout, maxLifetime }: Timeouts): string | undefined => {
-  if (isShort(idleTimeout)) return warningText('idleTimeout', idleTimeout)
-  return isShort(maxLifetime) ? warningText('maxLifetime', maxLifetime) : undefined
-}
+/** The {@link unitWarning} for the timeouts of a session, which would silently log everybody out. */
+export const shortTimeoutWarning = ({ idleTimeout, maxLifetime }: Timeouts): string | undefined =>
+  unitWarning('idleTimeout', idleTimeout) ?? unitWarning('maxLifetime', maxLifetime)
 
 interface Periods {
   readonly events?: unknown
   readonly erasureInterval?: unknown
 }
 
-/** Like {@link shortTimeoutWarning}, for options that would make a region constantly drop events or rewrite files. */
+/** The {@link unitWarning} for options that would make a region constantly drop events or rewrite files. */
 export const shortPeriodWarning = ({ events, erasureInterval }: Periods): string | undefined => {
   const { retainFor, takeoverAfter } = Object(events)
-  const periods = { erasureInterval, 'events.retainFor': retainFor, 'events.takeoverAfter': takeoverAfter }
-  const short = Object.entries(periods).find(([, value]) => isShort(value))
-  return short && warningText(...short)
+  return (
+    unitWarning('erasureInterval', erasureInterval) ??
+    unitWarning('events.retainFor', retainFor) ??
+    unitWarning('events.takeoverAfter', takeoverAfter)
+  )
 }
 
-/** Prints the warning of {@link shortTimeoutWarning} or {@link shortPeriodWarning} once per process. */
+/** Prints a {@link unitWarning}, once per process. */
 export const printShortWarning = (warning: string | undefined): void => {
   if (warning !== undefined) warnOnce('SOJOURN_SHORT_TIMEOUT', warning)
 }
-
-const isShort = (value: unknown): value is number => typeof value === 'number' && value < SUSPICIOUSLY_SHORT_MS
-
-const warningText = (option: string, value: number): string =>
-  `${option}: ${value} is ${value} milliseconds; for ${value} minutes write '${value}m'`

@@ -1,5 +1,6 @@
 /** Warnings for durations that were probably not meant as milliseconds. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { durationMs, exactDuration, shortTimeoutWarning } from '../../src/options/duration.js'
 
 const warnings = vi.fn()
 
@@ -47,4 +48,24 @@ it.each([
     `${name}: 600 is 600 milliseconds; for 600 minutes write '600m'`,
     expect.objectContaining({ code: 'SOJOURN_SHORT_TIMEOUT' }),
   )
+})
+
+it.each([
+  [1_800, "(1.8s); for 1800 seconds write '30m'"],
+  [3_600, "(3.6s); for 3600 seconds write '1h'"],
+  [86_400, "(1.44m); for 86400 seconds write '1d'"],
+  [604_800, "(10.08m); for 604800 seconds write '7d'"],
+  [2_592_000, "(43.2m); for 2592000 seconds write '30d'"],
+  [31_536_000, "(8.76h); for 31536000 seconds write '365d'"],
+])('[OPT-1] a timeout of %i looks like seconds, unless Sojourn has computed it', (ms, advice) => {
+  expect(shortTimeoutWarning({ idleTimeout: ms })).toBe(`idleTimeout: ${ms} is ${ms} milliseconds ${advice}`)
+  expect(shortTimeoutWarning({ idleTimeout: exactDuration(ms) })).toBeUndefined()
+  expect(durationMs(exactDuration(ms))).toBe(ms)
+})
+
+it('[OPT-1] usual numbers of milliseconds cause no warning', () => {
+  const multiples = (seconds: number, count: number) =>
+    Array.from({ length: count }, (_, n) => 1_000 * seconds * (n + 1))
+  const usual = [1_500, 2_500, ...multiples(1, 300), ...multiples(60, 1_440), ...multiples(86_400, 400)]
+  expect(usual.filter((idleTimeout) => shortTimeoutWarning({ idleTimeout }))).toEqual([])
 })

@@ -2,7 +2,14 @@
  * A key-value store on top of sessions, behind the adapters for unstorage and Better Auth. It applies their options,
  * and turns times to live into the lifetimes of sessions. `key-sessions.ts` says how a key finds its sessions.
  */
-import { isSojournError, KEY_EXPIRY_FIELD, SojournError, warnOnce } from '@sojourn/core/internal'
+import {
+  isSojournError,
+  KEY_EXPIRY_FIELD,
+  printShortWarning,
+  SojournError,
+  unitWarning,
+  warnOnce,
+} from '@sojourn/core/internal'
 import { type KeyValueOptions, readKeyValueOptions } from '../options.js'
 import { SessionsSource } from '../store/opening.js'
 import type { ResilientSessions } from '../store/store-calls.js'
@@ -44,6 +51,8 @@ export class KeyValues {
    */
   constructor(options: KeyValueOptions, defaultBase: string) {
     const settings = readKeyValueOptions(options)
+    // `ttl` is in seconds, which invites that unit here, too.
+    printShortWarning(unitWarning('deletedFor', options.deletedFor))
     this.#settings = { ...settings, base: settings.base ?? defaultBase }
     this.source = SessionsSource.of(this.#settings.sessions)
   }

@@ -10,13 +10,13 @@ import {
   andThen,
   type Data,
   type Duration,
+  exactDuration,
   isPlainObject,
   isSojournError,
   type MaybePromise,
   rejectOnThrow,
   SojournError,
   sameValue,
-  shortTimeoutWarning,
 } from '@sojourn/core/internal'
 import {
   type EntryStore,
@@ -236,13 +236,9 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
     return sessions.update(id, swap, { touch, idleTimeout })
   }
 
-  /**
-   * The maximum lifetime stands for a key without expiry. A short timeout is passed as text with its unit, because a
-   * small bare number would trigger the store's warning that seconds may have been meant.
-   */
+  /** The maximum lifetime stands for a key without expiry. */
   #toIdleTimeout(ttlMs: number): Duration {
     const { maxLifetimeMs } = this.#keyspace
-    const ms = ttlMs === FOREVER ? maxLifetimeMs : Math.min(ttlMs, maxLifetimeMs - 1)
-    return shortTimeoutWarning({ idleTimeout: ms }) === undefined ? ms : `${ms}ms`
+    return exactDuration(ttlMs === FOREVER ? maxLifetimeMs : Math.min(ttlMs, maxLifetimeMs - 1))
   }
 }
