@@ -499,3 +499,13 @@ describe('logins across regions', () => {
     await refuses(us.get(made.id, { after: 'no token' }), 'INVALID_OPTION', { option: 'after' })
   })
 })
+
+it('[SUBJ-1] a login takes an integer as its subject, which is the same user as its digits', async () => {
+  const eu = await open({ subjectKey })
+  const first = await eu.create({}, { subject: 42 })
+  const second = await eu.elevate((await eu.create({})).id, { subject: 42 })
+  expect([first.subject, second.subject, (await eu.create({}, { subject: 0 })).subject]).toEqual(['42', '42', '0'])
+  expect(await eu.endSubject('42')).toMatchObject({ ended: 2 })
+  for (const subject of [1.5, Number.NaN, 2 ** 53])
+    await expect(eu.create({}, { subject })).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'subject' })
+})

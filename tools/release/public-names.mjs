@@ -149,6 +149,7 @@ class Surface {
     const parts =
       node.types ??
       node.elementTypes ??
+      (node.trueType && [node.trueType, node.falseType]) ??
       [node.id?.typeAnnotation ?? node.typeAnnotation ?? node.elementType ?? indexedPart(node)].filter(Boolean)
     if (node.params) this.#addFunction(path, node, module, stack)
     else if (members) {

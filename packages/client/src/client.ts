@@ -16,6 +16,7 @@ import {
   checkPointer,
   checkTopLevel,
   contextOf,
+  type DataArgument,
   editBetween,
   isHandle,
   isPlainObject,
@@ -24,9 +25,11 @@ import {
   pointerSet,
   runDraft,
   SessionCalls,
+  type StoredSessionOf,
   SUBJECT_RULE,
   sessionNotFound,
   subjectText,
+  type UpdateArgument,
   withContext,
   withNextId,
 } from '@sojourn/core/edge'
@@ -41,7 +44,6 @@ import type {
   ReplaceOptions,
   Session,
   SessionKey,
-  StoredSession,
   SubjectSession,
   Update,
   UpdateOptions,
@@ -79,7 +81,7 @@ interface DraftRun {
  * const sessions = await connect({ url: 'ws://127.0.0.1:7401', token })
  * const { id } = await sessions.create({ user: 'ada' })
  */
-export class Client extends SessionCalls implements AsyncDisposable {
+export class Client<D extends object = AnyData> extends SessionCalls<D> implements AsyncDisposable {
   /** The value of `timeout`. */
   override readonly answersWithinMs: number
   readonly #transport: CallTransport
@@ -151,13 +153,13 @@ export class Client extends SessionCalls implements AsyncDisposable {
    * Between the processes of a region, the function runs again if the session has changed in the meantime, so counting
    * in it is safe.
    */
-  override update<T extends object = AnyData>(
+  override update<T extends object = D>(
     id: string,
-    update: Update<T>,
+    update: UpdateArgument<D, T>,
     options?: UpdateOptions,
   ): Promise<Session<T>> {
     return typeof update === 'function'
-      ? this.#updateWithDraft(id, update, options)
+      ? this.#updateWithDraft(id, update as DraftFn<T>, options)
       : super.update<T>(id, update, options)
   }
 
@@ -196,9 +198,9 @@ export class Client extends SessionCalls implements AsyncDisposable {
       }
   }
 
-  override async replace<T extends object = AnyData>(
+  override async replace<T extends object = D>(
     id: string,
-    next: T,
+    next: DataArgument<D, T>,
     options?: ReplaceOptions,
   ): Promise<Session<T>> {
     return this.replaceNow<T>(id, next, options)
@@ -245,8 +247,8 @@ export class Client extends SessionCalls implements AsyncDisposable {
     yield* this.#transport.list(CALLS.sessionsOf, [subject]) as AsyncIterable<SubjectSession>
   }
 
-  override sessions(): AsyncIterable<StoredSession> {
-    return this.#transport.list(CALLS.sessions, []) as AsyncIterable<StoredSession>
+  override sessions(): AsyncIterable<StoredSessionOf<D>> {
+    return this.#transport.list(CALLS.sessions, []) as AsyncIterable<StoredSessionOf<D>>
   }
 
   status(): ClientStatus {

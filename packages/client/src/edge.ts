@@ -5,7 +5,8 @@
  * `worker` (both, and other bundlers). Deno and Bun set none of them, and can use WebSockets. Some bundlers look up
  * every import before they drop unused ones, so no file that this one imports may import a module of Node.js.
  */
-import { withTraces } from '@sojourn/core/edge'
+import type { AnyData } from '@sojourn/core'
+import { type DeclaredData, withTraces } from '@sojourn/core/edge'
 import { Client } from './client.js'
 import { FetchTransport } from './fetch/fetch-transport.js'
 import { resolveFetchOptions } from './fetch/options.js'
@@ -18,7 +19,7 @@ import type { FetchOptions } from './options.generated.js'
  * const session = await sessions.get(id)
  * @throws INVALID_OPTION
  */
-export const connect = async (options: FetchOptions): Promise<Client> => {
+export const connect = async <D = AnyData>(options: FetchOptions): Promise<Client<DeclaredData<D>>> => {
   const settings = resolveFetchOptions(options)
   return withTraces(new Client(settings.timeoutMs, new FetchTransport(settings)))
 }
@@ -39,6 +40,7 @@ export {
   isSojournError,
   type Level,
   type Lifetimes,
+  type MergePatch,
   PROFILES,
   type Profile,
   type ReadOptions,

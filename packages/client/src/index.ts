@@ -1,6 +1,6 @@
 /** The entry point of `@sojourn/client`, through which apps call a Sojourn server over a WebSocket or `fetch`. */
 /// <reference types="node" preserve="true" />
-import { isUnencryptedRemote, reportUnsafe, withTraces } from '@sojourn/core/internal'
+import { type AnyData, type DeclaredData, isUnencryptedRemote, reportUnsafe, withTraces } from '@sojourn/core/internal'
 import { withRegionCapabilities } from '@sojourn/wire'
 import { Client } from './client.js'
 import { connect as connectOverFetch } from './edge.js'
@@ -10,14 +10,14 @@ import { SocketTransport } from './socket-transport.js'
 
 /**
  * Connects to the nearest server that can be reached, and offers the session API over the connection. If the connection
- * ends, the client opens another one.
+ * ends, the client opens another one. `connect<Shop>()` types the data of all calls.
  * @example
  * const sessions = await connect({ urls: ['wss://eu.example.net:7401'], token: process.env.SOJOURN_TOKEN })
  * const session = await sessions.get(id)
  * @throws INVALID_OPTION, TOKEN_REFUSED, LINK_VERSION, UNAVAILABLE (no server accepted the client within
  * `connectTimeout`)
  */
-export const connect = async (options: ClientOptions | FetchOptions): Promise<Client> => {
+export const connect = async <D = AnyData>(options: ClientOptions | FetchOptions): Promise<Client<DeclaredData<D>>> => {
   const client = await (isForFetch(options) ? connectOverFetch(options) : connectOverSocket(options))
   if ((options.urls ?? [options.url!]).some(isUnencryptedRemote))
     reportUnsafe(

@@ -6,6 +6,7 @@ export type {
   Authenticated,
   EndReceipt,
   Lifetimes,
+  MergePatch,
   Session,
   SessionApi,
   StoredSession,

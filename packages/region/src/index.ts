@@ -1,6 +1,6 @@
 /** The entry point of `@sojourn/region`: `openRegion` for apps, and internal exports for the server and commands. */
 /// <reference types="node" preserve="true" />
-import { openShared } from '@sojourn/core/internal'
+import { type AnyData, type DeclaredData, openShared } from '@sojourn/core/internal'
 import { reportUnsafeLinks } from '@sojourn/replica'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
@@ -9,13 +9,14 @@ import type { Region } from './region.js'
 
 /**
  * Joins a region: all processes with the same `location` are one region, and each has the whole session API.
+ * `openRegion<Shop>()` types the data of all calls.
  * @example
  * const sessions = await openRegion({ region: 'eu', location: './data/eu' })
  * const { id } = await sessions.create({ user: 'ada' })
  * @throws INVALID_OPTION, STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED, STORE_MOVED,
  * ENCRYPTION_KEY, UNAVAILABLE
  */
-export const openRegion = async (options: RegionOptions): Promise<Region> => {
+export const openRegion = async <D = AnyData>(options: RegionOptions): Promise<Region<DeclaredData<D>>> => {
   const region = await openShared('region', options, () => hostRegion(options, {}))
   reportUnsafeLinks(options)
   if (!options.tls && !options.ports?.processes) reportPublicCalls(region.member.address)

@@ -42,7 +42,7 @@ import { memoryStatus, type RegionStatus } from './status.js'
 
 const HANDOVER_POLL_MS = 25
 
-export class Region extends SessionCalls implements SyncSessionCalls, AsyncDisposable {
+export class Region<D extends object = AnyData> extends SessionCalls<D> implements SyncSessionCalls, AsyncDisposable {
   /** @internal */
   readonly probes: Probes = { meter: undefined, onWrite: undefined, onFault: undefined, onClose: [] }
   readonly #settings: RegionSettings

@@ -29,6 +29,7 @@ const FACE = [
     'EndReason',
     'Level',
     'Lifetimes',
+    'MergePatch',
   ],
   ...['ReadOptions', 'ReplaceOptions', 'Session', 'SessionApi', 'SessionKey', 'StoredSession', 'TouchOptions'],
   ...['Update', 'UpdateOptions', 'Value', 'WriteOptions', 'sessionKey'],

@@ -51,6 +51,13 @@ const SUBJECT = textRule(
 )
 /** A subject may be an e-mail address, so errors never show it. */
 export const SUBJECT_RULE = secretOption(SUBJECT)
+/** The option `subject` of a login. An integer is the same user as its digits. */
+export const LOGIN_SUBJECT_RULE = secretOption(
+  typedOption<string | number>('string | number', {
+    allowed: `${SUBJECT.allowed}, or an integer`,
+    takes: (value, at, owner) => Number.isSafeInteger(value) || SUBJECT.takes(value, at, owner),
+  }),
+)
 
 /** Accepts any string, so that no User-Agent can make a login fail. Long labels are truncated later. */
 const labelRule = (maxBytes: number) => textRule(`a string, of which ${maxBytes} bytes are kept`, () => true)

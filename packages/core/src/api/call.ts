@@ -15,7 +15,7 @@ import type { SyncSessionCalls } from './at-once.js'
 import { addContext, type CallContext, contextOf } from './call-context.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
 import type { RecentEndsCall } from './recent-ends.js'
-import type { SessionApi } from './session.js'
+import type { AnyData, SessionApi } from './session.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './session-id.js'
 import type { LockCalls } from './session-lock.js'
 
@@ -30,6 +30,15 @@ export type CallOptions = CreateOptions &
 export const subjectText = <T>(subject: T | number): T | string =>
   Number.isSafeInteger(subject) ? String(subject) : (subject as T)
 
+/** Returns a call's arguments with the subject as a string, which is the only form that routers and protocols know. */
+const withSubjectText = ({ parameters, returns }: CallDeclaration, args: readonly unknown[]): readonly unknown[] => {
+  if (parameters[0] === 'subject') return [subjectText(args[0]), ...args.slice(1)]
+  if (returns !== 'new session') return args
+  const options = args[parameters.length] as CallOptions | undefined
+  if (typeof options?.subject !== 'number') return args
+  return args.with(parameters.length, { ...options, subject: subjectText(options.subject) })
+}
+
 export class Call {
   readonly declaration: CallDeclaration
   /** The parameters in order, then the options. */
@@ -42,7 +51,7 @@ export class Call {
 
   constructor(name: CallName, args: readonly unknown[], isAssigned?: IsAssigned, isAborted?: () => boolean) {
     this.declaration = CALLS[name]
-    this.args = this.declaration.parameters[0] === 'subject' ? [subjectText(args[0]), ...args.slice(1)] : args
+    this.args = withSubjectText(this.declaration, args)
     this.#isAssigned = isAssigned
     this.isAborted = isAborted
   }
@@ -77,7 +86,7 @@ export class Call {
   get subject(): string | undefined {
     const { parameters, returns } = this.declaration
     if (parameters[0] === 'subject') return this.args[0] as string | undefined
-    return returns === 'new session' ? this.options?.subject : undefined
+    return returns === 'new session' ? (this.options?.subject as string | undefined) : undefined
   }
 
   /** Returns a copy with more options or context. If the options are not an object, returns this call, which then fails. */
@@ -165,6 +174,6 @@ class ForwardingCalls {
 }
 
 /** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
-export const SessionCalls = ForwardingCalls as unknown as new (
+export const SessionCalls = ForwardingCalls as unknown as new <D extends object = AnyData>(
   perform: PerformCall,
-) => SessionApi & LockCalls & RecentEndsCall
+) => SessionApi<D> & LockCalls & RecentEndsCall

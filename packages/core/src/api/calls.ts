@@ -35,6 +35,7 @@ import {
   ATOMIC_OPTION,
   BATCH_FIELD,
   LOGIN_OPTIONS,
+  LOGIN_SUBJECT_RULE,
   MAX_LIFETIME_OPTION,
   MERGE_OPTION,
   QUORUM_OPTIONS,
@@ -46,7 +47,6 @@ import {
   SINCE_LISTS,
   SINCE_OBJECTS,
   SINCE_PROVIDER_SESSIONS,
-  SUBJECT_RULE,
   TIME_RULE,
   TIMEOUT_OPTION,
   WITH_GRANTS,
@@ -145,7 +145,7 @@ const ROWS = {
       atomic: ATOMIC_OPTION,
       subject: sent(
         'subject',
-        optional(SUBJECT_RULE, 'The id of the user whose session it is', 'nobody'),
+        optional(LOGIN_SUBJECT_RULE, 'The id of the user whose session it is', 'nobody'),
         SINCE_IDENTITY,
       ),
       ...LOGIN_OPTIONS,
@@ -299,7 +299,7 @@ const ROWS = {
     optionsType: 'ElevateOptions',
     fields: {
       ...QUORUM_OPTIONS,
-      subject: sent('own field', required(SUBJECT_RULE, 'The id of the user who logged in')),
+      subject: sent('own field', required(LOGIN_SUBJECT_RULE, 'The id of the user who logged in')),
       ...LOGIN_OPTIONS,
       idleTimeout: sent('duration', optional(DURATION_RULE, 'A new idle timeout', 'unchanged')),
       maxLifetime: MAX_LIFETIME_OPTION,

@@ -106,18 +106,46 @@ export interface Lifetimes {
   readonly isDefaultLifetimeChosen?: true
 }
 
-/** A function that changes a draft or returns the new data, or a JSON merge patch (RFC 7396). */
+/** A function that changes a draft, or returns the new data. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a draft function without a return statement is the usual case.
-export type Update<T extends object> = ((draft: T) => T | undefined | void) | { readonly [key: string]: unknown }
+type DraftFunction<T> = (draft: T) => T | undefined | void
+
+/** A function that changes a draft or returns the new data, or a JSON merge patch (RFC 7396). */
+export type Update<T extends object> = DraftFunction<T> | { readonly [key: string]: unknown }
+
+/** A JSON merge patch of `T`. Objects are patched by field, and `null` deletes an optional field. */
+export type MergePatch<T> = {
+  readonly [K in keyof T]?: FieldPatch<T[K]> | (Record<never, never> extends Pick<T, K> ? null : never)
+}
+
+type FieldPatch<T> = T extends readonly unknown[] | Date | Uint8Array ? T : T extends object ? MergePatch<T> : T
 
 /**
- * The interface for applications and adapters. Embedded replicas and network clients both implement it.
+ * The type of a store's data, from the type argument of `openRegion` or `connect`. That argument has no constraint,
+ * because `ReturnType<typeof openRegion>` would put the constraint in its place, and must stay an untyped store.
+ */
+export type DeclaredData<D> = [D] extends [object] ? D : AnyData
+
+/** The data that a call takes. An untyped store infers `T` from it, while a store of type `D` checks it. */
+export type DataArgument<D, T> = unknown extends D ? T : NoInfer<T>
+
+/** The change that `update` takes. Only a store of type `D` checks the fields of a patch. */
+export type UpdateArgument<D, T extends object> = unknown extends D
+  ? Update<T>
+  : NoInfer<DraftFunction<T> | MergePatch<T>>
+
+/** A listed session of a store of type `D`. */
+export type StoredSessionOf<D> = unknown extends D ? StoredSession : StoredSession & { readonly data: Readonly<D> }
+
+/**
+ * The interface for applications and adapters. Embedded replicas and network clients both implement it. `D` is the
+ * type of the sessions' data, which a call can override with its own type argument.
  *
  * All methods reject with a SojournError. Common codes are REPLICA_CLOSED, INVALID_OPTION, QUORUM_UNMET (for levels
  * above `local`), OVERLOADED and STORE_FAILED; for a client also CLIENT_CLOSED, UNAVAILABLE, CONNECTION_LOST, TIMEOUT,
  * TOKEN_REFUSED, SCOPE_REFUSED, LINK_VERSION and FRAME_UNEXPECTED.
  */
-export interface SessionApi {
+export interface SessionApi<D extends object = AnyData> {
   /**
    * The time limit, in milliseconds, of calls without their own `timeout`. Callers with a separate timeout should wait
    * longer, to receive the original error. It does not apply to `sessions` and `endAll`. Undefined if unknown.
@@ -136,7 +164,7 @@ export interface SessionApi {
    * @example
    * const { id } = await sessions.create({ user: 'ada', cart: {} }, { idleTimeout: '30m' })
    */
-  create<T extends object = Data>(data: T, options?: CreateOptions): Promise<Session<T>>
+  create<T extends object = D>(data: DataArgument<D, T>, options?: CreateOptions): Promise<Session<T>>
   /**
    * Reads a session without renewing it. Returns undefined if there is no live session with this id.
    * @throws STORE_CORRUPT if the record is corrupt and no peer has it
@@ -144,7 +172,7 @@ export interface SessionApi {
    * const session = await sessions.get(id, { read: 'majority' })
    * session?.data.user
    */
-  get<T extends object = AnyData>(id: string, options?: ReadOptions): Promise<Session<T> | undefined>
+  get<T extends object = D>(id: string, options?: ReadOptions): Promise<Session<T> | undefined>
   /**
    * Changes a session's data with a draft function or a merge patch. Only the changed fields are written.
    * @throws SESSION_NOT_FOUND, INVALID_DATA, SESSION_TOO_LARGE
@@ -152,7 +180,7 @@ export interface SessionApi {
    * await sessions.update(id, (draft) => { draft.cart.tea = 1 })
    * await sessions.update(id, { theme: 'dark', hint: null }) // a merge patch: null deletes
    */
-  update<T extends object = AnyData>(id: string, update: Update<T>, options?: UpdateOptions): Promise<Session<T>>
+  update<T extends object = D>(id: string, update: UpdateArgument<D, T>, options?: UpdateOptions): Promise<Session<T>>
   /**
    * Writes the differences between `base` and `next`. Without `base`, the session becomes `next`, and changes that
    * others made since the caller's read are lost.
@@ -161,7 +189,7 @@ export interface SessionApi {
    * await sessions.replace(id, { ...data, theme: 'dark' }, { base: data })
    * @throws as `update`
    */
-  replace<T extends object = AnyData>(id: string, next: T, options?: ReplaceOptions): Promise<Session<T>>
+  replace<T extends object = D>(id: string, next: DataArgument<D, T>, options?: ReplaceOptions): Promise<Session<T>>
   /**
    * Adds to a counter, and creates it if necessary. Concurrent increments in all regions add up. The largest visible
    * value is 2^53 - 1.
@@ -171,18 +199,13 @@ export interface SessionApi {
    * @throws as `update`; INVALID_DATA if the value is not an integer, if an enclosing value is not an object, or if the
    * result exceeds 2^53 (with `limit`)
    */
-  increment<T extends object = AnyData>(
-    id: string,
-    path: string,
-    by?: number,
-    options?: UpdateOptions,
-  ): Promise<Session<T>>
+  increment<T extends object = D>(id: string, path: string, by?: number, options?: UpdateOptions): Promise<Session<T>>
   /**
    * Renews the idle timeout. Returns undefined if there is no live session.
    * @example
    * await sessions.touch(id)
    */
-  touch<T extends object = AnyData>(id: string, options?: TouchOptions): Promise<Session<T> | undefined>
+  touch<T extends object = D>(id: string, options?: TouchOptions): Promise<Session<T> | undefined>
   /**
    * Ends a session in every region, even if it has not arrived here yet. Returns true if it was live here.
    * @example
@@ -198,7 +221,7 @@ export interface SessionApi {
    * const { id: newId } = await sessions.elevate(id, { subject: 'ada', device: 'Firefox on Linux', auth: { amr: ['pwd'] } })
    * @throws SESSION_NOT_FOUND, SUBJECT_LIMIT, INVALID_OPTION without a key for subjects
    */
-  elevate<T extends object = AnyData>(id: string, options: ElevateOptions): Promise<Session<T>>
+  elevate<T extends object = D>(id: string, options: ElevateOptions): Promise<Session<T>>
   /**
    * Gives a session a new id. The old one stays valid for `grace`. If middleware chose the id, the data moves to a new
    * session with another handle, and the old one ends.
@@ -206,7 +229,7 @@ export interface SessionApi {
    * const { id: newId } = await sessions.rotate(id, { grace: '10s' })
    * @throws SESSION_NOT_FOUND
    */
-  rotate<T extends object = AnyData>(id: string, options?: RotateOptions): Promise<Session<T>>
+  rotate<T extends object = D>(id: string, options?: RotateOptions): Promise<Session<T>>
   /**
    * Lists the live sessions of a subject in this region, oldest login first, without ids.
    * @example
@@ -245,7 +268,7 @@ export interface SessionApi {
    * @example
    * for await (const { key, expiresAt } of sessions.sessions()) console.log(key, new Date(expiresAt))
    */
-  sessions(): AsyncIterable<StoredSession>
+  sessions(): AsyncIterable<StoredSessionOf<D>>
   /**
    * Returns the store's defaults. A client returns those that its server reported when it connected.
    * @example

@@ -7,8 +7,6 @@
  * The options `counters`, `merge` and `atomic` decide how finely a field is compared. "Declared" means named by them.
  */
 
-import { SojournError } from '../errors/errors.js'
-import { isThenable } from '../errors/wording.js'
 import { Allowance } from './allowance.js'
 import { isConversion } from './arrays/conversion.js'
 import { fitsList } from './arrays/list.js'
@@ -17,18 +15,16 @@ import { isInteger } from './automerge/op.js'
 import { unsharedParts } from './deferred.js'
 import { asOneValue, type Edit, type ElementEdit, isMiddlewareField, type ListEdit } from './edit.js'
 import { elementIdsOf, identityOf, type ObjectIdentity } from './identity.js'
-import { assignedBy, type IsAssigned, itemIdOf, matchElements, NEW, type Origins, selfAsSource } from './lineage.js'
+import { type IsAssigned, itemIdOf, matchElements, NEW, type Origins } from './lineage.js'
 import { childOf, isAtOrBelow, type Pointer, type PointerSet } from './pointer.js'
 import {
   type ContentOptions,
   checkTopLevel,
   contentOf,
-  type Data,
   dataKeys,
   estimateBytes,
   isContentMap,
   isPlainObject,
-  mutableCopy,
   sameValue,
   toScalar,
   type Value,
@@ -273,28 +269,3 @@ const itemEdits = (item: ChangedField, isCopy: boolean, options: DiffContext): E
 
 /** The edits that create `data` in an empty document. */
 export const editsFor = (data: unknown, options: DiffOptions): Edit[] => diff({}, data, options)
-
-export interface DraftResult {
-  readonly next: Record<string, unknown>
-  /** Distinguishes assigned objects from changed ones. */
-  readonly isAssigned: IsAssigned
-}
-
-/**
- * Returns the result of a draft function, or the draft if it returns nothing.
- * @throws INVALID_OPTION for an async function, because data could change between its read and its write; INVALID_DATA
- * if it does not return a plain object; and the function's own errors
- */
-export const runDraft = <T extends object>(data: Data, draftFunction: (draft: T) => unknown): DraftResult => {
-  const originals = new Map<object, object>()
-  const draft = mutableCopy(data, (copy, original) => originals.set(copy, original)) as T
-  const result = draftFunction(draft)
-  if (isThenable(result))
-    throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
-      option: 'update',
-    })
-  return {
-    next: checkTopLevel(result === undefined ? draft : result),
-    isAssigned: assignedBy((copy) => originals.get(copy), selfAsSource),
-  }
-}

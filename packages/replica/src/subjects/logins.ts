@@ -35,6 +35,7 @@ import {
   SojournError,
   SUBJECT_RULE,
   sessionKey,
+  subjectText,
   withTruncatedLabels,
 } from '@sojourn/core/internal'
 import type { ReplicaContext } from '../context.js'
@@ -88,12 +89,14 @@ export class Logins {
   }
 
   get #requiredKeys(): SubjectKeys {
-    const why = 'the replica has no key for subjects. Set `subjectKey`, or `secret`, the same in all regions'
+    const why =
+      'the replica has no key for subjects, because `secret` is undefined. Set it, or `subjectKey`, the same in all regions'
     return this.keys ?? refuseOption('subject', why)
   }
 
   /** Hashes a subject. One that stands for a Redis or Memcached key needs no subject key. @throws INVALID_OPTION */
-  hashOf(subject: string): SubjectHash {
+  hashOf(user: string | number): SubjectHash {
+    const subject = subjectText(user)
     checkOption(subject, 'subject', SUBJECT_RULE)
     return subject.startsWith(KEY_SUBJECT) ? sessionKey(subject) : this.#requiredKeys.hashOf(subject)
   }
@@ -178,7 +181,7 @@ export class Logins {
    * or is the session's creation, so every logout since then covers it, and every later login wins over it.
    * @throws INVALID_OPTION
    */
-  reboundIdentity(current: LiveRecord, login: Login & { readonly subject: string }): NewIdentity {
+  reboundIdentity(current: LiveRecord, login: Login & { readonly subject: string | number }): NewIdentity {
     const previous = current.identity?.authentication
     const stamp = nextStamp(previous?.stamp, previous?.stamp.time ?? current.limit.createdAt, this.#context.store.actor)
     const { device, auth } = withTruncatedLabels(login)
@@ -195,7 +198,8 @@ export class Logins {
     return { secret: undefined, authentication, providerLink: this.#providerLinkOf(login) ?? providerLinkOf(current) }
   }
 
-  #encryptSubject(subject: string | undefined): Uint8Array | undefined {
+  #encryptSubject(user: Login['subject']): Uint8Array | undefined {
+    const subject = subjectText(user)
     return subject === undefined || subject.startsWith(KEY_SUBJECT) ? undefined : this.#requiredKeys.encrypt(subject)
   }
 

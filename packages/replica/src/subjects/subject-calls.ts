@@ -75,8 +75,7 @@ export class SubjectCalls {
 
   async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
     const { subjects, logins } = this.#runtime
-    for (const session of await subjects.liveSessionsOf(logins.hashOf(subjectText(subject))))
-      yield logins.toSubjectSession(session)
+    for (const session of await subjects.liveSessionsOf(logins.hashOf(subject))) yield logins.toSubjectSession(session)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions): Promise<EndReceipt> {

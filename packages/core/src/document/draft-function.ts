@@ -1,0 +1,73 @@
+/** Runs the function that an app gives to `update`, on a mutable copy of the session's data: the *draft*. */
+import { SojournError } from '../errors/errors.js'
+import { warnOnce } from '../errors/warning.js'
+import { isThenable } from '../errors/wording.js'
+import { assignedBy, type IsAssigned, isContainer, selfAsSource } from './lineage.js'
+import { checkTopLevel, type Data, isPlainObject, mutableCopy, sameValue } from './value.js'
+
+export interface DraftResult {
+  readonly next: Record<string, unknown>
+  /** Distinguishes assigned objects from changed ones. */
+  readonly isAssigned: IsAssigned
+}
+
+/** The stored object or array for each one that the draft began with. */
+type Originals = ReadonlyMap<unknown, object>
+
+/**
+ * Returns the data that a draft function asks for: its draft, or the new data that it returns.
+ * @throws INVALID_OPTION for an async function, because data could change between its read and its write; INVALID_DATA
+ * if the new data is not a plain object; and the function's own errors
+ */
+export const runDraft = <T extends object>(data: Data, draftFunction: (draft: T) => unknown): DraftResult => {
+  const originals = new Map<object, object>()
+  const draft = mutableCopy(data, (copy, original) => originals.set(copy, original)) as T
+  const result = draftFunction(draft)
+  if (isThenable(result))
+    throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
+      option: 'update',
+    })
+  return {
+    next: checkTopLevel(nextData(draft, result, originals)),
+    isAssigned: assignedBy((copy) => originals.get(copy), selfAsSource),
+  }
+}
+
+/**
+ * Chooses between the draft and the function's result. An arrow function without braces, such as
+ * `(draft) => (draft.prefs = {})`, returns a part of the draft by accident, and that must not replace the session.
+ */
+const nextData = (draft: object, result: unknown, originals: Originals): unknown => {
+  if (result === undefined || result === draft) return draft
+  const isPart = typeof result === 'object' && result !== null && (originals.has(result) || contains(draft, result))
+  if (!isPart) return result
+  if (!isPlainObject(result) || hasChanged(originals)) return draft
+  // `(draft) => draft.saved` asks for this, but `(draft) => (draft.prefs ??= {})` looks the same if the field exists.
+  warnOnce(
+    'SOJOURN_PART_OF_DRAFT',
+    'update: the function changed nothing and returned a part of its draft, which replaces all data of the session. If you meant to change that part, put braces around the body of the function. Otherwise, return a copy: ({ ...draft.part })',
+  )
+  return result
+}
+
+/** True if `part` is anywhere inside the draft. Each object is visited once, because the draft may have a cycle. */
+const contains = (draft: object, part: object): boolean => {
+  const containers = new Set([draft])
+  for (const container of containers)
+    for (const value of Object.values(container)) {
+      if (value === part) return true
+      if (isContainer(value)) containers.add(value)
+    }
+  return false
+}
+
+/** True if the draft was changed. Objects are compared by identity, so assigning an equal one counts, too. */
+const hasChanged = (originals: Originals): boolean =>
+  [...originals].some(([copy, original]) => {
+    const fields = Object.entries(original)
+    const isKept = ([key, stored]: [string, unknown]) => {
+      const value = (copy as Data)[key]
+      return isContainer(stored) ? originals.get(value) === stored : sameValue(stored, value)
+    }
+    return fields.length !== Object.keys(copy as Data).length || !fields.every(isKept)
+  })
