@@ -104,7 +104,10 @@ export class SessionMiddleware {
     if (this.#keylessCookie === undefined) return sessions
     const { cookieKeys: keys } = sessions as { readonly cookieKeys?: Uint8Array[] }
     if (keys === undefined) {
-      const message = 'signed: needs a region with a `secret`. With a client, give cookie: { keys } instead'
+      const message =
+        'cookieKeys' in sessions
+          ? 'signed: needs a region with a `secret`, but `secret` is undefined. If it comes from a .env file, check that the file is loaded into process.env'
+          : 'signed: needs a region with a `secret`. With a client, give cookie: { keys } instead'
       throw withStatus(new SojournError('INVALID_OPTION', message, { option: 'signed' }), 500)
     }
     this.#settings.cookie = sessionCookie({ ...this.#keylessCookie, keys })

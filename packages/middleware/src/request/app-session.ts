@@ -11,9 +11,11 @@ import {
   isProduction,
   mutableCopy,
   type OnCopy,
+  printShortWarning,
   reportUnsafe,
   SojournError,
   slotsOf,
+  unitWarning,
   type WriteOptions,
   warnOnce,
 } from '@sojourn/core/internal'
@@ -213,6 +215,7 @@ export class BaseSession {
 
   remember(duration: Duration | false) {
     ownerOf(this).remember(duration)
+    printShortWarning(unitWarning('remember', duration))
   }
 
   /** Shows the data in `console.log`, instead of getters. */
