@@ -1,15 +1,20 @@
 # Three regions on one machine: in each a server, and a shop that is its client.
 #
-#   sh deploy/make-secrets.sh                             once: secrets of your own, in ./secrets
-#   docker-compose up --build -d                          shops at localhost:3001, 3002 and 3003
-#   docker-compose --profile balancer up -d               and nginx before them at localhost:8080 (any region) and 8081 (sticky)
-#   docker-compose --profile observability up -d          and Prometheus at localhost:9090, Grafana at localhost:3300
-#   docker-compose exec -T server-eu sojourn status --token-file /run/secrets/admin_token
+#   docker compose up -d                                  shops at localhost:3001, 3002 and 3003
+#   docker compose --profile balancer up -d               and nginx before them at localhost:8080 (any region) and 8081 (sticky)
+#   docker compose --profile observability up -d          and Prometheus at localhost:9090, Grafana at localhost:3300
+#   docker compose exec -T server-eu sojourn status --token-file /run/secrets/admin_token
 #
+# docs/guide/cluster.md partitions a region, and heals it. docker-compose 1.29 works, too.
 # Everything is published on this machine only, and nothing uses TLS. docs/reference/operations.md explains TLS between machines.
+
+x-after-secrets: &after-secrets
+  secrets: { condition: service_completed_successfully }
 
 x-server: &server
   image: ${SERVER_IMAGE:-sojourn}
+  # The images are built here. Their names are not ours on any registry.
+  pull_policy: never
   restart: unless-stopped
   init: true
   # Longer than shutdownTimeout.
@@ -17,7 +22,7 @@ x-server: &server
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  secrets: [link_secret, tokens, admin_token]
+  depends_on: *after-secrets
   healthcheck:
     test: [CMD, node, /app/deploy/docker/health.mjs]
     interval: 2s
@@ -41,21 +46,42 @@ x-server-environment: &server-environment
 
 x-shop: &shop
   image: ${SHOP_IMAGE:-sojourn-shop}
+  pull_policy: never
   restart: unless-stopped
   init: true
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  secrets: [shop_token, cookie_secret]
+  depends_on: *after-secrets
+  volumes: ["shop-secrets:/run/secrets:ro"]
 
 x-shop-environment: &shop-environment
   SHOP_TOKEN_FILE: /run/secrets/shop_token
   SHOP_COOKIE_SECRET_FILE: /run/secrets/cookie_secret
 
 services:
+  # Runs once at each `up`: generates the missing files in ./secrets, and copies them to the volumes of the other services.
+  secrets:
+    image: ${NODE_IMAGE:-node:26-bookworm-slim}
+    entrypoint: [sh, /deploy/compose-secrets.sh, /secrets, /volumes]
+    user: root
+    network_mode: none
+    read_only: true
+    cap_drop: [ALL]
+    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
+    security_opt: ["no-new-privileges:true"]
+    volumes:
+      - ./deploy:/deploy:ro
+      - ${SECRETS:-./secrets}:/secrets
+      - server-secrets:/volumes/server
+      - shop-secrets:/volumes/shop
+      - prometheus-secrets:/volumes/prometheus
+      - grafana-secrets:/volumes/grafana
+
+  # The services of eu build the two images for all regions, so that each is built only once.
   server-eu:
     <<: *server
-    build: &server-build
+    build:
       context: .
       target: server
       args: { NODE_IMAGE: "${NODE_IMAGE:-node:26-bookworm-slim}" }
@@ -64,35 +90,33 @@ services:
       SOJOURN_REGION: eu
       SOJOURN_PEERS: us=ws://server-us:7400,ap=ws://server-ap:7400
       SOJOURN_ADMIN_PEERS: us=http://server-us:7402,ap=http://server-ap:7402
-    volumes: ["eu-data:/var/lib/sojourn"]
+    volumes: ["eu-data:/var/lib/sojourn", "server-secrets:/run/secrets:ro"]
     networks: [eu, between]
 
   server-us:
     <<: *server
-    build: *server-build
     environment:
       <<: *server-environment
       SOJOURN_REGION: us
       SOJOURN_PEERS: eu=ws://server-eu:7400,ap=ws://server-ap:7400
       SOJOURN_ADMIN_PEERS: eu=http://server-eu:7402,ap=http://server-ap:7402
-    volumes: ["us-data:/var/lib/sojourn"]
+    volumes: ["us-data:/var/lib/sojourn", "server-secrets:/run/secrets:ro"]
     networks: [us, between]
 
   server-ap:
     <<: *server
-    build: *server-build
     environment:
       <<: *server-environment
       SOJOURN_REGION: ap
       SOJOURN_PEERS: eu=ws://server-eu:7400,us=ws://server-us:7400
       SOJOURN_ADMIN_PEERS: eu=http://server-eu:7402,us=http://server-us:7402
-    volumes: ["ap-data:/var/lib/sojourn"]
+    volumes: ["ap-data:/var/lib/sojourn", "server-secrets:/run/secrets:ro"]
     networks: [ap, between]
 
   # Each shop asks the server of its region, and, while that one is away, the next.
   shop-eu:
     <<: *shop
-    build: &shop-build
+    build:
       context: .
       target: shop
       args: { NODE_IMAGE: "${NODE_IMAGE:-node:26-bookworm-slim}" }
@@ -105,7 +129,6 @@ services:
 
   shop-us:
     <<: *shop
-    build: *shop-build
     environment:
       <<: *shop-environment
       SHOP_REGION: us
@@ -115,7 +138,6 @@ services:
 
   shop-ap:
     <<: *shop
-    build: *shop-build
     environment:
       <<: *shop-environment
       SHOP_REGION: ap
@@ -145,7 +167,8 @@ services:
       - ./deploy/observability/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ./deploy/observability/alerts.yml:/etc/prometheus/alerts.yml:ro
       - prometheus-data:/prometheus
-    secrets: [metrics_token]
+      - prometheus-secrets:/run/secrets:ro
+    depends_on: *after-secrets
     ports: ["127.0.0.1:${PROMETHEUS_PORT-9090}:9090"]
     networks: [eu, us, ap, observability]
 
@@ -161,7 +184,8 @@ services:
       - ./deploy/observability/grafana/provisioning:/etc/grafana/provisioning:ro
       - ./deploy/observability/grafana/dashboards:/etc/grafana/dashboards:ro
       - grafana-data:/var/lib/grafana
-    secrets: [grafana_password]
+      - grafana-secrets:/run/secrets:ro
+    depends_on: *after-secrets
     ports: ["127.0.0.1:${GRAFANA_PORT-3300}:3000"]
     networks: [observability]
 
@@ -179,12 +203,7 @@ volumes:
   ap-data: {}
   prometheus-data: {}
   grafana-data: {}
-
-secrets:
-  link_secret: { file: "${SECRETS:-./secrets}/link_secret" }
-  cookie_secret: { file: "${SECRETS:-./secrets}/cookie_secret" }
-  shop_token: { file: "${SECRETS:-./secrets}/shop_token" }
-  admin_token: { file: "${SECRETS:-./secrets}/admin_token" }
-  metrics_token: { file: "${SECRETS:-./secrets}/metrics_token" }
-  grafana_password: { file: "${SECRETS:-./secrets}/grafana_password" }
-  tokens: { file: "${SECRETS:-./secrets}/tokens.txt" }
+  server-secrets: {}
+  shop-secrets: {}
+  prometheus-secrets: {}
+  grafana-secrets: {}
