@@ -53,20 +53,6 @@ RUN rm -r node_modules && npm ci --omit=dev --workspace @sojourn/demo --include-
 COPY deploy/docker /app/deploy/docker
 RUN sh /app/deploy/docker/trim.sh /app
 
-# Installs the package as the README does. The example's manifest names the tarball beside its folder.
-FROM build AS app-files
-COPY examples/production/package.json examples/production/app.js /app/
-RUN npm pack --silent --pack-destination .. && cd /app && npm install
-
-FROM ${NODE_IMAGE} AS app
-ENV NODE_ENV=production
-COPY --from=app-files /app /app
-WORKDIR /app
-USER node
-EXPOSE 3000
-# Not `npm start`, which would not pass SIGTERM on.
-CMD ["node", "app.js"]
-
 FROM ${NODE_IMAGE} AS shop
 ENV NODE_ENV=production SHOP_HOST=0.0.0.0 SHOP_PORT=3000 HEALTH_URL=http://127.0.0.1:3000/healthz
 COPY --from=shop-files /app /app
@@ -76,7 +62,6 @@ EXPOSE 3000
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["node", "/app/deploy/docker/health.mjs"]
 ENTRYPOINT ["node", "/app/demo/dist/remote.js"]
 
-# Last, so that it is what `docker build .` makes.
 FROM ${NODE_IMAGE} AS server
 ENV NODE_ENV=production SOJOURN_DATA=/var/lib/sojourn SOJOURN_ADMIN_HOST=0.0.0.0 SOJOURN_ADMIN_PORT=7402
 COPY --from=server-files /app /app
@@ -91,3 +76,21 @@ EXPOSE 7400 7401 7402
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["node", "/app/deploy/docker/health.mjs"]
 ENTRYPOINT ["sojourn"]
 CMD ["serve"]
+
+# Installs the package as the README does. The example's manifest names the tarball beside its folder.
+FROM build AS app-files
+COPY examples/production/package.json examples/production/app.js /app/
+RUN npm pack --silent --pack-destination .. && cd /app && npm install
+
+FROM ${NODE_IMAGE} AS app
+ENV NODE_ENV=production
+COPY --from=app-files /app /app
+WORKDIR /app
+USER node
+EXPOSE 3000
+# Not `npm start`, which would not pass SIGTERM on.
+CMD ["node", "app.js"]
+
+# `docker build .` makes the last stage. The server's own stage is above the app's, because the classic builder runs every
+# stage before its target, and a cluster needs no app.
+FROM server
