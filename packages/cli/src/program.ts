@@ -66,8 +66,26 @@ const defineCommand = (parser: Parser, command: CliCommand, options: ProgramOpti
   })
 }
 
+/** The flags that people forget before a value, with the form of that value. The first match counts. */
+const FORGOTTEN_FLAGS = [
+  ['admin', /^https?:\/\/|^[\w.-]+:\d+$/],
+  ['config', /\.(ya?ml|json)$/],
+  ['archive', /^file:/],
+  ['location', /[\\/]/],
+  ['handle', /^[\da-f]{32}$/],
+  ['subject', /./],
+  ['location', /./],
+] as const
+
+/** Names the flag that a surplus argument probably needs. The argument is not repeated, because it may be a secret. */
+const flagHint = (command: CliCommand, args: readonly string[]): string => {
+  const surplus = args[command.arguments.length] ?? ''
+  const [name] = FORGOTTEN_FLAGS.find(([flag, form]) => flag in command.flags && form.test(surplus)) ?? []
+  return name === undefined ? '' : ` Did you mean ${flagName(name)} ${command.flags[name]!.placeholder}?`
+}
+
 /** Makes the parser throw on usage errors instead of exiting, and adds a line that points to the command's help. */
-const reportUsageErrors = (parser: Parser, path: string): void => {
+const reportUsageErrors = (parser: Parser, path: string, entry?: CommandEntry): void => {
   parser.exitOverride()
   parser.configureOutput({
     outputError: (text, write) => {
@@ -79,7 +97,9 @@ const reportUsageErrors = (parser: Parser, path: string): void => {
         .replace(/^unknown command '(.*)'/s, (all, word) => (mayBeSecret(word) ? 'unknown command' : all))
         .replace('\n(Did you mean ', '; did you mean ')
         .replace(/\?\)$/, '?')
-      write(`sojourn: ${message}\n\`${path} --help\` shows the commands and flags.\n`)
+      const hint =
+        entry && !isGroup(entry) && message.startsWith('too many arguments') ? flagHint(entry, parser.args) : ''
+      write(`sojourn: ${message}${hint}\n\`${path} --help\` shows the commands and flags.\n`)
     },
   })
 }
@@ -88,7 +108,7 @@ const addEntries = (parent: Parser, entries: readonly CommandEntry[], path: stri
   for (const entry of entries) {
     const entryPath = `${path} ${entry.name}`
     const parser = parent.command(entry.name).description(`${entry.about}.`)
-    reportUsageErrors(parser, entryPath)
+    reportUsageErrors(parser, entryPath, entry)
     if (isGroup(entry)) addEntries(parser, entry.commands, entryPath, options)
     else defineCommand(parser, entry, options)
   }

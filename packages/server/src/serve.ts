@@ -5,7 +5,7 @@
 
 import { type Clock, sleep, systemClock, VERSION } from '@sojourn/core/internal'
 import { isRestored } from '@sojourn/region'
-import { reportOf } from '@sojourn/region/admin'
+import { archiveCallsOf, reportOf } from '@sojourn/region/admin'
 import { Tokens } from '@sojourn/region/clients'
 import { IN_MEMORY, makePrivateDirectory } from '@sojourn/store'
 import type { AdminStatus } from '@sojourn/wire'
@@ -226,6 +226,7 @@ class Server implements ServerContext {
       },
       calls: (region) => ({
         ...this.#activity.calls,
+        ...archiveCallsOf(region),
         report: () => reportOf(region, this.status()),
         clients: () => this.#addresses?.ownAddress ?? null,
         members: (entries) => {

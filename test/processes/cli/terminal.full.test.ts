@@ -41,6 +41,36 @@ describe.skipIf(!HAS_TERMINAL)(
       expect((await sojourn(['--help'], env)).stdout).not.toContain(ESCAPE)
     })
 
+    it('[CLI-9] end --all asks a person first, but not a script', async () => {
+      await using servers = await openServers(['eu'])
+      const env = envOf(servers.get('eu'))
+      await using client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.admin })
+      const outcomeOf = async (run: () => ReturnType<typeof sojournOnTerminal>) => {
+        const { handle } = await client.create({})
+        const { code, stdout, stderr } = await run()
+        return { code, asked: (stdout + stderr).includes('[y/N]'), isLive: await client.isLive(handle) }
+      }
+      const args = ['end', '--all']
+      for (const typed of ['no\n', '\n', ''])
+        expect(await outcomeOf(() => sojournOnTerminal(args, env, typed))).toEqual({
+          code: 1,
+          asked: true,
+          isLive: true,
+        })
+      expect(await outcomeOf(() => sojournOnTerminal(args, env, 'y\n'))).toEqual({
+        code: 0,
+        asked: true,
+        isLive: false,
+      })
+      for (const script of [
+        () => sojourn(args, env),
+        () => sojournOnTerminal([...args, '--yes'], env),
+        () => sojournOnTerminal([...args, '--json'], env),
+        () => sojournOnTerminal(args, { ...env, CI: 'true' }),
+      ])
+        expect(await outcomeOf(script)).toEqual({ code: 0, asked: false, isLive: false })
+    }, 120_000)
+
     it('status --watch redraws the screen, but appends each update in a pipe', async () => {
       await using servers = await openServers(['eu'])
       const env = envOf(servers.get('eu'))

@@ -17,6 +17,7 @@ export const commandHere = async (args: readonly string[], env: NodeJS.ProcessEn
     json: (value) => out.text(JSON.stringify(value)),
     notice: writing('stderr'),
     isRedrawable: false,
+    isTerminal: false,
     paint: (_, text) => text,
     paintNotice: (_, text) => text,
     onReaderClosed() {},

@@ -13,11 +13,12 @@ export const HAS_TERMINAL = VERSION.status === 0 && VERSION.stdout.includes('uti
 const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 
 /** Runs a command whose standard output and error are the same terminal. `stdout` has the whole output. */
-export const sojournOnTerminal = (args: readonly string[], env: NodeJS.ProcessEnv): Promise<Ended> => {
+export const sojournOnTerminal = (args: readonly string[], env: NodeJS.ProcessEnv, typed?: string): Promise<Ended> => {
   const command = [process.execPath, BIN, ...args].map(quoted).join(' ')
   const child = spawn('script', ['-qec', command, '/dev/null'], {
     env: { ...BARE_ENV, TERM: 'xterm', SHELL: '/bin/sh', ...env },
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: ['pipe', 'pipe', 'pipe'],
   })
+  child.stdin.end(typed)
   return outputOf(child).ended
 }

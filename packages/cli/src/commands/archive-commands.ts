@@ -1,15 +1,18 @@
 /**
  * `sojourn archive find` and `forget`, which search and erase the archive of ended sessions. They connect to the
- * archive directly, and need no running server.
+ * archive directly, or with `--location` through a running process of the region.
  */
 import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { type Archive, type ArchiveEntry, openArchive } from '@sojourn/events'
 import { loadArchiveUrl } from '@sojourn/server/parts'
 import { parseTime } from '@sojourn/wire'
+import { CERTIFICATE_FLAGS } from '../admin/admin-client.js'
 import { countFlag, handleFlag, invalidFlagError, JSON_FLAG, secretFlag, textFlag, valueFlag } from '../flags/flags.js'
+import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { CONFIG_FLAG, configInput } from '../flags/settings-flags.js'
 import { printable } from '../terminal/output.js'
 import { formatTable } from '../terminal/table.js'
+import { withLocationClients } from './admin-command.js'
 import { type CommandGroup, command, type Invocation } from './command.js'
 import { readSubject } from './session-commands.js'
 
@@ -18,6 +21,8 @@ const FLAGS = {
   archive: textFlag({ about: 'The archive URL, overriding the `archive.to` setting [SOJOURN_ARCHIVE_TO]' }, '<url>'),
   subject: secretFlag({ about: 'The user. Omit the value to read it from standard input' }, 'subject'),
   ...JSON_FLAG,
+  ...LOCATION_FLAGS,
+  ...CERTIFICATE_FLAGS,
 }
 
 const timeFlag = (about: string) =>
@@ -28,11 +33,19 @@ const timeFlag = (about: string) =>
   })
 
 const withArchive = async <T>(
-  { flags, env }: Invocation<typeof FLAGS>,
-  use: (archive: Archive) => Promise<T>,
+  invocation: Invocation<typeof FLAGS>,
+  use: (archive: Omit<Archive, 'close'>) => Promise<T>,
 ): Promise<T> => {
+  const { flags, env } = invocation
+  if (flags.archive === undefined && (flags.location ?? flags.locationFile) !== undefined)
+    return withLocationClients(invocation, async ([client, ...others]) => {
+      if (others.length > 0) refuseOption('location', 'give only one, because all regions write to the same archive')
+      return use((await client!.attach()).archive)
+    })
   const to = flags.archive ?? loadArchiveUrl(configInput({ config: flags.config }, env))
-  const archive = await openArchive(to ?? refuseOption('archive', 'give --archive, --config or SOJOURN_ARCHIVE_TO'))
+  const archive = await openArchive(
+    to ?? refuseOption('archive', 'give --archive, --config or SOJOURN_ARCHIVE_TO, or the --location of a running app'),
+  )
   return use(archive).finally(archive.close)
 }
 

@@ -47,7 +47,7 @@ export interface Invocation<F extends Flags = Flags> {
   readonly args: readonly (string | undefined)[]
   readonly flags: { readonly [name in keyof F]: F[name] extends Flag<infer T> ? T : never }
   readonly env: NodeJS.ProcessEnv
-  readonly input: AsyncIterable<Uint8Array>
+  readonly input: AsyncIterable<Uint8Array> & { readonly isTTY?: boolean }
   readonly out: Output
 }
 

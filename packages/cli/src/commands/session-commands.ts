@@ -4,6 +4,7 @@
  */
 import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
+import { EXIT } from '../exit-codes.js'
 import {
   choiceFlag,
   countFlag,
@@ -19,7 +20,7 @@ import {
 } from '../flags/flags.js'
 import { endAll, endSessions } from '../sessions/ends.js'
 import { callSession, listRecent, listSessions } from '../sessions/session.js'
-import { argumentOrStdin } from '../terminal/standard-input.js'
+import { argumentOrStdin, readLine } from '../terminal/standard-input.js'
 import { adminCommand } from './admin-command.js'
 import { type CliCommand, flagName, type Invocation } from './command.js'
 
@@ -110,7 +111,8 @@ const END_FLAGS = {
   ...SUBJECT_FLAG,
   except: handleListFlag({ about: 'With --subject, the handles of sessions to keep, separated by commas' }),
   handle: handleFlag({ about: 'The handle of the session, as listed by `sojourn sessions`' }),
-  all: switchFlag('End every session in the region'),
+  all: switchFlag('End every session in the region. In a terminal, it asks first'),
+  yes: switchFlag('With --all, do not ask'),
   ...WRITE_FLAG,
   reason: choiceFlag(END_REASONS, { about: `One of ${END_REASONS.join(', ')}`, default: ADMIN_END_REASON }, '<reason>'),
   wait: durationFlag({ about: 'How long to wait for the remaining regions to confirm the logout, at most 1h' }),
@@ -130,6 +132,18 @@ const endTargetOf = ({ args, flags }: Invocation<typeof END_FLAGS>): 'id' | 'sub
   if (flags.wait !== undefined && (target === 'id' || flags.wait > MAX_ADMIN_WAIT_MS))
     throw usageError('wait', '--wait needs --subject, --handle or --all, and a duration of at most 1h')
   return target
+}
+
+/** Asks a person at a terminal before everybody is logged out. Any sign of a script counts as a yes. */
+const confirmEndAll = async (
+  { flags, env, input, out }: Invocation<typeof END_FLAGS>,
+  name: string,
+): Promise<boolean> => {
+  if (flags.yes || flags.quiet || out.isJson || env.CI || !input.isTTY || !out.isTerminal) return true
+  out.notice(`This logs out every user of ${name}, in all regions, and cannot be undone. Continue? [y/N]`)
+  const isConfirmed = /^y(es)?$/i.test((await readLine(input, 'yes'.length)).trim())
+  if (!isConfirmed) out.notice('sojourn: nobody was logged out. --yes skips the question')
+  return isConfirmed
 }
 
 export const end: CliCommand = adminCommand({
@@ -156,7 +170,10 @@ ${SUBJECT_FOOTER.trimStart()}`,
     }
     if (target === 'handle')
       return endSessions(client, { call: 'handle', handle: flags.handle!, write, reason }, wait, out)
-    if (target === 'all') return endAll(client, { write, reason }, wait, out)
+    if (target === 'all')
+      return (await confirmEndAll(invocation, client.name))
+        ? endAll(client, { write, reason }, wait, out)
+        : EXIT.negative
     const id = await readId(args[0]!, input)
     return callSession(client, { call: 'end', id, level: write, reason }, out)
   },

@@ -14,6 +14,8 @@ export interface ProcessOutput {
   notice(text: string): void
   /** True for a terminal whose lines can be overwritten. */
   readonly isRedrawable: boolean
+  /** True if both results and notices go to a terminal. */
+  readonly isTerminal: boolean
   /** Colours for {@link text}. */
   readonly paint: Paint
   /** Colours for {@link notice}. */
@@ -73,6 +75,7 @@ export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
     json: (value) => print(stdout, JSON.stringify(value)),
     notice: (text) => print(stderr, text),
     isRedrawable: isRedrawable(stdout, env),
+    isTerminal: stdout.isTTY === true && stderr.isTTY === true,
     paint: paintFor(stdout, env),
     paintNotice: paintFor(stderr, env),
     onReaderClosed: (listener) => {

@@ -64,6 +64,28 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     await expect(status()).rejects.toMatchObject({ code: 'STORE_MOVED' })
   })
 
+  it('archive find and forget use the archive of the running app, and otherwise name --archive', async () => {
+    const { folder, enter, run } = await place({ subjectKey: SUBJECT_KEY })
+    const refusal = { code: 2, stderr: expect.stringContaining('give its archive.to as --archive') }
+    const withoutArchive = await enter()
+    expect(await run('archive find')).toMatchObject(refusal)
+    await withoutArchive.close()
+
+    const to = `file:${join(folder, 'archive')}`
+    const app = await enter({ archive: { to } })
+    for (const subject of ['ada', 'bob']) await app.end((await app.create({}, { subject })).id)
+    const find = async (flags: string) => JSON.parse((await run(`archive find --json ${flags}`)).stdout || '{}').entries
+    await until(async () => (await find('--since 1h'))?.length === 2, 'both entries')
+    expect(await find('--subject ada')).toMatchObject([{ subject: 'ada', reason: 'logout' }])
+    expect(await find('--until 1h')).toEqual([])
+    expect((await run('archive forget --subject ada')).stdout).toBe('entries erased: 1\n')
+    expect((await run('archive forget --subject ada')).stdout).toBe('entries erased: 0\n')
+
+    await app.close()
+    expect(await run('archive find')).toMatchObject(refusal)
+    expect(await find(`--archive ${to}`)).toMatchObject([{ subject: 'bob' }])
+  })
+
   it('commands with --location see all workers and shards of a running app, without taking over a shard', async () => {
     const { folder, enter, run, status } = await place({ shards: 2, subjectKey: SUBJECT_KEY })
     const [one, two] = [await enter(), await enter()]

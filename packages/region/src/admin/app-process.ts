@@ -2,6 +2,7 @@
 import { refuseOption, SojournError, VERSION } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
+import { archiveCallsOf } from './archive-calls.js'
 import { Meter } from './meter.js'
 import { checkRegistry, exposeMetrics, type MetricsRegistry } from './metrics/registry.js'
 import { ActivityRecorder } from './recorder.js'
@@ -16,6 +17,7 @@ export class AppProcess {
   readonly wholeRegion: WholeRegion<ProcessCalls>
   readonly meter: Meter
   readonly #role: Role
+  readonly #calls: ProcessCalls
 
   /** Starts timing the app's calls. */
   private constructor(region: Region, role: Role) {
@@ -29,10 +31,12 @@ export class AppProcess {
       if (role === 'app' || region.replicas.size > 0) return answer()
       throw new SojournError('UNAVAILABLE', 'this process may run no shard')
     }
-    this.wholeRegion = new WholeRegion(region, {
+    this.#calls = {
+      ...archiveCallsOf(region),
       report: () => ifCounted(() => reportOf(region, this.#status())),
       activity: (after) => ifCounted(() => recorder.activitySince(after)),
-    })
+    }
+    this.wholeRegion = new WholeRegion(region, this.#calls)
   }
 
   /** Returns the region's only instance, and creates it at the first call. */
@@ -45,7 +49,7 @@ export class AppProcess {
   /** Refuses requests that only a server can answer, such as its list of clients. The caller skips this process. */
   answer(request: unknown): AsyncIterable<Uint8Array> {
     const { server = 'report' } = request as { readonly server?: string }
-    if (server !== 'report' && server !== 'activity') throw new SojournError('UNAVAILABLE', 'this process is no server')
+    if (!Object.hasOwn(this.#calls, server)) throw new SojournError('UNAVAILABLE', 'this process is no server')
     return this.wholeRegion.answer(request)
   }
 

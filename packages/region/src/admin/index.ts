@@ -1,5 +1,6 @@
 /** The entry point `@sojourn/region/admin`: status, metrics and operator calls for servers, commands and apps. */
 export { AppProcess, registerMetrics } from './app-process.js'
+export { archiveCallsOf, remoteArchive } from './archive-calls.js'
 export { addUp, joinStatuses } from './joined-status.js'
 export { Meter, type ProcessState, REQUEST_BUCKETS } from './meter.js'
 export { Instruments } from './metrics/instruments.js'

@@ -1,6 +1,7 @@
 /** Defines the report that each process gives about itself, and merges these reports into the region's status. */
 import { type Activity, type AdminStatus, connectionsOf, withRelayedAs } from '@sojourn/wire'
 import type { Region } from '../region.js'
+import type { ArchiveCalls } from './archive-calls.js'
 import { joinStatuses } from './joined-status.js'
 import { processName } from './resources.js'
 
@@ -16,7 +17,7 @@ export interface ProcessReport {
 }
 
 /** The calls that servers and apps answer. Arguments and results are sent as JSON. */
-export type ProcessCalls = {
+export type ProcessCalls = ArchiveCalls & {
   readonly report: () => ProcessReport
   /** Returns the samples after a time, in milliseconds since the epoch. */
   readonly activity: (after: number) => Promise<Activity>
