@@ -20,7 +20,22 @@ const ANY_CONTEXT: AsyncContext = { runInAsyncScope: (work) => work() }
 /** Returns the caller's present context. */
 export const captureContext = (): AsyncContext => (isLongLived ? new asyncHooks!.AsyncResource('sojourn') : ANY_CONTEXT)
 
-const loadingContext = captureContext()
+/** The symbols under which an `AsyncResource` keeps the stores of its creator: since Node.js 24, and before. */
+const STORE_SYMBOLS = ['context_frame', 'kResourceStore']
 
-/** Runs work in the context in which Sojourn was loaded. */
-export const detached = <T>(work: () => T): T => loadingContext.runInAsyncScope(work)
+/**
+ * Returns a context in which no `AsyncLocalStorage` has a store. The context in which this module loads would not do,
+ * because Next.js loads it during a request. Node.js has no API for an empty context, so this clears a captured one. A
+ * runtime without those symbols keeps the captured context.
+ */
+const createEmptyContext = (): AsyncContext => {
+  const context = captureContext()
+  for (const symbol of Object.getOwnPropertySymbols(context))
+    if (STORE_SYMBOLS.includes(symbol.description!)) Reflect.set(context, symbol, undefined)
+  return context
+}
+
+const emptyContext = createEmptyContext()
+
+/** Runs work outside the context of any request. */
+export const detached = <T>(work: () => T): T => emptyContext.runInAsyncScope(work)
