@@ -52,8 +52,8 @@ const subscribe = () => {
   return events
 }
 
-describe.each(Object.entries(OPENERS))('[TRACE-1] tracing of %s', (_name, open) => {
-  it('tracing publishes each call once, with only the name of its operation', async () => {
+describe.each(Object.entries(OPENERS))('[TRACE-1] tracing of %s', (name, open) => {
+  it('tracing publishes each call once, with only its operation and level', async () => {
     const sessions = await open()
     const events = subscribe()
     const { id, handle, data } = await sessions.create({ views: 1 }, { subject: 'ada' })
@@ -66,9 +66,24 @@ describe.each(Object.entries(OPENERS))('[TRACE-1] tracing of %s', (_name, open) 
     await sessions.endSubject('ada')
 
     const operations = ['create', 'get', 'replace', 'update', 'touch', 'isLive', 'endSubject']
+    // A client does not know its server's default levels.
+    const levelOf = (operation: string) => (name.includes('client') && operation !== 'isLive' ? 'default' : 'local')
     expect([...events]).toEqual(
-      operations.map((operation) => [{ operation }, ['start', 'end', 'asyncStart', 'asyncEnd']]),
+      operations.map((operation) => [
+        { operation, level: levelOf(operation) },
+        ['start', 'end', 'asyncStart', 'asyncEnd'],
+      ]),
     )
+  })
+
+  it('tracing names the level that a call asks for, but not an invalid one', async () => {
+    const sessions = await open()
+    const events = subscribe()
+    const { id } = await sessions.create({}, { write: 'all' })
+    await sessions.get(id, { read: 'majority' })
+    await sessions.replace(id, { views: 1 }, { write: 1 })
+    await sessions.get(id, { read: id as never }).catch(() => {})
+    expect([...events.keys()].map(({ level }) => level)).toEqual(['all', 'majority', '1', 'other'])
   })
 
   it('tracing publishes only the code of an error, and gives the caller the error itself', async () => {
@@ -96,5 +111,5 @@ it('[TRACE-1] tracing keeps a read synchronous, and a bound AsyncLocalStorage ho
   onTestFinished(() => void channel.start.unbindStore(store))
   expect(sessions.getNow(id)).toMatchObject({ id })
   const { data } = await sessions.update(id, (draft) => void Object.assign(draft, store.getStore()))
-  expect(data).toEqual({ operation: 'update' })
+  expect(data).toEqual({ operation: 'update', level: 'local' })
 })

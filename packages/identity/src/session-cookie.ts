@@ -15,6 +15,7 @@ import {
   type RequestHeaders,
   readFromPeers,
   refuseOption,
+  rejectedCookies,
   resolveId,
   type SettingsOf,
   settingsReader,
@@ -221,10 +222,12 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
       return [...readValues(source)]
     },
     async find(source, sessions) {
-      for (const value of cookie.readAll(source)) {
+      const values = cookie.readAll(source)
+      for (const value of values) {
         const session = await readSession(value, sessions)
         if (session !== undefined) return session
       }
+      if (values.length > 0) rejectedCookies.no_session++
       return undefined
     },
   }
@@ -268,9 +271,12 @@ const createValueReader = (name: string, keys: SecretKeys | undefined, limits: C
     // Copy the text, because a cached slice would keep the whole header in memory.
     const text = relevantText === sourceText ? relevantText : structuredClone(relevantText)
     const isBareValue = !isFromRequest && !/[=;]/.test(text)
+    let firstRawValue: string | undefined
     const valuesOf = (isSpare: boolean) => {
       const cookieName = isSpare ? name + SPARE_SUFFIX : name
-      const values = (isBareValue ? [text] : (findCookieValues(text, cookieName, limits.maxSameName) ?? []))
+      const rawValues = isBareValue ? [text] : (findCookieValues(text, cookieName, limits.maxSameName) ?? [])
+      firstRawValue ||= rawValues[0]
+      const values = rawValues
         .map((value) => decodeCookieValue(cookieName, value, keys, isSpare))
         .filter((value) => value !== undefined)
       return values.length > 1 ? values.reverse().sort((one, other) => other.issuedAt - one.issuedAt) : values
@@ -283,6 +289,9 @@ const createValueReader = (name: string, keys: SecretKeys | undefined, limits: C
     const values = [...mainValues, ...spareValues].filter(
       ({ id }, index, all) => all.findIndex((other) => other.id === id) === index,
     )
+    // If a value can be read without the keys, only its signature is wrong.
+    if (values.length === 0 && firstRawValue)
+      rejectedCookies[decodeCookieValue(name, firstRawValue, undefined) ? 'signature' : 'malformed']++
     // A cookie of an old key is not cached, so that each use of it counts.
     const isCurrent = values.length > 0 && oldKeyCookies.count === oldKeyCount
     if (isFromRequest && isCurrent && text.length <= MAX_CACHED_CHARS) cache.set(text, values)

@@ -13,6 +13,7 @@ import {
   type MaybePromise,
   printUnsafe,
   refuseOption,
+  rejectedCookies,
   rejectOnThrow,
   type Session,
   SojournError,
@@ -217,7 +218,10 @@ export class SessionMiddleware {
 
   /** Continues a request whose session has been read. With the option `lock`, it waits for the lock first. */
   #onFound(opening: Opening, stored: Session | undefined, isExempt: boolean): MaybePromise<RequestSession> {
-    if (stored === undefined) return this.#requestSession(opening, VISITOR)
+    if (stored === undefined) {
+      if (opening.cookies.length > 0 || opening.formerId !== undefined) rejectedCookies.no_session++
+      return this.#requestSession(opening, VISITOR)
+    }
     const { request } = opening
     const { lock } = opening.settings
     const needsLock = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))

@@ -5,8 +5,13 @@ import { completeStorage, withOverrides } from '@sojourn/store'
 type DiskWork = 'append' | 'sync' | 'rows'
 
 export interface Probes {
-  /** Performs and times each call of the session API. */
-  meter: { time(call: Call, perform: (call: Call) => unknown): unknown } | undefined
+  /** Performs and times each call of the session API, and each wait for a lock. */
+  meter:
+    | {
+        time(call: Call, perform: (call: Call) => unknown): unknown
+        timeLockWait(wait: () => Promise<void>): Promise<void>
+      }
+    | undefined
   /** Called after each journal append, sync and batch of rows. */
   onWrite: ((what: DiskWork, seconds: number, ok: boolean) => void) | undefined
   /** Counts a fault. Unlike a listener, it does not keep the fault from being printed. */

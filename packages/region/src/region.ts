@@ -127,12 +127,17 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
 
   /** Every call starts here. A cached session is returned synchronously, because a promise costs more than the read. */
   #perform(call: Call): unknown {
-    return hasTracer() ? traceCall(call.name, () => this.#measure(call)) : this.#measure(call)
+    return hasTracer() ? traceCall(call, this.levels, () => this.#measure(call)) : this.#measure(call)
   }
 
   #measure(call: Call): unknown {
     const { meter } = this.probes
     return meter ? meter.time(call, this.#route) : this.#route(call)
+  }
+
+  /** @internal */
+  timeLockWait(wait: () => Promise<void>): Promise<void> {
+    return this.probes.meter?.timeLockWait(wait) ?? wait()
   }
 
   readonly #route = (call: Call): unknown => {

@@ -21,7 +21,8 @@ export const openReplica = async (options: ReplicaOptions): Promise<Replica> => 
   const open = async () => {
     const settings = resolveOptions(options)
     warnOfMemory(settings.memory)
-    return withTraces(new Replica(await Runtime.open(settings)))
+    const replica = new Replica(await Runtime.open(settings))
+    return withTraces(replica, replica.levels)
   }
   const replica = await openShared('replica', options, open)
   reportUnsafeLinks(options)

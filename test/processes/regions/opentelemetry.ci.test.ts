@@ -51,7 +51,7 @@ it('[TRACE-1] [README-1] each OpenTelemetry span of a session call has its own r
     const first = await get(`/${instance}/first-${user}`, ['create'])
     const [cookie] = first.headers.getSetCookie()[0]!.split(';')
     await get(`/${instance}/second-${user}`, ['get', 'replace'], cookie)
-    const locked = ['get', 'turn', 'get', 'replace']
+    const locked = ['get', 'lock', 'get', 'replace']
     await Promise.all(['a', 'b'].map((tab) => get(`/${instance}/locked-${user}${tab}`, locked, cookie)))
   }
   await Promise.all(['owner', 'other'].flatMap((instance) => [1, 2, 3].map((user) => browse(instance, user))))
@@ -61,9 +61,33 @@ it('[TRACE-1] [README-1] each OpenTelemetry span of a session call has its own r
   const actual: Record<string, string[]> = {}
   for (const { parent, name, error } of spans) {
     actual[parent] ??= []
-    // Timing decides how often a request asks for its lock, and if it renews its session.
-    const isOptional = name === 'sojourn touch' || (name === 'sojourn turn' && actual[parent].includes(name))
-    if (!isOptional) actual[parent].push(error ? `${name} ${error}` : name)
+    // Timing decides if a request renews its session.
+    if (name !== 'sojourn touch') actual[parent].push(error ? `${name} ${error}` : name)
   }
   expect(actual).toEqual(expected)
+})
+
+/** Loads Sojourn during a request, as Next.js does. A session then expires in the background. */
+const LAZY_APP = `
+import { createServer } from 'node:http'
+import { createRequire } from 'node:module'
+import { trace } from '@opentelemetry/api'
+import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
+
+new NodeTracerProvider().register()
+const activeSpan = () => trace.getActiveSpan()?.name ?? null
+const handle = async (res) => {
+  const { openRegion } = createRequire(import.meta.url)('sojourn')
+  const sessions = await openRegion({ region: 'eu', location: './data', session: { idleTimeout: '1s' } })
+  const expired = new Promise((resolve) => sessions.on('expired', () => resolve(activeSpan())))
+  await sessions.create({})
+  res.end(JSON.stringify({ background: await expired, handler: activeSpan() }))
+}
+createServer((_req, res) => trace.getTracer('app').startActiveSpan('request', () => handle(res))).listen(3000, '127.0.0.1')
+`
+
+it('[CONTEXT-1] background work is not part of the trace of the request that has loaded Sojourn', async () => {
+  await using app = await runSnippet({ code: LAZY_APP })
+  const response = await fetch(`http://127.0.0.1:${await app.port(3000)}`)
+  expect(await response.json()).toEqual({ background: null, handler: 'request' })
 })

@@ -52,3 +52,9 @@ export interface LockCalls {
    */
   turn(handle: SessionKey, options: TurnOptions): Promise<number>
 }
+
+/** Only a region has metrics, and so this method. */
+export interface LockMetrics {
+  /** Runs a whole wait for a lock, and records it in the metrics. */
+  timeLockWait(wait: () => Promise<void>): Promise<void>
+}

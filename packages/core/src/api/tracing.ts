@@ -2,30 +2,46 @@
  * Publishes the calls of an app on the `TracingChannel` named `sojourn`, from which tracers make spans.
  *
  * The channel's own `tracePromise` would publish results and errors, which contain ids and data. So this file emits the
- * same events itself, with only the name of the call and the code of its error.
+ * same events itself, with only the name of the call, its consistency level, and the code of its error.
  */
 import { isSojournError } from '../errors/errors.js'
 import { node } from '../ports/platform.js'
+import { Call } from './call.js'
+import { type DefaultLevels, LOCK_WAIT_LABELS, levelLabel } from './call-labels.js'
 import { CALL_NAMES, CALLS, type CallName } from './calls.js'
 
 /** All events of one call share this message. */
 interface TracedCall {
-  readonly operation: CallName
+  readonly operation: CallName | 'lock'
+  readonly level: string
   error?: Error & { readonly code: string }
 }
 
 const channel = node?.getBuiltinModule?.('node:diagnostics_channel')?.tracingChannel?.<unknown, TracedCall>('sojourn')
 
-/** Lists are not traced, because their consumer sets their pace. `recentEnds` is a poll that belongs to no request. */
-const TRACED_CALLS = CALL_NAMES.filter((name) => CALLS[name].returns !== 'list' && name !== 'recentEnds')
+/**
+ * Lists are not traced, because their consumer sets their pace. `recentEnds` is a poll that belongs to no request.
+ * `turn` polls and renews a lock, and {@link traceLockWait} shows the whole wait instead.
+ */
+const TRACED_CALLS: readonly CallName[] = CALL_NAMES.filter(
+  (name) => CALLS[name].returns !== 'list' && name !== 'recentEnds' && name !== 'turn',
+)
 
 export const hasTracer = (): boolean => channel?.hasSubscribers === true
 
-/** Runs and traces a call. Check `hasTracer()` first. A synchronous call emits `asyncEnd` too, which ends its span. */
-export const traceCall = (operation: CallName, perform: () => unknown): unknown => {
-  if (!TRACED_CALLS.includes(operation)) return perform()
+/** Runs and traces a call. Check `hasTracer()` first. */
+export const traceCall = (call: Call, defaults: DefaultLevels | undefined, perform: () => unknown): unknown =>
+  TRACED_CALLS.includes(call.name)
+    ? trace({ operation: call.name, level: levelLabel(call, defaults) }, perform)
+    : perform()
+
+/** Runs a request's wait for its session's lock, and traces it as one operation. */
+export const traceLockWait = (wait: () => Promise<void>): Promise<void> =>
+  hasTracer() ? (trace({ ...LOCK_WAIT_LABELS }, wait) as Promise<void>) : wait()
+
+/** Publishes the events of an operation. A synchronous one emits `asyncEnd` too, which ends its span. */
+const trace = (message: TracedCall, perform: () => unknown): unknown => {
   const { start, end, asyncStart, asyncEnd, error: errorChannel } = channel!
-  const message: TracedCall = { operation }
   const finish = <T>(result: T): T => {
     asyncStart.publish(message)
     asyncEnd.publish(message)
@@ -57,14 +73,14 @@ export const traceCall = (operation: CallName, perform: () => unknown): unknown 
  * Traces the calls of one replica or client. It wraps the instance and not its class, because regions use the same
  * classes for internal calls.
  */
-export const withTraces = <T extends object>(sessions: T): T => {
+export const withTraces = <T extends object>(sessions: T, defaults?: DefaultLevels): T => {
   const methods = Object.getPrototypeOf(sessions) as Record<string, (...args: unknown[]) => unknown>
   for (const operation of TRACED_CALLS) {
     // `get` calls `getNow` where that exists, so wrapping `getNow` traces both. Likewise for `touch` and `replace`.
     const name = `${operation}Now` in methods ? `${operation}Now` : operation
     const value = (...args: unknown[]) =>
       hasTracer()
-        ? traceCall(operation, () => methods[name]!.apply(sessions, args))
+        ? traceCall(new Call(operation, args), defaults, () => methods[name]!.apply(sessions, args))
         : methods[name]!.apply(sessions, args)
     Object.defineProperty(sessions, name, { value, writable: true, configurable: true })
   }

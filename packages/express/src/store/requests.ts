@@ -8,7 +8,7 @@ import type { Session } from 'express-session'
 
 /** The fields that the requests of all supported frameworks have. */
 interface AnyRequest {
-  readonly headers?: { readonly 'user-agent'?: string }
+  readonly headers?: { readonly 'user-agent'?: string | undefined; readonly cookie?: string | undefined }
   readonly session?: object | null
   readonly sessionStore?: object
 }
@@ -36,6 +36,16 @@ export const requestOf = (session: { readonly req?: AnyRequest }): AnyRequest | 
   const symbol = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'request')
   return symbol && Reflect.get(session, symbol)
 }
+
+/** Matches a cookie of express-session by its default name, or by the form of its default id. */
+const EXPRESS_SESSION_COOKIE = /(?:^|[; ])connect\.sid=s%3A|=s%3A[\w-]{32}\./
+
+/**
+ * Returns true if a request has a cookie of express-session, which has found no id in it. The store is told neither of
+ * a wrong signature nor of the cookie's name.
+ */
+export const hasRejectedSignature = ({ sessionID, headers }: AnyRequest & { readonly sessionID?: string }): boolean =>
+  !sessionID && EXPRESS_SESSION_COOKIE.test(headers?.cookie ?? '')
 
 /** Returns true for a session object of @fastify/session. */
 export const isFastifySession = (session: object): boolean => 'encryptedSessionId' in session

@@ -18,6 +18,7 @@ import {
   isUnknownEndRefusal,
   type MaybePromise,
   refuseOption,
+  rejectedCookies,
   rejectOnThrow,
   type Session as StoredSession,
   sameValue,
@@ -57,7 +58,14 @@ import { withChangeableId } from './id-changes.js'
 import { capCookieExpiry, idleTimeoutFor, isRenewed, maxExpiryOf } from './lifetimes.js'
 import { StoreLocks } from './locks.js'
 import { clearPrevious, findOrAdopt, hasLostEntry } from './migration.js'
-import { isFastifySession, type KoaCall, koaContextIn, requestOf, type SessionRequest } from './requests.js'
+import {
+  hasRejectedSignature,
+  isFastifySession,
+  type KoaCall,
+  koaContextIn,
+  requestOf,
+  type SessionRequest,
+} from './requests.js'
 import { createErrorReporter } from './save-failure.js'
 import { fillSession, hasOnlyCookie, snapshotOf, withoutCookie } from './snapshot.js'
 import { corkForTick } from './socket-cork.js'
@@ -133,6 +141,7 @@ export class SojournStore extends session.Store {
     useDictionaryMode(request)
     // express-session found no session for this id, but another region may have one.
     const unknownId = request.session ? undefined : request.sessionID
+    if (hasRejectedSignature(request)) rejectedCookies.signature++
     generate(request)
     this.#onNewId(request.sessionID, unknownId)
     if (this.#settings.subject) withChangeableId(request as SessionRequest)
@@ -156,8 +165,10 @@ export class SojournStore extends session.Store {
   override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null>
   override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null> {
     const secondArgument = callback as SecondArgument<SessionData | null>
-    const toResult = (found?: StoredSession, data?: Data) =>
-      this.#toSessionData(sid, found, koaContextIn(callback) ?? koaContextIn(call), data)
+    const toResult = (found?: StoredSession, data?: Data) => {
+      if (!found) rejectedCookies.no_session++
+      return this.#toSessionData(sid, found, koaContextIn(callback) ?? koaContextIn(call), data)
+    }
     const followed = this.#following.takeRead(sid)
     const find = () => this.#find(sid, followed)
     const lockedRead = this.#locks.readUnderLock(() => this.#runAndDeliver(undefined, find))

@@ -14,6 +14,7 @@ import {
   LOCK_GRACE_MS,
   LOCK_MAX_MS,
   LOCK_TICKET_TTL_MS,
+  type LockMetrics,
   type MaybePromise,
   type Random,
   REASSERTED,
@@ -22,6 +23,7 @@ import {
   SojournError,
   Task,
   type TurnOptions,
+  traceLockWait,
   WorkCounter,
 } from '@sojourn/core/internal'
 import type { ResilientSessions } from '../store/store-calls.js'
@@ -63,7 +65,7 @@ interface Acquisition {
 
 export class RequestLock {
   readonly handle: SessionKey
-  readonly #sessions: ResilientSessions
+  readonly #sessions: ResilientSessions & Partial<LockMetrics>
   readonly #settings: RequestLockSettings
   readonly #request: AbortableRequest
   readonly #hasSentHeaders: () => boolean
@@ -129,8 +131,14 @@ export class RequestLock {
     this.#isDestroyed = true
   }
 
+  /** Waits for the lock. Traces and metrics show that as one operation, however many polls it takes. */
+  #acquire(shouldGiveUp?: () => boolean, waitingSince?: number): Promise<void> {
+    const poll = () => this.#poll(shouldGiveUp, waitingSince)
+    return traceLockWait(() => this.#sessions.timeLockWait?.(poll) ?? poll())
+  }
+
   /** Polls the shard's owner until the lock is granted. @throws LOCK_TIMEOUT, LOCK_LOST */
-  async #acquire(shouldGiveUp = () => false, waitingSince = this.#settings.clock.monotonic()): Promise<void> {
+  async #poll(shouldGiveUp = () => false, waitingSince = this.#settings.clock.monotonic()): Promise<void> {
     const { clock, random, lockTimeout } = this.#settings
     const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
     const deadline = waitingSince + lockTimeout

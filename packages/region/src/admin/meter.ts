@@ -1,5 +1,13 @@
 /** Collects the metrics of one process: its calls, shards, links and disk. Servers and apps export the same names. */
-import { type Call, isSojournError, type Level, oldKeyCookies, VERSION } from '@sojourn/core/internal'
+import {
+  type Call,
+  isSojournError,
+  LOCK_WAIT_LABELS,
+  levelLabel,
+  oldKeyCookies,
+  rejectedCookies,
+  VERSION,
+} from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { byLabel, type Counter, type Histogram, Instruments } from './metrics/instruments.js'
@@ -21,6 +29,8 @@ export const REQUEST_BUCKETS = [
 const DELAY_BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5]
 const DISK_BUCKETS = [0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.1, 0.5, 2]
 
+const codeOf = (error: unknown): string => (isSojournError(error) ? error.code : 'BUG')
+
 export type ProcessState = Pick<AdminStatus, 'ready' | 'certificates' | 'unauthenticated'>
 
 /** The metrics of one process. Their labels never contain ids, keys, or text chosen by callers. */
@@ -35,6 +45,7 @@ export class Meter {
   readonly sessionCounters: ReturnType<typeof addSessionCounters>
   readonly #errors: Counter
   readonly #quorumUnmet: Counter
+  readonly #countRegions = () => Object.keys(this.region.peers).length + 1
 
   /** Only calls that go through {@link time} are counted. */
   constructor(region: Region, state: () => ProcessState) {
@@ -43,7 +54,7 @@ export class Meter {
     this.ownShards = new OwnShards(region)
     this.requests = instruments.histogram(
       'sojourn_request_seconds',
-      'Duration of session API calls, by operation, consistency level and outcome (ok, absent, or an error code)',
+      'Duration of session API calls and lock waits, by operation, consistency level and outcome (ok, absent, or an error code)',
       REQUEST_BUCKETS,
     )
     this.#errors = instruments.counter('sojourn_errors_total', 'Calls that failed, by operation and code', {
@@ -77,7 +88,7 @@ export class Meter {
       return answer
     }
     const onError = (error: unknown) => {
-      this.#record(call, startedAt, isSojournError(error) ? error.code : 'BUG')
+      this.#record(call, startedAt, codeOf(error))
       throw error
     }
     try {
@@ -91,7 +102,8 @@ export class Meter {
   /** @param outcome `ok`, `absent`, or an error code */
   #record(call: Call, startedAt: number, outcome: string): void {
     const seconds = (this.region.settings.clock.monotonic() - startedAt) / 1_000
-    this.requests.observe({ operation: call.name, level: this.#levelOf(call), outcome }, seconds)
+    const level = levelLabel(call, this.region.levels, this.#countRegions)
+    this.requests.observe({ operation: call.name, level, outcome }, seconds)
     this.totals.requests++
     this.totals.seconds += seconds
     if (outcome === 'ok' || outcome === 'absent') return
@@ -100,14 +112,19 @@ export class Meter {
     if (outcome === 'QUORUM_UNMET') this.#quorumUnmet.inc({ kind: call.name === 'get' ? 'read' : 'write' })
   }
 
-  /** Returns the label for a call's consistency level. Invalid levels share one label, which bounds the series. */
-  #levelOf({ declaration: { waits }, options }: Call): string {
-    if (waits === 'none') return 'local'
-    const { levels } = this.region
-    const level: Level = waits === 'read' ? (options?.read ?? levels.read) : (options?.write ?? levels.write)
-    if (level === 'local' || level === 'majority' || level === 'all') return level
-    const regions = Object.keys(this.region.peers).length + 1
-    return Number.isInteger(level) && level >= 1 && level <= regions ? String(level) : 'other'
+  /** Times a wait for a lock. The totals and errors of calls leave it out, because the app's own requests cause it. */
+  async timeLockWait(wait: () => Promise<void>): Promise<void> {
+    const { clock } = this.region.settings
+    const startedAt = clock.monotonic()
+    let outcome = 'ok'
+    try {
+      await wait()
+    } catch (error) {
+      outcome = codeOf(error)
+      throw error
+    } finally {
+      this.requests.observe({ ...LOCK_WAIT_LABELS, outcome }, (clock.monotonic() - startedAt) / 1_000)
+    }
   }
 }
 
@@ -148,6 +165,11 @@ const addProcessMetrics = (instruments: Instruments, state: () => ProcessState):
     'sojourn_old_key_cookies_total',
     'Cookies that a key other than the first has signed',
     () => oldKeyCookies.count,
+  )
+  instruments.total(
+    'sojourn_rejected_cookies_total',
+    'Cookies that opened no session, by reason',
+    byLabel('reason', () => rejectedCookies),
   )
   instruments.gauge('sojourn_unauthenticated_connections', 'Unauthenticated connections, by listener', connections)
   instruments.total(

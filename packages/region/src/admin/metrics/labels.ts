@@ -1,7 +1,7 @@
 /** Lists the known label values. Their counters start at 0, because `rate` misses the first event of a new series. */
 import { CALL_NAMES, CALLS, type CallName, ERROR_CODES, type ErrorCode } from '@sojourn/core/internal'
 
-/** Lists and counts take longer as the store grows, and a lock (`turn`) waits for the app, so they are not timed. */
+/** Lists and counts take longer as the store grows, and `turn` is only one poll of a lock, so they are not timed. */
 export const isTimed = (name: CallName): boolean =>
   name !== 'turn' && (CALLS[name].about === 'one' || CALLS[name].changes)
 
