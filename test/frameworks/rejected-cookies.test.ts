@@ -26,7 +26,7 @@ const MIDDLEWARE: Record<string, (sessions: Region, keys: string[]) => RequestHa
 }
 
 const openMeasured = async () => {
-  const sessions = await openRegion({ region: 'eu', location: ':memory:' })
+  const sessions = await openRegion({ region: 'eu', location: ':memory:', session: { idleTimeout: '1h' } })
   onTestFinished(() => sessions.close())
   const registry = new Registry()
   registerMetrics(sessions, registry)

@@ -1,5 +1,5 @@
 /** The services, networks and secrets of docker-compose.yml. */
-import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loadConfig, settingsTable } from '@sojourn/server'
@@ -10,7 +10,7 @@ import { ROOT, readSource } from '#support/sources.js'
 
 interface Service {
   readonly environment: { readonly [name: string]: string }
-  readonly secrets: readonly string[]
+  readonly depends_on?: object
   readonly networks: readonly string[]
   readonly ports?: readonly string[]
   readonly profiles?: readonly string[]
@@ -23,9 +23,12 @@ const services = compose.services as { readonly [name: string]: Service }
 const REGIONS = ['eu', 'us', 'ap']
 
 let secrets: string
+const volumeOf = (kind = '') => join(secrets, '../volumes', kind)
+const runSecretsService = () => output('sh', ['deploy/compose-secrets.sh', secrets, volumeOf()], { cwd: ROOT })
 beforeAll(async () => {
   secrets = join(await mkdtemp(join(tmpdir(), 'sojourn-compose-')), 'secrets')
-  await output('sh', ['deploy/make-secrets.sh', secrets], { cwd: ROOT })
+  await mkdir(secrets)
+  await runSecretsService()
 })
 afterAll(() => rm(join(secrets, '..'), { recursive: true, force: true }))
 
@@ -39,8 +42,7 @@ const settingsOf = (region: string) => {
       name,
       String(value)
         .replace(/\$\{\w+:-(\w+)\}/g, '$1')
-        .replace('/run/secrets/tokens', join(secrets, 'tokens.txt'))
-        .replace('/run/secrets', secrets),
+        .replace('/run/secrets', volumeOf('server')),
     ]),
   )
   return loadConfig({ file: undefined, env: { ...env, SOJOURN_ADMIN_HOST: '0.0.0.0' }, flags: new Map() })
@@ -75,7 +77,10 @@ describe('[DEPLOY-2] docker-compose.yml', () => {
   it('docker-compose.yml has a network per region and one between them, and publishes ports only on localhost', () => {
     for (const region of REGIONS) {
       expect(services[`server-${region}`]!.networks).toEqual([region, 'between'])
-      expect(services[`server-${region}`]!.volumes).toEqual([`${region}-data:/var/lib/sojourn`])
+      expect(services[`server-${region}`]!.volumes).toEqual([
+        `${region}-data:/var/lib/sojourn`,
+        'server-secrets:/run/secrets:ro',
+      ])
       expect(services[`server-${region}`]!.ports).toBeUndefined()
     }
     for (const { ports = [] } of Object.values(services))
@@ -84,17 +89,30 @@ describe('[DEPLOY-2] docker-compose.yml', () => {
   })
 
   it('docker-compose.yml uses the private, untracked secret files that make-secrets.sh writes', async () => {
-    const needed = { ...compose.secrets, ...scaled.secrets } as { [name: string]: { file: string } }
+    const needed = scaled.secrets as { [name: string]: { file: string } }
     const files = Object.values(needed).map(({ file }) => file.replace(/^.*\//, ''))
-    expect((await readdir(secrets)).sort()).toEqual(files.sort())
+    expect(await readdir(secrets)).toEqual(expect.arrayContaining(files))
     expect((await stat(secrets)).mode & 0o777).toBe(0o700)
-    for (const { secrets: needed = [] } of Object.values(services))
-      for (const name of needed) expect(Object.keys(compose.secrets)).toContain(name)
     expect((await run('git', ['check-ignore', '-q', 'secrets/link_secret'], { cwd: ROOT })).code).not.toBe(1)
     // A second run keeps the existing secrets.
     const before = await secret('shop_token')
-    await output('sh', ['deploy/make-secrets.sh', secrets], { cwd: ROOT })
+    await runSecretsService()
     expect(await secret('shop_token')).toBe(before)
+  })
+
+  it.each([
+    ['server', ['admin_token', 'link_secret', 'tokens']],
+    ['shop', ['cookie_secret', 'shop_token']],
+    ['prometheus', ['metrics_token']],
+    ['grafana', ['grafana_password']],
+  ])('docker-compose.yml gives each %s only its own secrets, before it starts', async (kind, files) => {
+    expect((await readdir(volumeOf(kind))).sort()).toEqual(files)
+    expect(services.secrets!.volumes).toContain(`${kind}-secrets:/volumes/${kind}`)
+    for (const [name, { volumes = [], depends_on }] of Object.entries(services)) {
+      expect(volumes.includes(`${kind}-secrets:/run/secrets:ro`), name).toBe(name.startsWith(kind))
+      if (name.startsWith(kind))
+        expect(depends_on).toMatchObject({ secrets: { condition: 'service_completed_successfully' } })
+    }
   })
 
   it('docker-compose.yml gives the servers only hashes of the tokens, each with its scope', async () => {
