@@ -18,14 +18,15 @@ const CLOSE_TIMEOUT_MS = 2_000
 const CALL_TIMEOUT_MS = 10 * 60_000
 const MAX_CAUSE_DEPTH = 8
 
-/** Imports an optional driver in a way that bundlers do not follow. @throws INVALID_OPTION if it is not installed */
-export const loadPackage = async <T>(name: string, install = name): Promise<T> => {
-  try {
-    return await import(/* webpackIgnore: true */ /* @vite-ignore */ name)
-  } catch (cause) {
+/**
+ * Returns the handler for a failed import of an optional driver. Write `import('name').catch(…)` with a literal name:
+ * file tracers, as in a standalone build of Next.js, then copy the driver, and bundlers accept that it is missing.
+ */
+export const throwMissingPackage =
+  (name: string, install = name) =>
+  (cause: unknown): never => {
     throw new SojournError('INVALID_OPTION', `the package ${name} cannot be loaded: npm install ${install}`, { cause })
   }
-}
 
 /** Collects the messages of an error and its causes, because drivers nest the useful one. */
 const reasonsOf = (error: unknown, depth = 0): string[] => {

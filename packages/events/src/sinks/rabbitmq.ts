@@ -2,7 +2,7 @@
 import { type EventSink, SojournError } from '@sojourn/core/internal'
 import type * as Amqp from 'amqplib'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
-import { createSink, loadPackage } from './destination.js'
+import { createSink, throwMissingPackage } from './destination.js'
 import type { RabbitmqOptions } from './options.generated.js'
 import { RABBITMQ_OPTIONS } from './options.js'
 import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
@@ -47,7 +47,7 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
   const queues = new SessionQueues()
   let connectionCount = 0
   return createSink('rabbitmq', `RabbitMQ at ${url.servers}`, settings, async (destination) => {
-    const { connect } = await loadPackage<typeof Amqp>('amqplib')
+    const { connect } = await import('amqplib').catch(throwMissingPackage('amqplib'))
     // Each reconnection tries the next server.
     const { host: hostname, port } = url.hosts[connectionCount++ % url.hosts.length]!
     const login = url.user && { username: url.user, password: passwordOf(url, settings) ?? '' }

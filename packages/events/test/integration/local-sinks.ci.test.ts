@@ -13,7 +13,7 @@ import {
 } from 'sojourn/events'
 import { describe, expect, it, onTestFinished, test, vi } from 'vitest'
 import { eventsInFile, opened, scratchDirectory } from '#support/services/sinks.js'
-import { loadPackage } from '../../src/sinks/destination.js'
+import { throwMissingPackage } from '../../src/sinks/destination.js'
 import { parseBrokerUrl, pathOfUrl } from '../../src/sinks/url.js'
 
 const eventsIn = async (directory: string) =>
@@ -138,6 +138,7 @@ describe('[SINK-4] URLs of sinks', () => {
   })
 
   it('a sink whose driver is missing fails with the command that installs it', async () => {
-    await expect(loadPackage('no-such-driver')).rejects.toThrow('npm install no-such-driver')
+    const name = 'no-such-driver'
+    await expect(import(name).catch(throwMissingPackage(name))).rejects.toThrow('npm install no-such-driver')
   })
 })
