@@ -29,6 +29,7 @@ export {
   versionOfEntry,
   withMark,
 } from './adoption/sync-marks.js'
+export { describeTypedValue, foreignTypeOf, type TypedValue, typedValuesIn } from './adoption/typed-values.js'
 export { isRenewal } from './cookies/browser-cookies.js'
 export { type FollowCookieScope, formatFollowCookie, LOGGED_OUT, readFollowCookie } from './cookies/follow-cookie.js'
 export type { IncomingRequest, IncomingRequest as VisitedRequest } from './cookies/other-sites.js'

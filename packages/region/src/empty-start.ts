@@ -56,14 +56,15 @@ export class EmptyStart {
 
   watch(region: Region): void {
     this.#region = region
-    region.on('expired', this.#onExpired)
+    region.on('expired', this.expectMisses)
   }
 
-  readonly #onExpired = (): void => void this.#stopWatching().catch(() => {})
+  /** Called when a session has expired, or comes from another store, where others may have expired. */
+  readonly expectMisses = (): void => void this.#stopWatching().catch(() => {})
 
   /** Stops watching in all processes, by deleting the note. Returns false if another process was faster. */
   async #stopWatching(): Promise<boolean> {
-    const notes = this.#region?.off('expired', this.#onExpired).storage.notes
+    const notes = this.#region?.off('expired', this.expectMisses).storage.notes
     this.#region = undefined
     if ((await notes?.read(NOTE.createdEmpty)) === undefined) return false
     await notes!.write(NOTE.createdEmpty, undefined)

@@ -37,6 +37,7 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
         if (shard === 0 && isNew) emptyStart?.announce(storage).catch(failed)
       },
       missed: (id) => emptyStart?.onMiss(id),
+      imported: () => emptyStart?.expectMisses(),
     }),
     ...host,
   })

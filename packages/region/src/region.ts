@@ -31,6 +31,7 @@ import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
 import { proveKeys } from './key-proof.js'
 import type { Membership, RegionContext } from './membership.js'
+import { noteMigration } from './migration.js'
 import type { RegionSettings } from './options.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
@@ -374,6 +375,11 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     this.#shards.requestStep()
     if (!this.#placement.movedAwayError) await this.#shards.nextChange()
     if (this.#placement.movedAwayError) throw this.#placement.movedAwayError
+  }
+
+  /** @internal Called at the first read of a previous store. */
+  async onMigration(syncsWithRedis: boolean): Promise<void> {
+    await noteMigration(this.storage, syncsWithRedis)
   }
 
   /** @internal */

@@ -16,6 +16,8 @@ export interface ShardHost {
   opened(isNew: boolean): void
   /** Called when a read finds no record at all, not even of an ended or expired session. */
   missed(id: string): void
+  /** Called when a session of another store is to be created. */
+  imported?(): void
 }
 
 /** The interface through which a shard coordinates the format with the other processes of its region. */

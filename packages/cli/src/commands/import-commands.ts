@@ -13,6 +13,7 @@ import {
 import { SyncFinish } from '../import/finish-sync.js'
 import { importSessions } from '../import/import-sessions.js'
 import { openJsonLines } from '../import/json-lines.js'
+import { readAvailableBytes } from '../import/memory-budget.js'
 import { openMongo } from '../import/mongodb.js'
 import { openPostgres } from '../import/postgres.js'
 import { openRedis } from '../import/redis.js'
@@ -76,11 +77,17 @@ const readAddress = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, 
   throw usageError('address', 'the address is not a URL for this type of database. `--help` shows an example')
 }
 
+/** The facts that only some kinds of sources have. */
+interface SourceDetails {
+  readonly exportedAt?: number | undefined
+  readonly redisAddress?: string
+}
+
 /** Runs `--finish`. Even its dry run opens the target, to compare the two. */
 const runFinish = async (
   { flags, env, out }: Invocation<typeof FLAGS>,
   openSource: () => Promise<ImportSource>,
-  exportedAt: number | undefined,
+  { exportedAt, redisAddress }: SourceDetails,
 ): Promise<number> => {
   const { subject, idleTimeout, maxRemoved, dryRun, location } = flags
   if (location !== undefined && !(await (await import('@sojourn/region')).regionAt(location)))
@@ -94,6 +101,7 @@ const runFinish = async (
       limits,
       maxRemoved,
       exportedAt,
+      availableBytes: await readAvailableBytes(flags, redisAddress),
       isDryRun: Boolean(dryRun),
       clock: systemClock,
     }
@@ -107,11 +115,11 @@ const runFinish = async (
 const runImport = async (
   invocation: Invocation<typeof FLAGS>,
   openSource: () => Promise<ImportSource>,
-  exportedAt?: number,
+  details: SourceDetails = {},
 ): Promise<number> => {
   const { flags, env, out } = invocation
-  if (flags.finish) return runFinish(invocation, openSource, exportedAt)
-  if ((flags.maxRemoved ?? exportedAt) !== undefined)
+  if (flags.finish) return runFinish(invocation, openSource, details)
+  if ((flags.maxRemoved ?? details.exportedAt) !== undefined)
     throw usageError('finish', '--max-removed and --exported-at have an effect only with --finish')
   const source = await openSource()
   try {
@@ -121,7 +129,8 @@ const runImport = async (
       const targetInfo = target
         ? { isLifetimeGuessed: target.isLifetimeGuessed }
         : { limits: await readAppLimits(flags.location) }
-      const options = { subject, idleTimeout, ...targetInfo, clock: systemClock }
+      const availableBytes = await readAvailableBytes(flags, details.redisAddress)
+      const options = { subject, idleTimeout, availableBytes, ...targetInfo, clock: systemClock }
       return await importSessions(source, target?.sessions, options, out)
     } finally {
       await target?.close()
@@ -143,7 +152,7 @@ const redis = command({
   helpFooter: HELP_FOOTER,
   run: async (invocation) => {
     const address = await readAddress(invocation, /^rediss?:\/\//)
-    return runImport(invocation, () => openRedis(address, invocation.flags.prefix))
+    return runImport(invocation, () => openRedis(address, invocation.flags.prefix), { redisAddress: address })
   },
 })
 
@@ -213,7 +222,7 @@ ${HELP_FOOTER.trimStart()}`,
       )
     if (flags.finish && isStream(args[0]!))
       throw usageError('file', '--finish reads the sessions twice, so it needs a file')
-    return runImport(invocation, () => openJsonLines(args[0]!, input, ids), flags.exportedAt)
+    return runImport(invocation, () => openJsonLines(args[0]!, input, ids), { exportedAt: flags.exportedAt })
   },
 })
 

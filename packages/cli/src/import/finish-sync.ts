@@ -27,16 +27,19 @@ import {
 } from '@sojourn/middleware'
 import { EXIT } from '../exit-codes.js'
 import { usageError } from '../flags/flags.js'
+import { formatMegabytes } from '../terminal/counted.js'
 import { type Output, printable } from '../terminal/output.js'
 import {
-  checkDryRun,
+  bytesOf,
+  checkedBytesOf,
+  findingLines,
   forEachConcurrently,
   type ImportOptions,
   type ImportTally,
-  skippedLines,
   tallySessions,
 } from './import-sessions.js'
 import type { ImportedSession } from './imported-session.js'
+import { MemoryBudget } from './memory-budget.js'
 import type { ForeignSession, ImportSource } from './source.js'
 
 export interface FinishOptions extends ImportOptions {
@@ -58,6 +61,7 @@ export class SyncFinish {
   readonly #sessions: SessionApi
   readonly #options: FinishOptions
   readonly #out: Output
+  readonly #budget: MemoryBudget
   /** The mark of each live session at the start. It takes about 200 bytes for each session of the region. */
   readonly #marks = new Map<SessionKey, SyncMark>()
   /** The sessions that end with their entry, and whose entry has not been seen. */
@@ -69,9 +73,10 @@ export class SyncFinish {
     this.#sessions = sessions
     this.#options = options
     this.#out = out
+    this.#budget = new MemoryBudget(options.availableBytes)
   }
 
-  /** @returns the exit code @throws INVALID_OPTION if the source lacks too many sessions */
+  /** @returns the exit code @throws INVALID_OPTION if the source lacks too many sessions; STORE_FAILED if they do not fit */
   async run(): Promise<number> {
     const { isDryRun } = this.#options
     await this.#listCopies()
@@ -80,21 +85,25 @@ export class SyncFinish {
     const attachedCount = attached.length - this.#spareOtherStores(attached)
     const objection = this.#objectionTo(attachedCount, forecast)
     if (objection && !isDryRun) throw usageError('maxRemoved', `${objection}. Nothing was written`)
-    if (objection) this.#out.notice(objection)
+    const { neededBytes } = this.#budget
+    if (!isDryRun) this.#budget.check(`They need about ${formatMegabytes(neededBytes)}. Nothing was written`)
+    const objections = [objection, this.#budget.objection].filter((text) => text !== undefined)
+    for (const text of objections) this.#out.notice(text)
     const tally = isDryRun ? forecast : await this.#readSource('synced', (session) => this.#sync(session))
     const removed = isDryRun ? this.#missing.size : await this.#endMissing()
-    const { counts, problems } = tally
-    this.#out.result({ dryRun: isDryRun, ...counts, removed, problems }, () =>
+    const { counts, ...findings } = tally
+    this.#out.result({ dryRun: isDryRun, ...counts, removed, ...findings, ...(isDryRun && { neededBytes }) }, () =>
       [
         ...(isDryRun ? ['Nothing was written. Without --dry-run:'] : []),
         `imported: ${counts.imported}`,
         `updated, because an old instance has changed them: ${counts.changed}`,
         `ended, because they are gone from the source: ${removed}`,
         `up to date: ${counts.existing}`,
-        ...skippedLines(tally),
+        ...(isDryRun ? [this.#budget.summary] : []),
+        ...findingLines(tally),
       ].join('\n'),
     )
-    return counts.failed > 0 || objection ? EXIT.negative : EXIT.ok
+    return counts.failed > 0 || objections.length > 0 ? EXIT.negative : EXIT.ok
   }
 
   async #listCopies(): Promise<void> {
@@ -117,23 +126,48 @@ export class SyncFinish {
     verb: string,
     handle: (session: ImportedSession) => Promise<Outcome>,
   ): Promise<ImportTally<Outcome>> {
-    const tally = { counts: { imported: 0, changed: 0, existing: 0, ended: 0, expired: 0, failed: 0 }, problems: [] }
+    const tally = {
+      counts: { imported: 0, changed: 0, existing: 0, ended: 0, expired: 0, failed: 0 },
+      problems: [],
+      retypedFields: [],
+    }
     // An entry that cannot be imported is still there, so its user has not logged out.
     const onFailed = ({ id }: ForeignSession) => typeof id === 'string' && this.#missing.delete(sessionKey(id))
+    const onExpired = (session: ImportedSession) => this.#spareIfRenewable(session)
     const source = await this.#openSource()
     this.#sourceName = source.name
-    await tallySessions(source, tally, { ...this.#options, out: this.#out, verb, onFailed }, handle).finally(
+    await tallySessions(source, tally, { ...this.#options, out: this.#out, verb, onFailed, onExpired }, handle).finally(
       source.close,
     )
     return tally
+  }
+
+  /**
+   * Keeps the copy of a row that has expired only since its export, because its user may have renewed it. A copy that
+   * lacks the row's changes has had no request, so that session has really expired.
+   */
+  #spareIfRenewable({ id, data, remainingMs }: ImportedSession): void {
+    const { exportedAt = Number.POSITIVE_INFINITY, clock } = this.#options
+    const mark = this.#marks.get(sessionKey(id))
+    if (mark && clock.now() + remainingMs! > exportedAt && !this.#isBehind(mark, data))
+      this.#missing.delete(sessionKey(id))
   }
 
   /** Notes that the source has a session, and returns what the second pass will do with it. */
   #forecast({ id, data }: ImportedSession): Outcome {
     this.#missing.delete(sessionKey(id))
     const mark = this.#marks.get(sessionKey(id))
-    if (mark === undefined) return this.#options.isDryRun ? checkDryRun(data, this.#options.limits) : 'imported'
-    return this.#isBehind(mark, data) ? 'changed' : 'existing'
+    if (mark !== undefined) return this.#isBehind(mark, data) ? 'changed' : 'existing'
+    const { isDryRun, limits, availableBytes } = this.#options
+    if (isDryRun || availableBytes !== undefined) {
+      const marked = this.#marked(data)
+      this.#budget.add(isDryRun ? checkedBytesOf(marked, limits) : bytesOf(marked))
+    }
+    return 'imported'
+  }
+
+  #marked(data: ImportedSession['data']): ImportedSession['data'] {
+    return withMark(data, Math.floor(this.#options.clock.now()), this.#sourceName)
   }
 
   #isBehind(mark: SyncMark, entry: ImportedSession['data']): boolean {
@@ -172,7 +206,7 @@ export class SyncFinish {
     const sessions = this.#sessions
     const lifetimeMs = remainingMs ?? this.#options.idleTimeout
     const idleTimeout = lifetimeMs && Math.ceil(lifetimeMs)
-    const marked = withMark(data, Math.floor(this.#options.clock.now()), this.#sourceName)
+    const marked = this.#marked(data)
     try {
       const found = await sessions.get(id)
       if (found && !sameValue(markOf(found.data), this.#marks.get(found.handle))) return 'existing'

@@ -18,6 +18,7 @@ import { createFromEntry, hasTag, isSyncable, isUnstorable, withMark } from '@so
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
 import { type ImportedSession, normalizeSession } from './imported-session.js'
+import { MemoryBudget } from './memory-budget.js'
 import type { ForeignSession, ImportSource } from './source.js'
 
 export interface ImportOptions {
@@ -29,11 +30,13 @@ export interface ImportOptions {
   readonly isLifetimeGuessed?: boolean | undefined
   /** The app's limits, which a dry run checks against. */
   readonly limits?: Partial<Limits> | undefined
+  /** The memory that new sessions may take, if the target has a limit. */
+  readonly availableBytes?: number | undefined
   readonly clock: Clock
 }
 
 const MAX_CONCURRENT_IMPORTS = 256
-/** The maximum number of problems that the summary lists. The rest are only counted. */
+/** The maximum number of problems, and of retyped fields, that the summary lists. */
 const MAX_SHOWN_PROBLEMS = 10
 /** A placeholder for the id of the writer, in the documents that a dry run builds and discards. */
 const DRY_RUN_ACTOR = '0'.repeat(32)
@@ -50,6 +53,7 @@ type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'fa
 export interface ImportTally<Name extends string> {
   readonly counts: Record<Name | 'expired' | 'failed', number>
   readonly problems: string[]
+  readonly retypedFields: string[]
 }
 
 interface PassOptions extends ImportOptions {
@@ -57,6 +61,7 @@ interface PassOptions extends ImportOptions {
   /** Says in the progress line what happens to the sessions. */
   readonly verb: string
   readonly onFailed?: (entry: ForeignSession) => void
+  readonly onExpired?: (session: ImportedSession) => void
 }
 
 /**
@@ -65,14 +70,20 @@ interface PassOptions extends ImportOptions {
  */
 export const tallySessions = async <Name extends string>(
   { total, sessions }: ImportSource,
-  { counts, problems }: ImportTally<Name>,
-  { subject, clock, out, verb, onFailed }: PassOptions,
+  { counts, problems, retypedFields }: ImportTally<Name>,
+  { subject, clock, out, verb, onFailed, onExpired }: PassOptions,
   handle: (session: ImportedSession) => Promise<Name>,
 ): Promise<void> => {
   const outcomeOf = async (entry: ForeignSession) => {
     try {
       const session = normalizeSession(entry, subject, clock.now())
-      return session.remainingMs !== undefined && session.remainingMs <= 0 ? 'expired' : await handle(session)
+      if (session.remainingMs !== undefined && session.remainingMs <= 0) {
+        onExpired?.(session)
+        return 'expired'
+      }
+      for (const field of session.retypedFields)
+        if (retypedFields.length < MAX_SHOWN_PROBLEMS && !retypedFields.includes(field)) retypedFields.push(field)
+      return await handle(session)
     } catch (error) {
       if (!isUnstorable(error)) throw error
       const { position = typeof entry.id === 'string' ? `session ${sessionKey(entry.id)}` : 'a session' } = entry
@@ -102,15 +113,25 @@ export const importSessions = async (
   options: ImportOptions,
   out: Output,
 ): Promise<number> => {
-  const { idleTimeout, isLifetimeGuessed, limits, clock } = options
+  const { idleTimeout, isLifetimeGuessed, limits, availableBytes, clock } = options
   const counts = { imported: 0, shortened: 0, existing: 0, ended: 0, expired: 0, failed: 0 }
-  const problems: string[] = []
+  const findings = { problems: [], retypedFields: [] }
+  const tally = { counts, ...findings }
+  const budget = new MemoryBudget(availableBytes)
   let isSynced = false
   const importOne = async (session: ImportedSession): Promise<Outcome> => {
     isSynced ||= hasTag(session.data)
     // With the mark, an app that starts `syncWith` after this import notices the changes and logouts in between.
     const data = isSyncable(session.data) ? withMark(session.data, Math.floor(clock.now()), source.name) : session.data
-    if (sessions === undefined) return checkDryRun(data, limits)
+    if (sessions === undefined) {
+      budget.add(checkedBytesOf(data, limits))
+      return 'imported'
+    }
+    // A source may be a stream, which cannot be measured in advance.
+    if (availableBytes !== undefined && !(await sessions.isLive(sessionKey(session.id)))) {
+      budget.add(bytesOf(data))
+      budget.check('--dry-run shows how much they need')
+    }
     const lifetimeMs = session.remainingMs ?? idleTimeout
     if (isLifetimeGuessed) await checkLifetime(sessions, session.id, lifetimeMs)
     const outcome = await createSession(sessions, { ...session, data }, lifetimeMs && Math.ceil(lifetimeMs))
@@ -118,7 +139,7 @@ export const importSessions = async (
     return outcome
   }
   try {
-    await tallySessions(source, { counts, problems }, { ...options, out, verb: 'read' }, importOne)
+    await tallySessions(source, tally, { ...options, out, verb: 'read' }, importOne)
   } catch (error) {
     if (counts.imported > 0 && sessions)
       out.notice(
@@ -130,10 +151,12 @@ export const importSessions = async (
     out.notice(
       'An app with syncWith has written to this store. Run this command with --finish before you remove that option, or the last changes and logouts at old instances are undone',
     )
-  out.result({ dryRun: sessions === undefined, ...counts, problems }, () =>
-    summaryText(counts, problems, sessions === undefined),
+  if (budget.objection) out.notice(budget.objection)
+  const isDryRun = sessions === undefined
+  out.result({ dryRun: isDryRun, ...counts, ...findings, ...(isDryRun && { neededBytes: budget.neededBytes }) }, () =>
+    summaryText(tally, budget, isDryRun),
   )
-  return counts.failed > 0 ? EXIT.negative : EXIT.ok
+  return counts.failed > 0 || budget.objection ? EXIT.negative : EXIT.ok
 }
 
 /** Calls `call` for each value, with bounded concurrency. @throws the first error, once running calls have ended */
@@ -195,31 +218,44 @@ const createSession = async (
   }
 }
 
-/** Checks a session as a region with these limits would, for a dry run. @throws INVALID_DATA, SESSION_TOO_LARGE */
-export const checkDryRun = (data: object, limits: ImportOptions['limits']): 'imported' => {
+/** Limits that no region exceeds, for a session that its region will check. */
+const NO_LIMITS = { maxDepth: 256, maxKeyBytes: Number.POSITIVE_INFINITY, maxSessionBytes: Number.POSITIVE_INFINITY }
+
+/** Returns the size of a session's document. @throws INVALID_DATA */
+export const bytesOf = (data: object): number => checkedBytesOf(data, NO_LIMITS)
+
+/** Also checks the session as a region with these limits would, for a dry run. @throws INVALID_DATA, SESSION_TOO_LARGE */
+export const checkedBytesOf = (data: object, limits: ImportOptions['limits']): number => {
   const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = { ...DEFAULT_LIMITS, ...limits }
   const { length } = createDocument(data, DRY_RUN_ACTOR, { maxDepth, maxKeyBytes, maxBytes })
-  if (length <= maxBytes) return 'imported'
+  if (length <= maxBytes) return length
   throw new SojournError('SESSION_TOO_LARGE', `it has ${length} bytes, and limits.maxSessionBytes is ${maxBytes}`)
 }
 
-/** Returns the lines of a summary about the sessions that were skipped. */
-export const skippedLines = ({ counts: { ended, expired, failed }, problems }: ImportTally<'ended'>): string[] =>
+/** Returns the lines of a summary about the sessions that were skipped, and the fields that lose their type. */
+export const findingLines = ({
+  counts: { ended, expired, failed },
+  problems,
+  retypedFields,
+}: ImportTally<'ended'>): string[] =>
   [
     ended > 0 && `ended or expired in Sojourn since, and left so: ${ended}`,
     expired > 0 && `expired: ${expired}`,
     failed > 0 && `not possible: ${failed}`,
     ...problems.map((problem) => `  ${printable(problem)}`),
     failed > problems.length && `  … and ${failed - problems.length} more`,
+    retypedFields.length > 0 && 'fields that your app gets in their JSON form, and must convert before a query:',
+    ...retypedFields.map((field) => `  ${printable(field)}`),
   ].filter((line) => line !== false)
 
-const summaryText = (counts: Record<Outcome, number>, problems: string[], isDryRun: boolean): string => {
-  const { imported, shortened, existing } = counts
+const summaryText = (tally: ImportTally<Outcome>, budget: MemoryBudget, isDryRun: boolean): string => {
+  const { imported, shortened, existing } = tally.counts
   return [
     isDryRun ? `can be imported: ${imported}. Nothing was written` : `imported: ${imported}`,
     shortened > 0 && `  of these, shortened to session.maxLifetime: ${shortened}`,
     existing > 0 && `there already: ${existing}`,
-    ...skippedLines({ counts, problems }),
+    isDryRun && budget.summary,
+    ...findingLines(tally),
   ]
     .filter((line) => line !== false)
     .join('\n')

@@ -12,7 +12,14 @@ import {
   SojournError,
   SUBJECT_RULE,
 } from '@sojourn/core/internal'
-import { formerSessionOf, toPlain, userIdOf } from '@sojourn/middleware'
+import {
+  describeTypedValue,
+  foreignTypeOf,
+  formerSessionOf,
+  toPlain,
+  typedValuesIn,
+  userIdOf,
+} from '@sojourn/middleware'
 import { tryParseJson } from '@sojourn/net'
 import type { ForeignSession } from './source.js'
 
@@ -22,6 +29,8 @@ export interface ImportedSession {
   readonly subject: string | undefined
   /** The remaining lifetime in milliseconds; undefined if neither the store nor the cookie has one. */
   readonly remainingMs: number | undefined
+  /** The fields that lose their type, such as `/userId (ObjectId)`. */
+  readonly retypedFields: readonly string[]
 }
 
 /** A timestamp below this value is in seconds. As milliseconds it would be before 1974. */
@@ -59,8 +68,15 @@ export const normalizeSession = (
     data: (typeof cookie.originalMaxAge !== 'number' ? data : { ...data, cookie }) as Data,
     subject: subjectPointer === undefined ? undefined : subjectAt(data, subjectPointer),
     remainingMs: expiresAt === undefined ? idleTimeoutMs : expiresAt - now,
+    retypedFields: isPlainObject(foreign.data) ? typedValuesIn(foreign.data, typeOf).map(describeTypedValue) : [],
   }
 }
+
+/** Matches the key with which `mongoexport` wraps a value that JSON has no type for. */
+const EXTENDED_JSON_KEY = /^\$(oid|date|binary|uuid|timestamp|regularExpression|number(Int|Long|Double|Decimal))$/
+
+const typeOf = (value: object): string | undefined =>
+  isPlainObject(value) ? Object.keys(value).find((key) => EXTENDED_JSON_KEY.test(key)) : foreignTypeOf(value)
 
 const subjectAt = (data: unknown, pointer: string): string | undefined => {
   let value = data

@@ -14,7 +14,8 @@ import type { ForeignSession, ImportSource } from './source.js'
 
 /** The accepted names of each field, as stores and export tools write them. Case and underscores do not count. */
 const FIELD_NAMES = {
-  id: ['id', 'sid', '_id', 'sessionid'],
+  /** The first that a line has counts. Beside `sid`, `id` is only the key of the row, as in Prisma's store. */
+  id: ['sid', 'sessionid', 'id', '_id'],
   data: ['data', 'sess', 'session', 'sessiondata', 'json'],
   expiresAt: [
     ...['expiresat', 'expires', 'expire', 'expired', 'expiredat', 'expireat', 'expiredate', 'expireson'],

@@ -100,6 +100,22 @@ describe('[EXPR-19] sojourn import --finish', () => {
     expect(await finish({ maxRemoved: previous.entries.size })).toMatchObject({ code: 1, failed: 1, removed: 0 })
   })
 
+  it('ends no session that was live at its export and may have been renewed since', async () => {
+    const { sessions, clock, previous, both, snapshot, finish, save } = await moving()
+    const ids = ['reader', 'expired before', 'outdated']
+    for (const id of ids) await save(id, { user: 'ada' })
+    previous.write('outdated', {})
+    for (const [id, entry] of previous.entries)
+      entry.expiresAt = clock.now() + (id === 'expired before' ? 1 : 10) * MINUTE_MS
+    clock.advance(5 * MINUTE_MS)
+    const source = snapshot()
+    const exportedAt = clock.now()
+    await both.touch('reader', (await both.get('reader'))!)
+    clock.advance(10 * MINUTE_MS)
+    expect(await finish({ exportedAt, maxRemoved: 3 }, async () => source)).toMatchObject({ expired: 3, removed: 2 })
+    expect(await sessions.get('reader')).toBeDefined()
+  })
+
   it.each(['a scan', 'an export'])('undoes nothing that the app has written since %s began', async (kind) => {
     const { sessions, clock, previous, snapshot, finish, save } = await moving()
     await save('a', { n: 1 })

@@ -140,8 +140,33 @@ describe('[CLI-10] sojourn import', () => {
     }
     const source = { sessions: found(), close: async () => {} }
     const options = { subject: undefined, clock }
-    expect(await importSessions(source, eu, options, jsonOutput())).toBe(0)
+    const printed: unknown[] = []
+    expect(
+      await importSessions(
+        source,
+        eu,
+        options,
+        jsonOutput((value) => printed.push(value)),
+      ),
+    ).toBe(0)
+    expect(printed).toMatchObject([{ retypedFields: ['/owner (ObjectId)'] }])
     expect((await eu.get('a'))!.data).toEqual({ owner: '0123456789abcdef01234567', at: new Date(now) })
+  })
+
+  it('[EXPR-40] a dry run names the typed values of mongoexport', async () => {
+    const line = JSON.stringify({ _id: 'a', session: { cart: [{ $oid: '01' }, { $oid: '02' }], filter: { $gt: 1 } } })
+    expect(await importing(line)).toMatchObject({ code: 0, retypedFields: ['/cart/* ($oid)'] })
+  })
+
+  it.each([
+    { id: 'row', sid: 'a' },
+    { id: 7, session_id: 'a' },
+    { _id: 'row', sessionId: 'a' },
+    { _id: 'row', id: 'a' },
+  ])("an import takes the session's id, and not the row's, from %j", async (ids) => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
+    await importing(JSON.stringify({ ...ids, data: { n: 1 } }), eu)
+    expect((await eu.get('a'))?.data).toEqual({ n: 1 })
   })
 
   it('[CLI-13] an import skips the session of a user who has since been logged out everywhere', async () => {

@@ -97,6 +97,8 @@ export interface SharedStorage {
    * dropped their copies.
    */
   readonly marks?: MarkFiles | undefined
+  /** True if the database deletes the data of other programs when it is full. */
+  readonly canEvict?: boolean | undefined
   /** Returns the free space, if the storage can measure it. */
   freeBytes?(): Promise<number | undefined>
   /** Removes this process from the roster. Call it when all shards are closed. */

@@ -2,7 +2,7 @@
  * A connection to one Redis server. It checks that the server is safe for sessions (a primary that does not evict
  * them), runs the engine's Lua scripts, and converts driver errors to STORE_FAILED.
  */
-import { blameClockOf, isSojournError, type SojournError } from '@sojourn/core/internal'
+import { blameClockOf, isSojournError, type SojournError, warnOnce } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { codeOf, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared/failure.js'
@@ -55,6 +55,16 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 /** True if a cluster has refused a script, without running it, because its keys have several hash tags. */
 export const isCrossSlot = (error: unknown): boolean =>
   isSojournError(error) && /CROSS.?SLOT|same (hash )?slot/i.test(error.message)
+
+/** Warns if a primary has no replica to spare. @param info the server's reply to INFO */
+export const warnIfWaitNeedsAll = (wait: number, info: string): void => {
+  const replicas = Number(/^connected_slaves:(\d+)/m.exec(info)?.[1])
+  if (wait > 0 && replicas <= wait && /^role:master/m.test(info))
+    warnOnce(
+      'SOJOURN_REDIS_WAIT',
+      `?wait=${wait} needs every replica of Redis (connected: ${replicas}), so the region stops while any node is down, also after a failover. Add a replica, or lower ?wait=`,
+    )
+}
 
 export class RedisConnection implements DatabaseSession {
   readonly host: DatabaseHost
@@ -125,6 +135,7 @@ export class RedisConnection implements DatabaseSession {
         this.#name,
         `maxmemory-policy is ${policy}, so a full server would delete whole shards. Set maxmemory-policy to noeviction`,
       )
+    warnIfWaitNeedsAll(this.#location.wait, info)
     if (this.#location.database !== 0) await this.#client.select(this.#location.database)
   }
 

@@ -42,6 +42,7 @@ type PostReply = readonly [
   heartbeats: Buffer[],
   ends: StoredEnd[],
   freeBytes: number,
+  canEvict: 0 | 1,
 ]
 
 const toShardEnd = (shard: number, [run, head, written]: StoredEnd): ShardEnd => ({
@@ -57,6 +58,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   /** True until the server turns out to be a cluster, in which one script cannot read the keys of several shards. */
   listsLogEnds = true
   freeBytes: number | undefined
+  canEvict = false
   readonly #serverName: string
   readonly #pool: ConnectionPool<RedisSession>
   readonly #leaseMs: number
@@ -114,7 +116,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     const call: ScriptCall = { script: SCRIPTS.post, tag: 'region', values, endsOf }
     try {
       const [reply] = await this.#pool.run('reads', (session) => session.run<PostReply>([call]), timeoutMs)
-      const [now, primarySince, storedHeartbeats, ends, freeBytes] = reply!
+      const [now, primarySince, storedHeartbeats, ends, freeBytes, canEvict] = reply!
+      this.canEvict = canEvict === 1
       this.freeBytes = freeBytes < 0 ? undefined : freeBytes
       return {
         heartbeats: storedHeartbeats.map((text) => {

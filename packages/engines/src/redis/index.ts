@@ -7,6 +7,8 @@ import { RedisDatabase } from './database.js'
 import { parseLocation } from './location.js'
 import { sentinelFault, sentinelOptions } from './sentinel.js'
 
+/** @internal */
+export { readRedisMemory } from './memory.js'
 export type { EngineOptions }
 /** @internal For `sojourn import`, which reads the same addresses. */
 export const sentinelAccess = { parseLocation, sentinelOptions, sentinelFault }

@@ -52,18 +52,20 @@ const advanceLogLua = (log: 'head' | 'written') => `
   local reply = redis.pcall('HSET', ends, '${log}', number + 1, '${log}:id', ARGV[3]${log === 'head' ? ", 'bytes', size + #ARGV[5]" : ''})
   if type(reply) == 'table' then return reply.err:match('OOM.*') or reply end`
 
+/** Sets `limit` to `maxmemory`, which is 0 if there is none, `used` to the memory that counts against it, and `evicts`. */
+const MEMORY_LUA = `
+  local memory = redis.pcall('INFO', 'memory')
+  local function figure(name) return type(memory) == 'string' and tonumber(memory:match('\\n' .. name .. ':(%d+)')) or 0 end
+  local limit, used = figure('maxmemory'), figure('used_memory') - figure('mem_not_counted_for_evict')
+  local evicts = limit > 0 and memory:find('maxmemory_policy:volatile')`
+
 /**
  * Sets `free` to the free memory: 0 if the server refuses writes, and -1 if it has no limit or hides it. It must come
  * before the script's first write. A server that evicts the keys of a cache has more room than it shows.
  */
 const FREE_MEMORY_LUA = `
-  local memory = redis.pcall('INFO', 'memory')
-  local function figure(name) return type(memory) == 'string' and tonumber(memory:match('\\n' .. name .. ':(%d+)')) or 0 end
-  local limit, free = figure('maxmemory'), -1
-  if limit > 0 then
-    local least = memory:find('maxmemory_policy:volatile') and limit / 4 or 1
-    free = math.max(least, limit - figure('used_memory') + figure('mem_not_counted_for_evict'))
-  end
+  ${MEMORY_LUA}
+  local free = limit > 0 and math.max(evicts and limit / 4 or 1, limit - used) or -1
   local probe = redis.pcall('HSETNX', notes, 'region', ARGV[1])
   if type(probe) == 'table' and probe.err:find('OOM') then free = 0 end`
 
@@ -161,8 +163,8 @@ export const SCRIPTS = {
   /**
    * Posts a heartbeat. Arguments: the region's description, the heartbeat, and the terms (ids) of expired heartbeats.
    * Further keys: the `ends` of any shards. Returns the server's time, the time at which it became the primary, all
-   * heartbeats with the time of their post (`postedAt`), those ends, and the free memory. It also restores the
-   * description on a server that has lost its data.
+   * heartbeats with the time of their post (`postedAt`), those ends, the free memory, and 1 if it can evict. It also
+   * restores the description on a server that has lost its data.
    */
   post: script(
     'writes',
@@ -186,7 +188,12 @@ export const SCRIPTS = {
     for at = 3, #ARGV do call('HDEL', heartbeats, ARGV[at]) end
     local ends = {}
     for at = 3, #KEYS do ends[at - 2] = call('HMGET', KEYS[at], 'run', 'head', 'written') end
-    return {now, tonumber(call('HGET', notes, 'since')), call('HVALS', heartbeats), ends, free}`,
+    return {now, tonumber(call('HGET', notes, 'since')), call('HVALS', heartbeats), ends, free, evicts and 1 or 0}`,
+  ),
+  memory: script(
+    'reads',
+    ['notes'],
+    `${SERVER_ID_LUA} ${MEMORY_LUA} return {server, limit, used, call('HLEN', notes)}`,
   ),
   find: script('reads', ['notes'], `return call('HGET', notes, 'region')`),
   readNote: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),

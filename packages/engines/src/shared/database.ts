@@ -95,6 +95,8 @@ export interface Database<Opening extends OpenedShard = OpenedShard> {
   readonly leases: Leases<Opening>
   /** The free space at the last renewal: 0 if the database is full, and undefined if it cannot tell. */
   readonly freeBytes?: number | undefined
+  /** True if the database deletes the data of other programs when it is full, as of the last renewal. */
+  readonly canEvict?: boolean
   /** Small named texts that all processes of the region share. */
   readonly notes: Required<NonNullable<SharedStorage['notes']>>
   /** Returns undefined if the database holds no region. Creates nothing. */

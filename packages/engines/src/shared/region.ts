@@ -36,7 +36,7 @@ const URL_SEPARATOR = /,(?=[a-z+]+:\/\/)/i
 const SPLIT_SUFFIX = /#(\d{1,3})$/
 
 /** Returns the URLs in a location, and an `infix` that keeps a split's tables apart: `sojourn_32_rows`. */
-const splitIntoUrls = (location: string) => {
+export const splitIntoUrls = (location: string) => {
   const shardCount = SPLIT_SUFFIX.exec(location)?.[1]
   return {
     addresses: location.replace(SPLIT_SUFFIX, '').split(URL_SEPARATOR),
@@ -141,6 +141,10 @@ class DatabaseRegion implements SharedStorage {
     this.#database = database
     this.#requests = createSharedRequests(database, options, settings.maxWaiting)
     this.#timeoutMs = settings.timeoutMs
+  }
+
+  get canEvict(): boolean | undefined {
+    return this.#database.canEvict
   }
 
   async renew(wantedMs?: number): Promise<Roster> {

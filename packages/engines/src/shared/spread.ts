@@ -96,6 +96,10 @@ class SpreadStorage implements SharedStorage {
     return this.#servers[shard % this.#servers.length]!.connectedStorage.open(shard)
   }
 
+  get canEvict(): boolean {
+    return this.#servers.some(({ storage }) => storage?.canEvict)
+  }
+
   /** The region's key-value notes are stored on the first server. */
   get notes(): SharedStorage['notes'] {
     return this.#servers[0]!.connectedStorage.notes

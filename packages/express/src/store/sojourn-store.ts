@@ -354,12 +354,18 @@ export class SojournStore extends session.Store {
     // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
     const mayPrecedeLogin = isNew && settings.subject && isFastifySession(data)
     if (mayPrecedeLogin && queue.isIdle && hasOnlyCookie(next.data)) return
-    const saved = tracked.save(data, next.data, koaContext, (id) =>
+    const write = (id: string) =>
       this.#locks.saveUnderLock(data, tracked, next.data, () =>
         andThen(this.#write(tracked, next, id, idleTimeoutMs), () => {
           if (tracked.hasEnded) omitCookie(requestOf(data as object), id)
         }),
-      ),
+      )
+    const saved = tracked.save(
+      data,
+      next.data,
+      koaContext,
+      (id) =>
+        settings.sync?.types.duringSave(id, data, this.#tracker.foundSessionOf(data), () => write(id)) ?? write(id),
     )
     if (isNew || tracked.sid !== sid) warnIfCookieNotSent(tracked.sid, data, settings.warnings)
     return saved
@@ -407,7 +413,7 @@ export class SojournStore extends session.Store {
         this.#restoreIdleTimeout(renewed, storedCookie),
       )
     // With `syncWith`, a write would replace the whole session, which a request without changes must never do.
-    const entryRenewal = this.#settings.sync?.previous.touch(live.id, { ...base.data, cookie } as Data)
+    const entryRenewal = this.#settings.sync?.touchEntry(live, { ...base.data, cookie } as Data)
     if (entryRenewal) return entryRenewal.then(() => renew(base.data.cookie))
     if (cookie !== undefined && !sameValue(cookie, base.data.cookie))
       return this.#write(tracked, { ...base, data: { ...base.data, cookie } as Data }, live.id, idleTimeout)

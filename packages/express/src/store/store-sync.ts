@@ -38,9 +38,11 @@ import {
   type ResilientSessions,
   type SessionsSource,
   type SyncedStore,
+  type TypedValue,
   versionOfEntry,
   withMark,
 } from '@sojourn/middleware'
+import { EntryTypes } from './entry-types.js'
 import { dataOfEntry } from './snapshot.js'
 
 /** The events that one process has seen since it started, with `syncWith`. */
@@ -66,6 +68,7 @@ const MAX_READ_ATTEMPTS = 4
 export class StoreSync implements StoreSource {
   readonly counts: SyncCounts = { adopted: 0, changed: 0, removed: 0, failed: 0 }
   readonly previous: PreviousStore
+  readonly types = new EntryTypes()
   readonly #source: StoreSource
   readonly #settings: SyncSettings
   /** The region or client, with the calls that must reach both stores replaced. */
@@ -106,18 +109,25 @@ export class StoreSync implements StoreSource {
   /** Reads the session of a cookie. An old instance may have logged its user in without changing the id. */
   async find(id: string): Promise<Session | undefined> {
     const found = await this.#read(id)
-    return found && boundToUser(found, this.#syncedSessions, this.#settings)
+    const bound = found && (await boundToUser(found, this.#syncedSessions, this.#settings))
+    return this.types.remember(bound, this.types.of(id, found))
+  }
+
+  /** Renews the entry of a session that a request has not changed. */
+  touchEntry(found: Session, data: Data): Promise<void> {
+    return this.previous.touch(found.id, data, this.types.of(found.id, found))
   }
 
   /** Returns the session, once both stores agree about it. */
   async #read(id: string, attempt = 1): Promise<Session | undefined> {
     const isLastAttempt = attempt === MAX_READ_ATTEMPTS
+    this.previous.announceTo(this.#sessions)
     const found = await getPresentedSession(this.#sessions, id)
-    const stored = await this.previous.get(id)
+    const { stored, typedValues } = await this.previous.get(id)
     const entry = stored && dataOfEntry(stored)
     try {
       const copy = found ?? (entry && (await this.#adopt(id, entry)))
-      return copy && (await this.#reconcile(copy, entry, isLastAttempt))
+      return copy && this.types.remember(await this.#reconcile(copy, entry, typedValues, isLastAttempt), typedValues)
     } catch (error) {
       if (isUnstorable(error)) return this.previous.skip(error)
       if (isLastAttempt || !isOvertaken(error)) throw error
@@ -140,7 +150,12 @@ export class StoreSync implements StoreSource {
   }
 
   /** Brings the store that is behind up to date. Returns undefined if the entry is gone. */
-  async #reconcile(copy: Session, entry: Data | undefined, isForced: boolean): Promise<Session | undefined> {
+  async #reconcile(
+    copy: Session,
+    entry: Data | undefined,
+    typedValues: readonly TypedValue[],
+    isForced: boolean,
+  ): Promise<Session | undefined> {
     const { id, data } = copy
     const mark = markOf(data)
     const version = entry && versionOfEntry(entry)
@@ -161,8 +176,8 @@ export class StoreSync implements StoreSource {
     const checksum = checksumOf(data)
     if (isAttached(mark) && checksum === version?.checksum && checksum === mark.sojournChecksum) return copy
     // An instance without `syncWith`, or a call of the session API, has used only the copy.
-    if (checksum === version?.checksum) await this.previous.touch(id, data)
-    else await this.previous.set(id, data, 'repair')
+    if (checksum === version?.checksum) await this.previous.touch(id, data, typedValues)
+    else await this.previous.set(id, data, 'repair', typedValues)
     return this.#attach(id, data)
   }
 
@@ -173,8 +188,9 @@ export class StoreSync implements StoreSource {
   async #create(data: Data, options: CreateOptions): Promise<Session> {
     const detached = withMark(data)
     const { id } = await this.#sessions.create(detached, keptWithEntry(options, detached))
-    await this.previous.set(id, data, 'save')
-    return this.#attach(id, data)
+    const typedValues = this.types.of(id)
+    await this.previous.set(id, data, 'save', typedValues)
+    return this.types.remember(await this.#attach(id, data), typedValues)
   }
 
   /** Records that the entry has this data. It changes only the mark, and so undoes no concurrent write. */
@@ -186,27 +202,28 @@ export class StoreSync implements StoreSource {
   async #replace(id: string, data: Data, { base, idleTimeout }: ReplaceOptions): Promise<Session> {
     const current = await this.#read(id)
     if (current === undefined) throw sessionNotFound()
+    const typedValues = this.types.of(id, current)
     // A save without changes, as with `resave`, only renews the session. The entry is still saved, because a store's
     // `touch` may do nothing, as with `disableTouch`.
     if (sameInOrder(data, base)) {
-      await this.previous.set(id, current.data, 'repair')
+      await this.previous.set(id, current.data, 'repair', typedValues)
       const renewed = await this.#sessions.touch(id, { idleTimeout })
       if (!renewed) await this.previous.destroy(id)
-      return renewed ?? current
+      return this.types.remember(renewed ?? current, typedValues)
     }
-    await this.previous.set(id, data, 'save')
+    await this.previous.set(id, data, 'save', typedValues)
     try {
-      return await this.#sessions.replace(id, this.#marked(data), { idleTimeout })
+      return this.types.remember(await this.#sessions.replace(id, this.#marked(data), { idleTimeout }), typedValues)
     } catch (error) {
       if (isSojournError(error, 'SESSION_NOT_FOUND')) await this.previous.destroy(id)
-      else if (isUnstorable(error)) await this.previous.set(id, current.data, 'repair')
+      else if (isUnstorable(error)) await this.previous.set(id, current.data, 'repair', typedValues)
       throw error
     }
   }
 
   /** Ends a session. The read gives its entry a copy, because Sojourn records the end only of a session that it has. */
   async #end(id: string, options: EndOptions): Promise<boolean> {
-    if (await this.previous.get(id)) await this.#read(id)
+    if ((await this.previous.get(id)).stored) await this.#read(id)
     // A login has copied this session. A concurrent read would take the missing entry for a logout, which undoes a step-up.
     if (options.reason === 'rotated') return this.#sessions.end(id, options).finally(() => this.previous.destroy(id))
     await this.previous.destroy(id)

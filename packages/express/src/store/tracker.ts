@@ -95,10 +95,10 @@ export class RequestTracker implements Tracker {
 
   /**
    * Remembers the session that a request came with. A login after `regenerate` may need its `sid` claim, which
-   * identifies the user's session at the identity provider.
+   * identifies the user's session at the identity provider, and `syncWith` needs its typed values.
    */
   rememberFound(request: object, found: Session | undefined): void {
-    if (this.settings.auth) this.#foundByRequest.set(request, found)
+    if (this.settings.auth || this.settings.sync) this.#foundByRequest.set(request, found)
   }
 
   foundSessionOf(session: object): Session | undefined {

@@ -51,6 +51,7 @@ export class Adoption {
   readonly from: LegacyStore | undefined
   /** @internal */
   readonly timeoutMs: number
+  #previous: PreviousStore | undefined
   /** The adoptions in progress by id, so that concurrent requests read the previous store once. */
   readonly #inProgress = new Map<string, Promise<Session | undefined>>()
   /** The number of sessions that were copied from the previous store. */
@@ -71,7 +72,8 @@ export class Adoption {
   take(sid: string, adopter: Adopter): MaybePromise<Session | undefined> {
     const inProgress = this.#inProgress.get(sid)
     if (inProgress || !this.from) return inProgress
-    const adoption = this.#adopt(sid, this.from, adopter).finally(() => this.#inProgress.delete(sid))
+    this.#previous ??= new PreviousStore('adoptFrom', this.from, adopter.clock, this.timeoutMs, this)
+    const adoption = this.#adopt(sid, this.#previous, adopter).finally(() => this.#inProgress.delete(sid))
     this.#inProgress.set(sid, adoption)
     return adoption
   }
@@ -96,10 +98,10 @@ export class Adoption {
   }
 
   /** Reads a session from the previous store, and stores it here unless another process or region already has. */
-  async #adopt(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
+  async #adopt(sid: string, previous: PreviousStore, adopter: Adopter): Promise<Session | undefined> {
     const key = formerKeyOf(sid)
-    const previous = new PreviousStore('adoptFrom', from, adopter.clock, this.timeoutMs, this)
-    const stored = await previous.get(key)
+    previous.announceTo(adopter.sessions)
+    const { stored } = await previous.get(key)
     const former = stored ? formerSessionOf(key, stored) : undefined
     // The ids differ if a login under @fastify/session has given the session a new cookie (see `former-entry.ts`).
     if (former?.id !== sid) return undefined

@@ -1,7 +1,16 @@
 /** Calls an app's previous store for `adoptFrom` and `syncWith`, within a time limit, and counts the failures. */
 import { types } from 'node:util'
-import { type AnyData, type Clock, type Data, deferred, SojournError, warnOnce } from '@sojourn/core/internal'
+import {
+  type AnyData,
+  type Clock,
+  type Data,
+  deferred,
+  type SessionApi,
+  SojournError,
+  warnOnce,
+} from '@sojourn/core/internal'
 import { bareCookieOf, type EntryTag, tagFor } from './sync-marks.js'
+import { describeTypedValue, type TypedValue, typedValuesIn, withTypesRestored } from './typed-values.js'
 
 /** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
 export interface LegacyStore {
@@ -20,6 +29,9 @@ export interface SyncedStore {
   clear?(callback: Done): unknown
 }
 
+/** The most fields that a warning names. */
+const MAX_NAMED_FIELDS = 10
+
 const ADVICE = {
   adoptFrom: 'If you have switched it off, remove it from the options',
   syncWith: 'Both stores must be up until you remove syncWith',
@@ -31,6 +43,7 @@ export class PreviousStore {
   readonly #clock: Clock
   readonly #timeoutMs: number
   readonly #counts: { failed: number }
+  #isAnnounced = false
 
   constructor(
     option: keyof typeof ADVICE,
@@ -52,16 +65,34 @@ export class PreviousStore {
     return typeof name === 'string' ? name : undefined
   }
 
-  async get(sid: string): Promise<object | undefined> {
-    return (await this.#call('get', sid)) || undefined
+  /** Tells a region once that the app is moving, because its warnings depend on that. A client has no such method. */
+  announceTo(sessions: SessionApi & { onMigration?(syncsWithRedis: boolean): Promise<void> }): void {
+    if (this.#isAnnounced) return
+    this.#isAnnounced = true
+    const isRedis = 'client' in this.#store && 'prefix' in this.#store
+    // If the storage fails, the app's own calls report it.
+    sessions.onMigration?.(this.#option === 'syncWith' && isRedis).catch(() => {})
   }
 
-  async set(sid: string, data: Data, tag: EntryTag): Promise<void> {
-    await this.#call('set', sid, toEntry(data, tag, this.#clock.now()))
+  /** Reads an entry, and warns if it has values whose type Sojourn does not keep. */
+  async get(sid: string): Promise<{ readonly stored: object | undefined; readonly typedValues: TypedValue[] }> {
+    const stored = (await this.#call('get', sid)) || undefined
+    const typedValues = stored ? typedValuesIn(stored) : []
+    const fields = [...new Set(typedValues.map(describeTypedValue))].slice(0, MAX_NAMED_FIELDS)
+    if (fields.length > 0)
+      warnOnce(
+        'SOJOURN_TYPE_CHANGED',
+        `the store in ${this.#option} has values that Sojourn returns in their JSON form, so queries with them may find nothing: ${fields.join(', ')}. Convert them where you read them, as in new ObjectId(req.session.userId)`,
+      )
+    return { stored, typedValues }
   }
 
-  async touch(sid: string, data: Data): Promise<void> {
-    if (this.#store.touch) await this.#call('touch', sid, toEntry(data, 'save', this.#clock.now()))
+  async set(sid: string, data: Data, tag: EntryTag, typedValues: readonly TypedValue[]): Promise<void> {
+    await this.#call('set', sid, toEntry(data, tag, typedValues, this.#clock.now()))
+  }
+
+  async touch(sid: string, data: Data, typedValues: readonly TypedValue[]): Promise<void> {
+    if (this.#store.touch) await this.#call('touch', sid, toEntry(data, 'save', typedValues, this.#clock.now()))
   }
 
   async destroy(sid: string): Promise<void> {
@@ -125,22 +156,13 @@ const reasonOf = (error: unknown): unknown => {
   return code ?? name
 }
 
-/** Copies stored data for a store, which may change its argument. Bytes become the `Buffer` that the app has set. */
-const copyForStore = (value: unknown): unknown => {
-  if (typeof value !== 'object' || value === null) return value
-  if (types.isUint8Array(value)) return Buffer.from(value)
-  if (types.isDate(value)) return new Date(value)
-  if (Array.isArray(value)) return value.map(copyForStore)
-  return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, copyForStore(field)]))
-}
-
 /** Builds the session that express-session would pass. Stores take its lifetime from `expires` or from `maxAge`. */
-const toEntry = (data: Data, tag: EntryTag, now: number): object => {
+const toEntry = (data: Data, tag: EntryTag, typedValues: readonly TypedValue[], now: number): object => {
   const attributes = bareCookieOf(data)
   const { originalMaxAge = null, expires: fixedEnd } = attributes
   const end = typeof originalMaxAge === 'number' ? now + originalMaxAge : (fixedEnd as string | Date | undefined)
   const expires = end ? new Date(end) : null
   const cookie = { ...attributes, originalMaxAge, expires, ...tagFor(data, tag) }
   Object.defineProperty(cookie, 'maxAge', { value: expires && expires.getTime() - now })
-  return { ...(copyForStore(data) as object), cookie }
+  return { ...withTypesRestored(data, typedValues), cookie }
 }

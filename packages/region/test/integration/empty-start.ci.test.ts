@@ -100,6 +100,18 @@ describe('[REGION-3] a new region', () => {
     expect(warned).toEqual([])
   })
 
+  it.each(['adoptFrom', 'syncWith', 'an import'])('a new region expects unknown cookies with %s', async (way) => {
+    const region = await (await place()).enter()
+    const isWatching = async () => (await region.storage.notes!.read('new')) !== undefined
+    await until(isWatching, 'the watch to begin')
+    if (way === 'an import') await region.create({}, { id: 'imported', loggedInAt: 0 })
+    else await new SojournStore({ sessions: region, [way]: new session.MemoryStore() }).get(CHOSEN)
+    await until(async () => !(await isWatching()), 'the watch to end')
+    await region.get(lostId())
+    await region.refresh()
+    expect(warned).toEqual([])
+  })
+
   it('a new region does not take the id that a first login replaces for an unknown cookie', async () => {
     const region = await (await place()).enter()
     const onMiss = vi.spyOn(EmptyStart.prototype, 'onMiss')

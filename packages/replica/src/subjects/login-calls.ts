@@ -91,6 +91,7 @@ export class LoginCalls {
   create<T extends object>(data: T, options: CreateOptions): MaybePromise<Session<T>> {
     const { settings, clock, store, logins, subjects } = this.#runtime
     const id = options.id ?? settings.newId()
+    if (options.loggedInAt !== undefined) settings.host?.imported?.()
     const resolved = hashId(id)
     const { key, secret } = resolved
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout') ?? settings.idleTimeoutMs
