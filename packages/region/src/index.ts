@@ -1,7 +1,7 @@
 /** The entry point of `@sojourn/region`: `openRegion` for apps, and internal exports for the server and commands. */
 /// <reference types="node" preserve="true" />
 import { type AnyData, type DeclaredData, openShared } from '@sojourn/core/internal'
-import { reportUnsafeLinks } from '@sojourn/replica'
+import { reportUnsafeLinks, warnOfRelativeLocation } from '@sojourn/replica'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
 import { reportPublicCalls } from './own-address.js'
@@ -19,6 +19,7 @@ import type { Region } from './region.js'
 export const openRegion = async <D = AnyData>(options: RegionOptions): Promise<Region<DeclaredData<D>>> => {
   const region = await openShared('region', options, () => hostRegion(options, {}))
   reportUnsafeLinks(options)
+  warnOfRelativeLocation(options.location)
   if (!options.tls && !options.ports?.processes) reportPublicCalls(region.member.address)
   return region
 }

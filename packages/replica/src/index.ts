@@ -6,6 +6,7 @@
 import { openShared, warnOfMemory, withTraces } from '@sojourn/core/internal'
 import type { ReplicaOptions, ShardRole } from './options.js'
 import { resolveOptions } from './options.js'
+import { warnOfRelativeLocation } from './relative-location.js'
 import { Replica } from './replica.js'
 import { Runtime } from './runtime.js'
 import { reportUnsafeLinks } from './secrets.js'
@@ -26,6 +27,7 @@ export const openReplica = async (options: ReplicaOptions): Promise<Replica> => 
   }
   const replica = await openShared('replica', options, open)
   reportUnsafeLinks(options)
+  warnOfRelativeLocation(options.location)
   return replica
 }
 
@@ -107,8 +109,9 @@ export { UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
 /** @internal */
 export type { ShardStart } from './peering/standing/briefing.js'
 export { longestPast } from './peering/standing/phase.js'
-export { Replica } from './replica.js'
 /** @internal */
+export { warnOfRelativeLocation } from './relative-location.js'
+export { Replica } from './replica.js'
 export { cookieKeysOf, reportUnsafeLinks } from './secrets.js'
 /** @internal */
 export type { FormatHost, MoveHost, ShardHost, Visit } from './shard-host.js'
