@@ -2,37 +2,54 @@
 import { refuseOption, reportUnsafe, warnOnce } from '@sojourn/core/internal'
 import type { CookieAttributes } from './cookie-header.js'
 
-const PREFIX = /^__(?:Host|Secure)-/
+const PREFIX = /^__(?:Host|Secure)-(?=.)/i
 
-type CookieSettings = Omit<CookieAttributes, 'isSecure'> & { readonly name: string; readonly url: string | undefined }
+interface CookieSettings extends Omit<CookieAttributes, 'isSecure'> {
+  readonly name: string
+  readonly url: string | undefined
+  readonly secure: boolean | undefined
+  readonly insecureLocalhost: boolean | undefined
+}
 
-/** Rejects combinations of attributes that are unsafe, or that browsers refuse. @throws INVALID_OPTION */
+/** How the cookie travels. Both `localhost`, for development, and `http`, as in an intranet, lack `Secure`. */
+type Transport = 'https' | 'localhost' | 'http'
+
+/** @throws INVALID_OPTION if the options contradict each other */
+export const transportOf = ({ url, secure, insecureLocalhost }: CookieSettings): Transport => {
+  const isLocalUrl = url !== undefined && isHttpLocalhost(url)
+  if (url !== undefined && (insecureLocalhost ?? isLocalUrl) !== isLocalUrl)
+    refuseOption('insecureLocalhost', 'it contradicts url; leave one of them out. It is for http://localhost only')
+  if (insecureLocalhost || isLocalUrl) return 'localhost'
+  const protocol = url === undefined ? 'https:' : new URL(url).protocol
+  if (protocol === 'https:') return secure === false ? 'http' : 'https'
+  if (protocol !== 'http:') refuseOption('url', 'it is no address of a site; give an https:// or http:// address')
+  if (secure)
+    refuseOption(
+      'url',
+      'browsers accept a Secure cookie over HTTPS only; give an https:// address, or leave secure out',
+    )
+  return 'http'
+}
+
+/** Rejects combinations of attributes that browsers refuse. @throws INVALID_OPTION */
 export const checkAttributeCombination = (
   { name, domain, path, sameSite, partitioned, url }: CookieSettings,
-  isLocalhost: boolean,
+  transport: Transport,
 ): void => {
-  const isHostOnly = name.startsWith('__Host-')
-  if (domain !== undefined && isLocalhost)
+  // On localhost, the prefix is dropped, too, but the same options must work in production.
+  const isHostOnly = /^__Host-/i.test(name) && transport !== 'http'
+  if (domain !== undefined && transport === 'localhost')
     refuseOption('domain', 'localhost has no domain; leave it out in development')
   const advice = `leave it out, or name the cookie __Secure-${withoutPrefix(name)}. A new name logs all users out`
   if (domain !== undefined && isHostOnly) refuseOption('domain', `a __Host- cookie has no domain; ${advice}`)
   if (path !== '/' && isHostOnly) refuseOption('path', `a __Host- cookie has the path /; ${advice}`)
   if (domain !== undefined && url !== undefined) warnIfOutside(domain.toLowerCase(), new URL(url).hostname)
-  if (sameSite === 'none' && isLocalhost)
-    refuseOption(
-      'sameSite',
-      "browsers accept SameSite=None with Secure only; give 'lax' or 'strict' on http://localhost",
-    )
-  if (partitioned && isLocalhost)
-    refuseOption(
-      'partitioned',
-      'browsers accept a partitioned cookie with Secure only; leave it out on http://localhost',
-    )
-  if (url === undefined) return
-  if (isLocalhost !== isHttpLocalhost(url))
-    refuseOption('insecureLocalhost', 'it contradicts url; leave one of them out. It is for http://localhost only')
-  if (!isLocalhost && new URL(url).protocol !== 'https:')
-    refuseOption('url', 'browsers accept the cookie over HTTPS only; give an https:// address, or http://localhost')
+  if (transport === 'https') return
+  const where = transport === 'http' ? 'over plain HTTP' : 'on http://localhost'
+  if (sameSite === 'none')
+    refuseOption('sameSite', `browsers accept SameSite=None with Secure only; give 'lax' or 'strict' ${where}`)
+  if (partitioned)
+    refuseOption('partitioned', `browsers accept a partitioned cookie with Secure only; leave it out ${where}`)
 }
 
 /** Only warns, because the pages at `url` may call an API in the cookie's domain. */
@@ -60,14 +77,14 @@ export const isHttpLocalhost = (url: string): boolean => {
 export const warnInsecure = (name: string): void =>
   warnOnce(
     'SOJOURN_INSECURE_COOKIE',
-    `the session cookie ${name} goes over plain HTTP, which is for http://localhost only. Give the https:// address of the app as url, and leave insecureLocalhost out`,
+    `the session cookie ${name} goes over plain HTTP, so the network can read it and take sessions over. Give the https:// address of the app as url, and leave secure and insecureLocalhost out`,
   )
 
 /** Adds the cookie's unsafe settings to the warning that is printed in production. */
-export const reportUnsafeCookie = (cookie: Record<'isLocal' | 'isSigned' | 'acceptUnsigned', boolean>): void => {
-  if (cookie.isLocal)
+export const reportUnsafeCookie = (cookie: Record<'isPlain' | 'isSigned' | 'acceptUnsigned', boolean>): void => {
+  if (cookie.isPlain)
     reportUnsafe(
-      "The session cookie goes over plain HTTP. Give the app's https:// address as the cookie's url, and leave insecureLocalhost out",
+      "The session cookie goes over plain HTTP. Give the app's https:// address as the cookie's url, and leave secure and insecureLocalhost out",
     )
   if (!cookie.isSigned)
     reportUnsafe(

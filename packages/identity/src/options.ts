@@ -23,7 +23,7 @@ import type { CookieAttributes, CookiePlace } from './cookie-header.js'
 import { MAX_KEYS, MIN_KEY_LENGTH, type SecretKey } from './hmac.js'
 
 /** A cookie's name is a token (RFC 6265). */
-const NAME = /^__(?:Host|Secure)-[\w!#$%&'*+.^`|~-]{1,64}$/
+const NAME = /^(?:__(?:Host|Secure)-)?[\w!#$%&'*+.^`|~-]{1,64}$/
 const DOMAIN = /^(?=.{1,253}$)(?:[a-z\d](?:[a-z\d-]*[a-z\d])?\.)+[a-z](?:[a-z\d-]*[a-z\d])?$/i
 const PATH = /^\/[\x21-\x3a\x3c-\x7e]{0,255}$/
 /** Matches the position of a write, which `get(id, { after })` waits for. */
@@ -83,9 +83,7 @@ const FORMERLY_RULE: OptionRule<readonly CookiePlace[], readonly FormerScope[]> 
 
 export const COOKIE_OPTIONS = {
   name: option(
-    textRule('__Host- or __Secure-, and 1 to 64 letters, digits and other characters of a cookie name', (name) =>
-      NAME.test(name),
-    ),
+    textRule('1 to 64 letters, digits and other characters of a cookie name', (name) => NAME.test(name)),
     '__Host-sid',
     'Only this host can set a `__Host-` cookie. Use `__Secure-` with a domain or a path',
   ),
@@ -107,10 +105,10 @@ export const COOKIE_OPTIONS = {
     'Earlier values of `domain`, `path` and `partitioned`, for `serializeAll` and `clearAll`',
   ),
   httpOnly: option(onlyTrueRule('scripts must never read a session cookie'), true, 'Hidden from scripts'),
-  secure: option(
-    onlyTrueRule('only HTTPS may carry a session cookie. For http://localhost, set insecureLocalhost'),
-    true,
-    'Sent over HTTPS only',
+  secure: optional(
+    FLAG_RULE,
+    'Sent over HTTPS only. With `false`, the name loses its prefix, and the process warns',
+    'true, unless `url` is an http:// address',
   ),
   insecureLocalhost: optional(
     FLAG_RULE,

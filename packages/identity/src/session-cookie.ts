@@ -25,6 +25,7 @@ import {
   checkAttributeCombination,
   isHttpLocalhost,
   reportUnsafeCookie,
+  transportOf,
   warnInsecure,
   withoutPrefix,
 } from './cookie-checks.js'
@@ -166,12 +167,14 @@ const SERIALIZE_TABLE = optionTable(SERIALIZE_OPTIONS)
  */
 export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie => {
   const { clock, keys, acceptUnsigned, limits, formerly, ...settings } = readOptions(options)
-  const isLocalhost = settings.insecureLocalhost ?? (settings.url !== undefined && isHttpLocalhost(settings.url))
-  checkAttributeCombination(settings, isLocalhost)
-  const name = isLocalhost ? withoutPrefix(settings.name) : settings.name
-  const attributes: CookieAttributes = { ...settings, isSecure: !isLocalhost }
+  const transport = transportOf(settings)
+  const isLocalhost = transport === 'localhost'
+  const isSecure = transport === 'https'
+  checkAttributeCombination(settings, transport)
+  const name = isSecure ? settings.name : withoutPrefix(settings.name)
+  const attributes: CookieAttributes = { ...settings, isSecure }
   const formerScopes = formerly.map(({ domain, path, partitioned }, index): CookieAttributes => {
-    if (settings.name.startsWith('__Host-') && (domain !== undefined || path !== '/'))
+    if (transport !== 'http' && settings.name.startsWith('__Host-') && (domain !== undefined || path !== '/'))
       refuseOption(`formerly.${index}`, 'a __Host- cookie never had a domain or a path; leave both out')
     const matchesCurrent = [domain === settings.domain, path === settings.path, partitioned === settings.partitioned]
     // On localhost the cookie has no domain, so an older one may have the same attributes.
@@ -179,8 +182,8 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
       refuseOption(`formerly.${index}`, 'the cookie has these values now; give former ones')
     return { ...attributes, domain, path, partitioned }
   })
-  if (isProduction()) reportUnsafeCookie({ isLocal: isLocalhost, isSigned: keys !== undefined, acceptUnsigned })
-  else if (isLocalhost && settings.url === undefined) warnInsecure(name)
+  if (isProduction()) reportUnsafeCookie({ isPlain: !isSecure, isSigned: keys !== undefined, acceptUnsigned })
+  else if (transport === 'http' || (isLocalhost && settings.url === undefined)) warnInsecure(name)
 
   const buildCookie = (session: CookieSession, overrides: SerializeOptions) => {
     checkOptions(overrides, SERIALIZE_TABLE, 'serialize')

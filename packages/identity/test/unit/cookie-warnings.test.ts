@@ -27,3 +27,13 @@ it.each(['maxHeaderBytes', 'maxSameName'])(
     expect(warnings()).toContain(`limits.${limit}`)
   },
 )
+
+it.each([
+  [{ name: '__session' }, '__session', true],
+  [{ secure: false }, 'sid', false],
+  [{ url: 'http://nas.office.test:8080', domain: 'office.test' }, 'sid', false],
+])('[COOKIE-9] %j is accepted, with a warning if the cookie goes over plain HTTP', async (options, name, isSecure) => {
+  const { sessionCookie, warnings } = await load()
+  expect(sessionCookie(options).attributes(null)).toMatchObject({ name, options: { secure: isSecure } })
+  expect(warnings().includes('plain HTTP')).toBe(!isSecure)
+})
