@@ -2,10 +2,12 @@
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { Readable } from 'node:stream'
+import { setImmediate as turn } from 'node:timers/promises'
 import { SojournError } from '@sojourn/core'
-import { session } from '@sojourn/express'
+import { SojournStore, session } from '@sojourn/express'
 import { holdResponse } from '@sojourn/middleware'
 import express, { type ErrorRequestHandler, type RequestHandler } from 'express'
+import expressSession from 'express-session'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { change, serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
@@ -170,4 +172,51 @@ it('[WEB-5] a renewal does not undo the clearing of the cookie', async () => {
   const cookiesAfterClearing = async (name: string) =>
     (await fetch(`${server.url}/${name}`, { headers: { cookie: `__Host-sid=${id}` } })).headers.getSetCookie()
   expect(await cookiesAfterClearing('__Host-sid')).toEqual([expect.stringMatching(/^__Host-sid=;/)])
+})
+
+/** Starts an app, and returns the body of its first response. */
+const bodyOf = async (...handlers: RequestHandler[]) => {
+  const server = await serving(createServer(express().use(handlers)).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await server.stop()))
+  return (await fetch(server.url)).text()
+}
+
+const slowHold: RequestHandler = (_req, res, next) => {
+  holdResponse(res, () => turn([]), next)
+  next()
+}
+
+it.each<[string, RequestHandler]>([
+  ['destroys the response', (_, res) => void res.end('one').destroy()],
+  [
+    'closes idle connections, as a server that stops does',
+    ({ socket }, res) => {
+      res.end('one')
+      Reflect.get(socket, 'server').closeIdleConnections()
+    },
+  ],
+])('[WEB-38] an ended response leaves, even if the app then %s', async (_, handler) => {
+  expect(await bodyOf(slowHold, handler)).toBe('one')
+})
+
+it('[WEB-38] a compressor can still write while the end of its response is held', async () => {
+  const stream: RequestHandler = async (_req, res) => {
+    res.type('text').write(LONG)
+    await turn()
+    res.end('one')
+  }
+  expect(await bodyOf(compression({ threshold: 0 }), slowHold, stream)).toBe(`${LONG}one`)
+})
+
+it('[WEB-38] with store.follow, a response looks ended while its save runs', async () => {
+  const store = new SojournStore({ sessions: (await regionOfTest()).sessions })
+  const following = store.follow(
+    expressSession({ store, secret: 'of this test', resave: false, saveUninitialized: false }),
+  )
+  const flags: boolean[] = []
+  const logIn: RequestHandler = (req, res) => {
+    change('/login', req.session)
+    flags.push(res.writableEnded, res.end('one').writableEnded)
+  }
+  expect([await bodyOf(following, logIn), flags]).toEqual(['one', [false, true]])
 })

@@ -40,7 +40,7 @@ describe("[WEB-9] requests without the browser's current session", () => {
     const [spare] = pairsOf(await fetch(`${url}/note`, { headers: { cookie: cookie! } }))
     const page = await fetch(url, { headers: { cookie: `${spare}; ${usual}` } })
     expect(await page.json()).toMatchObject({ user: 'ada' })
-    expect([pairsOf(page)[0], drops]).toEqual(['sid-guest=', ['displaced']])
+    expect([pairsOf(page)[1], drops]).toEqual(['sid-guest=', ['displaced']])
   })
 
   it('a request with the cookie of a revoked session starts a new session, and can log in with it', async () => {
@@ -52,7 +52,7 @@ describe("[WEB-9] requests without the browser's current session", () => {
     const found = await sessionCookie(CONTRACT_OPTIONS.cookie).find({ cookie: spare }, sessions)
     expect(found?.data).toEqual({ cart: { tea: 1 } })
     const cookies = pairsOf(await browser.request('GET', `${url}/login`))
-    expect(cookies).toEqual(['sid-guest=', expect.stringMatching(/^sid=./)])
+    expect(cookies).toEqual([expect.stringMatching(/^sid=./), 'sid-guest='])
     expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 }, user: 'ada' })
   })
 

@@ -130,3 +130,31 @@ it('[WEB-1] Hono has one session if the middleware is mounted twice', async () =
   const cookie = cookieOf(await app.request('/login'))
   expect(await (await app.request('/', { headers: { cookie } })).json()).toEqual({ user: 'ada', language: 'en' })
 })
+
+/** Logs in, and returns a cookie that needs no renewal. The first use may renew it. */
+const currentCookie = async (url: string) => {
+  const cookie = cookieOf(await fetch(`${url}/login`))
+  return cookieOf(await fetch(url, { headers: { cookie } })) || cookie
+}
+
+it.each([
+  [{}, 'private'],
+  [{ 'cache-control': 'max-age=60' }, 'private, max-age=60'],
+  [{ 'cache-control': 'no-store' }, 'no-store'],
+  [{ 'cache-control': 'public, max-age=60' }, 'public, max-age=60'],
+  [{ 'cache-control': 's-maxage=60' }, 's-maxage=60'],
+  [{ 'cdn-cache-control': 'max-age=60' }, null],
+])("[WEB-57] a user's response with the headers %j has Cache-Control: %s", async (headers, expected) => {
+  const { url, sessions } = await sessionApp({ '/page': (_req, res) => res.writeHead(200, headers).end() })
+  const request = { headers: { cookie: await currentCookie(url) } }
+  const hono = new Hono().use(onHono({ sessions, ...CONTRACT_OPTIONS })).get('/', () => new Response('', { headers }))
+  for (const response of [await fetch(`${url}/page`, request), await hono.request('/', request)])
+    expect([response.headers.get('cache-control'), cookieOf(response)]).toEqual([expected, ''])
+})
+
+it("[WEB-57] a user's response is private even if its headers are immutable", async () => {
+  const { url, sessions } = await sessionApp({})
+  const hono = new Hono().use(onHono({ sessions, ...CONTRACT_OPTIONS })).get('/', () => Response.redirect(url, 302))
+  const response = await hono.request('/', { headers: { cookie: await currentCookie(url) } })
+  expect([response.status, response.headers.get('cache-control')]).toEqual([302, 'private'])
+})

@@ -1,6 +1,6 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
 import { types } from 'node:util'
-import { SojournError, systemClock } from '@sojourn/core'
+import { SojournError } from '@sojourn/core'
 import {
   type AppSession,
   answerFailure,
@@ -53,8 +53,8 @@ class FastifySession extends BaseSession {
 }
 
 /**
- * Makes a reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook that has
- * already replied, and would reply again for a handler that does not return its reply.
+ * Makes a streamed reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook
+ * that has already replied, and would reply again for a handler that does not return its reply.
  * @returns a function that restores the reply
  */
 const pretendSent = (reply: FastifyReply): (() => void) => {
@@ -77,16 +77,8 @@ const createSaveHook = (
   requestSession: RequestSession,
   request: FastifyRequest,
   reply: FastifyReply,
-): ((done: Done) => void) => {
-  let isInHook = false
-  /** Saves the session and returns its cookies. `isLate` is true if the headers have already been sent. */
-  const close = (isLate: boolean) => {
-    const cookies = requestSession.close(request.session ?? null, isLate)
-    if ((isInHook && !isLate) || !types.isPromise(cookies)) return cookies
-    // The app is writing to `reply.raw` directly. That response waits for the save, so Fastify must not reply too.
-    const restore = pretendSent(reply)
-    return cookies.finally(() => systemClock.soon(restore))
-  }
+): ((payload: unknown, done: Done) => void) => {
+  const close = (isLate: boolean) => requestSession.close(request.session ?? null, isLate)
   const report = (error: unknown) => request.log.error(error)
   // Fastify does not handle the errors of a request that the app has hijacked.
   const onError = (error: unknown) => {
@@ -94,8 +86,9 @@ const createSaveHook = (
     answerFailure(reply.raw, error)
   }
   const saveNow = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report)
-  return (done) => {
-    isInHook = true
+  return (payload, done) => {
+    const isStream = typeof payload === 'object' && payload !== null && !types.isUint8Array(payload)
+    if (!isStream) return void saveNow(done as (error?: unknown) => void)
     const saved = saveNow()
     if (!types.isPromise(saved)) return done()
     const restore = pretendSent(reply)
@@ -133,9 +126,9 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
     Reflect.set(request, saveHook, createSaveHook(requestSession, request, reply))
   })
   // Not async, so that a reply without a save is sent before `send` returns.
-  app.addHook('onSend', (request, _reply, _payload, done) => {
+  app.addHook('onSend', (request, _reply, payload, done) => {
     const save: ReturnType<typeof createSaveHook> | undefined = Reflect.get(request, saveHook)
-    if (save) save(done)
+    if (save) save(payload, done)
     else done()
   })
   done()

@@ -2,11 +2,12 @@
 import { SojournError } from '@sojourn/core'
 import {
   BaseSession,
+  cookiesToSend,
+  isPublic,
   makePrivate,
   type RequestSession,
   respond,
   type SessionMiddleware,
-  shouldSkipCookies,
   withCookies,
 } from '@sojourn/middleware'
 
@@ -84,7 +85,7 @@ export const respondInH3 = async (
   if (!middleware.tagOnce(event)) return next()
   const finalSession = defineSession()
   let value: unknown
-  let opened: RequestSession
+  let opened: RequestSession | undefined
   const handler = async (session: object) => {
     opened = BaseSession.ownerOf(session) as RequestSession
     event.context.session = session
@@ -92,12 +93,13 @@ export const respondInH3 = async (
     return asResponse(value, event)
   }
   const sendCookies = (cookies: readonly string[]): undefined => {
-    Object.assign(event, { [OPEN_ANSWER]: { cookies, saveLate: () => opened.close(finalSession(), true) } })
+    Object.assign(event, { [OPEN_ANSWER]: { cookies, saveLate: () => opened!.close(finalSession(), true) } })
     followErrorHandler(event.app?.config)
     for (const headers of [event.res.headers, event.res.errHeaders]) {
-      if (!headers || shouldSkipCookies(headers, cookies)) continue
+      const sent = headers && cookiesToSend(headers, cookies)
+      if (!sent) continue
       makePrivate(headers)
-      for (const cookie of cookies) headers.append('set-cookie', cookie)
+      for (const cookie of sent) headers.append('set-cookie', cookie)
     }
   }
   const response = await respond(middleware, event.req, handler, {
@@ -106,6 +108,7 @@ export const respondInH3 = async (
     isAnswer: () => true,
     sendCookies,
   })
-  if (response?.headers.has('set-cookie')) makePreparedPrivate(event, response)
+  const isPersonal = response && opened?.hadSession && !isPublic(response.headers) && !isPublic(event.res.headers)
+  if (isPersonal || response?.headers.has('set-cookie')) makePreparedPrivate(event, response)
   return response ?? value
 }

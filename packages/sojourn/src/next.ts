@@ -8,6 +8,7 @@ import {
   closeWithServer,
   headersOf,
   isBuilding,
+  isPublic,
   type MiddlewareOptions,
   makePrivate,
   respond,
@@ -65,15 +66,19 @@ const cookieNames = new Set<string>()
 /** False for the request that makes Next.js load the app's module. */
 let seesResponses = false
 
+const hasSessionCookie = (header: unknown): boolean =>
+  header !== undefined && [...cookieNames].some((name) => String(header).includes(name))
+
 function writePrivateHead(this: ServerResponse, writeHead: ServerResponse['writeHead'], ...args: unknown[]) {
-  const cookies = this.getHeader('set-cookie')?.toString()
-  if (cookies && !this.headersSent && [...cookieNames].some((name) => cookies.includes(name)))
-    makePrivate(headersOf(this))
+  const headers = headersOf(this)
+  const isPersonal =
+    hasSessionCookie(this.getHeader('set-cookie')) || (hasSessionCookie(this.req.headers.cookie) && !isPublic(headers))
+  if (isPersonal && !this.headersSent) makePrivate(headers)
   return Reflect.apply(writeHead, this, args)
 }
 
 /** `cookies()` can set a cookie but no other header, so this adds `Cache-Control: private` when the headers leave. */
-const keepCookiesPrivate = ({ response }: { readonly response: ServerResponse }): void => {
+const keepUsersPrivate = ({ response }: { readonly response: ServerResponse }): void => {
   seesResponses = true
   response.writeHead = writePrivateHead.bind(response, response.writeHead)
 }
@@ -88,6 +93,20 @@ const closeBeforeExit = (after: After | undefined, headers: Headers): void => {
   if (after) keepRunningFor(after, closing)
 }
 
+/**
+ * The request header by which `proxy` tells `getSession` that it has checked the origin. `getSession` cannot see the
+ * method, and so would refuse a GET with CORS as a cross-site write. Browsers let no page set a `Sec-` header.
+ */
+const CHECKED_HEADER = 'sec-sojourn-checked'
+
+/** Returns the options of `NextResponse.next` that add {@link CHECKED_HEADER}, if the request needs it. */
+const withCheckedOrigin = ({ cookieName }: SessionMiddleware, request: Request) => {
+  if (!request.headers.has('origin') || request.headers.get('sec-fetch-site') === 'same-origin') return undefined
+  const headers = new Headers(request.headers)
+  headers.set(CHECKED_HEADER, cookieName)
+  return { request: { headers } }
+}
+
 const createGetSession = (middleware: SessionMiddleware) => {
   const sessionsByCookies = new WeakMap<Cookies, Promise<AppSession>>()
   /**
@@ -100,8 +119,10 @@ const createGetSession = (middleware: SessionMiddleware) => {
     const { after } = await importServer()
     const appTasks = await followAppTasks()
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
-    // The method is not known here, so `proxy` checks the origin of writes.
-    const request = { headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) } }
+    const request = {
+      isOriginChecked: headers.get(CHECKED_HEADER) === middleware.cookieName,
+      headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) },
+    }
     const setCookies = (setCookieHeaders: readonly string[]) => {
       for (const header of setCookieHeaders) cookies.set(parseSetCookie(header))
     }
@@ -129,14 +150,16 @@ const createGetSession = (middleware: SessionMiddleware) => {
 const runProxy = async (middleware: SessionMiddleware, request: Request): Promise<Response> => {
   const { NextResponse, after } = await importServer()
   closeBeforeExit(after, request.headers)
+  const next = () => NextResponse.next(withCheckedOrigin(middleware, request))
   if (isStaticFileRequest(request)) {
     middleware.source.start()
-    return NextResponse.next()
+    return next()
   }
-  const response = await respond(middleware, request, () => NextResponse.next(), { isExempt: true })
+  const response = await respond(middleware, request, next, { isExempt: true })
   // Keep the cookie out of shared caches. This header replaces the one that Next.js would give the page.
   const maySetCookie = response.headers.has('set-cookie') || (isOwnServer() && !seesResponses)
   if (maySetCookie) response.headers.set('cache-control', 'private, no-store')
+  else response.headers.delete('cache-control')
   return response
 }
 
@@ -159,7 +182,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
   const middleware = new SessionMiddleware(usedOptions, BaseSession, { hasLastingCookies: true })
   for (const name of middleware.cookieNames) cookieNames.add(name)
   watchRequests()
-  if (isOwnServer()) watchRequests(keepCookiesPrivate)
+  if (isOwnServer()) watchRequests(keepUsersPrivate)
   return withRegion(middleware, {
     getSession: createGetSession(middleware) as NextSessions<T>['getSession'],
     proxy: (request: Request) => runProxy(middleware, request),

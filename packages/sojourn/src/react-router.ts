@@ -92,10 +92,13 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
     if (!requestSessions.has(session)) requestSessions.set(session, middleware.open({ headers: {} }) as RequestSession)
     return requestSessions.get(session)!
   }
+  /** A storage returns one header. The main cookie matters more than the removal of another. */
+  const oneOf = (cookies: readonly string[]): string =>
+    cookies.findLast((line) => line.startsWith(`${middleware.cookieName}=`)) ?? cookies[0] ?? ''
   const destroySession = async (session: Session<Data, FlashData>, commit: CommitOptions = {}): Promise<string> => {
     // A later commit, such as for a flash message, must not log the user in again.
     for (const key of Object.keys(session.data)) session.unset(key as keyof Data & string)
-    return (await requestSessionOf(session).close(null, /* isLate */ false, quorumOf(commit))).at(-1) ?? ''
+    return oneOf(await requestSessionOf(session).close(null, /* isLate */ false, quorumOf(commit)))
   }
   return withRegion(middleware, {
     async getSession(cookie?: string | null): Promise<Session<Data, FlashData>> {
@@ -118,7 +121,7 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       const cookies = await requestSession.close(session.data, /* isLate */ false, quorumOf(commit))
       // A loader that only reads the session sends no cookie, so this one must last for the maximum lifetime.
       const needsFullLifetime = lifetimeMs === undefined && requestSession.id !== undefined
-      return (needsFullLifetime ? requestSession.lastingCookies() : cookies).at(-1) ?? ''
+      return oneOf(needsFullLifetime ? requestSession.lastingCookies() : cookies)
     },
     destroySession,
   } satisfies SessionStorage<Data, FlashData>)

@@ -212,6 +212,26 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
         ])
     })
 
+    it("[WEB-57] a user's page is private without a cookie, and a visitor's is not", async () => {
+      const browser = await loggedIn()
+      // The first use renews the cookie.
+      await get(browser, '/')
+      const { headers } = await browser.request('GET', app.url)
+      expect([headers.has('set-cookie'), headers.get('cache-control')]).toEqual([
+        false,
+        expect.stringMatching(/private/),
+      ])
+      expect((await fetch(app.url)).headers.get('cache-control')).toBeNull()
+    })
+
+    it.each([
+      ['GET with CORS', { 'sec-fetch-site': 'same-site', origin: 'https://www.shop.test' }],
+      ["POST that a server makes with the headers of a link's request", { 'sec-fetch-site': 'cross-site' }],
+    ])('[WEB-4] a %s gets the session', async (kind, headers) => {
+      const response = await (await loggedIn()).request(kind.split(' ')[0]!, app.url, undefined, headers)
+      expect(await response.json()).toMatchObject({ before: { user: 'ada' } })
+    })
+
     it('[WEB-35] an active user stays logged in for longer than the idle timeout', async () => {
       const browser = new Browser()
       const login = await browser.request('GET', `${app.url}/login?name=ada`)

@@ -14,6 +14,7 @@ import { type CookieValue, standInMark } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
 import { reportDrop } from '../saving/drops.js'
 import type { RequestSessionState } from '../saving/session-state.js'
+import { warnIfDiscarded } from './discarded-cookies.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 
 /** The longest lifetime of a cookie. Browsers cap it at 400 days. */
@@ -33,6 +34,9 @@ const LASTING_MARK = 1
 const BROWSER_END_MARK = 2
 
 export const NO_COOKIES: readonly string[] = []
+
+/** Stands for no cookies, in a response that may show a session's data. It is recognized by its identity. */
+export const ONLY_PRIVATE: readonly string[] = []
 
 /** Marks the `Set-Cookie` lists that only extend the expiry. The value is true if that renewal is overdue. */
 const renewalCookies = new WeakMap<readonly string[], boolean>()
@@ -63,6 +67,7 @@ export interface SentCookies {
 
 export class BrowserCookies {
   readonly #settings: MiddlewareSettings
+  readonly #request: IncomingRequest
   readonly #lastingIn: SentCookies['lastingIn']
   /** Set for a request without session cookies, until it is clear whether the browser withheld any. */
   #cookielessRequest: IncomingRequest | undefined
@@ -95,6 +100,7 @@ export class BrowserCookies {
   constructor(settings: MiddlewareSettings, { request, values, lastingIn }: SentCookies, found: Session | undefined) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
+    this.#request = request
     this.#lastingIn = lastingIn
     this.#cookielessRequest = found || values.length > 0 ? undefined : request
     // `values` lists the main cookies first, and the spare ones last.
@@ -190,7 +196,7 @@ export class BrowserCookies {
   headersFor(state: RequestSessionState, use: SessionUse): readonly string[] {
     if (state.name === 'live') return this.issue(state.stored, use)
     if (state.name !== 'ended') return NO_COOKIES
-    const cookies = [...this.#clearSpare(), ...(this.#hasMainCookie ? this.#settings.cookie.clearAll() : [])]
+    const cookies = [...(this.#hasMainCookie ? this.#settings.cookie.clearAll() : []), ...this.#clearSpare()]
     this.#hasMainCookie = false
     return cookies
   }
@@ -215,7 +221,9 @@ export class BrowserCookies {
       spare,
       ...this.#browserEndOptions,
     })
-    const cookies = spare ? sessionCookies : [...this.#clearSpare(), ...sessionCookies]
+    if (session.id !== this.#lastSent?.id) warnIfDiscarded(sessionCookies.at(-1)!, this.#request)
+    // The session's cookie comes first, because some clients keep only one.
+    const cookies = spare ? sessionCookies : [...sessionCookies, ...this.#clearSpare()]
     if (!hasChanged) renewalCookies.set(cookies, !this.#endsWithBrowser && this.#isRenewalOverdue)
     if (spare) this.#spareId = session.id
     else this.#hasMainCookie = true

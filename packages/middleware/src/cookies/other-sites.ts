@@ -7,6 +7,8 @@ import type { MiddlewareSettings } from '../options.js'
 export interface IncomingRequest {
   readonly method?: string | undefined
   readonly headers: RequestHeaders
+  /** True if an earlier step has let the request pass, as `proxy` does in Next.js. */
+  readonly isOriginChecked?: boolean
 }
 
 /** Returns true for GET and HEAD. Next.js does not reveal the method, so there, an Origin header marks a write. */
@@ -34,7 +36,10 @@ export const guardWrite = (
   request: IncomingRequest,
   { cookie, origins, checkOrigin: isChecked }: MiddlewareSettings,
 ): void => {
-  if (isRead(request) || isChecked === false) return
+  if (isRead(request) || isChecked === false || request.isOriginChecked) return
+  // Browsers send Origin with every write. Without it, a server has made the request, and any Sec-Fetch-Site describes
+  // another one: Nuxt forwards that of the page which it renders.
+  if (headerOf(request.headers, 'origin') === undefined) return
   try {
     rejectCrossSiteWrite(request, cookie.origin, origins)
   } catch (error) {

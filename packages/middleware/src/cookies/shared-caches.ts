@@ -1,9 +1,10 @@
 /**
- * Keeps session cookies out of shared caches (CDNs and proxies), which would hand them to other users. A response that
- * sets a cookie is made private, and a public response skips a cookie that would only renew the session.
+ * Keeps session cookies and users' pages out of shared caches (CDNs and proxies), which would hand them to other users.
+ * A response that sets a cookie is private. So is any response to a request with a stored session, unless the app has
+ * marked it as public. A public response skips a cookie that would only renew the session.
  */
 import { warnOnce } from '@sojourn/core/internal'
-import { isOverdueRenewal, isRenewal } from './browser-cookies.js'
+import { isOverdueRenewal, isRenewal, ONLY_PRIVATE } from './browser-cookies.js'
 
 /** The headers of a response, of Node.js or of the Fetch standard. */
 export interface ResponseHeaders {
@@ -26,6 +27,9 @@ const SHARED_AGE = /^(?:s-maxage|stale-while-revalidate)\b/i
 /** Directives that let a proxy cache the response. `X-Accel-Expires` is just seconds, or a time after `@`. */
 const CACHEABLE = /^(?:public$|(?:(?:max-age|s-maxage|cache-maxage)\s*=\s*"?|@)?0*[1-9])/i
 
+/** @param name in lower case */
+export const isCacheHeader = (name: string): boolean => name === 'cache-control' || PROXY_HEADER.test(name)
+
 const directivesOf = (headers: ResponseHeaders, name: string): readonly string[] =>
   headers.get(name)?.match(DIRECTIVE) ?? []
 
@@ -45,7 +49,7 @@ const isAlwaysRevalidated = (directives: readonly string[]): boolean =>
   !directives.some((directive) => SHARED_AGE.test(directive))
 
 /** Returns true if the app allows some shared cache to answer with the response. */
-const isPublic = (headers: ResponseHeaders): boolean => {
+export const isPublic = (headers: ResponseHeaders): boolean => {
   const allowsSharing = (name: string, pattern: RegExp) => {
     const directives = directivesOf(headers, name)
     if (forbidsSharing(directives) || isAlwaysRevalidated(directives)) return false
@@ -64,18 +68,18 @@ const isSetByApp = (headers: ResponseHeaders, cookies: readonly string[]): boole
 }
 
 /**
- * Returns true if there is nothing to send, or only a renewal that can wait: it would overwrite a cookie that the app
- * has set, or make a public response private.
+ * Returns the cookies that a response sends, after it has been made private, or undefined if it stays as it is. A
+ * renewal can wait, so it neither overwrites a cookie that the app has set, nor makes a public response private.
  */
-export const shouldSkipCookies = (headers: ResponseHeaders, cookies: readonly string[]): boolean => {
-  if (!isRenewal(cookies)) return cookies.length === 0
-  if (!isPublic(headers)) return isSetByApp(headers, cookies)
+export const cookiesToSend = (headers: ResponseHeaders, cookies: readonly string[]): readonly string[] | undefined => {
+  if (cookies !== ONLY_PRIVATE && !isRenewal(cookies)) return cookies.length > 0 ? cookies : undefined
+  if (!isPublic(headers)) return isSetByApp(headers, cookies) ? ONLY_PRIVATE : cookies
   if (isOverdueRenewal(cookies))
     warnOnce(
       'SOJOURN_ONLY_PUBLIC',
       "an active user's cookie is about to expire, because all responses were public, and those cannot renew it. Send Cache-Control: private with pages that use the session",
     )
-  return true
+  return undefined
 }
 
 /** Allows only the user's own browser to cache the response. */

@@ -21,7 +21,14 @@ import {
   type WriteOptions,
   warnOnce,
 } from '@sojourn/core/internal'
-import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
+import {
+  BrowserCookies,
+  isRenewal,
+  NO_COOKIES,
+  ONLY_PRIVATE,
+  type SentCookies,
+  type SessionUse,
+} from '../cookies/browser-cookies.js'
 import type { IncomingRequest } from '../cookies/other-sites.js'
 import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js'
 import { writeUnderLock } from '../locks/locked-write.js'
@@ -193,6 +200,11 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** True if a save has given the session an id that the browser does not have yet, or may have done so. */
   get hasNewId(): boolean {
     return this.id !== undefined && (this.id !== this.found?.id || this.#saver.ids.inDoubt !== undefined)
+  }
+
+  /** True if the request came with a stored session, whose data its response may show. */
+  get hadSession(): boolean {
+    return this.found !== undefined || this.#options.state.name === 'displaced'
   }
 
   get handle() {
@@ -507,15 +519,21 @@ export class RequestSession implements SessionOwner, SaverContext {
   failureCookies(): readonly string[] {
     try {
       const cookies = this.#responseCookies()
-      return isRenewal(cookies) ? NO_COOKIES : cookies
+      return isRenewal(cookies) ? ONLY_PRIVATE : cookies
     } catch {
       // The app's `subject` has thrown again. The request already fails with that error.
       return NO_COOKIES
     }
   }
 
-  /** Returns the `Set-Cookie` headers that bring the browser up to date with the saves so far. */
+  /** Like {@link #cookieUpdates}, but also keeps the response out of shared caches if the app has got a stored session. */
   #responseCookies(): readonly string[] {
+    const cookies = this.#cookieUpdates()
+    return cookies.length === 0 && this.hadSession ? ONLY_PRIVATE : cookies
+  }
+
+  /** Returns the `Set-Cookie` headers that bring the browser up to date with the saves so far. */
+  #cookieUpdates(): readonly string[] {
     const { state, live, base, hasWritten } = this.#saver
     const { inDoubt } = this.#saver.ids
     // A login got no answer, so either id may be the one that opens the session.

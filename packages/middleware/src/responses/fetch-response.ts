@@ -4,24 +4,35 @@
  */
 import type { ServerResponse } from 'node:http'
 import { isSojournError, type MaybePromise, type SojournError, warnOnce } from '@sojourn/core/internal'
-import { makePrivate, shouldSkipCookies } from '../cookies/shared-caches.js'
+import { cookiesToSend, makePrivate } from '../cookies/shared-caches.js'
 import type { SessionMiddleware } from '../middleware.js'
 import type { MiddlewareSettings } from '../options.js'
 import { type AppSession, BaseSession } from '../request/app-session.js'
 import type { RequestSession } from '../request/request-session.js'
 import { statusOf } from './error-status.js'
-import { addCookies } from './held-response.js'
-import { saveBeforeEnd, savingAtEnd } from './late-saves.js'
+import { addCookies, saveBeforeEnd } from './held-response.js'
+import { savingAtEnd } from './late-saves.js'
 
 /**
  * Returns a response with the cookies. It is a copy, because the app may return the same response object to all users.
  */
-export const withCookies = (response: Response, cookies: readonly string[]): Response => {
-  if (shouldSkipCookies(response.headers, cookies)) return response
+export const withCookies = (response: Response, offered: readonly string[]): Response => {
+  const cookies = cookiesToSend(response.headers, offered)
+  if (cookies === undefined || (cookies.length === 0 && makePrivateInPlace(response))) return response
   const copy = withBody(response, response.body)
   makePrivate(copy.headers)
   for (const cookie of cookies) copy.headers.append('set-cookie', cookie)
   return copy
+}
+
+/** Saves a copy, which is slow in Hono. Returns false for immutable headers, such as those of `Response.redirect`. */
+const makePrivateInPlace = ({ headers }: Response): boolean => {
+  try {
+    makePrivate(headers)
+    return true
+  } catch {
+    return false
+  }
 }
 
 const withBody = ({ status, statusText, headers }: Response, body: ReadableStream | null): Response =>

@@ -7,13 +7,23 @@
  */
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { type MaybePromise, rejectOnThrow, systemClock } from '@sojourn/core/internal'
-import { makePrivate, type ResponseHeaders, shouldSkipCookies } from '../cookies/shared-caches.js'
+import { type MaybePromise, rejectOnThrow } from '@sojourn/core/internal'
+import { ONLY_PRIVATE } from '../cookies/browser-cookies.js'
+import { cookiesToSend, isCacheHeader, makePrivate, type ResponseHeaders } from '../cookies/shared-caches.js'
+import {
+  CallQueue,
+  discardAfterEnd,
+  discardCall,
+  hasBody,
+  hasEnded,
+  isChunk,
+  type QueuedCall,
+  type QueuedMethod,
+  SENDING_METHODS,
+  type SendingMethod,
+} from './call-queue.js'
 import { withStatus } from './error-status.js'
 import { abortResponse, saveAfterAbort } from './late-saves.js'
-
-/** The methods that send the headers, directly or implicitly. */
-const SENDING_METHODS = ['writeHead', 'flushHeaders', 'write', 'end'] as const
 
 /** Headers that describe the app's body, and must not be sent with an error response. */
 const BODY_HEADERS = ['content-encoding', 'content-length', 'content-disposition']
@@ -22,7 +32,7 @@ const BODY_HEADERS = ['content-encoding', 'content-length', 'content-disposition
 const HOLD = Symbol('sojourn.hold')
 
 type Send = (...args: unknown[]) => unknown
-type SendingMethods = Record<(typeof SENDING_METHODS)[number], Send>
+type SendingMethods = Record<SendingMethod, Send>
 /** A response with replaced methods. The compression middleware adds `flush`. */
 type HeldResponse = ServerResponse & { [HOLD]?: ResponseHold; flush?: Send }
 
@@ -40,68 +50,8 @@ const interceptorsOf = (holdOf: (response: HeldResponse) => ResponseHold) =>
 /** The replacements that all responses share. Closures would give each its own V8 hidden class, which is slow. */
 const INTERCEPTORS = interceptorsOf((response) => response[HOLD]!)
 
-type Method = keyof SendingMethods | 'flush'
-type QueuedCall = [name: Method, args: unknown[]]
 /** The values of `Set-Cookie` headers. */
 type Cookies = readonly string[]
-
-/** Mimics Node.js's own error, which apps recognize by its code. */
-class HeadersSentError extends Error {
-  readonly code = 'ERR_HTTP_HEADERS_SENT'
-}
-
-const throwHeadersSent = (): never => {
-  throw new HeadersSentError('Cannot set headers after they are sent to the client')
-}
-
-/** Returns true while the response's calls are queued. */
-const isHeld = (response: ServerResponse): boolean => response.setHeader === throwHeadersSent
-
-const nativeHeadersSent = (response: ServerResponse): boolean =>
-  Reflect.get(Object.getPrototypeOf(response), 'headersSent', response)
-
-/** Like `headersSent`, but false while the first call is held. */
-export const hasSentHeaders = (response: ServerResponse): boolean =>
-  isHeld(response) ? nativeHeadersSent(response) : response.headersSent
-
-/** Replaces the property `headersSent`, so that it is also true while a call is queued. */
-const HEADERS_SENT: PropertyDescriptor & ThisType<HeldResponse> = {
-  configurable: true,
-  get() {
-    return isHeld(this) || nativeHeadersSent(this)
-  },
-}
-
-/**
- * Makes a held response look as if its headers were sent, so that the app does not respond a second time.
- * @returns a function that undoes this
- */
-const simulateHeadersSent = (response: HeldResponse, flush: Send): (() => void) => {
-  const { setHeader, removeHeader, flush: originalFlush } = response
-  if (!Object.hasOwn(response, 'headersSent')) Object.defineProperty(response, 'headersSent', HEADERS_SENT)
-  Object.assign(response, { setHeader: throwHeadersSent, removeHeader: throwHeadersSent }, originalFlush && { flush })
-  return () => Object.assign(response, { setHeader, removeHeader }, originalFlush && { flush: originalFlush })
-}
-
-/**
- * Delays the destruction of a response's socket, unless that is for an error. Express destroys it if a handler throws
- * after it has responded. A held response must leave first, because it may have the only cookie of a new id.
- * @returns a function that ends the delay
- */
-const delayDestroy = ({ socket, req }: ServerResponse): (() => void) | undefined => {
-  if (!socket?.destroySoon || req?.httpVersionMajor !== 1) return undefined
-  const { destroy } = socket
-  let isDue = false
-  const destroyLater = (error?: Error) => {
-    isDue ||= !error
-    return error ? destroy.call(socket, error) : socket
-  }
-  socket.destroy = destroyLater
-  return () => {
-    socket.destroy = destroy
-    if (isDue) systemClock.soon(() => socket.destroySoon())
-  }
-}
 
 /** See the parameters of {@link holdResponse}. */
 interface HoldOptions {
@@ -111,18 +61,10 @@ interface HoldOptions {
   readonly report: (error: unknown) => void
 }
 
-/** The states of a hold. A usual response goes from `open`, through `held` if its save takes time, to `released`. */
+/** The states of a hold. A usual response goes from `open` to `released`. */
 type State =
   /** The app has sent nothing yet. `saved` has the cookies from `saveEarly`, if that was called. */
   | { readonly name: 'open'; readonly saved?: MaybePromise<Cookies> }
-  /** The app's calls are queued until a save finishes. `bytes` counts the queued body, for backpressure. */
-  | {
-      readonly name: 'held'
-      readonly status: number
-      readonly calls: QueuedCall[]
-      bytes: number
-      needsDrain?: boolean
-    }
   /** The headers and cookies are sent, and `end` will save again. */
   | { readonly name: 'streaming' }
   /** Calls pass through. The replaced methods stay in place, because later middleware may have wrapped them. */
@@ -144,6 +86,10 @@ class ResponseHold {
   readonly #original: SendingMethods
   readonly #interceptors: SendingMethods
   #state = OPEN
+  /** Takes the app's calls while a save is running, in the states `open` and `streaming`. */
+  #queue: CallQueue | undefined
+  /** True once a save has delayed the response. */
+  #hasWaited = false
   /** The error of a failed save. No further save is attempted. */
   #failure: unknown
 
@@ -163,59 +109,71 @@ class ResponseHold {
   }
 
   /** Handles an intercepted call of the app according to the current state. */
-  intercept(name: Method, args: unknown[]): unknown {
+  intercept(name: QueuedMethod, args: unknown[]): unknown {
     const response = this.#response
+    // Let Node.js throw at once, where the app can catch the error.
+    if (this.#state !== RELEASED && name !== 'flush' && isInvalidCall(response, name, args) && this.#isNative(name))
+      return this.#callOriginal(name, args)
     // Trigger the implicit writeHead as Node.js would, because middleware such as compression sets itself up in it.
     if (this.#state.name === 'open' && (name === 'write' || name === 'flushHeaders') && !response.headersSent)
       response.writeHead(response.statusCode)
+    if (this.#queue) return this.#queue.add(name, args)
     const state = this.#state
     switch (state.name) {
       case 'released':
-        return this.#callOriginal(name, args)
+        return this.#hasWaited && hasBody([name, args]) && hasEnded(response)
+          ? discardAfterEnd(response, [name, args])
+          : this.#callOriginal(name, args)
       case 'open': {
         // A second save is needed if the app can change the session after the first: in a stream, or after `saveEarly`.
         const isLastSave = name === 'end' && !state.saved
         const nextState = this.#failure || isLastSave ? RELEASED : STREAMING
-        return this.#callAfterSave(state.saved ?? this.#save(/* isLate */ false), nextState, name, args)
+        // If the call may have to wait, its headers are set now, so that the app sees them, or their error.
+        const mayWait = name === 'writeHead' && !Array.isArray(state.saved)
+        const remainingArgs = mayWait ? applyWriteHeadHeaders(response, args) : args
+        return this.#callAfterSave(state.saved ?? this.#save(/* isLate */ false), nextState, name, remainingArgs)
       }
       case 'streaming':
         return name === 'end'
           ? this.#callAfterSave(this.#save(/* isLate */ true), RELEASED, name, args)
           : this.#callOriginal(name, args)
-      case 'held':
-        return this.#queueCall(state, name, args)
       case 'failed':
         return this.#callAfterFailure(state, name, args)
       case 'answering':
-        return response.writableEnded ? this.#discardCall(name, args) : this.#callOriginal(name, args)
+        return response.writableEnded
+          ? discardCall(response, [name, args], this.#failure)
+          : this.#callOriginal(name, args)
     }
   }
 
-  /** Queues a call until the save has finished, and returns what Node.js would. */
-  #queueCall(state: State & { name: 'held' }, name: Method, args: unknown[]): unknown {
-    const response = this.#response
-    // Before version 1.8, compression repeats writeHead on each write until Node.js has created the headers.
-    if (name === 'writeHead' && state.calls.length > 0)
-      return args.length === 1 && args[0] === state.status ? response : throwHeadersSent()
-    state.calls.push([name, args])
-    if (name !== 'write') return response
-    state.bytes += Buffer.byteLength(args[0] as string)
-    state.needsDrain = !(state.bytes < response.writableHighWaterMark)
-    return !state.needsDrain
+  /** True if no earlier middleware has wrapped this method. */
+  #isNative(name: SendingMethod): boolean {
+    return this.#original[name] === Object.getPrototypeOf(this.#response)[name]
+  }
+
+  #startQueue(): CallQueue {
+    this.#hasWaited = true
+    this.#queue = new CallQueue(this.#response, this.#isNative('write') && this.#isNative('end'))
+    return this.#queue
+  }
+
+  #closeQueue(): void {
+    this.#queue?.close()
+    this.#queue = undefined
   }
 
   /** Lets the call of an error handler through, and drops one that continues the app's own body. */
-  #callAfterFailure(state: State & { name: 'failed' }, name: Method, args: unknown[]): unknown {
+  #callAfterFailure(state: State & { name: 'failed' }, name: QueuedMethod, args: unknown[]): unknown {
     const response = this.#response
     // An error handler is recognized by a new status or a length.
     const isErrorHandler =
       !state.isAppWriting || response.statusCode !== state.status || response.hasHeader('content-length')
     if (isErrorHandler) return this.#release({ name: 'answering' }, this.#options.cookies(), name, args)
     state.isAppWriting = name !== 'end'
-    return this.#discardCall(name, args)
+    return discardCall(response, [name, args], this.#failure)
   }
 
-  #callOriginal(name: Method, args: unknown[]): unknown {
+  #callOriginal(name: QueuedMethod, args: unknown[]): unknown {
     return (name === 'flush' ? this.#response.flush! : this.#original[name]).apply(this.#response, args)
   }
 
@@ -224,22 +182,21 @@ class ResponseHold {
   }
 
   /** Makes the call at once if the save has finished. Otherwise, queues it and all later calls until then. */
-  #callAfterSave(cookies: MaybePromise<Cookies>, nextState: State, name: Method, args: unknown[]): unknown {
+  #callAfterSave(cookies: MaybePromise<Cookies>, nextState: State, name: QueuedMethod, args: unknown[]): unknown {
     if (!types.isPromise(cookies)) return this.#release(nextState, cookies, name, args)
     if (name === 'writeHead') this.#response.statusCode = args[0] as number
-    const heldState: State = { name: 'held', status: this.#response.statusCode, calls: [], bytes: 0 }
-    this.#state = heldState
-    // This also catches errors of the replayed calls, such as for an invalid header.
-    this.#replayAfterSave(cookies, heldState, nextState).catch((error: unknown) => this.#fail(error, heldState.calls))
-    return this.intercept(name, args)
+    const queue = this.#startQueue()
+    // This also catches errors of the replayed calls.
+    this.#replayAfterSave(cookies, queue, nextState).catch((error: unknown) => this.#fail(error, queue.calls))
+    return queue.add(name, args)
   }
 
   /** Enters the next state, adds the cookies if the headers have not been sent, and makes the call. */
-  #release(state: State, cookies: Cookies, name: Method, args: unknown[]): unknown {
+  #release(state: State, cookies: Cookies, name: QueuedMethod, args: unknown[]): unknown {
     this.#state = state
     const response = this.#response
     if (state === STREAMING && name !== 'end') this.#saveIfAborted()
-    if (cookies.length === 0 || response.headersSent) return this.intercept(name, args)
+    if ((cookies.length === 0 && cookies !== ONLY_PRIVATE) || response.headersSent) return this.intercept(name, args)
     const remainingArgs = name === 'writeHead' ? applyWriteHeadHeaders(response, args) : args
     addCookies(response, cookies)
     return this.intercept(name, remainingArgs)
@@ -254,31 +211,25 @@ class ResponseHold {
   }
 
   /** Waits for the save, and then replays the queued calls. */
-  async #replayAfterSave(
-    saving: Promise<Cookies>,
-    heldState: State & { name: 'held' },
-    nextState: State,
-  ): Promise<void> {
-    const response = this.#response
-    const restore = simulateHeadersSent(response, (...args) => void this.intercept('flush', args))
-    const endDelay = delayDestroy(response)
+  async #replayAfterSave(saving: Promise<Cookies>, queue: CallQueue, nextState: State): Promise<void> {
     let cookies: Cookies
     try {
       cookies = await saving
     } catch (error) {
       // A 5xx response may come from the app's error handler, which Express would not call again, so let it through.
-      if (heldState.status < 500) throw error
+      if (queue.status < 500) throw error
       this.#failure = error
       this.#options.report(error)
       cookies = this.#options.cookies()
     } finally {
-      restore()
-      endDelay?.()
+      const uncovered = queue.whenUncovered()
+      if (uncovered) await uncovered
+      this.#closeQueue()
     }
-    response.statusCode = heldState.status
-    this.#release(this.#failure ? RELEASED : nextState, cookies, ...heldState.calls[0]!)
-    for (const [name, args] of heldState.calls.slice(1)) this.intercept(name, args)
-    if (heldState.needsDrain) response.emit('drain')
+    this.#release(this.#failure ? RELEASED : nextState, cookies, ...queue.calls[0]!)
+    for (const [name, args] of queue.calls.slice(1)) this.intercept(name, args)
+    // If the socket is full, Node.js emits the event later.
+    if (queue.writableNeedDrain && !this.#response.writableNeedDrain) this.#response.emit('drain')
   }
 
   /** Reports a failed save. It resets the methods, so the error response bypasses wrappers such as compression. */
@@ -298,19 +249,30 @@ class ResponseHold {
       // Once the headers are sent, aborting the body is the only way to signal the failure.
       if (headersSent) abortResponse(response, error)
       state.isAppWriting = calls.every(([name]) => name !== 'end')
-      for (const [name, args] of calls) this.#discardCall(name, args)
+      for (const [name, args] of calls) discardCall(response, [name, args], this.#failure)
     }
   }
 
-  /** Discards a call, as a response with a closed connection would. */
-  #discardCall(name: Method, args: unknown[]): unknown {
-    const callback = args.at(-1)
-    if (typeof callback === 'function') systemClock.endOfTurn(() => callback(this.#failure))
-    return name === 'write' ? false : this.#response
+  /** Makes only `end` wait, for a response that already has its cookies. */
+  holdOnlyEnd(): void {
+    this.#state = STREAMING
+    this.#saveIfAborted()
   }
 
-  /** Saves before the app has sent anything, so that a framework can handle a failure itself. */
-  saveEarly(): MaybePromise<void> {
+  /** Implements {@link SaveEarly}. */
+  saveEarly(sendAnswer?: (error?: unknown) => void): MaybePromise<void> {
+    const saved = this.#saveWhileOpen()
+    if (!sendAnswer) return saved
+    if (!types.isPromise(saved)) return sendAnswer()
+    this.#startQueue().markEnded()
+    const onSettled = (error?: unknown) => {
+      this.#closeQueue()
+      sendAnswer(error)
+    }
+    return saved.then(onSettled, onSettled)
+  }
+
+  #saveWhileOpen(): MaybePromise<void> {
     if (this.#state !== OPEN || this.#response.headersSent) return
     const saved = this.#save(/* isLate */ false)
     this.#state = { name: 'open', saved }
@@ -329,12 +291,18 @@ class ResponseHold {
 }
 
 /**
+ * Saves before the app has sent anything, so that a framework can handle a failure itself.
+ * @param sendAnswer given if the framework already has the app's whole answer. It is called after the save, with its
+ * error if any. Until then, the response looks ended
+ */
+type SaveEarly = (sendAnswer?: (error?: unknown) => void) => MaybePromise<void>
+
+/**
  * Runs `save` before the response begins, and again before a streamed one ends. The app's output waits meanwhile.
  * @param save returns `Set-Cookie` headers. Its argument `isLate` is true if the headers have already been sent
  * @param failed called if a save fails, usually in time to send an error. The error's `status` is the HTTP status
  * @param cookies returns the `Set-Cookie` headers that an error response needs
  * @param report called instead of `failed` if the app's response already has a 5xx status
- * @returns a function that saves at once, so that a framework can handle a failure before it responds
  */
 export const holdResponse = (
   response: ServerResponse,
@@ -342,9 +310,18 @@ export const holdResponse = (
   failed: HoldOptions['failed'],
   cookies: HoldOptions['cookies'] = () => [],
   report: HoldOptions['report'] = console.error,
-): (() => MaybePromise<void>) => {
+): SaveEarly => {
   const hold = new ResponseHold(response, { save, failed, cookies, report })
-  return () => hold.saveEarly()
+  return (sendAnswer) => hold.saveEarly(sendAnswer)
+}
+
+/** Runs `save` before the end of the Node.js response to which a server will write a Fetch `Response`. */
+export const saveBeforeEnd = (response: ServerResponse, save: () => MaybePromise<Cookies>): void => {
+  const failed = (error: unknown) => {
+    console.error(error)
+    abortResponse(response, error)
+  }
+  new ResponseHold(response, { save, failed, cookies: () => [], report: console.error }).holdOnlyEnd()
 }
 
 /** Gives the headers of a Node.js response the interface of Fetch's `Headers`. */
@@ -355,11 +332,18 @@ export const headersOf = (response: ServerResponse): ResponseHeaders => ({
   keys: () => response.getHeaderNames(),
 })
 
-/** Adds session cookies to a response, and makes it private so that no shared cache keeps them. */
-export const addCookies = (response: ServerResponse, cookies: readonly string[]): void => {
+/** Adds session cookies to a response, and makes it private if it has them or may show a session's data. */
+export const addCookies = (response: ServerResponse, offered: readonly string[]): void => {
+  // A shortcut for most responses to users.
+  if (offered === ONLY_PRIVATE && !response.getHeaderNames().some(isCacheHeader)) {
+    response.setHeader('cache-control', 'private')
+    return
+  }
   const headers = headersOf(response)
-  if (shouldSkipCookies(headers, cookies)) return
+  const cookies = cookiesToSend(headers, offered)
+  if (cookies === undefined) return
   makePrivate(headers)
+  if (cookies.length === 0) return
   const existing = response.getHeader('set-cookie')
   // `appendHeader` would modify an array that the app may have passed in.
   response.setHeader('set-cookie', existing === undefined ? [...cookies] : ([existing, cookies].flat(2) as string[]))
@@ -375,11 +359,21 @@ export const answerFailure = (response: ServerResponse, error: unknown): void =>
 const applyWriteHeadHeaders = (response: ServerResponse, args: unknown[]): unknown[] => {
   const headers = args.find((arg) => typeof arg === 'object' && arg !== null)
   if (headers === undefined) return args
-  // Node.js accepts an object, a list of pairs, or a flat list. Convert each to [name, value, name, value, …].
-  const list = Array.isArray(headers) ? headers : Object.entries(headers)
-  const namesAndValues = Array.isArray(list[0]) ? list.flat(1) : list
-  const nameIndexes = namesAndValues.map((_, index) => index).filter((index) => index % 2 === 0)
-  for (const index of nameIndexes) response.removeHeader(namesAndValues[index])
-  for (const index of nameIndexes) response.appendHeader(namesAndValues[index], namesAndValues[index + 1])
+  if (Array.isArray(headers)) {
+    // Node.js accepts a list of pairs, or a flat list. Convert each to [name, value, name, value, …].
+    const namesAndValues = Array.isArray(headers[0]) ? headers.flat(1) : headers
+    const nameIndexes = namesAndValues.map((_, index) => index).filter((index) => index % 2 === 0)
+    for (const index of nameIndexes) response.removeHeader(namesAndValues[index])
+    for (const index of nameIndexes) response.appendHeader(namesAndValues[index], namesAndValues[index + 1])
+  } else for (const [name, value] of Object.entries(headers)) if (name) response.setHeader(name, value)
   return args.filter((arg) => arg !== headers)
 }
+
+/** Returns true if Node.js refuses this status or chunk before it sends anything. */
+const isInvalidCall = (response: ServerResponse, name: SendingMethod, [first]: unknown[]): boolean => {
+  if (name === 'writeHead') return !isStatus(first)
+  const hasChunk = name === 'write' || (name === 'end' && first && typeof first !== 'function')
+  return hasChunk && !isChunk(first) ? true : !isStatus(response.statusCode) && !response.headersSent
+}
+
+const isStatus = (status: unknown): boolean => Number(status) >= 100 && Number(status) < 1_000

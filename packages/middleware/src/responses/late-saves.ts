@@ -3,8 +3,7 @@
  * compared at each of these ends (ADR 75).
  */
 import type { ServerResponse } from 'node:http'
-import { types } from 'node:util'
-import { rejectOnThrow, sleep, systemClock, warnOnce } from '@sojourn/core/internal'
+import { sleep, systemClock, warnOnce } from '@sojourn/core/internal'
 
 /** Saves the session if it has changed. */
 type Save = () => unknown
@@ -55,26 +54,6 @@ export const savingAtEnd = (body: ReadableStream, save: Save): ReadableStream =>
 /** Breaks a response off. Without an error, HTTP/2 would end the stream as if it were complete. */
 export const abortResponse = (response: ServerResponse, error: unknown): void =>
   void response.destroy('stream' in response ? (error as Error) : undefined)
-
-/** Like {@link savingAtEnd}, for the Node.js response to which a server will write a Fetch `Response`. */
-export const saveBeforeEnd = (response: ServerResponse, save: Save): void => {
-  const { end } = response
-  let hasEnded = false
-  const saveAndEnd = (...args: unknown[]) => {
-    hasEnded = true
-    const saved = rejectOnThrow(save)
-    if (!types.isPromise(saved)) return Reflect.apply(end, response, args)
-    const onError = (error: unknown) => {
-      console.error(error)
-      abortResponse(response, error)
-    }
-    saved.then(() => Reflect.apply(end, response, args)).catch(onError)
-    return response
-  }
-  response.end = saveAndEnd
-  if (response.destroyed) void saveAfterAbort(save)
-  else response.on('close', () => hasEnded || void saveAfterAbort(save))
-}
 
 /** Reports that the framework cannot tell us when a response has ended. */
 export const warnNoLateSave = (cause: unknown): void =>

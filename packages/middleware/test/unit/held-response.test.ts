@@ -11,7 +11,7 @@ const responseOf = async (answer: (response: ServerResponse) => void) => {
     holdResponse(
       response,
       async () => ['session=1'],
-      () => response.writeHead(500).end(),
+      () => response.writeHead(500, 'Failed').end(),
     )
     answer(response)
   }).listen(0, '127.0.0.1')
@@ -35,9 +35,8 @@ describe('holdResponse', () => {
     expect([response.status, response.headers.getSetCookie()]).toEqual([201, ['a=1', 'session=1']])
   })
 
-  it('an invalid call that was queued during the save causes status 500, and no crash', async () => {
-    expect((await responseOf((response) => response.end(5))).status).toBe(500)
-    expect((await responseOf((response) => response.writeHead(200, { a: '\n' }).end())).status).toBe(500)
+  it('a queued call that fails after the save causes status 500, and no crash', async () => {
+    expect((await responseOf((response) => response.writeHead(200, 'a\nb').end())).status).toBe(500)
   })
 
   it('adding the session cookie does not modify a Set-Cookie array that several responses share', async () => {

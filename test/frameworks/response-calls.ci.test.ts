@@ -1,0 +1,179 @@
+/** Random sequences of calls on a response, with a slow save, beside the same app without sessions. */
+import { once } from 'node:events'
+import { createServer, type Server, type ServerResponse } from 'node:http'
+import { type AddressInfo, connect } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { setImmediate as turn } from 'node:timers/promises'
+import type { AnyData, SessionApi } from '@sojourn/core'
+import express from 'express'
+import fc from 'fast-check'
+import fastify from 'fastify'
+import Koa from 'koa'
+import { session as onExpress } from 'sojourn/express'
+import { session as onFastify } from 'sojourn/fastify'
+import { session as onKoa } from 'sojourn/koa'
+import { expect, it, onTestFinished } from 'vitest'
+import { regionOfTest } from '#support/adapters/session-app.js'
+import { runs } from '#support/runs.js'
+
+/** A request as any framework gives it. `send` responds in the framework's own way. */
+interface Exchange {
+  readonly res: ServerResponse
+  readonly session: AnyData
+  send(): unknown
+}
+
+type Step = (exchange: Exchange, callback: (error?: unknown) => void) => unknown
+
+const STEPS = {
+  change: ({ session }) => void Object.assign(session, { changes: (session.changes ?? 0) + 1 }),
+  pause: () => turn(),
+  status: ({ res }) => void Object.assign(res, { statusCode: 202, statusMessage: 'Later' }),
+  setHeader: ({ res }) => res.setHeader('x-step', 'set'),
+  appendHeader: ({ res }) => res.appendHeader('x-step', 'appended'),
+  removeHeader: ({ res }) => res.removeHeader('x-step'),
+  writeHead: ({ res }) => res.writeHead(201, 'Made', { 'x-step': 'head' }),
+  'invalid status': ({ res }) => res.headersSent || res.writeHead(5),
+  'invalid header': ({ res }) => {
+    try {
+      res.writeHead(res.statusCode, { 'x-step': '\n' })
+    } finally {
+      // Node.js leaves the message of the failed call behind.
+      res.statusMessage = ''
+    }
+  },
+  flushHeaders: ({ res }) => res.flushHeaders(),
+  write: ({ res }, callback) => res.write('one', callback),
+  'write bytes': ({ res }) => res.write('74776f', 'hex'),
+  'write much': async ({ res }) => {
+    const seen = [res.write(Buffer.alloc(100_000, '~')), res.writableNeedDrain]
+    if (res.writableNeedDrain) await once(res, 'drain')
+    return seen
+  },
+  'invalid write': ({ res }) => res.write(5),
+  'guarded write': ({ res }) => res.writableEnded || res.write('three'),
+  end: ({ res }, callback) => res.end(() => callback()),
+  'end with a body': ({ res }) => res.end('four'),
+  'guarded end': ({ res }, callback) => res.finished || res.end('five', callback),
+  send: ({ res, send }) => res.headersSent || void send(),
+} satisfies Record<string, Step>
+
+type StepName = keyof typeof STEPS
+type Handler = (exchange: Exchange) => Promise<void>
+
+const APPS: Record<string, (handler: Handler, sessions?: SessionApi) => Promise<Server>> = {
+  Express: async (handler, sessions) => {
+    const app = express()
+    if (sessions) app.use(onExpress({ sessions }))
+    return createServer(app.use(({ session = {} }, res) => handler({ res, session, send: () => res.send('sent') })))
+  },
+  Fastify: async (handler, sessions) => {
+    const app = fastify()
+    if (sessions) await app.register(onFastify, { sessions })
+    await app
+      .get('/', ({ session = {} }, reply) => handler({ res: reply.raw, session, send: () => reply.send('sent') }))
+      .ready()
+    return app.server
+  },
+  Koa: async (handler, sessions) => {
+    const app = new Koa()
+    if (sessions) app.use(onKoa({ sessions }))
+    app.use((ctx) => handler({ res: ctx.res, session: ctx.session ?? {}, send: () => ctx.flushHeaders() }))
+    return createServer(app.callback())
+  },
+}
+
+/** Makes the calls, and returns all that the app can observe until the response has closed. */
+const observe = async (exchange: Exchange, steps: readonly StepName[], onHandled: () => void) => {
+  const { res } = exchange
+  const seen = { calls: [] as unknown[], callbacks: [] as unknown[], events: [] as string[], errors: 0 }
+  // Without a listener, each of these errors would end the process.
+  res.on('error', () => seen.errors++).setHeader('x-step', 'first')
+  for (const name of ['finish', 'close', 'drain']) res.on(name, () => seen.events.push(name))
+  const closed = new Promise((resolve) => res.on('close', resolve))
+  for (const [at, name] of [...steps, 'guarded end' as const].entries()) {
+    let result: unknown
+    try {
+      result = STEPS[name](exchange, (error: AnyData) => seen.callbacks.push(`${at} ${error?.code}`))
+      if (result instanceof Promise) result = await result
+    } catch (error) {
+      result = (error as AnyData).code
+    }
+    const flags = [res.headersSent, res.writableEnded, res.finished]
+    seen.calls.push([name, result === res ? 'res' : result, ...flags, `${res.getHeader('x-step')}`])
+  }
+  onHandled()
+  await closed
+  await turn()
+  return { ...seen, callbacks: seen.callbacks.sort() }
+}
+
+/** Starts an app, and returns a function that runs one request in it. */
+const start = async (framework: string, sessions?: SessionApi) => {
+  let handler: Handler
+  const server = (await APPS[framework]!((exchange) => handler(exchange), sessions)).listen(0, '127.0.0.1')
+  onTestFinished(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  return async (steps: readonly StepName[], cookie = '') => {
+    let observing!: ReturnType<typeof observe>
+    handler = (exchange) =>
+      new Promise((resolve) => {
+        observing = observe(exchange, steps, resolve)
+      })
+    const socket = connect((server.address() as AddressInfo).port, '127.0.0.1')
+    socket.write(`GET / HTTP/1.1\r\nHost: shop.test\r\nConnection: close\r\nCookie: ${cookie}\r\n\r\n`)
+    const bytes = (await text(socket))
+      .replace(/^(?:date|set-cookie|cache-control):.*\r\n/gim, '')
+      // Node.js may join the chunks of one tick, so their sizes are left out.
+      .replace(/\r\n[1-9a-f][\da-f]*\r\n/g, '')
+      .replace(/~+/g, ({ length }) => `${length} bytes`)
+    return { bytes, ...(await observing) }
+  }
+}
+
+/** Returns the store with writes that first wait for some turns of the event loop. */
+const slowed = (sessions: SessionApi, delay: { readonly turns: number }): SessionApi =>
+  new Proxy(sessions, {
+    get(_, name) {
+      const member = Reflect.get(sessions, name)?.bind?.(sessions)
+      if (!/^(?:create|replace)/.test(String(name))) return member
+      return async (...args: unknown[]) => {
+        for (let each = 0; each < delay.turns; each++) await turn()
+        return member(...args)
+      }
+    },
+  })
+
+const sequences = fc.array(
+  fc.oneof(
+    { weight: 1, arbitrary: fc.constantFrom<StepName>('change', 'pause') },
+    { weight: 2, arbitrary: fc.constantFrom(...(Object.keys(STEPS) as StepName[])) },
+  ),
+  { maxLength: 12, size: 'max' },
+)
+
+it.each(Object.keys(APPS))(
+  '[WEB-38] in %s, a response that waits for a save behaves like one without sessions',
+  async (framework) => {
+    const { sessions } = await regionOfTest()
+    const delay = { turns: 0 }
+    const plain = await start(framework)
+    const held = await start(framework, slowed(sessions, delay))
+    const property = fc.asyncProperty(
+      sequences,
+      fc.constantFrom(0, 2, 30),
+      fc.boolean(),
+      async (steps, turns, isUser) => {
+        delay.turns = turns
+        const expected = await plain(steps)
+        const actual = await held(steps, isUser ? `__Host-sid=${(await sessions.create({})).id}` : '')
+        expect({ ...actual, errors: 0 }).toEqual({ ...expected, errors: 0 })
+        expect(actual.errors).toBeLessThanOrEqual(expected.errors)
+      },
+    )
+    await fc.assert(property, {
+      numRuns: runs(1_000),
+      examples: [[['write', 'pause', 'change', 'end', 'guarded write'], 30, true]],
+    })
+  },
+)

@@ -1,0 +1,55 @@
+/** The middleware lets a write without `Origin` pass, so a real browser must send that header with every forged one. */
+import { createServer } from 'node:http'
+import type { AnyData } from '@sojourn/core'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { serving } from '#support/adapters/answers.js'
+import { sessionApp } from '#support/adapters/session-app.js'
+import { hasChromium, useChromium } from '#support/pages/chromium.js'
+
+const form = (action: string) => `<form method=post action=${action}></form><script>document.forms[0].submit()</script>`
+const NO_REFERRER = '<meta name=referrer content=no-referrer>'
+
+const forgeries = (url: string): Record<string, string> => ({
+  form: form(url),
+  'no-referrer': NO_REFERRER + form(url),
+  sandbox: `<iframe sandbox="allow-forms allow-scripts" srcdoc="${form(url)}"></iframe>`,
+  redirect: form('/forward'),
+  fetch: `${NO_REFERRER}<script>fetch('${url}', { method: 'POST', mode: 'no-cors', credentials: 'include' })</script>`,
+  beacon: `${NO_REFERRER}<script>navigator.sendBeacon('${url}')</script>`,
+})
+
+describe.skipIf(!hasChromium)('forged writes', () => {
+  const open = useChromium()
+
+  it("[WEB-4] in Chromium, the app's own form writes, and no page of another origin does", async () => {
+    let report: (outcome: string) => void
+    const { url } = await sessionApp(
+      {
+        '/own': (_req, res) => res.send(NO_REFERRER + form('/pay')),
+        '/pay': ({ session }) => report(`paid by ${session.user}`),
+      },
+      {
+        // The browser sends this cookie with every request, so only the middleware protects it.
+        cookie: { sameSite: 'none' },
+        onError: ({ code }: AnyData, _req, res, _next) => res.end(() => report(code)),
+      },
+    )
+    const pages = forgeries(`${url}/pay`)
+    const other = await serving(
+      createServer((request, response) => {
+        if (request.url === '/forward') response.writeHead(307, { location: `${url}/pay` }).end()
+        else response.setHeader('content-type', 'text/html').end(pages[request.url!.slice(1)])
+      }).listen(0, '127.0.0.1'),
+    )
+    onTestFinished(async () => void (await other.stop()))
+    const page = await open(`${url}/login`, { origins: [other.url], expectedErrors: /Failed to load resource/ })
+    const outcomeOf = (address: string) =>
+      new Promise<string>((resolve, reject) => {
+        report = resolve
+        // Each gets a new tab, because a form's navigation would interrupt the next one.
+        page.evaluate(`void window.open(${JSON.stringify(address)})`).catch(reject)
+      })
+    for (const name of Object.keys(pages)) expect(await outcomeOf(`${other.url}/${name}`), name).toBe('CSRF_REFUSED')
+    expect(await outcomeOf(`${url}/own`)).toBe('paid by ada')
+  })
+})
