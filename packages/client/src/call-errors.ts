@@ -3,7 +3,7 @@
  * caller whether a retry is safe.
  */
 import { type ErrorDetails, quoted, SojournError } from '@sojourn/core/internal'
-import { type ClientRequest, callOf, dataBytes, type FailedAnswer, missingCapability, ROUTING } from '@sojourn/wire'
+import { type ClientRequest, callOf, dataBytes, type FailedAnswer, missingCapability } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import { SessionSnapshot } from './session-snapshot.js'
 import { tooLargeError, unansweredError } from './shared-errors.js'
@@ -48,7 +48,7 @@ export const unsendableError = (
       call.wasSentElsewhere ? uncertaintyOf(call) : {},
     )
   }
-  if (isRetriedWrite(request) && !channel.can(ROUTING))
+  if (isRetriedWrite(request) && !channel.can('writeIds'))
     return connectionLostError(call, 'and the next owner of the shard runs a version without ids of writes')
   return undefined
 }

@@ -1,7 +1,7 @@
 /**
  * Keeps a client's calls for one session in order, on behalf of `calls.ts`. A server handles the requests of one
  * connection in order, so calls rarely wait here. They do if an earlier call is still open at another server, or is an
- * update with a function that has read the session but not yet sent its write.
+ * update with a function that has not committed, and so may still run again.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { sessionKey } from '@sojourn/core/internal'
@@ -78,6 +78,11 @@ export class CallQueues<C extends QueuedCall<C>> {
     return this.#barrier !== undefined || (this.#queues.size > 0 && this.#queues.has(sessionKey(id)))
   }
 
+  /** Returns the number of calls that wait in the queue of a call's session. */
+  lengthFor(call: C): number {
+    return this.#queues.size === 0 ? 0 : (this.#queues.get(cachedSessionKeyOf(call)!)?.waiting.length ?? 0)
+  }
+
   isWaiting(call: C): boolean {
     return call.queue?.waiting.includes(call) === true
   }
@@ -122,6 +127,12 @@ export class CallQueues<C extends QueuedCall<C>> {
     else this.#queues.set(key, queue)
     queue.blockers.push(call)
     this.#track(call, queue)
+  }
+
+  /** Makes all calls that wait for one request of an update also wait for its next request. */
+  passOn(answered: C, next: C): void {
+    this.block(next)
+    if (this.#barrier?.blockers.includes(answered)) this.#barrier.blockers.push(next)
   }
 
   /** Takes a call out of its queue. Returns the calls that can start now, in order. */

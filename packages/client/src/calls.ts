@@ -3,20 +3,11 @@
  * lost connection (a *channel*), each unanswered call takes one of three ways, and keeps its order (call-queues.ts):
  *
  * - If the same server is back, the call is resent with its old number, by which the server replays its answer.
- * - Otherwise, an idempotent call is sent to another server under a new number. So is a login or rotation whose next id
- *   the caller has chosen.
+ * - Otherwise, it is sent to another server under a new number, if write-retries.ts allows that.
  * - Any other call fails with CONNECTION_LOST, because it may have been applied.
  */
-import { SojournError, type Timer } from '@sojourn/core/internal'
-import {
-  type Answer,
-  adaptToServer,
-  type ClientRequest,
-  callOf,
-  type FailedAnswer,
-  ROUTING,
-  wireOptionsIn,
-} from '@sojourn/wire'
+import { type Session, SojournError, type Timer } from '@sojourn/core/internal'
+import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
 import { type NumberedItem, NumberTable } from './by-number.js'
 import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
 import { addsTo, CallQueues, endsManySessions, type QueuedCall } from './call-queues.js'
@@ -24,19 +15,16 @@ import type { Channel } from './channel.js'
 import type { ClientSettings } from './options.js'
 import type { Route } from './route.js'
 import { TIMEOUT_TEXT } from './shared-options.js'
+import type { CallTiming } from './transport.js'
+import { type RetriedCall, WriteRetries } from './write-retries.js'
 
-/**
- * The two steps of a write: the read of an update with a function, or an edit without its base, and then the request
- * that its answer calls for. Later calls for the session wait for both.
- */
-export type UpdateStep = 'first' | 'last'
-
-interface PendingCall extends QueuedCall<PendingCall>, NumberedItem {
+interface PendingCall extends QueuedCall<PendingCall>, NumberedItem, RetriedCall {
+  request: ClientRequest
   number: number
   /** Gives the order in which calls were made: the call's original number, or that of its update's first step. */
   readonly position: number
   readonly finish: AnswerHandler<unknown>
-  readonly step: UpdateStep | undefined
+  readonly timing: CallTiming
   /** On the monotonic clock. For a long-running call, it is extended while the server is connected. */
   deadline: number
   readonly resolve: (value: unknown) => void
@@ -68,10 +56,12 @@ export interface CallsOptions {
   readonly unavailableError: (detail: string) => SojournError
   /** Returns the connection to use, or undefined while there is none. */
   readonly channelFor: (call: PendingCall) => Channel | undefined
+  /** Draws the id for a new session. */
+  readonly newSessionId: () => string
   /** Returns the route, which redials a connection's server. Undefined if the client no longer uses that route. */
   readonly routeOf: (channel: Channel) => Route | undefined
-  /** Returns an error if a new call cannot be accepted for this connection now. */
-  readonly admissionError: (channel: Channel | undefined) => SojournError | undefined
+  /** Returns an error if a new call cannot be accepted for this connection now, behind so many of its session. */
+  readonly admissionError: (channel: Channel | undefined, queuedAhead: number) => SojournError | undefined
 }
 
 export class Calls {
@@ -79,11 +69,12 @@ export class Calls {
   readonly #settings: ClientSettings
   readonly #calls = new NumberTable<PendingCall>(TABLE_SLOTS)
   readonly #queues = new CallQueues<PendingCall>()
+  readonly #writes: WriteRetries
   #lastNumber = 0
   /** The highest number that was sent. A server treats a lower one as a retry. */
   #highestSentNumber = 0
-  /** The position of the call whose answer is being handled. The write of an update inherits it from its read. */
-  #answeredPosition: number | undefined
+  /** The call whose answer is being handled. The next request of an update inherits its place. */
+  #answered: PendingCall | undefined
   #timer: Timer | undefined
   #timerFiresAt = Number.POSITIVE_INFINITY
   #retryCount = 0
@@ -91,6 +82,7 @@ export class Calls {
   constructor(options: CallsOptions) {
     this.#options = options
     this.#settings = options.settings
+    this.#writes = new WriteRetries(options.settings, options.newSessionId)
   }
 
   get size(): number {
@@ -112,19 +104,21 @@ export class Calls {
   }
 
   /** Starts a call. It is sent once there is a server, and no earlier call for the session blocks it. */
-  begin<T>(request: ClientRequest, deadline: number, finish: AnswerHandler<T>, step?: UpdateStep): Promise<T> {
+  begin<T>(request: ClientRequest, deadline: number, finish: AnswerHandler<T>, timing: CallTiming): Promise<T> {
     return new Promise((resolve, reject) => {
       const number = ++this.#lastNumber
       ;(request as { number: number }).number = number
+      const previous = timing.step === 'next' ? this.#answered : undefined
       const call: PendingCall = {
         number,
-        position: (step === 'last' ? this.#answeredPosition : undefined) ?? number,
+        position: previous?.position ?? number,
         next: undefined,
         request,
         session: undefined,
         queue: undefined,
         finish,
-        step,
+        timing,
+        retriesUntil: Number.NEGATIVE_INFINITY,
         deadline,
         resolve: resolve as (value: unknown) => void,
         reject,
@@ -133,7 +127,8 @@ export class Calls {
         wasSentElsewhere: false,
         frameFaults: 0,
       }
-      const refusal = this.#options.admissionError(this.#options.channelFor(call))
+      const queuedAhead = previous ? 0 : this.#queues.lengthFor(call)
+      const refusal = this.#options.admissionError(this.#options.channelFor(call), queuedAhead)
       if (refusal) {
         reject(refusal)
         return
@@ -142,6 +137,7 @@ export class Calls {
       if (deadline < this.#timerFiresAt) this.#armTimer(deadline)
       // A pending call keeps the process alive.
       else if (this.#calls.size === 1) this.#timer?.hold()
+      if (previous) this.#queues.passOn(previous, call)
       this.#start(call)
     })
   }
@@ -152,8 +148,9 @@ export class Calls {
     // behind it.
     if (channel === undefined) return
     if (endsManySessions(call.request)) this.#waitForWritesElsewhere(call, channel)
-    if (call.step !== 'last' && this.#queues.enqueueIfBlocked(call)) return
-    if (call.step === 'first') this.#queues.block(call)
+    if (this.#queues.enqueueIfBlocked(call)) return
+    this.#writes.assignId(call, channel)
+    if (mayContinue(call, channel)) this.#queues.block(call)
     this.#send(call, channel)
   }
 
@@ -188,7 +185,15 @@ export class Calls {
     channel.send(request)
     this.#highestSentNumber = Math.max(this.#highestSentNumber, call.number)
     // The server handles requests in order, so later calls need not wait for the answer.
-    if (call.step !== 'first') this.#startUnblockedCalls(call)
+    if (!mayContinue(call, channel)) this.#startUnblockedCalls(call)
+  }
+
+  /** Handles the notice that a write has committed. It cannot run again, so later calls need not wait for its quorum. */
+  handleCommit(channel: Channel, number: number): void {
+    const call = this.#calls.get(number)
+    if (call?.channel !== channel) return
+    this.#startUnblockedCalls(call)
+    call.timing.onCommitted?.({ done: undefined })
   }
 
   handleAnswer(channel: Channel, answer: Answer): void {
@@ -196,14 +201,13 @@ export class Calls {
     // The call has failed in the meantime, or was retried elsewhere.
     if (call?.channel !== channel) return
     this.#remove(call)
-    this.#answeredPosition = call.position
+    this.#answered = call
     try {
-      if (answer.type === 'failed') call.reject(errorOf(answer, call.wasSentElsewhere && !isRead(call.request)))
-      else call.resolve(call.finish(answer, channel))
+      call.resolve(answer.type === 'failed' ? rerunOrThrow(call, answer) : call.finish(answer, channel))
     } catch (error) {
       call.reject(error)
     }
-    this.#answeredPosition = undefined
+    this.#answered = undefined
     this.#startUnblockedCalls(call)
   }
 
@@ -254,7 +258,7 @@ export class Calls {
     if (channel === undefined) return
     // Its server is being redialed, and may have the answer. Later calls for the session must not overtake it.
     if (this.#options.routeOf(lostChannel)?.isRedialing) this.#queues.block(call)
-    else if (mayRetryElsewhere(call, channel)) {
+    else if (this.#writes.prepareRetry(call, lostChannel, channel)) {
       call.wasSentElsewhere = true
       this.#retry(call, channel, false)
     } else this.#fail(call, connectionLostError(call, 'and its server is unreachable or no longer has the answer'))
@@ -319,6 +323,7 @@ export class Calls {
 
   #remove(call: PendingCall): void {
     this.#calls.delete(call)
+    this.#writes.settle(call)
     if (call.channel) call.channel.pendingCalls--
     if (this.#calls.size === 0) this.#timer?.release()
   }
@@ -364,11 +369,13 @@ export class Calls {
   }
 }
 
-/** True if another server may receive a call that its last one may have applied. */
-const mayRetryElsewhere = ({ request, lastChannel }: PendingCall, channel: Channel): boolean => {
-  const { repeat } = callOf(request)
-  if (repeat === 'freely' || repeat === 'anywhere') return true
-  // Both servers must use the next id. Between the processes of a region, the router retries by the write id instead.
-  const { nextId, writeId } = wireOptionsIn(request)
-  return nextId !== undefined && !writeId && lastChannel!.can('repeatedLogins') && channel.can('repeatedLogins')
+/** True if the answer to a request may call for another one, which later calls must not overtake. */
+const mayContinue = ({ timing }: PendingCall, channel: Channel): boolean =>
+  timing.step === 'first' || (timing.rerun !== undefined && channel.can('conditionalWrites'))
+
+/** Runs an update's function again if the session has changed. @throws any other error of the server */
+const rerunOrThrow = ({ request, timing, wasSentElsewhere }: PendingCall, answer: FailedAnswer): Promise<unknown> => {
+  const error = errorOf(answer, wasSentElsewhere && !isRead(request))
+  if (error.code === 'SESSION_CHANGED' && timing.rerun) return timing.rerun(error.session as Session)
+  throw error
 }

@@ -7,11 +7,10 @@ import { isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import { FrameBatch } from '@sojourn/net'
 import {
   type Answer,
-  agreedCapabilities,
-  CLIENT_DIALECT,
   CLIENT_MAGIC,
   type ClientCapability,
   checkAgreement,
+  clientCapabilitiesOf,
   type FromClient,
   type FromServer,
   GRANTS,
@@ -32,6 +31,8 @@ export interface ChannelHandler {
   /** The server answered its first ping. */
   onFirstPong(channel: Channel): void
   onAnswer(channel: Channel, answer: Answer): void
+  /** The request with this number has committed, and waits for other regions. */
+  onCommitted(channel: Channel, number: number): void
   /** The server reports that these sessions have changed, so cached copies are stale. */
   onInvalidation(channel: Channel, keys: readonly SessionKey[]): void
   /** The server sends the change of a session, so that a cached copy can be updated. */
@@ -183,6 +184,7 @@ export class Channel {
     else if (message.type === 'pong') this.#handlePong(message.number, message.clock)
     else if (message.type === 'changed') this.#handleInvalidation(message.keys)
     else if (message.type === 'pushed') this.#handler.onPush(this, message)
+    else if (message.type === 'committed') this.#handler.onCommitted(this, message.number)
     else if (message.type === 'drain') this.#handler.onDrain(this)
     else if (message.type === 'shards') this.#handler.onOwners(this, message)
     else if (message.type !== 'pushedScalars') this.#handler.onAnswer(this, message)
@@ -197,7 +199,7 @@ export class Channel {
   #handleWelcome(welcome: Welcome): void {
     if (this.#welcome) throw new SojournError('FRAME_UNEXPECTED', 'the server has sent a welcome already')
     checkAgreement(this.#settings.protocolOffer, welcome)
-    this.#welcome = { ...welcome, capabilities: agreedCapabilities(CLIENT_DIALECT, welcome) }
+    this.#welcome = { ...welcome, capabilities: clientCapabilitiesOf(welcome) }
     this.hasCacheGrants = this.can(GRANTS)
     if (this.can(VERSION_STAMPS)) this.#versionStamps = this.#settings.openMarks?.()
     this.#ping()

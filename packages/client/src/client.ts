@@ -3,7 +3,6 @@
  * `update` (*draft functions*), and computes differences. A transport, WebSocket or `fetch`, delivers the calls.
  */
 
-import { isSojournError } from '@sojourn/core'
 import {
   assignedFor,
   CALLS,
@@ -37,6 +36,7 @@ import type {
   AnyData,
   Call,
   CallOptions,
+  Data,
   IsAssigned,
   Lifetimes,
   Parameter,
@@ -147,11 +147,7 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
 
   /**
    * A draft function runs in the client, on the data that the server returned, and the client sends the difference.
-   * Concurrent edits of other fields are kept. A concurrent edit of the same field is overwritten, so use `increment`
-   * for counting.
-   *
-   * Between the processes of a region, the function runs again if the session has changed in the meantime, so counting
-   * in it is safe.
+   * If the session has changed in the meantime, the function runs again, so give it no side effects.
    */
   override update<T extends object = D>(
     id: string,
@@ -168,34 +164,25 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
     checkId(id)
     checkCall('update', options)
     const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
-    const { writeId, batch } = contextOf(options)
+    const { writeId, batch, onCommitted } = contextOf(options)
     // The write id carries the function's last run from one attempt of the region's router to the next.
     const sharedDraft = (writeId?.draft ?? {}) as { run?: DraftRun }
-    const send = ({ read: { data, written }, result }: DraftRun, step?: 'last'): Promise<Session<T>> => {
-      // Only the processes of a region send write ids. Their connection may not have shown its capabilities yet.
-      const isConditional = writeId !== undefined || this.#transport.hasCacheGrants
-      const writeOptions = isConditional ? withContext(options, { unlessAfter: written }) : options
-      return this.#replace<T>(id, data, result.next, result.isAssigned, writeOptions, { deadline, step })
+    const send = ({ read: { data, written }, result }: DraftRun, step?: 'next'): Promise<Session<T>> => {
+      const writeOptions = withContext(options, { unlessAfter: written })
+      const timing = { deadline, step, rerun: write, onCommitted }
+      return this.#replace<T>(id, data, result.next, result.isAssigned, writeOptions, timing)
     }
-    const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
+    const write = (read?: ReadSession): Promise<Session<T>> => {
       if (read === undefined) throw sessionNotFound()
       // Each access may return another copy, and edits are recognized by the identity of objects.
       const { data, written } = read
-      sharedDraft.run = { read: { data, written }, result: runDraft(data, edit) }
-      return send(sharedDraft.run, step)
+      sharedDraft.run = { read: { data, written }, result: runDraft(data as Data, edit) }
+      return send(sharedDraft.run, 'next')
     }
     // On a retry, resend the earlier result: the previous owner may have applied it, and the function must not run
     // again on its own change.
-    let attempt: Promise<Session<T>> | Promise<Promise<Session<T>>> = sharedDraft.run
-      ? send(sharedDraft.run)
-      : this.#transport.read(id, deadline, batch, (read) => write(read, 'last'))
-    for (;;)
-      try {
-        return await attempt
-      } catch (error) {
-        if (!isSojournError(error, 'SESSION_CHANGED')) throw error
-        attempt = write(error.session as Session)
-      }
+    if (sharedDraft.run) return send(sharedDraft.run)
+    return this.#transport.readForUpdate(id, deadline, batch, write) as Promise<Session<T>>
   }
 
   override async replace<T extends object = D>(
@@ -216,7 +203,10 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
     checkId(id)
     checkCall('replace', options)
     const isAssignedRule = isAssigned ?? assignedFor(options)
-    return this.#replace<T>(id, options?.base, checkTopLevel(next), isAssignedRule, options)
+    // Set if a server passes the write of its client's update on to the owner.
+    const { onCommitted } = contextOf(options)
+    const timing = onCommitted && { onCommitted }
+    return this.#replace<T>(id, options?.base, checkTopLevel(next), isAssignedRule, options, timing)
   }
 
   /** Sends the edit from `base` to `next`, or all data if there is no base. */

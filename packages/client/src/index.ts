@@ -72,4 +72,5 @@ export const openProcessClient = (
 export * from './edge.js'
 export type { ClientLimits, ClientOptions, NearCacheOptions } from './options.generated.js'
 export { CLIENT_OPTIONS, type LinkChange } from './options.js'
+export { sessionQueueError } from './shared-errors.js'
 export type { Dial, DialOptions, TlsOptions } from './websocket.js'

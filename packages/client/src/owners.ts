@@ -2,7 +2,7 @@
  * In a region with several servers, each shard has one owner. A client opens direct connections to the owners, which
  * saves a hop, and falls back to its main server for any owner that it cannot reach.
  */
-import { isAddress, isThisMachine } from '@sojourn/core/internal'
+import { isAddress, isThisMachine, newSessionId, sessionKey } from '@sojourn/core/internal'
 import { callOf, type ShardOwners, shardOf } from '@sojourn/wire'
 import { ALL_SESSIONS, cachedSessionKeyOf, type RoutedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
@@ -29,6 +29,8 @@ export class OwnerConnections {
   readonly #onRoutingChange: () => void
   /** The address of each shard's owner. Undefined if its calls go to the main server. */
   #ownerUrls: readonly (string | undefined)[] = []
+  /** For each shard, true if the main server runs it. Empty if it runs all or none. */
+  #isMainShard: readonly boolean[] = []
   /** The connection to the main server, which announced the owners. */
   #mainChannel: Channel | undefined
   readonly #routes = new Map<string, Route>()
@@ -47,6 +49,15 @@ export class OwnerConnections {
     if (this.#ownerUrls.length === 0) return undefined
     const url = this.#ownerUrls[shardFor(call, this.#ownerUrls.length)]
     return url === undefined ? undefined : this.#routeTo(url)?.current
+  }
+
+  /** Draws an id in one of the main server's shards, so that creating a session depends on no other server. */
+  newSessionId(): string {
+    const shardCount = this.#isMainShard.length
+    for (;;) {
+      const id = newSessionId(this.#settings.random)
+      if (shardCount === 0 || this.#isMainShard[shardOf(sessionKey(id), shardCount)]) return id
+    }
   }
 
   /** Returns the route, which redials a connection's server. Undefined if it is no longer used. */
@@ -93,6 +104,7 @@ export class OwnerConnections {
    */
   setOwners({ urls, owners }: ShardOwners, mainChannel: Channel): void {
     this.#mainChannel = mainChannel
+    this.#isMainShard = owners.includes(0) && owners.some(Boolean) ? owners.map((owner) => owner === 0) : []
     const usableUrls = urls.map((url) => (mayDial(url, mainChannel.url) ? url : undefined))
     this.#ownerUrls = usableUrls.some(Boolean) ? owners.map((owner) => usableUrls[owner - 1]) : []
     this.#retiredRoutes = this.#retiredRoutes.filter((route) => route.hasDrainingChannels)

@@ -20,3 +20,15 @@ export const tooLargeError = (subject: string, bytes: number, limit: number): So
     `${subject} has ${bytes} bytes, and the server takes at most ${limit}. Keep large values outside the session`,
     { limit },
   )
+
+/**
+ * @internal The error for a call whose session has as many queued calls as the limit has places left. That rule keeps
+ * one stuck session from getting the calls of all others refused.
+ * @example throw sessionQueueError(2_048, 'limits.maxInFlight', 4_096)
+ */
+export const sessionQueueError = (queued: number, option: string, limit: number): SojournError =>
+  new SojournError(
+    'OVERLOADED',
+    `${queued} calls wait for an earlier call about this session, and the rest of ${option} (${limit}) is kept for other sessions. Make fewer calls at once`,
+    { limit },
+  )

@@ -36,8 +36,8 @@ import { NO_OWNERS, OwnerConnections, type OwnersHandler } from './owners.js'
 import { Route } from './route.js'
 import { type ScanLink, scanAll, scanSubject } from './scan.js'
 import { SessionSnapshot } from './session-snapshot.js'
-import { clientClosedError, tooManyCallsError } from './shared-errors.js'
-import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession } from './transport.js'
+import { clientClosedError, sessionQueueError, tooManyCallsError } from './shared-errors.js'
+import type { CallTiming, CallTransport, ClientStatus, DataChange, WriteUpdate } from './transport.js'
 
 /**
  * A *grant* is a server's promise to invalidate a cached copy before it changes the session. The copy is used for less
@@ -49,6 +49,7 @@ const SUSPENSION_MS = 1_000
 
 const NO_OPTIONS = {}
 const NO_TIMING: CallTiming = {}
+const FIRST_STEP: CallTiming = { step: 'first' }
 
 /** A write that returns the session of its id. */
 type SessionWrite = ClientRequest & { readonly id: string }
@@ -77,12 +78,14 @@ export class SocketTransport implements CallTransport {
       settings,
       unavailableError: (detail) => this.#route.unavailableError(detail),
       channelFor: (call) => this.#owners.channelFor(call) ?? this.#route.current,
+      newSessionId: () => this.#owners.newSessionId(),
       routeOf: (channel) => this.#routeOf(channel),
-      admissionError: (channel) => this.#admissionError(channel),
+      admissionError: (channel, queuedAhead) => this.#admissionError(channel, queuedAhead),
     })
     this.#cache = settings.nearCache && new NearCache(settings.cacheShare ?? settings.nearCache, settings.clock)
     const handler: OwnersHandler = {
       onAnswer: (channel, answer) => this.#calls.handleAnswer(channel, answer),
+      onCommitted: (channel, number) => this.#calls.handleCommit(channel, number),
       onInvalidation: (_channel, keys) => {
         for (const key of keys) this.#cache?.invalidate(key)
       },
@@ -121,10 +124,6 @@ export class SocketTransport implements CallTransport {
         if (isFinal) this.#opening?.reject(error)
       },
     })
-  }
-
-  get hasCacheGrants(): boolean {
-    return this.#route.current?.hasCacheGrants === true
   }
 
   get isUnreachable(): boolean {
@@ -184,7 +183,7 @@ export class SocketTransport implements CallTransport {
       if (request.type === 'turn' && !channel.hasCacheGrants) cache?.invalidate(request.handle)
       return resultIn(call, answer, this.now)
     }
-    return this.#calls.begin(request, deadline, onAnswer, timing.step)
+    return this.#calls.begin(request, deadline, onAnswer, timing)
   }
 
   /** The base of an array's edit is as large as the array, so it is sent only if the server asks for it. */
@@ -194,7 +193,7 @@ export class SocketTransport implements CallTransport {
     if (request.at === undefined || timing.deadline !== undefined || !editsAnArray(change.edit))
       return this.#write(request.withBase(), timing, base)
     const deadline = this.deadline(request.choices.timeoutMs)
-    const sendWithBase = () => this.#write(request.withBase(), { deadline, step: 'last' }, base)
+    const sendWithBase = () => this.#write(request.withBase(), { deadline, step: 'next' }, base)
     return this.#write(request, { deadline, step: 'first' }, base, sendWithBase)
   }
 
@@ -224,7 +223,7 @@ export class SocketTransport implements CallTransport {
       if (snapshot === undefined && callOf(request).returns === 'session') throw unexpectedAnswerError(answer)
       return snapshot?.toSession(request.id, this.now)
     }
-    return this.#calls.begin(request, deadline, onAnswer, timing.step)
+    return this.#calls.begin(request, deadline, onAnswer, timing)
   }
 
   #get(id: string, options: ReadOptions | undefined): Promise<Session<object> | undefined> {
@@ -233,8 +232,8 @@ export class SocketTransport implements CallTransport {
     return this.#read(id, wireOptions, deadline, (snapshot) => snapshot?.toSession(id, this.now))
   }
 
-  read<R>(id: string, deadline: number, batch: string | undefined, finish: (read?: ReadSession) => R): Promise<R> {
-    return this.#read(id, { read: 'local', batch }, deadline, finish, 'first')
+  readForUpdate(id: string, deadline: number, batch: string | undefined, write: WriteUpdate): Promise<Session<object>> {
+    return this.#read<unknown>(id, { read: 'local', batch }, deadline, write, FIRST_STEP) as Promise<Session<object>>
   }
 
   getCached(id: string, options: ReadOptions | undefined): Session<object> | undefined {
@@ -253,14 +252,13 @@ export class SocketTransport implements CallTransport {
   /**
    * Reads a session from the near cache if the level allows it, otherwise from the server, and caches the answer.
    * @param finish builds the result for the caller
-   * @param step `first` if the caller will then write the session
    */
   #read<R>(
     id: string,
     wireOptions: WireReadOptions,
     deadline: number,
     finish: (snapshot: SessionSnapshot | undefined) => R,
-    step?: 'first',
+    timing = NO_TIMING,
   ): Promise<R> {
     const { read, after } = wireOptions
     const cached = this.#cachedSnapshot(id, wireOptions)
@@ -279,13 +277,13 @@ export class SocketTransport implements CallTransport {
         targetCache.set(id, snapshot, channel, read === undefined, key)
       return finish(snapshot)
     }
-    return this.#calls.begin(request, deadline, onAnswer, step)
+    return this.#calls.begin(request, deadline, onAnswer, timing)
   }
 
   list({ name }: CallDeclaration, [subject]: readonly unknown[]): AsyncIterable<unknown> {
     const link: ScanLink = {
       route: this.#route,
-      call: (request, finish) => this.#calls.begin(request, this.deadline(), finish),
+      call: (request, finish) => this.#calls.begin(request, this.deadline(), finish, NO_TIMING),
     }
     return name === 'sessions' ? scanAll(link) : scanSubject(link, subject as string)
   }
@@ -314,7 +312,7 @@ export class SocketTransport implements CallTransport {
   }
 
   /** Returns an error if a new call cannot be accepted now. */
-  #admissionError(channel: Channel | undefined): SojournError | undefined {
+  #admissionError(channel: Channel | undefined, queuedAhead: number): SojournError | undefined {
     if (this.#isClosed) return clientClosedError()
     if (channel === undefined) {
       const { outage } = this.#route
@@ -323,6 +321,7 @@ export class SocketTransport implements CallTransport {
     const { maxInFlight, maxBufferedBytes } = this.#settings.limits
     const limit = Math.min(maxInFlight, channel?.welcome.maxInFlight ?? maxInFlight)
     if (this.#calls.size >= limit) return tooManyCallsError(limit)
+    if (this.#calls.size + queuedAhead >= limit) return sessionQueueError(queuedAhead, 'limits.maxInFlight', limit)
     if (channel && channel.bufferedBytes >= maxBufferedBytes)
       return new SojournError(
         'OVERLOADED',

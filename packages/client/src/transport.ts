@@ -1,5 +1,6 @@
 /** The interface between `Client` and its two transports: a persistent WebSocket, and requests over `fetch`. */
 import type {
+  CallContext,
   CallDeclaration,
   DataEdit,
   Lifetimes,
@@ -8,7 +9,6 @@ import type {
   ReplaceOptions,
   Session,
 } from '@sojourn/core/internal'
-import type { UpdateStep } from './calls.js'
 import type { CacheStatus } from './near-cache.js'
 import type { DirectConnection } from './owners.js'
 
@@ -38,13 +38,19 @@ export interface ClientStatus {
 }
 
 /** The part of a session from which an update starts. */
-export type ReadSession = Pick<Session, 'data' | 'written'>
+export type ReadSession = Pick<Session<object>, 'data' | 'written'>
 
-/** A call's deadline and, for the read or the write of an update with a function, which of the two it is. */
-export interface CallTiming {
+/** Runs an update's function on a session, and writes the result. @throws SESSION_NOT_FOUND without a session */
+export type WriteUpdate = (read?: ReadSession) => Promise<Session<object>>
+
+/** A request's deadline, and its part in a call that needs several requests. Later calls wait for all of those. */
+export interface CallTiming extends Pick<CallContext, 'onCommitted'> {
   /** On the monotonic clock. See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
-  readonly step?: UpdateStep | undefined
+  /** `first`: the read of an update, or an edit without its base. `next`: the request that an answer calls for. */
+  readonly step?: 'first' | 'next' | undefined
+  /** For the write of an update: handles SESSION_CHANGED, by running the function on the current session. */
+  readonly rerun?: WriteUpdate | undefined
 }
 
 /** A caller's edit of the data that it has read. */
@@ -62,8 +68,6 @@ export interface CallTransport {
   readonly lifetimes: Lifetimes
   /** The time of the server's clock. Undefined while it is not known. */
   readonly now: () => number | undefined
-  /** True if the server invalidates cached sessions before a change is visible. Updates can then be conditional. */
-  readonly hasCacheGrants: boolean
   /** True if the server is a process of the same region that deduplicates writes by their ids. */
   readonly isRouting?: boolean
   /** True if the server recognizes a repeated login or rotation by its next id. */
@@ -85,8 +89,8 @@ export interface CallTransport {
   ): Promise<unknown>
   /** Sends a `replace` that has a base. */
   edit(id: string, change: DataChange, options: ReplaceOptions | undefined, timing?: CallTiming): Promise<unknown>
-  /** Reads a session for an update of this batch (see `CallContext`). Calls `finish` before any later answer is handled. */
-  read<R>(id: string, deadline: number, batch: string | undefined, finish: (read?: ReadSession) => R): Promise<R>
+  /** Reads a session for an update of this batch (see `CallContext`). Calls `write` before any later answer is handled. */
+  readForUpdate(id: string, deadline: number, batch: string | undefined, write: WriteUpdate): Promise<Session<object>>
   /** Returns a session from the near cache, if there is one. */
   getCached?(id: string, options: ReadOptions | undefined): Session<object> | undefined
   /** Sends a call that returns a list. */

@@ -3,16 +3,16 @@
  * limits, runs it on the session API, and batches the answers into frames. Answers to writes also go into the reply
  * cache, so that a write that is retried after a reconnect is not applied twice.
  */
-import type { ErrorCode, SessionKey, Timer } from '@sojourn/core/internal'
+import type { CallContext, ErrorCode, SessionKey, Timer } from '@sojourn/core/internal'
 import { ByteWriter, isSojournError, SojournError } from '@sojourn/core/internal'
 import { FrameBatch, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import {
-  agreedCapabilities,
   CLIENT_DIALECT,
   CLIENT_MAGIC,
   type ClientCapability,
   type ClientRequest,
   callOf,
+  clientCapabilitiesOf,
   dataBytes,
   type FromClient,
   type FromServer,
@@ -22,13 +22,16 @@ import {
   negotiate,
   type PushedRevision,
   protocolOfferOf,
+  ROUTING,
   readFromClient,
   wireOptionsIn,
   withRegionCapabilities,
   writeFromServer,
 } from '@sojourn/wire'
-import { failedAnswer } from './answers.js'
+import { failedAnswer, SESSION_DETAILS } from './answers.js'
 import { CacheTracker, type Subscriber } from './cache-tracker.js'
+import { CallRunner } from './call-runner.js'
+import { ClientWriteIds } from './client-write-ids.js'
 import type { ConnectionHost } from './connection-host.js'
 import { ConnectionQuota, type RequestReservation } from './connection-quota.js'
 import type { TrackedConnection } from './connections.js'
@@ -45,7 +48,7 @@ const FORGOTTEN_WRITE = new SojournError(
 )
 
 const NEWEST_OFFER = withRegionCapabilities(protocolOfferOf(CLIENT_DIALECT), false)
-const CAPABILITIES = agreedCapabilities(CLIENT_DIALECT, {
+const CAPABILITIES = clientCapabilitiesOf({
   ...NEWEST_OFFER,
   version: NEWEST_OFFER.max,
 }) as readonly ClientCapability[]
@@ -62,10 +65,13 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   readonly #batch: FrameBatch
   readonly #quota: ConnectionQuota
   readonly #frameReader: FrameReader
-  /** This field and the next two are set once the client has authenticated. */
+  /** This field and the next three are set once the client has authenticated. */
   #cacheTracker: CacheTracker | undefined
+  #runner: CallRunner | undefined
   #scans: Scans | undefined
   #principal: Bearer | undefined
+  /** Undefined for a process of the region, which passes on the write ids of its own clients. */
+  #writeIds: ClientWriteIds | undefined
   /** The negotiated capabilities. */
   #capabilities: readonly string[] = []
   #missingCapabilities = CAPABILITIES
@@ -163,7 +169,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     if (magic !== CLIENT_MAGIC) throw new SojournError('FRAME_INVALID', 'this is not a Sojourn client')
     const agreement = negotiate(protocolOffer(offer), offer)
     const principal = authenticate(token, NO_TOKEN_MESSAGE)
-    this.#capabilities = agreedCapabilities(CLIENT_DIALECT, agreement)
+    this.#capabilities = clientCapabilitiesOf(agreement)
     this.#missingCapabilities = CAPABILITIES.filter((capability) => !this.can(capability))
     connections.admit(this)
     this.#socket.authenticated()
@@ -171,7 +177,10 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     this.#principal = principal
     this.#token = token
     const sessions = this.#host.sessionsFor(principal)
-    this.#cacheTracker = new CacheTracker(this.#host, sessions, this)
+    this.#cacheTracker = new CacheTracker(this.#host, this)
+    const sessionDetail = this.can('identity') && SESSION_DETAILS.find(this.can)!
+    this.#runner = new CallRunner(this.#host, sessions, this.#cacheTracker, sessionDetail)
+    if (!this.can(ROUTING)) this.#writeIds = new ClientWriteIds(token)
     this.#scans = new Scans(sessions, this.#quota, (capability) => this.can(capability))
     this.#quota.assignToToken(principal.name)
     const { replies, isKnown } = replyCache.connect(client, principal.name)
@@ -202,6 +211,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     for (const capability of this.#missingCapabilities)
       if (needsCapability(request, capability))
         throw new SojournError('FRAME_UNEXPECTED', `the two sides have not agreed on the capability ${capability}`)
+    this.#writeIds?.confine(request)
     totals.requests++
     const call = callOf(request)
     // A call that is safe to run again, or is never retried, needs no entry in the reply cache.
@@ -238,11 +248,19 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     const answered: Promise<FromServer> =
       callOf(request).returns === 'list'
         ? this.#scans!.answer(request as ScanRequest)
-        : this.#cacheTracker!.answer(request, caller)
+        : this.#runner!.answer(request, caller, caller && this.#commitNoticeFor(request))
     answered.then(finish, (error: unknown) => {
       this.#host.reportIfBug(error)
-      finish(failedAnswer(number, error, this.#cacheTracker!.sessionDetail))
+      finish(failedAnswer(number, error, this.#runner!.sessionDetail))
     })
+  }
+
+  /** Returns a hook that reports the commit of a conditional write. Until then, the client holds back its later calls. */
+  #commitNoticeFor(request: ClientRequest): CallContext['onCommitted'] {
+    if (wireOptionsIn(request).unlessAfter === undefined || !this.can('commitNotices')) return undefined
+    const notify = () => this.#send({ type: 'committed', number: request.number })
+    // If the journal refuses the commit, the answer says so.
+    return ({ done }) => void Promise.resolve(done).then(notify, () => {})
   }
 
   reserveWatch(): boolean {

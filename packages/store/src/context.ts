@@ -28,7 +28,7 @@ export interface RecordStoreOptions {
   readonly location: string
   /** The region of the store; undefined to accept any. */
   readonly region?: string | undefined
-  /** True for a shard of a region. Its checkpoints keep the ids of writes from other processes. Default: false. */
+  /** True for a shard of a region. Its checkpoints have the row of write ids even while it is empty. Default: false. */
   readonly isShard?: boolean | undefined
   /** The number of stores that share the free space of the storage. Default: 1. */
   readonly sharedBy?: number | undefined

@@ -68,7 +68,7 @@ describe('the current build and an earlier one (commit b1812629)', () => {
   }
 
   it('[UPGRADE-1] [WIRE-6] a request for the earlier version has the same bytes, with every option and context', () => {
-    const capabilities = earlier.wire.agreedCapabilities(earlier.wire.CLIENT_DIALECT, {
+    const capabilities = wire.clientCapabilitiesOf({
       ...earlier.wire.withRegionCapabilities(earlier.wire.protocolOfferOf(earlier.wire.CLIENT_DIALECT), false),
       version: earlier.wire.CLIENT_DIALECT.newest,
     })
@@ -97,10 +97,12 @@ describe('the current build and an earlier one (commit b1812629)', () => {
     /** Makes every call with every option, and returns the calls as the server's session API received them. */
     const arrivals = async (client: Build, server: Build): Promise<unknown[]> => {
       const received: unknown[] = []
-      const recorder = new server.core.SessionCalls(({ name, args, options, declaration }) => {
+      const recorder = new server.core.SessionCalls(({ name, args, options, declaration, context }) => {
         const named = Object.fromEntries(Object.entries(options ?? {}))
         // These have no effect on an increment, and the binary protocol of the earlier build has no place for them.
         if (name === 'increment') for (const option of ['atomic', 'merge']) delete named[option]
+        // The current client draws the id of a new session itself.
+        if (context?.writeId?.newId) delete named.id
         received.push([name, args.slice(0, declaration.parameters.length), named])
         throw new server.core.SojournError('SESSION_NOT_FOUND', 'the call was only recorded')
       })

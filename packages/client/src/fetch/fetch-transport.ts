@@ -3,11 +3,12 @@
  * `fetch` request, and has no near cache.
  */
 
+import { isSojournError } from '@sojourn/core'
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
-import type { CallDeclaration, Lifetimes, Random } from '@sojourn/core/internal'
+import type { CallDeclaration, Lifetimes, Random, Session } from '@sojourn/core/internal'
 import { callToJson, type JsonServer, jsonVersionOf, toTwoCopies } from '@sojourn/wire/edge'
 import { clientClosedError, tooLargeError, tooManyCallsError } from '../shared-errors.js'
-import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession } from '../transport.js'
+import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession, WriteUpdate } from '../transport.js'
 import { BatchSender, type FetchContext, type PendingCall } from './delivery.js'
 import { listFrom } from './list.js'
 import type { FetchSettings } from './options.js'
@@ -28,13 +29,13 @@ const MAX_BATCH_BYTES = 1_000_000 - ENVELOPE_BYTES
 const UNUSED_HANDLE = '0'.repeat(32)
 
 export class FetchTransport implements CallTransport {
-  /** Over `fetch`, an update with a function cannot require that the session is unchanged. */
-  readonly hasCacheGrants = false
   readonly random: Random
   readonly #settings: FetchSettings
   readonly #context: FetchContext
   /** The calls of the current tick. */
   #queued: PendingCall[] = []
+  /** The last update with a function in the current tick, by session id. */
+  readonly #queuedUpdates = new Map<string, Promise<Session<object>>>()
   readonly #senders = new Set<BatchSender>()
   /** The id, limits and defaults of the server that answered last. */
   #server: JsonServer | undefined
@@ -115,7 +116,11 @@ export class FetchTransport implements CallTransport {
     const base = partRead()
     const { next, choices } = toTwoCopies(base, edit)
     const lists = this.#server?.hasLists ? choices.lists : undefined
-    return this.sendCall(CALLS.replace, [id, next], { ...options, ...choices, lists, base }, timing)
+    const written = this.sendCall(CALLS.replace, [id, next], { ...options, ...choices, lists, base }, timing)
+    return written.catch((error: unknown) => {
+      if (timing?.rerun && isSojournError(error, 'SESSION_CHANGED')) return timing.rerun(error.session as Session)
+      throw error
+    })
   }
 
   /** The most bytes of calls that the server accepts in one request. */
@@ -137,6 +142,7 @@ export class FetchTransport implements CallTransport {
   /** Sends the calls of this tick in order, in as few requests as the size limit allows. */
   async #sendQueued(): Promise<void> {
     const calls = this.#queued.splice(0)
+    this.#queuedUpdates.clear()
     const senders: BatchSender[] = []
     const maxBytes = Math.min(this.#maxBytes, MAX_BATCH_BYTES)
     for (let from = 0, to = 0; from < calls.length; from = to) {
@@ -153,9 +159,16 @@ export class FetchTransport implements CallTransport {
     }
   }
 
-  read<R>(id: string, deadline: number, _batch: unknown, finish: (read?: ReadSession) => R): Promise<R> {
-    const read = this.sendCall(CALLS.get, [id], LOCAL_READ, { deadline }) as Promise<ReadSession | undefined>
-    return read.then(finish)
+  /**
+   * The updates of one session in a tick run one after the other, each on the result of the previous one. Sent together,
+   * all but one would have to run again. Later ticks do not wait, because a runtime may have cancelled this one's request.
+   */
+  readForUpdate(id: string, deadline: number, _batch: unknown, write: WriteUpdate): Promise<Session<object>> {
+    const readAndWrite = () =>
+      (this.sendCall(CALLS.get, [id], LOCAL_READ, { deadline }) as Promise<ReadSession | undefined>).then(write)
+    const updated = this.#queuedUpdates.get(id)?.then(write, readAndWrite) ?? readAndWrite()
+    if (this.#queued.length > 0) this.#queuedUpdates.set(id, updated)
+    return updated
   }
 
   async *list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown> {

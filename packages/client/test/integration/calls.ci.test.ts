@@ -38,7 +38,8 @@ describe('the calls of a client', () => {
   it('[NET-1] a client batches the calls of one tick into shared frames', async () => {
     const { url, listener, proxy } = await opened.serve()
     // On a busy machine a thousand calls can take longer than the default timeout.
-    const client = await opened.connect({ url, connection: { timeout: '5m' } })
+    // Without write ids, the requests are so small that headers would show.
+    const client = await opened.connect({ url, connection: { timeout: '5m', maxVersion: 16 } })
     const before = proxy.bytes.there
     const made = await Promise.all(Array.from({ length: 1_000 }, (_, n) => client.create({ n })))
     expect(made.map(({ data }) => data.n)).toEqual(Array.from({ length: 1_000 }, (_, n) => n))
@@ -312,19 +313,19 @@ describe('a lost connection', () => {
     await until(() => served.listener.status().remembered === 0, 'the server to forget')
   })
 
-  it('[NET-3] a write in flight fails with CONNECTION_LOST and is not retried if the server has restarted', async () => {
+  it('[NET-3] a write in flight is applied once if the server has restarted', async () => {
     const { served, gate, id, call, replica, client } = await underWay()
     await served.restart()
-    expect(await codeOf(call)).toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
     gate.open()
+    expect((await call).data).toEqual({ n: 1 })
     expect(await client.get(id)).toMatchObject({ data: { n: 1 } })
     expect(await replica.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('[NET-3] a write in flight fails with CONNECTION_LOST if the server has forgotten the client by the reconnect', async () => {
+  it('[NET-3] a write in flight fails with CONNECTION_LOST if an older server has forgotten the client', async () => {
     const gate = new Gate()
     const limits = { maxAwayMs: 1, maxSilenceMs: 200 }
-    const served = await opened.serve({ around: gate.around, limits })
+    const served = await opened.serve({ around: gate.around, limits, maxVersion: 16 })
     const { id } = await served.replica.create({ n: 0 })
     const client = await opened.connect({ url: served.url })
     gate.shut()

@@ -1,4 +1,5 @@
 /** A client that calls the owner of each shard directly. */
+import { shardOf } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Gate, Opened, type Served, type ServeOptions } from '#support/regions/serve.js'
 import { until } from '#support/until.js'
@@ -98,7 +99,16 @@ describe('a client of a region with several servers', () => {
     expect((await read)!.data).toEqual({ n: 1 })
   })
 
-  it("[NET-3] [NET-19] if a session's owner is gone, a write fails with CONNECTION_LOST and a read is retried", async () => {
+  it('[NET-17] a new session belongs to a shard of the main server, so it needs no other one', async () => {
+    const { first, move } = await openPair()
+    move(1, 1, 0, 1)
+    const client = await opened.connect({ url: first.url })
+    await client.count()
+    const sessions = await Promise.all(Array.from({ length: 20 }, () => client.create({})))
+    expect(new Set(sessions.map(({ handle }) => shardOf(handle, 4)))).toEqual(new Set([2]))
+  })
+
+  it("[NET-3] [NET-19] if a session's owner is gone, a write and a read are retried at the main server", async () => {
     const gate = new Gate()
     const { first, second } = await openPair({ around: gate.around })
     const client = await opened.connect({ url: first.url })
@@ -109,7 +119,7 @@ describe('a client of a region with several servers', () => {
     const read = client.get(ids[1]!)
     await until(() => gate.held === 2, 'the calls to be made')
     second.proxy.cut()
-    await expect(write).rejects.toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
+    expect((await write).data).toEqual({ n: 1 })
     expect((await read)!.data).toEqual({ n: 1 })
   })
 

@@ -36,7 +36,7 @@ export interface SentContext {
    * here, it is renewed with the data that it had, instead of failing the call (ADR 105).
    */
   readonly renewsExpired?: boolean | undefined
-  /** Between the processes of a region: lets the next owner of a shard recognize a retried write. */
+  /** Lets a shard recognize a retried write, even after a change of its owner. */
   readonly writeId?: WriteId | undefined
   /**
    * Between the processes of a region: names calls that were sent without waiting for earlier answers. Once the receiver
@@ -51,8 +51,8 @@ export interface SentContext {
    */
   readonly ifKnown?: boolean | undefined
   /**
-   * Between the processes of a region: the write position at which the caller read the session. If the session has
-   * changed since, the write fails with SESSION_CHANGED.
+   * For `replace`: the write position at which the caller read the session. If the session has changed since, the
+   * write fails with SESSION_CHANGED.
    */
   readonly unlessAfter?: string | undefined
 }
@@ -66,7 +66,10 @@ export interface CallContext extends SentContext {
    * would tell the same, but they do not survive the network.
    */
   readonly origins?: ReadonlyMap<string, readonly number[]> | undefined
-  /** In a replica: is called when the call has committed. `done` resolves once the journal has the commit. */
+  /**
+   * Is called when the call has committed, before it waits for other regions. `done` resolves once the journal has the
+   * commit. Over a connection, only a quorum write with `unlessAfter` reports its commit.
+   */
   readonly onCommitted?: ((committed: { readonly done: Promise<unknown> | undefined }) => void) | undefined
 }
 

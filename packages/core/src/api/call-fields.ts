@@ -47,6 +47,8 @@ export interface Capability<Name extends string = string> {
    * so that a client omits it for such a server.
    */
   readonly lacking: string | undefined
+  /** The capability under which the processes of a region had the same fields before that version. */
+  readonly regionName?: string
 }
 
 /**
@@ -132,7 +134,7 @@ export const sentContext = <const Form extends WireForm, Name extends string>(
   since: Capability<Name>,
 ): CallField<Form, NoInfer<Name>> => ({ ...rule, role: 'context', form, since })
 
-/** Declares a part of the context that only the processes of a region send each other. */
+/** Declares a part of the context that only the binary protocol carries, mostly between the processes of a region. */
 export const regionContext = <const Form extends WireForm, Name extends string>(
   form: Form,
   since: Capability<Name>,

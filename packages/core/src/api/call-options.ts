@@ -36,11 +36,12 @@ export const SINCE_LISTS = omittedBefore(7, 'lists')
 
 /** The receiver keeps the caller's cached copies of sessions up to date, so a call can depend on what the caller saw. */
 export const WITH_GRANTS = withinRegion('grants', 'conditional calls')
-/** A write has an id, and a call can name its shard. Without this, a write is not retried after a change of owner. */
-const WITH_ROUTING = withinRegion('routing')
+/** A write can require that the session is unchanged. An older server applies it in any case. */
+export const SINCE_CONDITIONAL_WRITES = { ...omittedBefore(17, 'conditionalWrites'), regionName: WITH_GRANTS.name }
 
-export const WRITE_ID_FIELD = regionContext('writeId', WITH_ROUTING)
-export const SHARD_FIELD = regionContext('number', WITH_ROUTING)
+/** A write without an id is not retried at another server or owner. */
+export const WRITE_ID_FIELD = regionContext('writeId', { ...omittedBefore(17, 'writeIds'), regionName: 'routing' })
+export const SHARD_FIELD = regionContext('number', withinRegion('routing'))
 /** Without the capability, a call can overtake one that a pausing shard has refused. */
 export const BATCH_FIELD = regionContext('name', withinRegion('batches'))
 

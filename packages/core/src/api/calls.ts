@@ -43,6 +43,7 @@ import {
   RENEWAL_OPTIONS,
   SHARD_FIELD,
   SID_RULE,
+  SINCE_CONDITIONAL_WRITES,
   SINCE_IDENTITY,
   SINCE_LISTS,
   SINCE_OBJECTS,
@@ -84,7 +85,8 @@ interface CallRow {
    * Where a client may retry the call after a lost connection:
    * - `freely`: on any server, which executes it again.
    * - `anywhere`: on any server. The original server replays its stored answer, and another one executes it again.
-   * - `same server`: only on the server that stored the answer. With a next id, `anywhere` (next-id.ts).
+   * - `same server`: only on the server that stored the answer. With a write id, on any server of that region
+   *   (write-id.ts). With a next id, `anywhere` (next-id.ts).
    * - `never`: the call depends on the lost connection.
    */
   readonly repeat: 'freely' | 'anywhere' | 'same server' | 'never'
@@ -240,7 +242,7 @@ const ROWS = {
         SINCE_OBJECTS,
       ),
       within: protocolField('within', SINCE_OBJECTS),
-      unlessAfter: regionContext('position', WITH_GRANTS),
+      unlessAfter: sentContext('position', WRITE_POSITION_RULE, SINCE_CONDITIONAL_WRITES),
       writeId: WRITE_ID_FIELD,
       merge: MERGE_OPTION,
       lists: protocolField('lists', SINCE_LISTS),

@@ -85,7 +85,7 @@ describe.each(['a socket', 'fetch'] as const)('a client that uses %s', (protocol
     const arrivalOf = await connectToRecorder()
     const sent = CALL_NAMES.flatMap((name) =>
       Object.entries(EXAMPLE_CONTEXT)
-        .filter(([part]) => CALLS[name].fields[part]?.since?.version !== undefined)
+        .filter(([part]) => CALLS[name].fields[part]?.takes !== undefined)
         .map(([part, value]) => ({ name, context: { [part]: value } })),
     )
     expect(sent).toContainEqual({ name: 'rotate', context: { nextId: EXAMPLE_CONTEXT.nextId } })

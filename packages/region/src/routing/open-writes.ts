@@ -11,7 +11,7 @@ import {
   type Random,
   SojournError,
   sessionKey,
-  type WriteId,
+  WriteNumbers,
   withNewSecret,
 } from '@sojourn/core/internal'
 import { shardOf } from '@sojourn/wire'
@@ -28,37 +28,30 @@ export const idOfShard = (shard: number, shardCount: number, random: Random, oth
   }
 }
 
-/** Numbers the writes that this process sends to one shard, and tracks which of them are unanswered. */
-export class OpenWrites {
-  readonly #caller: string
+/** Gives ids to the writes that this process sends to one shard. A client's write keeps the id that it came with. */
+export class OpenWrites extends WriteNumbers {
   readonly #newId: (otherId?: string) => string
-  /** The numbers of unanswered writes, the lowest first. */
-  readonly #unanswered = new Set<number>()
-  #lastNumber = 0
 
   /** @param newId generates a session id that belongs to the shard */
   constructor(caller: string, newId: (otherId?: string) => string) {
-    this.#caller = caller
+    super(caller)
     this.#newId = newId
   }
 
-  /** Adds a write id to a call that must not be applied twice. Pass the result to {@link markAnswered} at the end. */
+  /** Adds a write id to a call that must not be applied twice. Pass that id to {@link settle} at the end. */
   assignWriteId(call: Call): Call {
     const { name, declaration, options, context } = call
     // 'same server' marks the calls that may be repeated only where their write id is known, such as an increment.
     const needsWriteId = declaration.repeat === 'same server' && declaration.about !== 'many'
     if (!needsWriteId || context.writeId) return call
-    const number = ++this.#lastNumber
-    // The owner may forget all ids below our lowest unanswered number. `settled` is its name on the wire.
-    const [settled = number] = this.#unanswered
     // If the call gives its session a new id, we choose that here. No store keeps ids, so after a lost answer, the
     // owner could not tell us the one that it had chosen.
     const changesId = name !== 'create' && declaration.returns === 'new session' && !options?.rebind
     const newId = changesId ? this.#newId(context.nextId) : undefined
-    const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
+    const writeId = this.next(newId, name === 'update' ? {} : undefined)
     const needsId = name === 'create' && options?.id === undefined
     const tagged = call.with(needsId ? { id: this.#newId() } : undefined, { writeId })
-    if (tagged !== call) this.#unanswered.add(number)
+    if (tagged === call) this.settle(writeId)
     return tagged
   }
 
@@ -71,13 +64,6 @@ export class OpenWrites {
     // Our own retry must keep its id, because the first attempt may have been applied.
     if (call.name !== 'rotate' || nextId === undefined || writeId?.isRepeated) return call
     return call.withContext({ nextId: undefined, writeId: writeId && { ...writeId, newId: this.#newId() } })
-  }
-
-  /** Records that a write will not be repeated, so that the owner may forget its id. */
-  markAnswered(call: Call): void {
-    const { writeId } = call.context
-    // A write that was forwarded after a move has an id from the old location, whose number is not ours.
-    if (writeId?.caller === this.#caller) this.#unanswered.delete(writeId.number)
   }
 }
 

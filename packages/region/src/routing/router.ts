@@ -12,7 +12,7 @@
  *    write is retried under the same id (`open-writes.ts`), so it is applied only once.
  * 3. Give up when `patience.ts` says so.
  */
-import type { Client } from '@sojourn/client'
+import { type Client, sessionQueueError } from '@sojourn/client'
 import {
   asUncertain,
   type Call,
@@ -301,7 +301,7 @@ export class Router {
         // A promise of the next change would do the same, but every call would pay for it.
         const { changeCount } = this.#shards
         const owner = this.#ownerOf(shard)
-        const goesAlone = !(owner instanceof OwnShard) && typeof owner === 'object' && this.#mayRerun(routed.call)
+        const goesAlone = !(owner instanceof OwnShard) && typeof owner === 'object' && mayRerun(routed.call)
         if (position && !order.admit(position, owner, goesAlone) && attempt === undefined) {
           await this.#waitForEarlierCalls(routed, position, startedAt)
           continue
@@ -338,22 +338,11 @@ export class Router {
       throw routed.mayHaveApplied && isSojournError(error) ? asUncertain(error) : error
     } finally {
       if (position) order.leave(position)
-      this.#writesByShard[shard]!.markAnswered(routed.call)
+      this.#writesByShard[shard]!.settle(routed.call.context.writeId)
       this.#watched.delete(routed)
       this.#waiting.delete(routed)
       if (!routed.isAbandoned) this.calls.leave()
     }
-  }
-
-  /**
-   * True for an update with a function, for which later calls must wait. Another process refuses its result if the
-   * session or its owner has changed since the read, and the function then runs again. The first attempt of a quorum
-   * write does not count, because later calls would then wait for other regions.
-   */
-  #mayRerun({ args, options, context }: Call): boolean {
-    if (typeof args[1] !== 'function') return false
-    const level = options?.write ?? this.#settings.levels.write
-    return level === 'local' || level === 1 || context.writeId !== undefined
   }
 
   /**
@@ -368,7 +357,7 @@ export class Router {
     const remainingMs = startedAt + limitMs - clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
       throw this.patience.errorFor(routed.shard, limitMs)
-    this.#enterWaiting(routed)
+    this.#enterWaiting(routed, order.queuedWith(position))
     const { over, end } = pause(clock, remainingMs > 0 ? remainingMs : timeoutMs)
     position.wake = end
     await over
@@ -383,6 +372,8 @@ export class Router {
     if (!owner.recognizesNextIds) routed.call = writes.forOlderOwner(routed.call)
     routed.call = writes.assignWriteId(routed.call)
     const batch = routed.position && this.#orderByShard[shard]!.batch
+    if (mayRerun(routed.call))
+      return routed.call.withContext({ batch, onCommitted: () => this.#letLaterCallsPass(routed, owner) }).on(owner)
     const call =
       batch && routed.call.declaration.options.rules.size > 0 ? routed.call.withContext({ batch }) : routed.call
     if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.atOnce(owner))
@@ -390,6 +381,13 @@ export class Router {
     // Other calls about many sessions cannot name a shard, so they use a connection that is bound to it.
     if (isBarrier(call) && owner.isRouting) return call.withContext({ shard }).on(owner)
     return prefetchIfList(call, call.on(this.#processes.clientFor(this.#shards.otherOwner(shard)!, shard)))
+  }
+
+  /** Ends the wait for an update that has committed. Later calls would otherwise wait for its quorum, too. */
+  #letLaterCallsPass(routed: RoutedCall, owner: Client): void {
+    if (owner !== this.#ownerOf(routed.shard)) return
+    this.#confirmOwner(routed, owner)
+    this.#orderByShard[routed.shard]!.admit(routed.position!, owner)
   }
 
   /** Records that an owner has answered, so that later calls need not wait for each other. */
@@ -416,16 +414,19 @@ export class Router {
 
   /**
    * Counts a call toward `processes.maxWaiting`.
+   * @param queued the number of calls about its session that wait already
    * @throws OVERLOADED at the limit. A call that may have been applied is let in, so that it can learn its outcome
    */
-  #enterWaiting(routed: RoutedCall): void {
+  #enterWaiting(routed: RoutedCall, queued = 0): void {
     const limit = this.#settings.processes.maxWaiting
-    if (this.#waiting.size >= limit && !this.#waiting.has(routed) && !routed.mayHaveApplied)
+    const placesLeft = this.#waiting.has(routed) || routed.mayHaveApplied ? Infinity : limit - this.#waiting.size
+    if (placesLeft <= 0)
       throw new SojournError(
         'OVERLOADED',
         `${limit} calls wait for the processes that run their shards (processes.maxWaiting). Check health()`,
         { limit },
       )
+    if (placesLeft <= queued) throw sessionQueueError(queued, 'processes.maxWaiting', limit)
     this.#waiting.add(routed)
   }
 
@@ -449,6 +450,12 @@ export class Router {
 
 /** True for the client of a process that accepts no connection. An attempt would only cost the encoding of the call. */
 const isUnreachable = (owner: NonNullable<CallTarget>): boolean => 'isUnreachable' in owner && owner.isUnreachable
+
+/**
+ * True for an update with a function, for whose commit later calls must wait. Another process refuses its result if the
+ * session or its owner has changed since the read, and the function then runs again.
+ */
+const mayRerun = ({ name, args }: Call): boolean => name === 'update' && typeof args[1] === 'function'
 
 const toOrderedCall = (shard: number, call: Call): RoutedCall => ({
   shard,

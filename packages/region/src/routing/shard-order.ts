@@ -130,6 +130,11 @@ export class ShardOrder {
     return true
   }
 
+  /** Returns the number of other calls that wait behind the first call about this one's session. */
+  queuedWith(position: CallPosition): number {
+    return Math.max(0, (this.#queueOf(position)?.length ?? 0) - 2)
+  }
+
   /** True if an answered call has overtaken an earlier write, which failed and still waits for its retry. */
   hasOvertaken(position: CallPosition): boolean {
     if (position.rank === undefined) return false

@@ -2,6 +2,7 @@
 import { isSojournError, type SessionApi, SojournError } from '@sojourn/core'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { runs } from '#support/runs.js'
+import { startSharedRegion } from '#support/simulation/shared-region.js'
 import { VirtualProcesses } from '#support/simulation/virtual-processes.js'
 import { Prng } from '../../../sim/src/machine/prng.js'
 
@@ -138,6 +139,27 @@ describe('[NET-16] a call to another process does not overtake an earlier one', 
     const outcomes = await Promise.all([region.update(id, double), region.increment(id, '/n')].map(outcomeOf))
     expect(double).toHaveBeenCalledTimes(2)
     expect(outcomes).toEqual([{ n: 2 }, { n: 3 }])
+  })
+
+  it('if the function of a quorum update runs again, and yet it does not wait for that quorum', async () => {
+    const { world, open, first, ids } = await startSharedRegion({
+      location: 'directory',
+      shards: 1,
+      peers: { us: null },
+    })
+    const { region } = await open('eu-2')
+    await world.after(10_000)
+    const id = ids[0]!
+    await region.update(id, { n: 0 })
+    const double = vi.fn((data: { n: number }) => {
+      if (double.mock.calls.length === 1) void first.region.update(id, { n: 1 })
+      data.n *= 2
+    })
+    const startedAt = world.time.now
+    const update = outcomeOf(region.update(id, double, { write: 'all', timeout: '3s' }))
+    expect(await outcomeOf(region.increment(id, '/n'))).toEqual({ n: 3 })
+    expect(world.time.now - startedAt).toBeLessThan(1_000)
+    expect(await update).toBe('QUORUM_UNMET')
   })
 
   it("if the owner's storage fails an end: that end is reported, and not repeated", async () => {

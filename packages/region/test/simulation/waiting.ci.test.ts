@@ -68,7 +68,7 @@ describe('[LIVE-4] an owner that is blocked', () => {
     expect((await errors).map(({ code }) => code)).toEqual(Array(ids.length - 10).fill('OVERLOADED'))
   })
 
-  it('[LIVE-13] the limit includes calls that wait behind an update with a function', async () => {
+  it('[LIVE-13] calls behind an update with a function take at most half of the places, and other sessions get the rest', async () => {
     const { world, first, other, ids } = await blockOwner({ maxWaiting: 10 })
     const update = other.region.update(ids[0]!, (data) => {
       data.n = 7
@@ -79,10 +79,12 @@ describe('[LIVE-4] an owner that is blocked', () => {
         ({ code }) => code,
       )
     const reads = Array.from({ length: 12 }, read)
+    const others = [other.region.update(ids[1]!, () => ({ n: 8 })), other.region.get(ids[1]!)]
     await world.after(100)
     first.host.resume()
     await update
-    expect(await Promise.all(reads)).toEqual([...Array(10).fill(7), 'OVERLOADED', 'OVERLOADED'])
+    expect(await Promise.all(reads)).toEqual([...Array(5).fill(7), ...Array(7).fill('OVERLOADED')])
+    expect(await Promise.all(others)).toMatchObject([{ data: { n: 8 } }, { data: { n: 8 } }])
   })
 
   it('[LIVE-12] the read of an aborted request stops waiting, but not before the usual timeout', async () => {

@@ -180,6 +180,8 @@ export class Link {
     const peerVector = new Map(vector.map(({ feed, through }) => [feed, through]))
     // After a failover, the peer sends the lost commits back, but not the ids of their writes.
     if (lineage.some(({ feed, through }) => heldThrough(peerVector, feed) > through)) writeIds.markIncomplete()
+    // The same holds for an empty store, which may replace one that was lost.
+    if (this.#context.store.head === 0 && vector.some(({ through }) => through > 0)) writeIds.markIncomplete()
     return resumeFrom(peerVector, actor, lineage)
   }
 

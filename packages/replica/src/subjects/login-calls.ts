@@ -96,7 +96,9 @@ export class LoginCalls {
     const { key, secret } = resolved
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout') ?? settings.idleTimeoutMs
     const lifetimeMs = lifetimeMsOf(settings, options.maxLifetime)
-    const document = this.#firstDocument(data, options)
+    // No other region can have a random id, whether the store or a client has drawn it.
+    const mayExistElsewhere = options.id !== undefined && options.id !== chosenIdIn(options)
+    const document = this.#firstDocument(data, options, mayExistElsewhere)
     const order = orderOfValue(data)
     const scopes = logins.cutoffScopesOf(options)
     const reopens = contextOf(options).reopens && secret === undefined && options.subject !== undefined
@@ -133,7 +135,7 @@ export class LoginCalls {
         },
       )
     }
-    if (options.id !== undefined) this.#commits.fetchIfCatchingUp(key, options)
+    if (mayExistElsewhere) this.#commits.fetchIfCatchingUp(key, options)
     const [subject] = scopes
     if (subject === undefined) return this.#commits.order.runInOrder(key, () => commitSession(options))
     return this.#orderLogin(scopes, key, options, async (orderedOptions) =>
@@ -143,11 +145,11 @@ export class LoginCalls {
     )
   }
 
-  #firstDocument(data: object, options: CreateOptions) {
+  #firstDocument(data: object, options: CreateOptions, mayExistElsewhere: boolean) {
     const { clock, actors } = this.#runtime
     // The time decides between two regions that create the same session, which only happens if the caller chose the id.
     // An imported session (`loggedInAt`) gets none, so that any write here wins over it.
-    const needsTime = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
+    const needsTime = mayExistElsewhere && options.loggedInAt === undefined && this.#changes.format === 2
     const time = needsTime ? Math.floor(clock.now()) : undefined
     return createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
   }

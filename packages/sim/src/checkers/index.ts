@@ -23,7 +23,7 @@ import { checkMoves } from './moves.js'
 import { checkNearCache } from './near-cache.js'
 import { checkNothingLeft } from './nothing-left.js'
 import { checkObjects } from './objects.js'
-import { checkProcesses } from './processes.js'
+import { checkProcesses, checkUpdates } from './processes.js'
 import { checkRegionOptions } from './region-options.js'
 import { checkResurrection } from './resurrection.js'
 import { checkRetries } from './retries.js'
@@ -50,6 +50,7 @@ export const CHECKERS: readonly Checker[] = [
   checkSessionGuarantees,
   checkUniqueness,
   checkProcesses,
+  checkUpdates,
   checkMoves,
   checkAccounts,
   checkCallOrder,

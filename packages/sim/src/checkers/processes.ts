@@ -19,8 +19,15 @@ export const checkProcesses: Checker = function* (history) {
   for (const session of history.sessions) {
     const sessionAnswers = answers.filter(({ op }) => op.session === session)
     yield* findStaleAnswers(history, session, sessionAnswers)
-    yield* findLostUpdates(history, session)
   }
+}
+
+/** Checks that no update is lost within a region, whether a process or a client has made it [PROC-1]. */
+export const checkUpdates: Checker = function* (history) {
+  if (history.openings === undefined && history.clients === undefined) return
+  // Before version 17 of the client protocol, a write has neither an id nor a condition.
+  const olderSteps = new Set(history.clients?.servedCalls.flatMap(({ writeId, n }) => (writeId ? [] : n)))
+  for (const session of history.sessions) yield* findLostUpdates(history, session, olderSteps)
 }
 
 /** Reports writes that a shard accepted from its former owner after another process had opened it. */
@@ -46,10 +53,10 @@ interface Answer {
 }
 
 /** Reports two updates in one region that both replaced the same value: the later one did not see the earlier one. */
-const findLostUpdates = function* (history: History, session: ObservedSession) {
+const findLostUpdates = function* (history: History, session: ObservedSession, skippedSteps: ReadonlySet<unknown>) {
   const updateByReadValue = new Map<string, Operation>()
   for (const op of sessionLogOf(history, session).writes) {
-    if (op.kind !== 'set' || !isApplied(op) || op.found === undefined) continue
+    if (op.kind !== 'set' || !isApplied(op) || op.found === undefined || skippedSteps.has(op.n)) continue
     const readKey = `${op.region} ${op.field} ${op.found}`
     const other = updateByReadValue.get(readKey)
     updateByReadValue.set(readKey, op)

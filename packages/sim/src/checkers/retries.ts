@@ -25,11 +25,15 @@ export const checkRetries: Checker = function* (history) {
   for (const op of operations) {
     if (op.app === undefined) continue
     if (IDENTIFIABLE_WRITES.has(op.kind)) {
-      const servedCalls = servedCallsByStep.get(op.n) ?? []
+      const attempts = servedCallsByStep.get(op.n) ?? []
+      // A stale write had no effect, and its update ran again.
+      const staleIds = attempts.filter(({ outcome }) => outcome === 'stale').map(({ writeId }) => writeId)
+      const servedCalls = attempts.filter(({ writeId }) => !staleIds.includes(writeId))
+      yield* checkAppliedOnce(history, op, attempts)
       yield* checkWriteOutcome(op, servedCalls)
-      yield* checkTimedOutWrite(history, op, servedCalls[0])
+      yield* checkTimedOutWrite(history, op, servedCalls.at(-1))
       yield* checkUnsentWrite(history, op)
-      yield* checkReplyCache(history, op, servedCalls[0])
+      if (servedCalls.length === 1) yield* checkReplyCache(history, op, servedCalls[0]!)
     } else if (op.kind === 'end') yield* checkRefusedEnd(op, operations, clients.servedCalls)
   }
 }
@@ -40,10 +44,20 @@ const describeCall = (op: Operation): string =>
 const describeServedCalls = (servedCalls: readonly ServedCall[]): string =>
   servedCalls.map(({ region, incarnation, from }) => `${region} (${incarnation}) at ${from.toFixed(0)} ms`).join(', ')
 
-/** Checks that a write reached a replica at most once, and that the client reported the replica's outcome. */
+/** Checks that a write has committed only once, unless the storage has lost it in between [PROC-24]. */
+const checkAppliedOnce = function* ({ losses }: History, op: Operation, attempts: readonly ServedCall[]) {
+  const isLost = (first: ServedCall, second: ServedCall) =>
+    losses.some(({ region, from, at }) => region === first.region && from <= first.until! && at <= second.from)
+  const commits = attempts.filter(({ outcome, hasCommitted }) => outcome === 'ok' && hasCommitted)
+  if (commits.some((commit, index) => index > 0 && !isLost(commits[index - 1]!, commit)))
+    yield violation('NET-3', `${describeCall(op)} was applied again: ${describeServedCalls(commits)}`)
+}
+
+/** Checks that a write was repeated only under its id and in its region, and that the client reported the replica's outcome. */
 const checkWriteOutcome = function* (op: Operation, servedCalls: readonly ServedCall[]) {
   const appliedCalls = servedCalls.filter(({ outcome }) => outcome === 'ok')
-  if (servedCalls.length > 1)
+  const [first, ...repeats] = servedCalls
+  if (repeats.some(({ writeId, region }) => !writeId || writeId !== first!.writeId || region !== first!.region))
     yield violation('NET-3', `${describeCall(op)} was carried out again: ${describeServedCalls(servedCalls)}`)
   if (op.outcome === 'refused' || op.outcome === 'absent') {
     if (appliedCalls.length > 0)
@@ -83,10 +97,10 @@ const checkRefusedEnd = function* (
  * Reports a write that failed with `CONNECTION_LOST` although the client had reconnected to the server that applied it,
  * and that server's reply cache was large enough to keep the answer.
  */
-const checkReplyCache = function* ({ clients }: History, op: Operation, servedCall: ServedCall | undefined) {
+const checkReplyCache = function* ({ clients }: History, op: Operation, servedCall: ServedCall) {
   if (
     op.code !== 'CONNECTION_LOST' ||
-    servedCall === undefined ||
+    servedCall.outcome === 'unknown' ||
     !clients!.withFullReplyCache.includes(servedCall.region)
   )
     return

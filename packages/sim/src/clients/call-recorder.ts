@@ -12,6 +12,7 @@ import type {
   SessionApi,
 } from '@sojourn/core/internal'
 import { CALLS, isSojournError, SessionCalls } from '@sojourn/core/internal'
+import type { CommitResult } from '@sojourn/store'
 import { canonicalText } from '../world/canonical-text.js'
 import type { ServedCall } from '../world/history.js'
 
@@ -42,6 +43,7 @@ export class CallRecorder extends SessionCalls {
   async #record(call: Call): Promise<unknown> {
     const { name: kind, args } = call
     const { sessions, region, incarnation, now, isAlive, onCall } = this.#options
+    const { writeId, onCommitted } = call.context
     const servedCall: ServedCall = {
       region,
       incarnation,
@@ -51,11 +53,17 @@ export class CallRecorder extends SessionCalls {
       from: now(),
       until: undefined,
       outcome: 'pending',
+      writeId: writeId && `${writeId.caller} ${writeId.number}`,
+      hasCommitted: false,
       answerText: undefined,
     }
     onCall(servedCall)
+    const recordCommit: typeof onCommitted = (committed) => {
+      servedCall.hasCommitted = (committed as CommitResult).decision.next !== undefined
+      onCommitted?.(committed)
+    }
     try {
-      const result = await call.on(sessions)
+      const result = await (writeId ? call.withContext({ onCommitted: recordCommit }) : call).on(sessions)
       if (!isAlive()) return result
       servedCall.until = now()
       servedCall.outcome = result === undefined || result === false ? 'absent' : 'ok'
@@ -66,7 +74,8 @@ export class CallRecorder extends SessionCalls {
       return result
     } catch (error) {
       servedCall.until = now()
-      servedCall.outcome = 'failed'
+      servedCall.outcome = isSojournError(error, 'SESSION_CHANGED') ? 'stale' : 'failed'
+      if (writeId?.isRepeated && isSojournError(error, 'CONNECTION_LOST')) servedCall.outcome = 'unknown'
       // The write is stored in this region, although too few others have confirmed it.
       if (isSojournError(error, 'QUORUM_UNMET')) {
         if (error.mayHaveApplied) servedCall.outcome = 'ok'

@@ -153,7 +153,15 @@ export interface ServedCall {
   /** The start of the call. `until` is its end, and stays undefined if the server dies first. */
   readonly from: number
   until: number | undefined
-  outcome: 'pending' | 'ok' | 'absent' | 'failed'
+  /**
+   * `stale`: the write of an update was refused, because the session had changed. `unknown`: a retry was refused,
+   * because the store may have lost write ids.
+   */
+  outcome: 'pending' | 'ok' | 'absent' | 'stale' | 'unknown' | 'failed'
+  /** The caller and number of its write id, if it has one. */
+  readonly writeId: string | undefined
+  /** True if it made a commit, which a recognized retry does not. */
+  hasCommitted: boolean
   /** The returned session, in the form of `canonicalText`. */
   answerText: string | undefined
 }

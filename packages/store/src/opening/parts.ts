@@ -53,13 +53,13 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   format.raise(decodeFormatRow(await rows.get(FORMAT_KEY), 'the directory'))
   format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
-  if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
+  writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
   const [peers, outbox] = await Promise.all([Memo.load(rows, MEMO_KEYS.peers), Memo.load(rows, MEMO_KEYS.outbox)])
   const memos = { peers, outbox, checkpoint: state?.checkpoint ?? 0 }
   const extraWrites = (through: number) => [
     ...outbox.writes(),
     ...formatRows(format.current).map(putOf),
-    ...(isShard ? [writeIds.checkpointWrite(through)] : []),
+    ...(isShard || !writeIds.isEmpty ? [writeIds.checkpointWrite(through)] : []),
   ]
   const index = unmarked.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
   const savedIndex = new SavedIndex(rows, index)

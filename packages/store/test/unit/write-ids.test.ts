@@ -44,6 +44,41 @@ describe('[PROC-6] write ids', () => {
     expect(doubting.has(idOf(2))).toBe(false)
   })
 
+  const crowd = (ids: WriteIds, callers: number, writes = 1) => {
+    for (let other = 0; other < callers; other++)
+      for (let number = 1; number <= writes; number++)
+        ids.add({ caller: other.toString(16).padStart(16, '0'), number, settled: 1 }, true)
+  }
+
+  it.each([
+    ['callers', 1_024, 1],
+    ['ids', 5, 60_000],
+  ])('[NET-21] the retry of a caller that too many %s have evicted is refused', (_, callers, writes) => {
+    const ids = new WriteIds(clock)
+    ids.add(idOf(1), true)
+    crowd(ids, callers, writes)
+    expect(() => ids.has(idOf(1))).toThrow('CONNECTION_LOST')
+    expect(ids.has({ ...idOf(2), isRepeated: false })).toBe(false)
+  })
+
+  it('[NET-21] evicting an idle caller gets no retry refused, even at the next owner', () => {
+    const ids = new WriteIds(clock)
+    crowd(ids, 1_024)
+    now += 60_000
+    for (const owner of [next(ids, 7), ids]) {
+      owner.add(idOf(1), true)
+      expect([owner.has(idOf(1)), owner.has(idOf(2))]).toEqual([true, false])
+    }
+  })
+
+  it("the next owner does not apply an idle caller's write again", () => {
+    const ids = new WriteIds(clock)
+    ids.add(idOf(1), true)
+    now += 60_000
+    expect(() => next(ids, 7).has(idOf(1))).toThrow('CONNECTION_LOST')
+    expect(next(ids, 7).has(idOf(2))).toBe(false)
+  })
+
   it('a write id is encoded in the journal like a purge, so that earlier versions can read the entry', () => {
     const writeIds = [{ caller, number: 0x0102, settled: 0x0100 }]
     const entry = encodeEntry({ incarnation: undefined, commits: [], writeIds, progress: undefined })

@@ -52,6 +52,10 @@ export const UNNUMBERED = 0
 export const wireOptionsIn = (request: ClientRequest): WireOptions =>
   'choices' in request ? request.choices : NO_FIELDS
 
+/** True for the writes to which a client gives a write id. A login or rotation is recognized by its next id instead. */
+export const takesClientWriteId = (request: ClientRequest): boolean =>
+  request.type === 'create' ? request.choices.id !== undefined : callOf(request).returns === 'session'
+
 const NO_POINTERS: readonly string[] = []
 
 /** @throws INVALID_OPTION */

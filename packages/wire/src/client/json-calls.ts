@@ -61,9 +61,9 @@ type Fields = { readonly [name: string]: unknown }
 export const holdsData = (parameter: Parameter): boolean =>
   parameter === 'data' || parameter === 'patch' || parameter === 'next'
 
-/** True for a part of a call's context that JSON carries. The processes of a region use only the binary protocol. */
+/** True for a part of a call's context that JSON carries. It needs a rule that validates it. */
 export const isJsonContext = (field: CallField | undefined): field is CallField =>
-  field?.role === 'context' && field.since?.version !== undefined
+  field?.role === 'context' && field.takes !== undefined
 
 const contextToJson = ({ fields }: CallDeclaration, options: object | undefined): Fields | undefined => {
   const context = contextOf(options) as Fields

@@ -14,7 +14,14 @@
 import { type ByteWriter, ERROR_CODES, type ErrorCode, MAX_RECENT_ENDS } from '@sojourn/core/internal'
 import { MAX_URL_CHARS } from '../admin/member-entry.js'
 import { readMessages, writeMessage } from '../frame.js'
-import { agreement, type Dialect, type ProtocolOffer, protocolOffer } from '../negotiation.js'
+import {
+  type Agreement,
+  agreedCapabilities,
+  agreement,
+  type Dialect,
+  type ProtocolOffer,
+  protocolOffer,
+} from '../negotiation.js'
 import { MAX_REGION_BYTES } from '../region-name.js'
 import {
   bytes,
@@ -57,6 +64,8 @@ const MESSAGE_CAPABILITIES = {
   dataEdits: 10,
   /** The data in an answer may be the stored document, in format 1 or 2, so that the server need not decode it. */
   documents: 12,
+  /** A conditional write that waits for other regions reports its commit first (`committed`). */
+  commitNotices: 17,
 }
 
 const capabilityVersions = [
@@ -106,6 +115,12 @@ export const withRegionCapabilities = (protocolOffer: ProtocolOffer, hasVersionS
     ...(hasVersionStamps ? [VERSION_STAMPS] : []),
   ],
 })
+
+/** Returns all capabilities of a connection, including those that an older process of the region has by another name. */
+export const clientCapabilitiesOf = (agreed: Agreement): string[] => {
+  const renamed = CALL_CAPABILITIES.filter(({ regionName }) => regionName && agreed.capabilities.includes(regionName))
+  return [...new Set([...agreedCapabilities(CLIENT_DIALECT, agreed), ...renamed.map(({ name }) => name)])]
+}
 
 /** The WebSocket subprotocol of clients. */
 export const CLIENT_PROTOCOL = 'sojourn-client'
@@ -428,6 +443,9 @@ const fromServer = union({
 
   /** Answers `edits` without a base, if the session has changed since. Nothing is written. */
   needsBase: [21, { number }],
+
+  /** Precedes the answer to a quorum write with `unlessAfter`: the journal has it, so later calls may be sent. */
+  committed: [22, { number }],
 })
 
 export type FromClient = MessageOf<typeof fromClient>
@@ -449,7 +467,7 @@ export type ReceiptAnswer = ServerMessage<'receipt'>
 export type FailedAnswer = ServerMessage<'failed'>
 export type Answer = Exclude<
   FromServer,
-  { type: 'welcome' | 'pong' | 'changed' | 'pushed' | 'pushedScalars' | 'drain' | 'shards' }
+  { type: 'welcome' | 'pong' | 'changed' | 'pushed' | 'pushedScalars' | 'drain' | 'shards' | 'committed' }
 >
 
 /** Appends a message to a frame. */

@@ -48,7 +48,8 @@ const FIRST_LISTED_VERSION = 13
 /** Lists the fields in their order, each with the first listed version that has it. */
 const versionsOf = (fields: CallFields, callVersion: number, prefix = ''): { path: string; version: number }[] =>
   Object.entries(fields).flatMap(([name, { since, form }]) => {
-    const version = Math.max(callVersion, since?.version ?? 0)
+    // A field that the processes of a region had first has had its place ever since.
+    const version = since?.regionName ? callVersion : Math.max(callVersion, since?.version ?? 0)
     const members = typeof form === 'object' ? versionsOf(form, version, `${prefix}${name}.`) : []
     return [{ path: prefix + name, version }, ...members]
   })

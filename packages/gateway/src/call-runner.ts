@@ -1,0 +1,82 @@
+/** Runs the requests of one connection on the session API, and builds the smallest answer that its client understands. */
+import type { Call, CallContext, LazySession, Session, SessionApi } from '@sojourn/core/internal'
+import { addContext, fieldsOf, withContext } from '@sojourn/core/internal'
+import type { HeldState } from '@sojourn/replica'
+import { type Answer, type ClientRequest, callFromRequest, type EditsRequest, type GetRequest } from '@sojourn/wire'
+import { answerOf, hasDocuments, revisionOf, type SessionDetail } from './answers.js'
+import type { CacheTracker } from './cache-tracker.js'
+import type { ConnectionHost } from './connection-host.js'
+
+const LOCAL_READ = { read: 'local' } as const
+
+export class CallRunner {
+  readonly sessionDetail: SessionDetail
+  readonly #host: ConnectionHost
+  readonly #sessions: SessionApi
+  readonly #cacheTracker: CacheTracker
+
+  constructor(host: ConnectionHost, sessions: SessionApi, cacheTracker: CacheTracker, sessionDetail: SessionDetail) {
+    this.#host = host
+    this.#sessions = sessions
+    this.#cacheTracker = cacheTracker
+    this.sessionDetail = sessionDetail
+  }
+
+  /**
+   * Runs the call in a request, and builds its answer. Listings go to `scans.ts` instead.
+   * @param caller set if the call may wait for other regions. `host.abandon(caller)` cancels that wait
+   * @throws the errors of the session API, and FRAME_INVALID for invalid session data
+   */
+  async answer(request: ClientRequest, caller?: object, onCommitted?: CallContext['onCommitted']): Promise<Answer> {
+    const { number } = request
+    const lacksBase = request.type === 'edits' && request.base === undefined
+    const dataRead = lacksBase ? await this.#dataAt(request) : undefined
+    if (lacksBase && dataRead === undefined) return { type: 'needsBase', number }
+    const call = callFromRequest(request, caller, dataRead)
+    if (onCommitted) addContext(call.options!, { onCommitted })
+    // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
+    const shouldCache =
+      request.type === 'get' ? request.watch && caller === undefined : this.#cacheTracker.releaseForWrite(call)
+    if (shouldCache && request.type === 'get' && !this.#host.versionStamps) return this.#readAndWatch(request, call)
+    // An edit names the version that the client has. If that was the latest one, the answer can be just a difference.
+    // A client without `documents` would share the dates and bytes of revised data between its callers.
+    const baseVersion = request.type === 'edits' && hasDocuments(this.sessionDetail) ? request.at : undefined
+    const before = baseVersion === undefined ? undefined : this.#host.latestStateOf(call.key!)
+    const result = await call.on(this.#sessions)
+    const latest = shouldCache || before ? this.#stateOfResult(call, result as Session | undefined) : undefined
+    const versionStamp = latest && shouldCache ? this.#cacheTracker.grant(call.key!) : undefined
+    const watched = versionStamp !== undefined
+    const revision =
+      latest && before && before.written === baseVersion ? revisionOf(before, latest, versionStamp) : undefined
+    if (revision)
+      return { type: 'revised', number, watched, opensUntil: (result as LazySession<object>).opensUntil, revision }
+    return answerOf(request, result, { detail: this.sessionDetail, watched, versionStamp })
+  }
+
+  /** Returns the session's data, if it is still the data that the client has edited. */
+  async #dataAt({ id, at, choices }: EditsRequest): Promise<object | undefined> {
+    const options = choices.batch === undefined ? LOCAL_READ : withContext(LOCAL_READ, { batch: choices.batch })
+    const session = await this.#sessions.get(id, options)
+    return at !== undefined && session?.written === at ? fieldsOf(session) : undefined
+  }
+
+  /** Reads a session, and subscribes the client to its next change. The watch comes first, so no change is missed. */
+  async #readAndWatch(request: GetRequest, call: Call): Promise<Answer> {
+    const { watches } = this.#host
+    const key = call.key!
+    const watch = this.#cacheTracker.watch(request.id, key)
+    try {
+      const result = await call.on(this.#sessions)
+      const watched = result !== undefined && watch !== undefined && watches.use(key, watch)
+      return answerOf(request, result, { detail: this.sessionDetail, watched })
+    } finally {
+      if (watch) watches.unwatch(key, watch)
+    }
+  }
+
+  /** Returns the in-memory state that a call returned. Undefined if the session has changed or moved since. */
+  #stateOfResult(call: Call, session: Session | undefined): HeldState | undefined {
+    const latest = session && this.#host.latestStateOf(call.key!)
+    return latest?.written === session?.written ? latest : undefined
+  }
+}
