@@ -2,7 +2,6 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { isSojournError } from '@sojourn/client'
 import { afterEach, expect, it } from 'vitest'
 import { type ServerProcess, startServerProcess } from '#support/processes/sojourn-process.js'
 import { openProxy } from '#support/regions/proxy.js'
@@ -13,7 +12,7 @@ const TOKEN = 'a-client-token-of-the-tests'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-it('[NET-3] after kill -9 of the server, acknowledged writes are kept and interrupted ones fail with mayHaveApplied', async () => {
+it('[NET-3] after kill -9 of the server, no write fails, and each counts once', async () => {
   const data = await mkdtemp(join(tmpdir(), 'sojourn-kill-'))
   opened.add({ close: () => rm(data, { recursive: true, force: true }) })
   let server: ServerProcess | undefined
@@ -33,18 +32,11 @@ it('[NET-3] after kill -9 of the server, acknowledged writes are kept and interr
   const client = await opened.connect({ url: proxy.url, token: TOKEN, timeout: '20s', whenUnavailable: 'wait' })
   const { id } = await client.create({ n: 0 })
   let acknowledged = 0
-  let indeterminate = 0
   let isOver = false
   const caller = async () => {
     while (!isOver) {
-      try {
-        await client.increment(id, '/n')
-        acknowledged++
-      } catch (error) {
-        if (!isSojournError(error, 'CONNECTION_LOST')) throw error
-        expect(error.mayHaveApplied).toBe(true)
-        indeterminate++
-      }
+      await client.increment(id, '/n')
+      acknowledged++
     }
   }
   const callers = Promise.all(Array.from({ length: 8 }, caller))
@@ -58,7 +50,6 @@ it('[NET-3] after kill -9 of the server, acknowledged writes are kept and interr
   isOver = true
   await callers
   const { n } = (await client.get(id))!.data
-  expect(indeterminate).toBeGreaterThan(0)
-  expect(n).toBeGreaterThanOrEqual(acknowledged)
-  expect(n).toBeLessThanOrEqual(acknowledged + indeterminate)
+  expect(client.status().totals.repeated).toBeGreaterThan(0)
+  expect(n).toBe(acknowledged)
 })

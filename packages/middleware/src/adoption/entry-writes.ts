@@ -48,11 +48,6 @@ export const overwriteCopy = (
   { id, written }: Pick<Session, 'id' | 'written'>,
   marked: Data,
   idleTimeout: number | undefined,
-): Promise<Session> => {
-  const options = { idleTimeout, write: 'local' } as const
-  return sessions.replace(id, marked, withContext(options, { unlessAfter: written })).catch((error: unknown) => {
-    // A client has no conditional writes. If it overwrites a newer copy, the mark shows that to the next read.
-    if (!isSojournError(error, 'LINK_VERSION')) throw error
-    return sessions.replace(id, marked, options)
-  })
-}
+): Promise<Session> =>
+  // An older server ignores the condition. If it overwrites a newer copy, the mark shows that to the next read.
+  sessions.replace(id, marked, withContext({ idleTimeout, write: 'local' } as const, { unlessAfter: written }))
