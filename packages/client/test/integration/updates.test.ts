@@ -70,7 +70,7 @@ it('[NET-16] a later call waits until a quorum update has committed, but not for
   const { id, client, double } = await open('ws', { on: regions.eu })
   await client.touch(id, { write: 'all' })
   regions.stall('eu', 'us')
-  const update = client.update<Counted>(id, double, { write: 'all', timeout: '10m' })
+  const update = client.update<Counted>(id, double, { write: 'all', timeout: '1m' })
   expect((await client.increment(id, '/n')).data).toEqual({ n: 3 })
   regions.flow('eu', 'us')
   expect((await update).data).toEqual({ n: 2 })

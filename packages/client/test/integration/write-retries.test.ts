@@ -86,7 +86,7 @@ it('[PROC-24] a region that has come back empty does not apply a write again tha
   await regions.eu.increment(id, '/n', 1, withContext({ write: 'all' } as const, { writeId: WRITE_ID }))
   await regions.reopen('eu')
   const retry = withContext({}, { writeId: { ...WRITE_ID, isRepeated: true } })
-  expect((await regions.eu.get(id, { read: 'all', timeout: '5m' }))!.data).toEqual({ n: 1 })
+  expect((await regions.eu.get(id, { read: 'all', timeout: '1m' }))!.data).toEqual({ n: 1 })
   await expect(regions.eu.increment(id, '/n', 1, retry)).rejects.toMatchObject(UNKNOWN_OUTCOME)
 })
 
