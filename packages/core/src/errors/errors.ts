@@ -9,7 +9,7 @@ const ERRORS = {
   SESSION_NOT_FOUND: [404, 'No live session has this id here: it ended, expired, never existed, or has not arrived yet. Treat the user as logged out.'],
   SESSION_EXISTS: [409, 'The id belongs to another session, perhaps one that ended. Use a new id.'],
   SUBJECT_LIMIT: [409, "The subject has session.maxPerSubject sessions, and session.atLimit is 'refuse'. End one of them first."],
-  SESSION_CHANGED: [409, 'Another process changed the session while an update ran. `openRegion` runs the update again.'],
+  SESSION_CHANGED: [409, 'Another process changed the session while an update ran. `update` then runs its function again.'],
   SESSION_TOO_LARGE: [413, 'The session would exceed limits.maxSessionBytes; nothing was written. Keep large data elsewhere.'],
   INVALID_DATA: [400, 'The data has a value that a session cannot hold; nothing was written. `path` says where.'],
   INVALID_OPTION: [400, 'An option is missing, unknown or out of range. The message says what is allowed.'],
