@@ -31,6 +31,8 @@ const MAX_REASON_BYTES = 123
  * would buffer a frame of up to maxFrameBytes for anybody.
  */
 const MAX_UNAUTHENTICATED_BYTES = 4_096
+/** Batched frames are written before the end of their turn if they reach this size, so that they never fill a buffer. */
+const MAX_BATCH_BYTES = 4_096
 
 /** A connection with flow control. */
 export interface SocketConnection extends Connection {
@@ -38,6 +40,11 @@ export interface SocketConnection extends Connection {
   authenticated(): void
   /** The verified certificate of the other side, while the connection is open. */
   readonly certificate?: X509Certificate | undefined
+  /**
+   * Makes the small frames of one turn share a system call, which costs more than encoding them. It is for protocols
+   * that put each message into its own frame.
+   */
+  batchFrames?(): void
   /** Reads nothing until `resume`. */
   pause(): void
   resume(): void
@@ -87,6 +94,7 @@ export class WebSocketConnection implements SocketConnection {
   #unansweredPing: Buffer | undefined
   #isPonging = false
   #isClosing = false
+  #isBatching = false
 
   /** @param url the path and query that the other side dialed, for an accepted connection */
   constructor(socket: WebSocket, clock: Clock, closeTimeoutMs = CLOSE_TIMEOUT_MS, url?: string) {
@@ -113,9 +121,21 @@ export class WebSocketConnection implements SocketConnection {
   }
 
   send(frame: Uint8Array): void {
-    if (this.#socket.readyState === this.#socket.OPEN)
-      this.#socket.send(frame, { binary: true }, () => this.#handler?.drained())
+    if (this.#socket.readyState !== this.#socket.OPEN) return
+    if (this.#isBatching && this.#rawSocket?.writableCorked === 0) {
+      this.#rawSocket.cork()
+      this.#clock.endOfTurn(this.#writeBatch)
+    }
+    this.#socket.send(frame, { binary: true }, this.#onWritten)
+    if (this.bufferedBytes >= MAX_BATCH_BYTES) this.#writeBatch()
   }
+
+  batchFrames(): void {
+    this.#isBatching = true
+  }
+
+  readonly #writeBatch = (): void => this.#rawSocket?.uncork()
+  readonly #onWritten = (): void => this.#handler?.drained()
 
   get bufferedBytes(): number {
     return this.#socket.bufferedAmount
@@ -144,6 +164,7 @@ export class WebSocketConnection implements SocketConnection {
     // One timer is enough, however many invalid frames arrive.
     if (this.#isClosing) return
     this.#isClosing = true
+    this.#writeBatch()
     // Truncating may split a character, which would decode to U+FFFD and exceed the limit again.
     const reason = Buffer.from(why).subarray(0, MAX_REASON_BYTES).toString()
     socket.close(CLOSE_CODE, reason.replace(/\uFFFD+$/, ''))
@@ -153,6 +174,7 @@ export class WebSocketConnection implements SocketConnection {
   }
 
   destroy(): void {
+    this.#writeBatch()
     this.#socket.terminate()
   }
 

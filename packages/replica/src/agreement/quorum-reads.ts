@@ -51,6 +51,8 @@ export class QuorumReads {
   /** The records that are being fetched for a peer. */
   readonly #forwarded = new Set<SessionKey>()
   #lastRequestId = 0
+  /** The quorum reads of this tick. They are sent together at its end, so that they share a system call on each link. */
+  readonly #unsent: number[] = []
 
   constructor(context: ReadsContext) {
     this.#context = context
@@ -106,12 +108,29 @@ export class QuorumReads {
         resolve(result)
       }
       const question: Question = {
-        ...{ key, version: versionOf(localRecord), corruptionId, tally, unanswered, mergesInFlight: 0 },
-        ...{ responses: new Map(), timer, caller, settle, kind },
+        key,
+        version: versionOf(localRecord),
+        kind,
+        corruptionId,
+        tally,
+        responses: new Map(),
+        unanswered,
+        mergesInFlight: 0,
+        timer,
+        caller,
+        settle,
       }
       this.#questions.set(request, question)
-      for (const peer of unanswered) this.#sendQuestion(peer, request, question)
+      if (kind !== 'ask') for (const peer of unanswered) this.#sendQuestion(peer, request, question)
+      else if (this.#unsent.push(request) === 1) clock.soon(() => this.#sendUnsent())
     })
+  }
+
+  #sendUnsent(): void {
+    for (const request of this.#unsent.splice(0)) {
+      const question = this.#questions.get(request)
+      if (question) for (const peer of question.unanswered) this.#sendQuestion(peer, request, question)
+    }
   }
 
   /**

@@ -86,7 +86,7 @@ export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {})
         tls: dialOptions?.(),
         clock,
       })
-      return withRegionCheck(connection, hostOf)
+      return forLink(connection, hostOf)
     },
 
     listen: (address, accept, { maxFrameBytes, connectTimeoutMs, maxHandshakes, maxHandshakesPerAddress }) =>
@@ -104,18 +104,19 @@ export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {})
           clock,
           createServer,
         },
-        (connection) => withTlsErrorCode(accept(withRegionCheck(connection, hostOf))),
+        (connection) => withTlsErrorCode(accept(forLink(connection, hostOf))),
       ),
   }
 }
 
-/** Makes the connection accept only the region that the other side's certificate names. */
-const withRegionCheck = (connection: SocketConnection, hostOf: HostOf | undefined): Connection =>
-  hostOf === undefined
-    ? connection
-    : Object.assign(connection, {
-        refusalOf: (region: string) => certificateRefusal(connection.certificate, region, hostOf),
-      })
+/** Prepares a connection for a link. With `hostOf`, it accepts only the region that the other side's certificate names. */
+const forLink = (connection: SocketConnection, hostOf: HostOf | undefined): Connection => {
+  connection.batchFrames?.()
+  if (hostOf === undefined) return connection
+  return Object.assign(connection, {
+    refusalOf: (region: string) => certificateRefusal(connection.certificate, region, hostOf),
+  })
+}
 
 /**
  * Maps TLS failures to the error code LINK_TLS.
