@@ -30,6 +30,7 @@ import {
   checkPointer,
   checkTopLevel,
   contextOf,
+  dataOfSlots,
   diff,
   FORMATS,
   incrementEdits,
@@ -42,6 +43,7 @@ import {
   pointerSet,
   runDraft,
   SojournError,
+  slotsOf,
   touchSession,
 } from '@sojourn/core/internal'
 import type { Entry } from '@sojourn/store'
@@ -248,18 +250,20 @@ export class Changes {
 /** Deeper than any valid session. Deeper or cyclic values are not merged, and are rejected when they are written. */
 const MAX_PATCH_DEPTH = 256
 
-/** Applies a JSON merge patch (RFC 7396). */
+/** Applies a JSON merge patch (RFC 7396). It decodes only the fields into which the patch merges an object. */
 const mergePatch = (target: unknown, patch: unknown, depth = 0): unknown => {
   if (!isPlainObject(patch) || depth > MAX_PATCH_DEPTH) return patch
-  const result: Record<string, unknown> = isPlainObject(target) ? { ...target } : {}
+  const fields: Record<string, unknown> = isPlainObject(target) ? target : {}
+  const result = { ...slotsOf(fields) }
   for (const [key, value] of Object.entries(patch)) {
     if (value === null) {
       delete result[key]
       continue
     }
-    const merged = mergePatch(result[key], value, depth + 1)
-    // Defined as an own property, so that a reserved key is refused later, when the result is written.
-    Object.defineProperty(result, key, { value: merged, enumerable: true, configurable: true, writable: true })
+    const merged = isPlainObject(value) ? mergePatch(fields[key], value, depth + 1) : value
+    // An assignment would take this key for the prototype. The patch still has it, and is refused when it is written.
+    if (key === '__proto__') return patch
+    result[key] = merged
   }
-  return result
+  return dataOfSlots(result)
 }
