@@ -135,7 +135,8 @@ export const redisApps = async (run: Run, column: string): Promise<ByColumn<App>
     const redis = await RedisServer.start(run)
     return new App(run, { kind: 'redis', port: redis.port }, redis)
   }
-  return run.hasRedis ? { [column]: await start(), [CONTROL]: await start() } : {}
+  if (!run.hasRedis) return {}
+  return { [column]: await start(), [CONTROL]: run.isHeadlines ? undefined : await start() }
 }
 
 /** Brings all apps to a number of workers, and measures a row for each load. */
@@ -144,8 +145,10 @@ export const compareApps = async (
   apps: ByColumn<App>,
   { title, workers, loads }: { title: string; workers: number; loads: readonly LoadName[] },
 ): Promise<Measured[]> => {
-  run.say(`${title}: warming up`)
-  await eachColumn(apps, (app) => app.growTo(workers))
+  await eachColumn(apps, (app, column) => {
+    run.say(`${title}: warming up ${column}`)
+    return app.growTo(workers)
+  })
   const measured: Measured[] = []
   for (const load of loads) {
     const contenders = mapColumns(apps, (app) => app.contender(load))

@@ -3,20 +3,24 @@ import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { HEADLINE_SUITES } from './headlines.js'
 import { ROOT } from './machine.js'
 import { FULL, LINK_PARTS, type LinkPart, QUICK } from './plan.js'
 import { SUITE_NAMES, type SuiteName } from './results.js'
 
 export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
+Without options, it measures the README's table, in less than five minutes.
 
   npm run bench -- [options]
 
+  --all          every suite, in about an hour. Without --only, so do --quick, --save, --targets, --rows and --beside
   --only NAMES   some suites, with commas: ${SUITE_NAMES.join(', ')}
   --rows NAMES   some rows of the suite links, with commas: ${LINK_PARTS.join(', ')}
   --sessions N   the sessions of the usual store, and the users of an app (${FULL.sessions}; with --quick ${QUICK.sessions})
   --quick        few sessions and short rounds, to see that everything works
   --save         keep each suite's result in bench/results, and show it in the READMEs. Needs the active LTS of Node.js
-  --beside DIR   also measure the CPU time of another checkout, which must be built (suites process and links)
+  --targets      compare the figures with the project's own targets
+  --beside DIR   also measure another checkout, which must be built (suites cluster, process and links). Implies --targets
   --profile DIR  show where the CPU time of each rate, or of a join, goes, and write the profiles there
   --patience S   seconds to wait before a suite until the machine is idle (5; with --quick 0)
   --json FILE    the file for the results of this run (bench/results/latest.json)
@@ -55,24 +59,32 @@ const linkPartsOf = (list: string): LinkPart[] => {
 /** The file of a checkout that exports `openRegion`. */
 export const regionModuleOf = (checkout: string): string => join(checkout, 'packages/region/dist/index.js')
 
+const OPTIONS = {
+  only: { type: 'string', multiple: true },
+  all: { type: 'boolean', default: false },
+  targets: { type: 'boolean', default: false },
+  rows: { type: 'string' },
+  sessions: { type: 'string' },
+  quick: { type: 'boolean', default: false },
+  save: { type: 'boolean', default: false },
+  beside: { type: 'string' },
+  profile: { type: 'string' },
+  patience: { type: 'string' },
+  json: { type: 'string', default: join(ROOT, 'bench/results/latest.json') },
+  dir: { type: 'string', default: tmpdir() },
+  help: { type: 'boolean', default: false },
+} as const
+
 export const readArguments = (args: readonly string[], warn: (text: string) => void) => {
   const { values } = parseArgs({
     args: [...args],
-    options: {
-      only: { type: 'string', multiple: true, default: [...SUITE_NAMES] },
-      rows: { type: 'string' },
-      sessions: { type: 'string' },
-      quick: { type: 'boolean', default: false },
-      save: { type: 'boolean', default: false },
-      beside: { type: 'string' },
-      profile: { type: 'string' },
-      patience: { type: 'string' },
-      json: { type: 'string', default: join(ROOT, 'bench/results/latest.json') },
-      dir: { type: 'string', default: tmpdir() },
-      help: { type: 'boolean', default: false },
-    },
+    options: OPTIONS,
   })
-  const names = values.only.flatMap((list) => list.split(',')).map((name) => name.trim())
+  if (values.all && values.only) throw new Error('--all runs every suite. Leave out --all or --only')
+  const wantsTargets = values.targets || values.beside !== undefined
+  const isHeadlines = !(values.only || values.all || values.quick || values.save || values.rows || wantsTargets)
+  const lists = values.only ?? (isHeadlines ? HEADLINE_SUITES : SUITE_NAMES)
+  const names = lists.flatMap((list) => list.split(',')).map((name) => name.trim())
   const patience = Number(values.patience ?? (values.quick ? 0 : 5))
   if (!(patience >= 0)) throw new Error(`--patience is "${values.patience}". Give a number of seconds`)
   const plan = values.quick ? QUICK : FULL
@@ -93,6 +105,8 @@ export const readArguments = (args: readonly string[], warn: (text: string) => v
     suites: [...new Set(names.map((name) => suiteOf(name, warn)))],
     plan: { ...plan, sessions },
     linkParts: values.rows === undefined ? LINK_PARTS : linkPartsOf(values.rows),
+    isHeadlines,
+    wantsTargets,
     isSaved: values.save,
     beside,
     profiles: values.profile === undefined ? undefined : resolve(values.profile),

@@ -1,11 +1,10 @@
 /** A process at one end of a link: it runs a region of Sojourn, or calls one server of Redis. */
-import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import type { Region, RegionOptions } from '@sojourn/region'
 import type { Redis } from 'ioredis'
 import { answerCalls } from './child.js'
-import { cartLine, IDLE_TIMEOUT_MS, lastPath, sessionData } from './session-data.js'
+import { IDLE_TIMEOUT_MS, lastPath, shopperData, token } from './session-data.js'
 
 export interface SessionName {
   readonly id: string
@@ -23,15 +22,6 @@ interface LinkedStore {
   isLive(handle: string): Promise<boolean>
   count(): Promise<number>
 }
-
-const token = (length: number): string => randomBytes(length * 0.75).toString('base64url')
-
-/** 4.5 kB. The tokens are random, because Redis compresses its copy. */
-const shopperData = (number: number) => ({
-  ...sessionData(number),
-  tokens: { access: token(1_500), id: token(1_200), refresh: token(700) },
-  lines: Array.from({ length: 10 }, (_, line) => cartLine((number % 977) + line)),
-})
 
 const sojournStore = (region: Region): LinkedStore => ({
   async create(data) {

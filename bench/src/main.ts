@@ -1,12 +1,14 @@
-/** The command `npm run bench`: runs suites, prints their tables and the targets, and stores the results. */
+/** The command `npm run bench`: runs suites, prints their tables or the headlines, and stores the results. */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Arguments, HELP, readArguments } from './arguments.js'
+import { showHeadlines } from './headlines.js'
 import { awaitIdle, BUSY_SHARE, commitOf, ROOT, thisMachine } from './machine.js'
 import { showOrigin, showResult, writePages } from './pages.js'
 import type { Run } from './plan.js'
 import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
+import { cluster } from './suites/cluster.js'
 import { containers } from './suites/containers.js'
 import { database } from './suites/database.js'
 import { fleet } from './suites/fleet.js'
@@ -22,6 +24,7 @@ import { workers } from './suites/workers.js'
 import { showTargets } from './targets.js'
 
 const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
+  cluster,
   process: oneProcess,
   sizes,
   workers,
@@ -54,7 +57,7 @@ const interrupted = new Promise<string>((resolve) => {
 
 const runSuite = async (
   suite: SuiteName,
-  { plan, beside, profiles, linkParts, parent, patienceMs }: Arguments,
+  { suites, isHeadlines, plan, beside, profiles, linkParts, parent, patienceMs }: Arguments,
 ): Promise<Result> => {
   const machine = thisMachine()
   const commits = { commit: commitOf(ROOT), besideCommit: beside && commitOf(beside) }
@@ -69,10 +72,11 @@ const runSuite = async (
     plan,
     directory,
     hasRedis,
+    isHeadlines,
     beside,
     profiles: profiles && join(profiles, suite),
     linkParts,
-    say: (text) => say(`${suite}: ${text}`),
+    say: (text) => say(`${suite} (${suites.indexOf(suite) + 1} of ${suites.length}): ${text}`),
     note: (text) => void notes.push(text),
     defer: (stop) => void stops.push(stop),
   }
@@ -90,6 +94,14 @@ const runSuite = async (
   }
 }
 
+const summaryOf = (results: readonly Result[], { isHeadlines, wantsTargets, json }: Arguments) => [
+  ...(isHeadlines ? [showHeadlines(results), ...new Set(results.flatMap(({ notes }) => notes))] : []),
+  wantsTargets && showTargets(results),
+  showOrigin(results),
+  `Results: ${json}`,
+  isHeadlines && 'For all figures, run `npm run bench -- --all`, or see `npm run bench -- --help`.',
+]
+
 /** @returns true if no suite failed */
 const runSuites = async (given: Arguments): Promise<boolean> => {
   const results: Result[] = []
@@ -99,7 +111,7 @@ const runSuites = async (given: Arguments): Promise<boolean> => {
     try {
       const result = await runSuite(suite, given)
       results.push(result)
-      print(showResult(result))
+      if (!given.isHeadlines) print(showResult(result))
       writeResults(given.json, results)
       const noisy = noisyRows(result).join(', ')
       if (noisy) say(`${suite}: two copies of one contender differ by more than a tenth: ${noisy}`)
@@ -114,7 +126,7 @@ const runSuites = async (given: Arguments): Promise<boolean> => {
     }
     if (isInterrupted) break
   }
-  const summary = results.length > 0 ? [showTargets(results), showOrigin(results), `Results: ${given.json}`] : []
+  const summary = results.length > 0 ? summaryOf(results, given) : []
   for (const text of [...summary, ...failures]) if (text) print(text)
   say('done')
   return failures.length === 0

@@ -86,6 +86,8 @@ export interface Run {
   /** An empty directory, which is removed after the suite. */
   readonly directory: string
   readonly hasRedis: boolean
+  /** True to measure only the figures that the README shows. */
+  readonly isHeadlines: boolean
   /** Another built checkout to compare with. */
   readonly beside: string | undefined
   /** The directory for CPU profiles; undefined for none. */

@@ -5,6 +5,7 @@ import type { Plan } from './plan.js'
 
 /** The suites, in the order of their tables. */
 export const SUITE_NAMES = [
+  'cluster',
   'process',
   'sizes',
   'workers',
@@ -37,6 +38,8 @@ export interface Table {
   /** The first one is what Sojourn is compared with. */
   readonly columns: readonly string[]
   readonly rows: readonly Row[]
+  /** True if rows are named `load: measure`, and are shown with a line for each load and store, and measures across. */
+  readonly isByLoad?: boolean
 }
 
 /** The figures of the checkout that `--beside` names. Only targets use them; no table has this column. */

@@ -98,12 +98,14 @@ export class RedisServer {
     return 1_000 * (await this.figure('used_cpu_user', 'used_cpu_sys'))
   }
 
-  /**
-   * Stores numbered sessions, much faster than a client would, and rewrites the append-only file. Further rewrites are
-   * off, because they would fall into a measurement by chance.
-   */
-  async seedNumbered(count: number): Promise<void> {
+  /** Turns off the rewrites of the append-only file, which would fall into a measurement by chance. */
+  async stopRewrites(): Promise<void> {
     await this.#command('config', 'set', 'auto-aof-rewrite-percentage', '0')
+  }
+
+  /** Stores numbered sessions, much faster than a client would, and rewrites the append-only file for the last time. */
+  async seedNumbered(count: number): Promise<void> {
+    await this.stopRewrites()
     const piping = promisify(execFile)('redis-cli', [...this.#address, '--pipe'])
     const command = (number: number) =>
       `SET sess:${numberedId(number)} '${JSON.stringify(sessionData(number))}' PX ${IDLE_TIMEOUT_MS}\r\n`

@@ -1,4 +1,5 @@
 /** The content of the measured sessions. */
+import { randomBytes } from 'node:crypto'
 
 /** 165 bytes of JSON: a user, a small cart and a token. */
 export const sessionData = (number: number) => ({
@@ -26,6 +27,15 @@ export const cartLine = (number: number) => ({
 const shopper = (lines: number) => ({
   tokens: { access: 'a'.repeat(1_500), id: 'i'.repeat(1_200), refresh: 'r'.repeat(700) },
   lines: Array.from({ length: lines }, (_, number) => cartLine(number)),
+})
+
+export const token = (length: number): string => randomBytes(length * 0.75).toString('base64url')
+
+/** 4.5 kB. The tokens are random, because Redis compresses its copy. */
+export const shopperData = (number: number) => ({
+  ...sessionData(number),
+  tokens: { access: token(1_500), id: token(1_200), refresh: token(700) },
+  lines: Array.from({ length: 10 }, (_, line) => cartLine((number % 977) + line)),
 })
 
 /** What the sessions of an app have besides {@link sessionData}. */

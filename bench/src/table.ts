@@ -39,16 +39,28 @@ export const markdown = (lines: readonly (readonly string[])[]): string => {
 }
 
 /** A rate, or another figure with rounds, is followed by its ratio to the first column. */
-export const showTable = ({ columns, rows }: Table): string =>
-  markdown([
-    ['', ...columns],
-    ...rows.map((row) => {
-      const cells = columns.map((column, index) => {
-        const ratio = index > 0 && (row.unit === '/s' || row.rounds) && ratioOf(row, column, columns[0]!)
-        return (
-          boundSign(row, column) + showFigure(row.values[column], row.unit) + (ratio ? ` (${showRange(ratio)})` : '')
-        )
-      })
-      return [row.name, ...cells]
-    }),
-  ])
+const showCell = ({ columns: [first] }: Table, row: Row, column: string): string => {
+  const ratio = column !== first && (row.unit === '/s' || row.rounds) && ratioOf(row, column, first!)
+  return boundSign(row, column) + showFigure(row.values[column], row.unit) + (ratio ? ` (${showRange(ratio)})` : '')
+}
+
+const showByLoad = (table: Table): string => {
+  const partsOfNames = (index: number) => [...new Set(table.rows.map(({ name }) => name.split(': ')[index]!))]
+  const measures = partsOfNames(1)
+  const lines = partsOfNames(0).flatMap((load) => {
+    const rows = measures.map((measure) => table.rows.find(({ name }) => name === `${load}: ${measure}`)!)
+    const stores = table.columns.filter((column) => rows[0]!.values[column] !== undefined)
+    return stores.map((store, index) => [
+      index === 0 ? load : '',
+      store,
+      ...rows.map((row) => showCell(table, row, store)),
+    ])
+  })
+  return markdown([['', '', ...measures], ...lines])
+}
+
+export const showTable = (table: Table): string => {
+  if (table.isByLoad) return showByLoad(table)
+  const lines = table.rows.map((row) => [row.name, ...table.columns.map((column) => showCell(table, row, column))])
+  return markdown([['', ...table.columns], ...lines])
+}

@@ -1,4 +1,4 @@
-/** The project's targets for speed. They print in the terminal, and on no page. */
+/** The project's targets for speed. `--targets` prints them, and no page does. */
 import { BESIDE, type Result, type Row, ratioOf, type SuiteName } from './results.js'
 import { SIZES } from './session-data.js'
 import { boundSign, markdown, showFigure, showRatio } from './table.js'
@@ -59,6 +59,11 @@ const fleetTargets = (column: string, maxWriteRatio: number): Target[] => {
 }
 
 export const TARGETS: readonly Target[] = [
+  // Set for a checkout of commit 7756aa81.
+  ...ratios('cluster', 'Sojourn', BESIDE, {
+    '3 regions, majority reads: rate': 1.5,
+    '3 regions, majority writes: rate': 1.5,
+  }),
   // Set for a checkout of commit 38f0220.
   { suite: 'process', row: 'API: CPU of an update', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
   { suite: 'process', row: 'API: CPU of a read', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
@@ -126,15 +131,12 @@ export const judge = (target: Target, result: Result): Verdict => {
     Number.isFinite(value)
       ? { wanted, measured: sign + measured, outcome: isReached && sign === '' ? 'reached' : 'missed' }
       : { wanted, measured: '–', outcome: 'not measured' }
-  if ('minRatio' in target) return verdict(`≥ ${target.minRatio}×`, showRatio(value), value >= target.minRatio)
   if ('max' in target)
     return verdict(`≤ ${showFigure(target.max, target.unit)}`, showFigure(value, target.unit), value <= target.max)
   const other = result.besideCommit === undefined ? '--beside DIR' : `commit ${result.besideCommit}`
-  return verdict(
-    `≤ ${showRatio(target.maxRatio)}${target.to === BESIDE ? ` of ${other}` : ''}`,
-    showRatio(value),
-    value <= target.maxRatio,
-  )
+  const of = target.to === BESIDE ? ` of ${other}` : ''
+  if ('minRatio' in target) return verdict(`≥ ${target.minRatio}×${of}`, showRatio(value), value >= target.minRatio)
+  return verdict(`≤ ${showRatio(target.maxRatio)}${of}`, showRatio(value), value <= target.maxRatio)
 }
 
 /** Undefined if these suites have no targets. */

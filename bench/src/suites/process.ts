@@ -15,7 +15,9 @@ const appRows = async (run: Run): Promise<Row[]> => {
     ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
-  const loads = ['a mix', 'a mix of 2,000 users', 'reads', 'writes', 'edits of one line', 'reads of 64 users'] as const
+  const loads = run.isHeadlines
+    ? (['a mix', 'reads', 'edits of one line'] as const)
+    : (['a mix', 'a mix of 2,000 users', 'reads', 'writes', 'edits of one line', 'reads of 64 users'] as const)
   const measured = await compareApps(run, apps, { title: 'Express', workers: 1, loads })
   return [...measured.map(({ row }) => row), ...memoryRows('Express', apps)]
 }
@@ -69,6 +71,8 @@ const apiRows = async (run: Run, redis: RedisServer | undefined): Promise<Row[]>
 }
 
 export const oneProcess = async (run: Run): Promise<Table> => {
+  const columns = ['Redis', 'Sojourn']
+  if (run.isHeadlines) return { columns, rows: await appRows(run) }
   const redis = run.hasRedis ? await RedisServer.start(run) : undefined
-  return { columns: ['Redis', 'Sojourn'], rows: [...(await appRows(run)), ...(await apiRows(run, redis))] }
+  return { columns, rows: [...(await appRows(run)), ...(await apiRows(run, redis))] }
 }

@@ -149,10 +149,10 @@ const ROWS: readonly RowOf[] = [
 
 export const regions = async (run: Run): Promise<Table> => {
   const setups = {
-    'one Redis': run.hasRedis ? redis(false) : undefined,
+    'one Redis': run.hasRedis && !run.isHeadlines ? redis(false) : undefined,
     'Redis with replicas': run.hasRedis ? redis(true) : undefined,
     Sojourn: sojourn('local'),
-    'Sojourn, majority writes': sojourn('majority'),
+    'Sojourn, majority writes': run.isHeadlines ? undefined : sojourn('majority'),
   }
   const figures = await eachColumn(setups, (setup, column) => {
     run.say(column)

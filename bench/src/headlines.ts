@@ -1,0 +1,58 @@
+/** The table of the README, which `npm run bench` measures by default: a few rows of a few suites. */
+import type { Result, SuiteName } from './results.js'
+import { markdown, showFigure } from './table.js'
+
+interface HeadlineGroup {
+  readonly title: string
+  readonly suite: SuiteName
+  /** The suite's column for Redis. */
+  readonly redis: string
+  /** The suite's rows, by their names in the README. */
+  readonly rows: { readonly [name: string]: string }
+}
+
+const GROUPS: readonly HeadlineGroup[] = [
+  {
+    title: 'Express in three regions, 80 ms apart',
+    suite: 'regions',
+    redis: 'Redis with replicas',
+    rows: {
+      "median write, far from Redis's primary": 'second region: median',
+      'failed writes in a partitioned region': 'cut off, second region: failed requests',
+      'stale reads of users who alternate regions': 'users who alternate between both: stale reads',
+    },
+  },
+  {
+    title: 'The store alone, three regions without delay',
+    suite: 'cluster',
+    redis: 'Redis',
+    rows: { 'majority writes (Redis: `WAIT`)': '3 regions, majority writes: rate' },
+  },
+  {
+    title: 'Express in one process',
+    suite: 'process',
+    redis: 'Redis',
+    rows: {
+      'requests, a fifth of them writing': 'Express: a mix',
+      'only reads': 'Express: reads',
+      'only edits of the cart': 'Express: edits of one line',
+      "peak memory, without Redis's server": 'Express: peak memory of the app',
+    },
+  },
+]
+
+export const HEADLINE_SUITES = GROUPS.map(({ suite }) => suite)
+
+/** Shows a dash for a figure that the results lack. */
+export const showHeadlines = (results: readonly Result[]): string => {
+  const lines = GROUPS.flatMap(({ title, suite, redis, rows }) => [
+    [`**${title}**`, '', ''],
+    ...Object.entries(rows).map(([name, rowName]) => {
+      const row = results.find((result) => result.suite === suite)?.rows.find((each) => each.name === rowName)
+      return [name, ...['Sojourn', redis].map((column) => (row ? showFigure(row.values[column], row.unit) : '–'))]
+    }),
+  ])
+  const { plan, machine } = results[0]!
+  const opening = `Sojourn beside Redis with a replica in each other region, on ${machine.cores} cores and Node.js ${Number.parseInt(machine.node, 10)} (\`npm run bench\`). Sessions have tokens and a cart, 4.5 kB, and the rates are for ${plan.sessions.toLocaleString('en-US')} users.`
+  return `${opening}\n\n${markdown([['', 'Sojourn', 'Redis'], ...lines])}`
+}
