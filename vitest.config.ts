@@ -138,7 +138,7 @@ const builtFiles: Plugin = {
   },
 }
 
-const { TEST_REPORTS } = process.env
+const { TEST_REPORTS, SOJOURN_COUNT_CASES } = process.env
 
 export default defineConfig(({ mode }) => ({
   plugins: [builtFiles],
@@ -148,7 +148,7 @@ export default defineConfig(({ mode }) => ({
     isolate: false,
     server: { deps: { external: [BUILT_FILE] } },
     // Seeds every random test, whether or not it imports this file.
-    setupFiles: ['test/support/runs.ts'],
+    setupFiles: ['test/support/runs.ts', ...(SOJOURN_COUNT_CASES ? ['test/convergence/counted-cases.ts'] : [])],
     // Keeps compiled sources in node_modules, by their content.
     experimental: { fsModuleCache: true },
     // Tests wait for leases, timers and sockets, so there are more workers than the two cores of CI.

@@ -1,0 +1,16 @@
+/** Tells `npm run test:convergence` how many cases each property has tried. vitest.config.ts loads it for that command. */
+import fc from 'fast-check'
+import { beforeEach } from 'vitest'
+
+beforeEach(({ task }) => {
+  const meta = task.meta as { cases?: number }
+  const reporter = ({ numRuns, failed, counterexample, numShrinks, errorInstance }: fc.RunDetails<unknown>) => {
+    meta.cases = (meta.cases ?? 0) + numRuns
+    if (!failed) return
+    const inputs = ((counterexample ?? []) as unknown[]).map((input) => fc.stringify(input)).join(', ')
+    throw new Error(
+      `Counterexample, shrunk ${numShrinks} times: ${inputs}\n${(errorInstance as Error | null)?.message}`,
+    )
+  }
+  fc.configureGlobal({ ...fc.readConfigureGlobal(), reporter })
+})
