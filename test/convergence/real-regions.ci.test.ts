@@ -22,7 +22,7 @@ const WEIGHTS = {
   'is partitioned': 3,
   'is healed': 2,
   restarts: 1,
-  'an hour passes': 1,
+  'an hour passes': 2,
 }
 
 interface Step {
@@ -139,14 +139,17 @@ const play = async ({ history }: { readonly history: readonly Step[] }) => {
 
   // Convergence: all regions have the same sessions, with every write, and without the ended and expired ones.
   await cluster.heal(...NAMES)
-  await cluster.converged()
-  for (const [name, user] of Object.entries(users)) {
-    const data = (await cluster.region('eu').get<Shop>(user.id))?.data
-    const shown = data && { views: data.views, cart: data.cart.toSorted((a, b) => a - b) }
-    expect(shown, `${name}'s session`).toEqual(isOver(user) ? undefined : { views: user.views, cart: user.cart })
-  }
+  const difference = await cluster.difference()
+  for (const [name, user] of Object.entries(users))
+    for (const at of NAMES) {
+      const data = (await cluster.region(at).get<Shop>(user.id))?.data
+      const shown = data && { views: data.views, cart: data.cart.toSorted((a, b) => a - b) }
+      expect(shown, `${name} in ${at}`).toEqual(isOver(user) ? undefined : { views: user.views, cart: user.cart })
+    }
+  expect(difference).toBeUndefined()
 
-  // Garbage collection: after the last deadline, no session and no tombstone is left.
+  // Garbage collection: a tombstone stays while its session could be live, and nothing stays after the last deadline.
+  if (isOver(users.Ada)) expect(cluster.region('eu').status().tombstones, "Ada's tombstone").toBeGreaterThan(0)
   await cluster.skip(100 * 24 * HOUR)
   const recordsIn = (name: Name) => {
     const { sessions, expired, tombstones } = cluster.region(name).status()

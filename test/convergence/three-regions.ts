@@ -36,7 +36,7 @@ export const openThreeRegions = async () => {
   const partitioned = new Set<Name>()
   const linked = () => NAMES.filter((name) => !partitioned.has(name))
 
-  /** Links the regions that are not partitioned, and waits until they are in sync. */
+  /** Links the regions that are not partitioned, and waits until those links are live. */
   const relink = async () => {
     for (const one of linked()) for (const other of linked()) if (one < other) regions.heal(one, other)
     const isLive = (one: Name) =>
@@ -66,8 +66,8 @@ export const openThreeRegions = async () => {
       skip(ms)
       await relink()
     },
-    /** Waits until each region has received everything from the others. @throws if their sessions differ nevertheless */
-    converged: () => regions.settled(),
+    /** Waits until each region has received everything from the others. Returns an error if their sessions differ. */
+    difference: () => regions.settled().catch((error: Error) => error),
     [Symbol.asyncDispose]: regions.close,
   }
 }

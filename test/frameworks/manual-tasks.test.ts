@@ -165,10 +165,9 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(second.split(';')[0]).not.toBe(first.split(';')[0])
     expect(await data()).toEqual({ step: 2 })
   },
-  'docs/reference/conflicts.md, Consistency levels': async ({ send, store, data }) => {
-    await store({ user: 'ada' })
+  'docs/guide/quorums.md, In a handler': async ({ send, data }) => {
     await send('POST /pay')
-    expect(await data()).toEqual({ user: 'ada', paid: true })
+    expect(await data()).toEqual({ paid: true })
   },
 
   'docs/reference/logins.md, Devices': async ({ send, store }) => {

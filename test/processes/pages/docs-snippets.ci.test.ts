@@ -141,7 +141,7 @@ const expectScript = async (script: { readonly code: string }, options?: RunOpti
 }
 
 describe.each(marked('run: script'))("the manual's script %s", (_name, snippet) => {
-  it("[README-1] the manual's script runs to completion in one region without a secret", () =>
+  it("[README-1] the manual's script runs to completion, and prints what its comments say", () =>
     expectScript(javaScriptOf(snippet)))
 })
 

@@ -17,7 +17,7 @@ const newDirectory = (): string => {
 
 const bench = async (args: string[], env = process.env) => {
   const json = join(newDirectory(), 'results.json')
-  const command = [join(ROOT, 'bench/dist/main.js'), '--quick', '--json', json, ...args]
+  const command = [join(ROOT, 'bench/dist/main.js'), '--json', json, ...args]
   const ended = await new Promise<{ code: unknown; stdout: string }>((resolve) =>
     execFile(process.execPath, command, { env }, (error, stdout) => resolve({ code: error?.code ?? 0, stdout })),
   )
@@ -26,6 +26,14 @@ const bench = async (args: string[], env = process.env) => {
 
 const rowsOf = ({ suite, rows }: Result) => rows.map(({ name }) => `${suite}: ${name}`)
 
+it("[BENCH-2] without Redis, `npm run bench` prints Sojourn's figure for each headline, and no target", async () => {
+  const { code, stdout } = await bench(['--sessions', '500'], { ...process.env, PATH: newDirectory() })
+  expect(stdout.match(/\| +\d[^|]*\| +– \|$/gm)).toHaveLength(8)
+  expect(stdout).toContain('Redis was skipped')
+  expect(stdout).not.toContain('target')
+  expect(code).toBe(0)
+})
+
 describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () => {
   it('`npm run bench` continues after a failed suite, and leaves no store behind', async () => {
     const [programs, stores] = [newDirectory(), newDirectory()]
@@ -33,7 +41,7 @@ describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () 
     // PostgreSQL may run as another user.
     chmodSync(stores, 0o755)
     const env = { ...process.env, PATH: `${programs}:${process.env.PATH}` }
-    const { code, stdout, results } = await bench(['--only', 'server,database', '--dir', stores], env)
+    const { code, stdout, results } = await bench(['--quick', '--only', 'server,database', '--dir', stores], env)
     expect(stdout).toMatch(/The suite server failed: .*broken/s)
     expect(code).toBe(1)
     expect(results.flatMap(rowsOf)).toEqual(rowsOf(savedResults().find(({ suite }) => suite === 'database')!))
@@ -41,7 +49,7 @@ describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () 
   })
 
   it('`npm run bench` measures every benchmark target and every row of the documented tables', async () => {
-    const { code, stdout, results } = await bench(['--beside', ROOT])
+    const { code, stdout, results } = await bench(['--quick', '--beside', ROOT])
     expect(stdout).not.toMatch(/not measured|suite \w+ failed/)
     expect(code).toBe(0)
     expect(results.flatMap(rowsOf)).toEqual(savedResults().flatMap(rowsOf))

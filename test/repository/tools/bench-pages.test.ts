@@ -25,7 +25,7 @@ describe('[BENCH-1] the benchmark pages', () => {
   it('the benchmark pages name the suites that were measured at another commit', () => {
     const first = results[0]!
     const origin = showOrigin([first, { ...first, suite: 'server', commit: 'abcdef1' }])
-    expect(origin).toMatch(/figures of process are from .* figures of server are from .*abcdef1/)
+    expect(origin).toMatch(/figures of cluster are from .* figures of server are from .*abcdef1/)
   })
 
   it('the benchmark pages show a loss as a ratio below one, and a missing figure as a dash', () => {
@@ -102,7 +102,15 @@ describe('the arguments of the benchmarks', () => {
     expect(warnings).toContain('the suite "regions" has replaced "lag"')
   })
 
+  it('the benchmarks measure the headlines by default, and all suites and the targets on request', () => {
+    const read = (...args: string[]) => readArguments(args, () => {})
+    expect(read()).toMatchObject({ isHeadlines: true, wantsTargets: false, suites: ['regions', 'cluster', 'process'] })
+    expect(read('--all')).toMatchObject({ isHeadlines: false, wantsTargets: false, suites: SUITE_NAMES })
+    expect(read('--only', 'cluster', '--targets')).toMatchObject({ isHeadlines: false, wantsTargets: true })
+  })
+
   it.each([
+    ['--all --only links', 'Leave out --all or --only'],
     ['--only sinks', '"sinks" was removed'],
     ['--only worker', 'The suites are process, sizes, workers'],
     ['--patience long', 'Give a number of seconds'],

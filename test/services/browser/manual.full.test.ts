@@ -23,6 +23,19 @@ const goTo = async (page: Page, hash: string) => {
   await page.locator('article h1').waitFor()
 }
 
+const firstResultFor = async (page: Page, word: string) => {
+  const result = page.locator('.matching-post a').first()
+  // On the first visit, a search finds nothing until the pages are indexed.
+  await until(async () => {
+    await page.getByRole('searchbox').fill('')
+    await page.locator('.results-status:empty').waitFor({ state: 'attached' })
+    await page.getByRole('searchbox').fill(word)
+    await page.locator('.results-status:not(:empty)').waitFor()
+    return result.isVisible()
+  }, 'a result')
+  return result
+}
+
 describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
   const openPage = useChromium()
   const open = async (path: string, options = {}) => {
@@ -56,19 +69,32 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
   it('[DEMO-5] on a phone, the search leads to the section about a warning', async () => {
     const page = await open('/manual/', { viewport: PHONE })
     await page.locator('.sidebar-toggle-button').click()
-    const result = page.locator('.matching-post a').first()
-    // On the first visit, a search finds nothing until the pages are indexed.
-    await until(async () => {
-      await page.getByRole('searchbox').fill('')
-      await page.locator('.results-status:empty').waitFor({ state: 'attached' })
-      await page.getByRole('searchbox').fill('SOJOURN_BUSY_OWNER')
-      await page.locator('.results-status:not(:empty)').waitFor()
-      return result.isVisible()
-    }, 'a result')
+    const result = await firstResultFor(page, 'SOJOURN_BUSY_OWNER')
     await result.click()
     await awaitInView(page, 'SOJOURN_BUSY_OWNER')
     await page.getByRole('link', { name: 'Give it more, or lower memory' }).click()
     await awaitInView(page, 'Memory')
+  })
+
+  it("[DEMO-5] the search leads from each of the field's words to the page that explains it", async () => {
+    const page = await open('/manual/')
+    const pages = {
+      CRDT: 'how-it-works',
+      LevelDB: 'how-it-works',
+      WebSocket: 'how-it-works',
+      quorum: 'quorums',
+      TTL: 'expiry',
+      convergence: 'convergence',
+      Docker: 'cluster',
+    }
+    // The second visit takes the index from the browser's storage, in another order.
+    for (const visit of ['first', 'second']) {
+      for (const [word, name] of Object.entries(pages))
+        expect
+          .soft(await (await firstResultFor(page, word)).getAttribute('href'), `${word}, ${visit} visit`)
+          .toMatch(`#/${name}?`)
+      await page.reload()
+    }
   })
 
   it('[DEMO-5] a page with tables and code is accessible in light, in dark and on a phone', async () => {

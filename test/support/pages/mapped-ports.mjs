@@ -14,6 +14,8 @@ Server.prototype.listen = function mapped(first, ...rest) {
   const named = typeof first === 'object' && first !== null ? first.port : first
   this.once('listening', () => {
     const mapped = { named, actual: this.address().port }
+    // One script can run several regions, which dial each other.
+    ports[named] ??= mapped.actual
     process.send?.(mapped)
     // Where a shell lies in between, there is no channel to the test.
     if (process.env.TEST_PORTS_FILE) appendFileSync(process.env.TEST_PORTS_FILE, `${JSON.stringify(mapped)}\n`)
