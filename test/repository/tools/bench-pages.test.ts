@@ -112,7 +112,7 @@ describe('the arguments of the benchmarks', () => {
   it.each([
     ['--all --only links', 'Leave out --all or --only'],
     ['--only sinks', '"sinks" was removed'],
-    ['--only worker', 'The suites are process, sizes, workers'],
+    ['--only worker', 'The suites are cluster, process, sizes, workers'],
     ['--patience long', 'Give a number of seconds'],
     ['--rows cut,rain', 'there is no "rain"'],
     ['--sessions 10', 'Give a whole number from 500'],
