@@ -1,6 +1,10 @@
 /** The entry point `sojourn/unstorage`: a driver for unstorage, the storage of Astro's sessions, Nuxt and Nitro. */
 import { type KeyValueOptions, KeyValues, warnOfUntimedValue } from '@sojourn/middleware'
 import { withRegion } from './region-access.js'
+import { KeyCallOrder } from './unstorage-order.js'
+
+export type * from './adapter-types.js'
+export type { KeyValueOptions }
 
 /** Matches the key of one of Astro's sessions, which are meant to expire. */
 const SESSION_KEY = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/
@@ -13,8 +17,10 @@ const SESSION_KEY = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/
  */
 export const sojournDriver = (options: KeyValueOptions) => {
   const values = new KeyValues(options, 'unstorage')
+  const order = new KeyCallOrder()
   // A browser can bring the key of a session before its value has arrived. With `deletedFor`, all keys are sessions.
-  const get = (key: string) => values.get(key, values.guardsDeletions || SESSION_KEY.test(key) ? 'ask' : 'accept')
+  const get = (key: string) =>
+    order.run(key, 'read', () => values.get(key, values.guardsDeletions || SESSION_KEY.test(key) ? 'ask' : 'accept'))
   return withRegion(values, {
     name: 'sojourn',
     options,
@@ -24,9 +30,9 @@ export const sojournDriver = (options: KeyValueOptions) => {
     setItem: (key: string, value: string, itemOptions?: { readonly ttl?: number }) => {
       if (!(itemOptions?.ttl ?? options.ttl) && !SESSION_KEY.test(key)) warnOfUntimedValue()
       // A merge of two objects would be a value that nobody has set.
-      return values.set(key, value, itemOptions?.ttl, /* atomic */ [''])
+      return order.run(key, 'write', () => values.set(key, value, itemOptions?.ttl, /* atomic */ ['']))
     },
-    removeItem: (key: string) => values.delete(key),
+    removeItem: (key: string) => order.run(key, 'write', () => values.delete(key)),
     getKeys: (base: string) => values.keys(base),
   })
 }
