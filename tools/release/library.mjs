@@ -5,6 +5,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { omitInternalMembers } from './internal-members.mjs'
 import { isStaleOutput } from './stale-output.mjs'
 
 const PACKAGES = fileURLToPath(new URL('../../packages', import.meta.url))
@@ -43,7 +44,8 @@ export const writeLibrary = (lib) => {
   rmSync(lib, { recursive: true, force: true })
   for (const name of workspaces.keys()) copyBuild(name, lib)
 
-  for (const path of readdirSync(lib, { recursive: true }).filter(isModule)) {
+  const paths = readdirSync(lib, { recursive: true }).filter(isModule)
+  for (const path of paths) {
     const specifierOf = (specifier, name, subpath) => {
       const entry = workspaces.get(name)?.exports[`.${subpath}`]
       if (!entry) throw new Error(`packages/${path} names ${specifier}, which no shipped workspace exports`)
@@ -55,4 +57,5 @@ export const writeLibrary = (lib) => {
     const file = join(lib, path)
     writeFileSync(file, readFileSync(file, 'utf8').replace(SPECIFIER, specifierOf).replace(SOURCE_MAP_LINK, ''))
   }
+  omitInternalMembers(paths.filter((path) => path.endsWith('.d.ts')).map((path) => join(lib, path)))
 }

@@ -6,7 +6,7 @@ export { type CookiePlace, findCookieValues, formatSetCookie } from './cookie-he
 export { type CookieValue, standInMark } from './cookie-value.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'
 export type { SecretKey, SecretKeys } from './hmac.js'
-export { type Jwks, type LogoutKeys, readIssuerKeys } from './issuer-keys.js'
+export { type IssuerKeys, type Jwks, type LogoutKeys, readIssuerKeys } from './issuer-keys.js'
 export type { KeyHalf } from './key-half.js'
 export type { LogoutClaims, LogoutReason, LogoutSubject } from './logout-claims.js'
 export { LOGOUT_OPTIONS, LOGOUT_RULES } from './logout-options.js'

@@ -7,6 +7,9 @@ import { forgetUser, parseLogin, readLogin, saveChangedUser, saveUser, type User
 import { readVerification, takeVerification, writeVerification } from './better-auth-verifications.js'
 import { withRegion } from './region-access.js'
 
+export type * from './adapter-types.js'
+export type { KeyValueOptions, UserRow }
+
 /** Better Auth keeps the list of a user's sessions under this key, followed by the user's id. */
 const LIST_PREFIX = 'active-sessions-'
 /** One-time codes, and the states of OAuth. Better Auth deletes some of these keys and sets them again. */

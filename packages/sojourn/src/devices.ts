@@ -7,13 +7,13 @@ export type { DevicesOptions, DeviceTexts } from '@sojourn/middleware'
 
 /** Returns the stored session's id and the app's origin. It avoids `session.id`, whose getter may create an id. */
 const sessionIdAndOrigin = (
-  session: SessionRequest['session'],
+  session: RequestWithSession['session'],
 ): [id: string | undefined, origin?: string | undefined] => {
   const owner = BaseSession.ownerOf(session)
   return owner ? [owner.id, owner.settings.cookie.origin] : [session?.id]
 }
 
-interface SessionRequest extends IncomingMessage {
+export interface RequestWithSession extends IncomingMessage {
   readonly session?: { readonly id?: string | undefined } | null
 }
 
@@ -24,7 +24,7 @@ interface SessionRequest extends IncomingMessage {
  */
 export const devicesRouter = (options: DevicesOptions) => {
   const handleRequest = devices(options)
-  return (request: SessionRequest, response: ServerResponse, next: (error?: unknown) => void): void => {
+  return (request: RequestWithSession, response: ServerResponse, next: (error?: unknown) => void): void => {
     if (typeof response.writeHead !== 'function')
       throw new SojournError('INVALID_OPTION', 'devicesRouter is for Express. Here, respond with devicesHandler')
     handleRequest(request, ...sessionIdAndOrigin(request.session))

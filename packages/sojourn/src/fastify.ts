@@ -15,10 +15,10 @@ import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } fro
 import { type RegionAccess, withRegion } from './region-access.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
-export type { AppSession, MiddlewareOptions }
+export type * from './adapter-types.js'
 
 /** Methods that plugins such as @fastify/passport expect on a session. */
-interface SessionFields {
+export interface SessionFields {
   get<K extends keyof Session>(key: K): Session[K] | undefined
   set<K extends keyof Session>(key: K, value: Session[K]): void
 }

@@ -3,7 +3,7 @@ import type { AnyData } from '@sojourn/core'
 import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
 import { type RegionAccess, withRegion } from './region-access.js'
 
-export type { AppSession, MiddlewareOptions }
+export type * from './adapter-types.js'
 
 /**
  * Wraps a request handler so that it receives each request's session, and saves the changes before the response. Any

@@ -5,7 +5,7 @@ import type { Context, MiddlewareHandler } from 'hono'
 import { HTTPException } from 'hono/http-exception'
 import { type RegionAccess, withRegion } from './region-access.js'
 
-export type { AppSession, MiddlewareOptions }
+export type * from './adapter-types.js'
 
 checkPeer('hono')
 

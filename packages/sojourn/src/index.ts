@@ -14,7 +14,7 @@ export {
   type SubjectOf,
   withLock,
 } from '@sojourn/express'
-export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
+export type { AppSession, MiddlewareOptions, SessionMethods } from '@sojourn/middleware'
 export {
   type Health,
   type MoveStatus,
@@ -26,4 +26,11 @@ export {
   type RegionStatus,
   type ShardStatus,
 } from '@sojourn/region'
-export { openReplica, Replica, type ReplicaEvents, type ReplicaOptions, type ReplicaStatus } from '@sojourn/replica'
+export {
+  type LinkReason,
+  openReplica,
+  Replica,
+  type ReplicaEvents,
+  type ReplicaOptions,
+  type ReplicaStatus,
+} from '@sojourn/replica'

@@ -14,7 +14,7 @@ import type { DefaultState, Middleware } from 'koa'
 import { type RegionAccess, withRegion } from './region-access.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
-export type { AppSession, MiddlewareOptions }
+export type * from './adapter-types.js'
 
 checkPeer('koa')
 

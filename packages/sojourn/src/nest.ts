@@ -6,7 +6,7 @@ import { session as expressMiddleware } from '@sojourn/express'
 import { checkPeer, type MiddlewareOptions, SessionsSource, type ShutdownHooks } from '@sojourn/middleware'
 import { session as fastifyPlugin } from './fastify.js'
 
-export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
+export type * from './adapter-types.js'
 
 checkPeer('@nestjs/core')
 

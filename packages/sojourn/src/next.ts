@@ -19,7 +19,7 @@ import { type After, followAppTasks, keepRunningFor, saveAfterResponse } from '.
 import { parseSetCookie } from './parsed-cookie.js'
 import { type RegionAccess, withRegion } from './region-access.js'
 
-export type { AppSession, MiddlewareOptions }
+export type * from './adapter-types.js'
 
 checkPeer('next')
 

@@ -3,7 +3,6 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import type { AnyData } from '@sojourn/core'
 import {
-  type AppSession,
   addCookies,
   answerFailure,
   holdResponse,
@@ -17,10 +16,11 @@ import {
 import { type FetchEvent, type Next, respondInH3 } from './h3-fetch.js'
 import { withRegion } from './region-access.js'
 
-export type { AppSession, MiddlewareOptions }
+export type * from './adapter-types.js'
+export type { Next }
 
 /** The part of `H3Event` that is used here. */
-interface RequestEvent {
+export interface NitroEvent {
   /** In h3 2, it exists only for a request from a Node.js server. */
   readonly node?: { readonly req: AnyData; readonly res?: AnyData } | undefined
   /** A `Request` in h3 2. */
@@ -91,7 +91,7 @@ const saveInBackground = (
  * Returns true while a cached handler runs, whose result all users get. Nitro hides the cookie from it: version 2 marks
  * the context, and version 3 replaces the request with one that has only the headers of the cache key.
  */
-const isCached = ({ context, req }: RequestEvent, original: Request, cookieNames: readonly string[]): boolean => {
+const isCached = ({ context, req }: NitroEvent, original: Request, cookieNames: readonly string[]): boolean => {
   const { options } = Object(context.cache) as { readonly options?: { readonly varies?: readonly string[] } }
   // An app may keep its own cache client under this name, which has more members.
   if (options && Object.keys(context.cache!).length === 1)
@@ -102,7 +102,7 @@ const isCached = ({ context, req }: RequestEvent, original: Request, cookieNames
 }
 
 /** Defines `context.session`, which is an empty one in a cached handler. @returns a function that reads the real one */
-const defineSession = (event: RequestEvent, middleware: SessionMiddleware): (() => object | null) => {
+const defineSession = (event: NitroEvent, middleware: SessionMiddleware): (() => object | null) => {
   const original = event.req
   let real: object | null | undefined
   let empty: object | undefined
@@ -132,7 +132,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
   const pendingSaves = new Set<Promise<unknown>>()
   /** In a server with sockets, a socketless call comes from the app itself, whose outer request may hold the lock. */
   let hasSockets = false
-  const handleInNode = async (event: RequestEvent, req: IncomingMessage, res: ServerResponse): Promise<void> => {
+  const handleInNode = async (event: NitroEvent, req: IncomingMessage, res: ServerResponse): Promise<void> => {
     if (!middleware.tagOnce(req)) return
     if (pendingSaves.size > 0 && req.headers.cookie) await Promise.all(pendingSaves)
     const isSocketless = '__unenv__' in res
@@ -167,11 +167,11 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     holdResponse(res, close, onError, () => requestSession.failureCookies(), report)
   }
   // h3 2 passes `next` only to a function that declares two parameters.
-  return withRegion(middleware, (event: RequestEvent, next?: Next): Promise<AnyData> => {
+  return withRegion(middleware, (event: NitroEvent, next?: Next): Promise<AnyData> => {
     const { node, req } = event
     if (!node?.res) {
       const define = () => defineSession(event, middleware)
-      return respondInH3(middleware, event as RequestEvent & FetchEvent, next, define, hasSockets)
+      return respondInH3(middleware, event as NitroEvent & FetchEvent, next, define, hasSockets)
     }
     const handling = handleInNode(event, node.req, node.res)
     // h3 2 would log a refusal as an unhandled error.

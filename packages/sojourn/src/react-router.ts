@@ -15,7 +15,7 @@ import type { Session, SessionData, SessionStorage } from 'react-router'
 import * as router from 'react-router'
 import { withRegion } from './region-access.js'
 
-export type { AppSession, MiddlewareOptions }
+export type * from './adapter-types.js'
 
 checkPeer('react-router')
 
@@ -24,7 +24,7 @@ interface SessionContext<T extends object> {
   defaultValue?: AppSession<T>
 }
 
-interface MiddlewareArgs {
+export interface MiddlewareArgs {
   readonly request: Request
   readonly context: {
     get<T>(context: { defaultValue?: T }): T
@@ -62,13 +62,13 @@ export const session = <T extends object = { [key: string]: AnyData }>(
 }
 
 /** A session's idle timeout, and the write's quorum. Other cookie options belong in the storage's `cookie` option. */
-interface CommitOptions extends WriteOptions {
+export interface CommitSessionOptions extends WriteOptions {
   /** Seconds. */
   readonly maxAge?: number | undefined
   readonly expires?: Date | undefined
 }
 
-const quorumOf = ({ write, timeout }: CommitOptions): WriteOptions | undefined =>
+const quorumOf = ({ write, timeout }: CommitSessionOptions): WriteOptions | undefined =>
   (write ?? timeout) === undefined ? undefined : { write, timeout }
 
 /**
@@ -95,7 +95,10 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
   /** A storage returns one header. The main cookie matters more than the removal of another. */
   const oneOf = (cookies: readonly string[]): string =>
     cookies.findLast((line) => line.startsWith(`${middleware.cookieName}=`)) ?? cookies[0] ?? ''
-  const destroySession = async (session: Session<Data, FlashData>, commit: CommitOptions = {}): Promise<string> => {
+  const destroySession = async (
+    session: Session<Data, FlashData>,
+    commit: CommitSessionOptions = {},
+  ): Promise<string> => {
     // A later commit, such as for a flash message, must not log the user in again.
     for (const key of Object.keys(session.data)) session.unset(key as keyof Data & string)
     return oneOf(await requestSessionOf(session).close(null, /* isLate */ false, quorumOf(commit)))
@@ -110,7 +113,7 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       return session
     },
     /** Returns the value of the `Set-Cookie` header, which is empty for a session without data. */
-    async commitSession(session: Session<Data, FlashData>, commit: CommitOptions = {}): Promise<string> {
+    async commitSession(session: Session<Data, FlashData>, commit: CommitSessionOptions = {}): Promise<string> {
       const { maxAge, expires } = commit
       const requestSession = requestSessionOf(session)
       const lifetimeMs =

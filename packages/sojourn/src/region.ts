@@ -1,9 +1,40 @@
 /** The entry point `sojourn/region`: a region, without the adapters. */
+
+export type {
+  CreateOptions,
+  Data,
+  Duration,
+  ElevateOptions,
+  EndHandleOptions,
+  EndOptions,
+  EndReceipt,
+  EndSubjectOptions,
+  Level,
+  Lifetimes,
+  Limits,
+  Member,
+  MergePatch,
+  ReadOptions,
+  ReplaceOptions,
+  Roster,
+  RotateOptions,
+  Session,
+  SessionApi,
+  SessionKey,
+  StoredSession,
+  SubjectSession,
+  TouchOptions,
+  Update,
+  UpdateOptions,
+  Value,
+  WriteOptions,
+} from '@sojourn/core'
 export {
   /** @deprecated Internal. */
   fillRegion,
   /** @deprecated Internal. */
   forgetRestored,
+  type Health,
   /** @deprecated Internal. */
   hostRegion,
   /** @deprecated Internal. */
@@ -29,3 +60,4 @@ export {
   /** @deprecated Internal. */
   visitRegion,
 } from '@sojourn/region'
+export type { Replica } from '@sojourn/replica'

@@ -1,7 +1,6 @@
 /** The entry point `sojourn/sveltekit`: a hook for SvelteKit. */
 import type { AnyData } from '@sojourn/core'
 import {
-  type AppSession,
   closeAtEvent,
   drainWithServer,
   isRenewal,
@@ -14,10 +13,10 @@ import {
 import { parseSetCookie } from './parsed-cookie.js'
 import { withRegion } from './region-access.js'
 
-export type { AppSession, MiddlewareOptions }
+export type * from './adapter-types.js'
 
-/** The part of SvelteKit's `RequestEvent` that is used here. */
-interface RequestEvent {
+/** The part of SvelteKit's `SvelteKitEvent` that is used here. */
+export interface SvelteKitEvent {
   readonly request: Request
   readonly locals: object
   readonly cookies?: { set(name: string, value: string, options: AnyData): void }
@@ -27,7 +26,7 @@ interface RequestEvent {
   readonly isSubRequest?: boolean
 }
 
-interface HandleInput<E extends RequestEvent> {
+export interface HandleInput<E extends SvelteKitEvent> {
   readonly event: E
   readonly resolve: (event: E) => Response | Promise<Response>
 }
@@ -45,7 +44,7 @@ const isAnswer = (thrown: unknown): boolean => {
 }
 
 /** SvelteKit adds `event.cookies` to a thrown redirect, but nothing to an error, so this answers in its place. */
-const sendCookies = (event: RequestEvent, cookies: readonly string[], thrown: unknown): Response | undefined => {
+const sendCookies = (event: SvelteKitEvent, cookies: readonly string[], thrown: unknown): Response | undefined => {
   // A renewal can wait for a response whose `Cache-Control` we can set.
   if (thrown === undefined || cookies.length === 0 || isRenewal(cookies)) return undefined
   const { status, location, body } = thrown as ThrownAnswer
@@ -79,7 +78,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
   // adapter-node emits this after its last request.
   closeAtEvent('sveltekit:shutdown')
   watchRequests()
-  return withRegion(middleware, async <E extends RequestEvent>({ event, resolve }: HandleInput<E>) => {
+  return withRegion(middleware, async <E extends SvelteKitEvent>({ event, resolve }: HandleInput<E>) => {
     drainWithServer(event.request.headers.get('host'))
     const response = await respond(
       middleware,
