@@ -6,6 +6,7 @@ import { session } from 'sojourn/express'
 import { registerMetrics } from 'sojourn/metrics'
 
 const { DATABASE_URL, SOJOURN_SECRET, HOST, PORT = 3000 } = process.env
+if (!DATABASE_URL) throw new Error('set DATABASE_URL')
 
 const sessions = await openRegion({
   region: 'eu',
@@ -20,6 +21,8 @@ app.get('/health', (_req, res) => res.sendStatus(sessions.health().isHealthy ? 2
 app.get('/metrics', async (_req, res) => res.type(register.contentType).send(await register.metrics()))
 
 app.use(express.json(), session({ sessions, signed: true, subject: (session) => session.user, merge: ['/cart'] }))
+
+/** @type {(req: express.Request, res: express.Response) => void} */
 const show = ({ session }, res) => res.json({ user: session.user ?? null, cart: session.cart ?? [] })
 
 app.get('/', show)
@@ -41,7 +44,7 @@ app.post('/logout', async (req, res) => {
   show(req, res)
 })
 
-const server = app.listen(PORT, HOST)
+const server = app.listen({ port: PORT, host: HOST })
 
 process.once('SIGTERM', () => {
   sessions.drain()

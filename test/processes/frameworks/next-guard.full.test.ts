@@ -3,9 +3,11 @@ import { expect, it, onTestFinished } from 'vitest'
 import { buildProject, inFullRun, startProject } from '#support/adapters/project.js'
 import { snippetsOfPage } from '#support/pages/snippets.js'
 
-const { code: guard } = snippetsOfPage('docs/reference/frameworks/next.md').find(({ code }) =>
+const { code: typedGuard } = snippetsOfPage('docs/reference/frameworks/next.md').find(({ code }) =>
   code.includes('function guard'),
 )!
+/** The example into which it goes is JavaScript. */
+const guard = typedGuard.replace(/type NextRequest, |: NextRequest/g, '')
 
 const FILES = {
   'package.json': JSON.stringify({ type: 'module', scripts: { start: 'next dev --turbopack --hostname localhost' } }),

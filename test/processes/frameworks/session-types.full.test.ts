@@ -1,7 +1,7 @@
 /** TypeScript knows the fields of a session in each framework, and keeps the types of other session libraries. */
 import { expect, it } from 'vitest'
-import { compile } from '#support/pages/compiled.js'
-import { snippetsOfPage } from '#support/pages/snippets.js'
+import { annotated, compile } from '#support/pages/compiled.js'
+import { filesOf } from '#support/pages/snippets.js'
 
 const HEAD = `import fastify, { type FastifyRequest } from 'fastify'
 import type { MiddlewareOptions } from 'sojourn/fastify'
@@ -57,11 +57,7 @@ createApp().use(defineEventHandler(session(options))).use(defineEventHandler(({ 
 }))`,
 }
 
-const { code: manualOptions } = snippetsOfPage('docs/reference/frameworks.md').find(
-  ({ mark }) => mark === 'file: session.mjs',
-)!
-/** The manual's options, with the type of their comment as an annotation. */
-const OPTIONS = manualOptions.replace(/\/\*\* @type \{(.*)\} \*\/\nexport const options/, 'export const options: $1')
+const OPTIONS = annotated(filesOf('docs/reference/frameworks.md')['session.mjs']!)
 
 it.each(['express', 'hono', 'koa', 'next', 'nuxt', 'sveltekit'])(
   "the manual's options compile for sojourn/%s, and a misspelt field in `subject` does not",

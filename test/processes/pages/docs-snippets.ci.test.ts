@@ -1,13 +1,14 @@
 /** The snippets of README.md and docs/ work as the pages say, without changes. */
 import { createHmac, generateKeyPairSync } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { compile } from '#support/pages/compiled.js'
 import {
   emptyDirectory,
+  filesOf,
   PAGES,
   type PageSnippet,
   type Running,
@@ -40,6 +41,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: path of growth': ['js'],
   'run: login app': ['js'],
   'run: routes of the login app': ['js'],
+  'run: test of an app': ['js'],
   'run: task': ['js'],
   'run: secret of the first shop': ['sh'],
   'run: first shop': ['js'],
@@ -60,7 +62,7 @@ describe("[README-1] the annotations of the manual's snippets", () => {
     expect(snippets.length).toBeGreaterThan(30)
     const strays = snippets.filter(({ mark = '', language }) => {
       if (/^not run: .{20,}/.test(mark)) return false
-      return mark.startsWith('file: ') ? language !== 'js' : !WAYS[mark]?.includes(language)
+      return mark.startsWith('file: ') ? !['js', 'ts'].includes(language) : !WAYS[mark]?.includes(language)
     })
     expect(strays.map((snippet) => `${nameOf(snippet)}: ${snippet.mark}`)).toEqual([])
   })
@@ -77,7 +79,8 @@ describe("[README-1] the annotations of the manual's snippets", () => {
   })
 })
 
-const typed = snippets.filter(({ language, mark }) => language === 'ts' && !mark?.startsWith('not run: '))
+/** Whole files need their framework, so test/processes/frameworks/pages.full.test.ts compiles them. */
+const typed = snippets.filter(({ language, mark }) => language === 'ts' && mark?.startsWith('run: '))
 const emitted = new Map<string, string>()
 
 beforeAll(async () => {
@@ -107,14 +110,6 @@ describe("[README-2] the manual's TypeScript snippets", () => {
 /** The JavaScript of a snippet. */
 const javaScriptOf = (snippet: PageSnippet): { readonly code: string } =>
   snippet.language === 'ts' ? { code: emitted.get(nameOf(snippet)) ?? '' } : snippet
-
-/** The files that a page tells its reader to save. */
-const filesOf = (page: string): Record<string, string> =>
-  Object.fromEntries(
-    snippets.flatMap(({ page: other, mark = '', code }) =>
-      other === page && mark.startsWith('file: ') ? [[mark.slice('file: '.length), code]] : [],
-    ),
-  )
 
 /** The snippets of a page that have one annotation, joined. */
 const codeOf = (page: string, mark: string): string =>
@@ -164,6 +159,19 @@ describe.each(PAGES.filter((page) => marked('run: page').some(([, snippet]) => s
       ))
   },
 )
+
+describe.each(marked('run: test of an app'))("the manual's test %s", (_name, { code }) => {
+  it("[README-1] the manual's test of an app passes in Vitest", async () => {
+    const cwd = await emptyDirectory()
+    await writeFile(join(cwd, 'app.test.mjs'), code)
+    // Vitest would otherwise transform the linked workspaces, unlike an installed package.
+    const test = '{ testTimeout: 60_000, server: { deps: { external: [/packages/] } } }'
+    await writeFile(join(cwd, 'vitest.config.mjs'), `export default { cacheDir: 'cache', test: ${test} }`)
+    const result = await run(process.execPath, [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run'], { cwd })
+    await rm(cwd, { recursive: true })
+    expect(result).toMatchObject({ code: 0, stderr: '' })
+  })
+})
 
 describe.each(marked('run: region'))("the manual's region snippet %s", (_name, snippet) => {
   it("[README-1] the manual's region snippet listens for its peers, and keeps running while they are down", async () => {

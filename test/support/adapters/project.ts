@@ -9,6 +9,7 @@ import { basename, dirname, join } from 'node:path'
 import type { Replica } from '@sojourn/replica'
 import { listenForClients } from '@sojourn/server'
 import { afterAll, describe, inject, it } from 'vitest'
+import { type Files, writeFiles } from '../files.js'
 import { freePort } from '../free-port.js'
 import { outputOf } from '../processes/child-output.js'
 import { manifestOf, pack, unpack } from '../processes/packages.js'
@@ -23,9 +24,6 @@ import { describeEndings, type Endings } from './endings.js'
 /** Exact versions or ranges, by package. */
 export type Versions = { readonly [name: string]: string }
 
-/** Texts by file name, for settings that only some versions of a framework accept. */
-type Files = { readonly [name: string]: string }
-
 /** For frameworks that refuse Node.js 20. The scripts of a project find the commands of its packages first. */
 export const NODE_24: Versions = {
   [`node-${process.platform === 'darwin' ? 'bin-darwin' : 'linux'}-${process.arch}`]: '24',
@@ -38,6 +36,7 @@ const NPM = {
   npm_config_fund: 'false',
   npm_config_audit: 'false',
   NEXT_TELEMETRY_DISABLED: '1',
+  NUXT_TELEMETRY_DISABLED: '1',
   ASTRO_TELEMETRY_DISABLED: '1',
 }
 const NO_REGISTRY = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ENETUNREACH|ETIMEDOUT|ERR_SOCKET_TIMEOUT)\b/
@@ -77,9 +76,21 @@ export const install = async (name: string, dependencies: Versions): Promise<str
 }
 
 /** Returns a node_modules with the content of our tarball. A run packs it once. */
-const ourModules = async (): Promise<string> => {
+export const ourModules = async (): Promise<string> => {
   const project = await madeOnce(join(inject('scratch'), 'ours'), async (place) => unpack(await pack(place), place))
   return join(project, 'node_modules')
+}
+
+/** Makes a project that has only these packages and Sojourn. Returns undefined if the registry cannot be reached. */
+export const emptyProject = async (name: string, dependencies: Versions): Promise<string | undefined> => {
+  const installed = await install(name, { ...manifestOf(ROOT).dependencies, ...dependencies })
+  if (installed === undefined) return undefined
+  const project = await mkdtemp(join(tmpdir(), `sojourn-${name}-`))
+  afterAll(() => rm(project, { recursive: true }))
+  // Hard links are much faster than copies. Not every `cp` makes them.
+  for (const modules of [join(installed, 'node_modules'), await ourModules()])
+    if ((await run('cp', ['-al', modules, project])).code !== 0) await output('cp', ['-R', modules, project])
+  return project
 }
 
 /**
@@ -92,21 +103,12 @@ export const buildProject = async (
   versions: Versions,
   files: Files = {},
 ): Promise<string | undefined> => {
-  const name = basename(folder)
   const { sojourn: _, ...dependencies } = { ...manifestOf(folder).dependencies, ...versions }
-  const installed = await install(name, { ...manifestOf(ROOT).dependencies, ...dependencies })
-  if (installed === undefined) return undefined
-  const project = await mkdtemp(join(tmpdir(), `sojourn-${name}-`))
-  afterAll(() => rm(project, { recursive: true }))
-  // Hard links are much faster than copies. Not every `cp` makes them.
-  for (const modules of [join(installed, 'node_modules'), await ourModules()])
-    if ((await run('cp', ['-al', modules, project])).code !== 0) await output('cp', ['-R', modules, project])
+  const project = await emptyProject(basename(folder), dependencies)
+  if (project === undefined) return undefined
   await cp(join(ROOT, folder), project, { recursive: true })
   await cp(join(ROOT, 'test/frameworks/routes.mjs'), join(project, 'routes.mjs'))
-  for (const [file, text] of Object.entries(files)) {
-    await mkdir(dirname(join(project, file)), { recursive: true })
-    await writeFile(join(project, file), text)
-  }
+  await writeFiles(project, files)
   await output('npm', ['run', 'build', '--if-present'], { cwd: project, env: NPM })
   return project
 }

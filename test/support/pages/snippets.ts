@@ -51,6 +51,14 @@ const blocksOf = (markdown: string): Snippet[] =>
 export const snippetsOfPage = (page: string): PageSnippet[] =>
   blocksOf(readFileSync(join(ROOT, page), 'utf8')).map((snippet) => ({ ...snippet, page }))
 
+/** The files that a page tells its reader to save, by path. */
+export const filesOf = (page: string): Record<string, string> =>
+  Object.fromEntries(
+    snippetsOfPage(page).flatMap(({ mark, code }) =>
+      mark?.startsWith('file: ') ? [[mark.slice('file: '.length), code]] : [],
+    ),
+  )
+
 /** All blocks of TypeScript or JavaScript. */
 export const snippetsOf = (markdown: string): Snippet[] =>
   blocksOf(markdown).filter(({ language }) => /^(?:ts|js|typescript|javascript|mjs)$/.test(language))

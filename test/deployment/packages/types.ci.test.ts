@@ -1,0 +1,195 @@
+/** The published types, as a new project sees them: from the tarball, with the settings of `tsc --init`. */
+import { readFileSync } from 'node:fs'
+import { cp, rm } from 'node:fs/promises'
+import { basename, join } from 'node:path'
+import { afterAll, expect, it } from 'vitest'
+import { install, ourModules } from '#support/adapters/project.js'
+import type { Files } from '#support/files.js'
+import { annotated, compileAsNewProject } from '#support/pages/compiled.js'
+import { applyDiff, emptyDirectory, filesOf, PAGES, snippetsOfPage } from '#support/pages/snippets.js'
+import { manifestOf } from '#support/processes/packages.js'
+
+// The project has the tarball. Other packages come from the folder above it, which links to those of this checkout.
+const parent = await emptyDirectory()
+afterAll(() => rm(parent, { recursive: true }))
+const project = join(parent, 'app')
+await cp(await ourModules(), join(project, 'node_modules'), {
+  recursive: true,
+  filter: (path) => !/\.c?js$/.test(path),
+})
+const passport = await install('passport-types', { '@types/passport': '1.0.17', '@types/passport-local': '1.0.38' })
+for (const name of passport ? ['passport', 'passport-local', 'passport-strategy'] : [])
+  await cp(join(passport!, 'node_modules/@types', name), join(project, 'node_modules/@types', name), {
+    recursive: true,
+  })
+
+const errorsOf = async (files: Files, ...flags: string[]) =>
+  (await compileAsNewProject(project, files, ...flags)).errors
+
+const snippets = PAGES.filter((page) => /^docs\/(guide|reference\/frameworks)\//.test(page)).flatMap(snippetsOfPage)
+
+it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' pages compile", async () => {
+  const apps = snippets.filter(
+    ({ mark = '', code }) => /^run: (framework|types only)/.test(mark) || /^import [\s\S]*app\.listen\(/.test(code),
+  )
+  const production = apps.find(({ page }) => page.endsWith('production.md'))!.code
+  const grown = snippets
+    .filter(({ page, language }) => language === 'diff' && /second-region|fleet/.test(page))
+    .map((diff) => ({ ...diff, code: applyDiff(production, diff.code) }))
+  expect(apps.length + grown.length).toBeGreaterThan(13)
+  const asFiles = (list: typeof apps): Files =>
+    Object.fromEntries(list.map(({ page, line, code }) => [`${basename(page)}-${line}.ts`, annotated(code)]))
+  const options = annotated(filesOf('docs/reference/frameworks.md')['session.mjs']!)
+  const others = asFiles([...apps.filter(({ page }) => !page.endsWith('moving.md')), ...grown])
+  // Nest needs the flag.
+  expect(await errorsOf({ ...others, 'session.mts': options }, '--experimentalDecorators')).toBe('')
+
+  // The app that moves keeps express-session, and has its own type of user.
+  const moving = asFiles(apps.filter(({ page, code }) => page.endsWith('moving.md') || code.includes('SessionData')))
+  const user = 'declare global { namespace Express { interface User { id: string; username: string } } }'
+  expect(await errorsOf({ ...moving, 'user.ts': user })).toBe('')
+})
+
+it("[README-2] the guide and the frameworks' pages need no cast", () => {
+  const hasCast = (code: string) => /\bas\b|: any\b|@ts-|[\w)\]]!(?!=)/.test(code.replace(/\/\/ [^@].*|'.*?'/g, ''))
+  expect(snippets.filter(({ language, code }) => /^[jt]s$/.test(language) && hasCast(code))).toEqual([])
+})
+
+const TYPED_STORES = `import { type Client, connect, openRegion, type Region, type Session, type SessionApi, SojournStore, type Update } from 'sojourn'
+import { connect as connectAtEdge } from 'sojourn/edge'
+import { session } from 'sojourn/express'
+import { registerMetrics } from 'sojourn/metrics'
+
+interface Prefs { theme: 'dark' | 'light'; font?: string }
+interface Shop { user?: string; cart: string[]; prefs: Prefs; counts?: Record<string, number>; seen?: Date }
+const options = { region: 'eu', location: ':memory:' }
+const id = ''
+
+export const sessions = await openRegion<Shop>(options)
+const shop: Shop = (await sessions.create({ cart: [], prefs: { theme: 'dark' } }, { subject: 42 })).data
+await sessions.update(id, { user: null, prefs: { font: 'serif' }, counts: { tea: null }, seen: new Date() })
+await sessions.update(id, (draft) => { draft.cart.push('tea') })
+await sessions.update(id, (draft) => ({ ...draft, user: 'ada' }))
+await sessions.replace(id, shop)
+await sessions.create<{ code: number }>({ code: 1 })
+for await (const { data } of sessions.sessions()) data.cart.join()
+// @ts-expect-error
+await sessions.update(id, { crat: 5 })
+// @ts-expect-error
+await sessions.update<Shop>(id, { crat: 5 })
+// @ts-expect-error
+await sessions.update(id, { prefs: { theme: 'blue' } })
+// @ts-expect-error
+await sessions.update(id, { cart: null })
+// @ts-expect-error
+await sessions.update(id, async (draft) => { draft.user = 'ada' })
+// @ts-expect-error
+await sessions.create({ crat: [] })
+// @ts-expect-error
+await sessions.replace(id, { ...shop, crat: [] })
+// @ts-expect-error
+console.log((await sessions.get(id))?.data.crat)
+// @ts-expect-error
+console.log((await sessions.touch(id))?.data.crat)
+// @ts-expect-error
+console.log((await sessions.increment(id, '/views')).data.crat)
+// @ts-expect-error
+console.log((await sessions.rotate(id)).data.crat)
+// @ts-expect-error
+console.log((await sessions.elevate(id, { subject: 42 })).data.crat)
+session({ sessions })
+new SojournStore({ sessions })
+export const apis: [SessionApi, SessionApi<Shop>, Region, Client, SessionApi] = [sessions, sessions, sessions, await connectAtEdge<Shop>({ url: '' }), await connect<Shop>({ url: '' })]
+export const metered: Parameters<typeof registerMetrics>[0] = sessions
+// @ts-expect-error
+await (await connect<Shop>({ url: '' })).update(id, { crat: 5 })
+
+declare const region: Awaited<ReturnType<typeof openRegion>>
+declare const client: Awaited<ReturnType<typeof connect>>
+for (const untyped of [region, client, await openRegion(options)]) {
+  console.log((await untyped.get(id))?.data.anything.below)
+  await untyped.update(id, (draft) => { draft.anything.below = 1 })
+  await untyped.update<Shop>(id, { formerField: null })
+  const made: Session<{ n: number }> = await untyped.create({ n: 1 })
+  const change = <T extends object>(update: Update<T>): Promise<Session<T>> => untyped.update(id, update)
+}`
+
+it('[PACK-4] a store with a type checks all calls, and one without takes any data', async () => {
+  expect(await errorsOf({ 'app.ts': TYPED_STORES })).toBe('')
+})
+
+const EXPRESS_APPS = {
+  "has the members of Sojourn's middleware": `import { promisify } from 'node:util'
+import 'sojourn/express'
+const calls: Promise<void>[] = [session.save(), session.destroy(), session.reload(), session.regenerate(['cart'])]
+calls.push(session.save({ write: 'majority' }), session.destroy({ write: 'all' }), session.reload({ read: 'majority' }))
+session.remember('30 days')
+session.flash('info', session.handle)
+export const messages: string[] = session.flash('info')
+session.destroy((error) => console.log(error.message))
+session.save((error) => console.log(error.message))
+await promisify(session.regenerate.bind(session))()
+// @ts-expect-error
+session.save({ write: 'most' })`,
+  'keeps the fields that an app has named like those members': `import 'sojourn/express'
+declare module 'express-session' {
+  interface SessionData { flash: { info: string }; handle: number; remember: boolean }
+}
+session.flash = { info: 'Hello' }
+session.handle = 5
+session.remember = true
+delete session.flash`,
+  'stays that of express-session with SojournStore': `export { SojournStore } from 'sojourn'
+// @ts-expect-error
+session.destroy()`,
+}
+
+it.each(Object.entries(EXPRESS_APPS))("[PACK-4] the type of a request's session in Express %s", async (_name, app) => {
+  expect(await errorsOf({ 'app.ts': `declare const session: import('express').Request['session']\n${app}` })).toBe('')
+})
+
+const ENTRY_POINTS = Object.keys(manifestOf('.').exports).flatMap((path) =>
+  path.endsWith('.json') ? [] : `sojourn${path.slice(1)}`,
+)
+
+it('[PACK-4] the published types omit internal members, and compile without skipLibCheck', async () => {
+  const app = `${ENTRY_POINTS.map((name) => `import '${name}'`).join('\n')}
+import type { Client, Region, Replica } from 'sojourn'
+type Members = keyof Client | keyof Region | keyof Replica
+export const internals: Record<Extract<Members, 'probes' | 'membership' | 'getNow' | 'replaceNow' | 'ready'>, 1> = {}
+export const kept: Members[] = ['health', 'drain', 'status', 'close']`
+  // The errors in the types of other packages have paths outside the project.
+  const errors = await errorsOf({ 'app.ts': app }, '--skipLibCheck', 'false')
+  expect(errors.split('\n').filter((line) => /^(?!\.\.\/\.\.\/)\S/.test(line))).toEqual([])
+})
+
+/** A module that exports the result of each function of an entry point, and the results of that result's methods. */
+const exporterOf = async (entryPoint: string): Promise<string> => {
+  const source = readFileSync(
+    join(project, 'node_modules/sojourn/lib/sojourn/dist', `${entryPoint.split('/')[1] ?? 'index'}.d.ts`),
+    'utf8',
+  )
+  const isCurrent = (name: string) => !new RegExp(`@deprecated.*\\s+${name}\\b`).test(source)
+  const functions = Object.entries(await import(entryPoint)).filter(
+    ([name, value]) => typeof value === 'function' && /^[a-z]/.test(name) && isCurrent(name),
+  )
+  return `import * as entry from '${entryPoint}'
+declare const resultOf: <R>(call: (...args: never[]) => R) => Awaited<R>
+declare const resultsOf: <T>(value: T) => {
+  [K in Exclude<keyof T & string, 'recentEnds'>]: T[K] extends (...args: never[]) => infer R ? Awaited<R> : 0
+}
+${functions.map(([name]) => `export const ${name} = resultOf(entry.${name}), ${name}Results = resultsOf(${name})`).join('\n')}`
+}
+
+it('[PACK-4] each entry point exports the types that its functions return', async () => {
+  const modules = await Promise.all(ENTRY_POINTS.map(async (name) => [`${name}.ts`, await exporterOf(name)]))
+  const { folder, errors } = await compileAsNewProject(project, Object.fromEntries(modules))
+  expect(errors).toBe('')
+  // The compiler also takes a name from another entry point, which an app may not have imported.
+  const borrowed = ENTRY_POINTS.flatMap((name) =>
+    [...readFileSync(join(folder, `${name}.d.ts`), 'utf8').matchAll(/import\("(sojourn[^"]*)"\)\.(\w+)/g)]
+      .filter(([, from]) => from !== name)
+      .map(([, , type]) => `${name} lacks ${type}`),
+  )
+  expect([...new Set(borrowed)]).toEqual([])
+})

@@ -1,0 +1,119 @@
+/**
+ * Follows the pages of the frameworks that must be installed: their files go unchanged into an empty project, and the
+ * secret only into `.env`.
+ */
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { Browser } from '#support/adapters/browser.js'
+import { emptyProject, NODE_24, startProject, type Versions } from '#support/adapters/project.js'
+import { type Files, writeFiles } from '#support/files.js'
+import { compileAsNewProject } from '#support/pages/compiled.js'
+import { filesOf } from '#support/pages/snippets.js'
+import { until } from '#support/until.js'
+
+interface Scaffold {
+  readonly versions: Versions
+  readonly start: string
+  /** The files that the framework's generator would write. */
+  readonly files?: Files
+}
+
+const NODE = process.version.startsWith('v20.') ? NODE_24 : {}
+/** These frameworks bundle, so their imports have no endings. */
+const BUNDLER = ['--module', 'esnext', '--moduleResolution', 'bundler']
+
+const SCAFFOLDS: Record<string, Scaffold> = {
+  sveltekit: {
+    versions: {
+      '@sveltejs/kit': '3.5.3',
+      '@sveltejs/vite-plugin-svelte': '7',
+      svelte: '5',
+      vite: '8',
+      typescript: '6',
+    },
+    start: 'vite dev --port $PORT',
+    files: {
+      'vite.config.js': "import { sveltekit } from '@sveltejs/kit/vite'\nexport default { plugins: [sveltekit()] }",
+      'src/app.html': '<head>%sveltekit.head%</head><body><div>%sveltekit.body%</div></body>',
+    },
+  },
+  next: {
+    versions: { next: '16.5.2', react: '19.2.0', 'react-dom': '19.2.0', '@types/react': '19.2.0', typescript: '6' },
+    start: 'next dev --hostname localhost',
+  },
+  'react-router': {
+    versions: {
+      'react-router': '8.5.5',
+      '@react-router/dev': '8.5.5',
+      '@react-router/node': '8.5.5',
+      isbot: '5',
+      vite: '8',
+      react: '19',
+      'react-dom': '19',
+      '@types/react': '19',
+    },
+    start: 'react-router dev --port $PORT',
+    files: {
+      'vite.config.js':
+        "import { reactRouter } from '@react-router/dev/vite'\nexport default { plugins: [reactRouter()] }",
+    },
+  },
+  astro: { versions: { astro: '7.5.1' }, start: 'astro dev --port $PORT' },
+  'better-auth': {
+    versions: { 'better-auth': '1.7.30' },
+    start: 'BETTER_AUTH_URL=http://localhost:$PORT node --env-file=.env --experimental-strip-types server.js',
+    files: {
+      'server.js': `import { createServer } from 'node:http'
+import { toNodeHandler } from 'better-auth/node'
+import { auth } from './auth.ts'
+createServer(toNodeHandler(auth)).listen(process.env.PORT, process.env.HOST)`,
+    },
+  },
+  nuxt: {
+    versions: { nuxt: '4' },
+    start: 'nuxt dev --no-fork',
+    files: { 'nuxt.config.ts': "export default { compatibilityDate: '2026-01-01', devtools: { enabled: false } }" },
+  },
+}
+
+const expectLogin = async (url: string): Promise<void> => {
+  const browser = new Browser()
+  const login = `${url}/login`
+  // Nuxt listens before it has built the app.
+  await until(async () => (await fetch(login)).status !== 503, 'the build')
+  expect(await browser.json('GET', login)).toEqual({ user: null })
+  expect(await browser.json('POST', login, { username: 'ada' })).toEqual({ user: 'ada' })
+  const old = browser.copy()
+  await browser.json('POST', login, { username: 'bob' })
+  expect(await browser.json('GET', login)).toEqual({ user: 'bob' })
+  expect(await old.json('GET', login)).toEqual({ user: null })
+}
+
+const expectSignUp = async (url: string): Promise<void> => {
+  const browser = new Browser()
+  const user = { name: 'Ada', email: 'ada@example.net' }
+  await browser.request('POST', `${url}/api/auth/sign-up/email`, { ...user, password: 'long enough' }, { origin: url })
+  expect(await browser.json('GET', `${url}/api/auth/get-session`)).toMatchObject({ user })
+}
+
+for (const [name, { versions, start, files }] of Object.entries(SCAFFOLDS)) {
+  const page = `docs/reference/frameworks/${name}.md`
+  const project = await emptyProject(`${name}-page`, { ...versions, ...NODE })
+
+  describe.skipIf(!project)(page, () => {
+    it("[README-1] the page's files log a user in, with the secret from .env", { timeout: 300_000 }, async () => {
+      await writeFiles(project!, {
+        ...files,
+        ...filesOf(page),
+        'package.json': JSON.stringify({ type: 'module', scripts: { start }, dependencies: versions }),
+        '.env': 'SOJOURN_SECRET=the-secret-of-the-tests-at-its-full-length\n',
+      })
+      const { url, stop } = await startProject(project!)
+      onTestFinished(stop)
+      await (name === 'better-auth' ? expectSignUp(url) : expectLogin(url))
+    })
+
+    it("[README-2] the page's files compile against the tarball with the settings of tsc --init", async () => {
+      expect((await compileAsNewProject(project!, filesOf(page), ...BUNDLER)).errors).toBe('')
+    })
+  })
+}
