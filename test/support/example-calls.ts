@@ -29,7 +29,7 @@ export const exampleArguments = (name: CallName): unknown[] =>
 
 /** An option gets the first of these that its rule accepts. Durations are numbers, which arrive as they were sent. */
 const VALUES: readonly unknown[] = [
-  ...[true, false, 600_000, 2, 'a text', HANDLE, `${HANDLE}.1z`],
+  ...[true, false, 'a text', 600_000, 2, HANDLE, `${HANDLE}.1z`],
   ...[{ n: { size: 1 } }, ['/n'], [HANDLE]],
 ]
 
