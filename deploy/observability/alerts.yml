@@ -103,7 +103,7 @@ groups:
           summary: "{{ $labels.region }} refuses connections or frames of peers: {{ $labels.code }}"
 
       - alert: SojournDiskRefuses
-        expr: increase(sojourn_storage_write_failures_total[5m]) > 0
+        expr: increase(sojourn_storage_write_failures_total[5m]) > 0 or sojourn_storage_writable == 0
         labels: { severity: page }
         annotations:
           summary: "The disk of {{ $labels.region }} refuses writes"

@@ -53,7 +53,9 @@ export interface RegionContext {
   /** The part of `RegionPhase` that opening a location and its shards needs. */
   readonly phase: {
     readNotes(storage: SharedStorage, location: string): Promise<void>
-    readonly forShard: Pick<ShardStart, 'phase' | 'past'>
+    readonly forShard: Pick<ShardStart, 'phase' | 'past' | 'awayMs'>
+    readonly returnWaitMs: (peer: string) => number
+    notice(): void
     readonly onShardChange: () => void
   }
 }
@@ -149,6 +151,7 @@ export class Membership {
 
   async *#answer(request: unknown): AsyncGenerator<Uint8Array> {
     const { linkPort, lists } = Object(request) as Partial<PortRequest & Greeting>
+    this.#context.phase.notice()
     if (linkPort !== undefined) yield encodeJson(this.#context.port.ownsPort(request as PortRequest))
     else if (lists !== undefined) yield encodeJson(await this.#answerGreeting(request as Greeting))
     else yield* this.#context.answer(request)
@@ -209,6 +212,7 @@ export class Membership {
         const ids = [...members.map(({ id }) => id), ...this.shards.sparedIds]
         this.processes.retainClients(this.router.isForwarding ? [] : ids)
         this.ownerHealth.report()
+        this.#context.phase.notice()
         onChange()
       },
       onError: (error) => isSojournError(error, 'STORE_MOVED') || onError(error),
@@ -218,7 +222,7 @@ export class Membership {
   #openReplica(shard: number, shardStorage: Storage, reserved: ReservedShard | undefined, isHandover: boolean) {
     const { settings, host, replicaOptions, isSplitting, heard, checkFilled, onDeparture, onError } = this.#context
     const { located, links, nonOwners } = this
-    const { forShard, onShardChange } = this.#context.phase
+    const { forShard, onShardChange, returnWaitMs } = this.#context.phase
     const { around = (engine) => engine } = host
     const { count, fairShare, storage, hasExpiringLeases } = this.shards
     // Called for a shard that was frozen for a move. Aborts that attempt if it is undecided, and throws if it won.
@@ -252,6 +256,7 @@ export class Membership {
         windows: links.windows,
         start: { ...forShard, isHandover, siblings: otherShards.map(({ standings }) => standings.briefing) },
         peerWaitMs: host.readiness?.peerWaitMs,
+        returnWaitMs,
         onPhaseChange: onShardChange,
         dropCopies: () => {
           this.#grants.versionStamps.changedAll()

@@ -1,6 +1,7 @@
 /** The object that `openRegion` returns: the whole session API, whichever process of the region runs a session. */
 import {
   type AnyData,
+  blameClockOf,
   Call,
   hasTracer,
   type IsAssigned,
@@ -51,7 +52,8 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   readonly #events: RegionEvents
   readonly #desired: DesiredSettings
   readonly #phase: RegionPhase
-  readonly #ownerReports: OwnerReports
+  /** Undefined in a process that may run shards. */
+  readonly #ownerReports: OwnerReports | undefined
   /** @internal */
   readonly readiness: HealthCheck
   #hasOpened = false
@@ -63,7 +65,17 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     this.#settings = settings
     const events = new RegionEvents(settings, host, this.probes, () => this.replicas.values())
     const desired = new DesiredSettings(settings, events.emitFault)
-    const phase = new RegionPhase({ settings, host, onError: events.emitFault }, () => this.membership)
+    const phase = new RegionPhase(
+      {
+        settings,
+        host,
+        onError: events.emitFault,
+        peers: () => Object.keys(this.peers),
+        onReturn: () => this.#ownerReports?.renew(),
+        warn: (text) => events.warn('SOJOURN_LINK', text),
+      },
+      () => this.membership,
+    )
     const onShardOpened = (ownShard: OwnShard) => {
       events.watch(ownShard.replica)
       desired.apply(ownShard)
@@ -73,11 +85,12 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
       onSample: (seconds) => this.probes.onOwnerDelay?.(seconds),
       onBusy: (text) => events.warn('SOJOURN_BUSY_OWNER', text),
     })
-    this.probes.onClose.push(() => ownerDelay.close())
+    this.probes.onClose.push(() => ownerDelay.close(), blameClockOf(settings.clock).watch())
     this.#events = events
     this.#desired = desired
     this.#phase = phase
-    this.#ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
+    if (!settings.processes.runsShards)
+      this.#ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
     const replicaOptions = () => desired.replicaOptions
     const context: RegionContext = {
       settings,
@@ -90,16 +103,24 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
       phase,
     }
     this.#placement = new Placement(context, (status) => events.emitMove(status))
-    this.readiness = new HealthCheck({
+    this.readiness = this.#createHealthCheck(host)
+  }
+
+  #createHealthCheck(host: RegionHost): HealthCheck {
+    return new HealthCheck({
       replica: () =>
         joinStatuses(
-          settings.region,
+          this.region,
           this.#shards.all.map(({ replica }) => replica.status()),
         ),
-      catchUpReasons: () => [...new Set([...waitingReasons(phase.waitingShards), ...this.#ownerReports.reasons])],
+      catchUpReasons: () => [
+        ...new Set([...waitingReasons(this.#phase.waitingShards), ...(this.#ownerReports?.reasons ?? [])]),
+      ],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.leases.isStorageAway,
       openingError: () => this.#shards.keyError,
+      placement: () =>
+        this.#placement.movedAwayError ? { hasMovedAway: true } : { ownerFaults: this.membership.ownerHealth.reasons },
     })
   }
 
@@ -114,7 +135,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
         await proveKeys(region.membership, encryption, settings.clock)
       region.#hasOpened = true
       region.#phase.watch()
-      await region.#ownerReports.start()
+      await region.#ownerReports?.start()
       return region
     } catch (error) {
       await region.close()
@@ -236,15 +257,12 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
 
   /** @internal */
   unhealthyReasons(): string[] {
-    if (this.#placement.movedAwayError) return ['the region has moved to a location that this process does not know']
-    const reasons = this.readiness.reasons()
-    if (this.#closing || this.#shards.leases.isStorageAway) return reasons
-    return [...this.membership.ownerHealth.reasons, ...reasons]
+    return this.readiness.reasons()
   }
 
   /**
-   * False after a start, until every shard in every process has the sessions of all peers that it can reach. It then
-   * stays true, even during a takeover.
+   * False after a start or an absence, until every shard in every process has the sessions of all peers that it can
+   * reach. It stays true during a takeover.
    */
   isCaughtUp(): Promise<boolean> {
     return this.#phase.isCaughtUp()
@@ -305,7 +323,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   close(): Promise<void> {
     this.readiness.stop('the region was closed')
     this.#phase.close()
-    this.#ownerReports.close()
+    this.#ownerReports?.close()
     this.#events.close()
     this.#closing ??= this.#close()
     return this.#closing

@@ -182,6 +182,8 @@ export interface ShardRole extends LinkShard {
   readonly start?: ShardStart
   /** How long a start waits for a peer's first link. Default: `links.timeout`. */
   readonly peerWaitMs?: number | undefined
+  /** Returns how long a start waits for a peer that makes no progress, if that is longer. */
+  readonly returnWaitMs?: (peer: string) => number
   readonly onPhaseChange?: () => void
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined

@@ -102,7 +102,7 @@ export class Runtime implements ReplicaContext {
     this.subjects = new Subjects(this, (key) => endAutomatically(this, key, 'displaced'))
     this.logins = new Logins(this)
     this.foreignLogins = new ForeignLogins(this, this.logins.keys)
-    const briefing = firstBriefing(store, [...settings.peers.keys()], settings.start)
+    const briefing = firstBriefing(store, [...settings.peers.keys()], clock.wall(), settings.start)
     clock.continueRun(briefing.verifiedTime, store.expiredThrough)
     this.links = new Links(this, briefing, (change) => this.#onLinkChange(change))
     const { certificates } = settings

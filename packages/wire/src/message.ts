@@ -31,7 +31,7 @@ import {
 /** The versions of the link protocol, and the version that introduced each capability. */
 export const LINK_DIALECT = {
   oldest: 1,
-  newest: 6,
+  newest: 7,
   capabilities: {
     /** Compares checksums with the messages `digest` and `versions`. */
     digest: 2,
@@ -51,6 +51,8 @@ export const LINK_DIALECT = {
     keys: 5,
     /** Sends and accepts `vouch`. */
     vouch: 6,
+    /** Sends and accepts `relaying` and `busy`, and vouches on every link. */
+    delays: 7,
   },
 } as const satisfies Dialect<string>
 export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
@@ -302,8 +304,14 @@ const messages = union({
    */
   complete: [32, { at: optional(uint) }],
 
-  /** For a restored receiver: the sender's feed through `at` includes all that `region` had when this link opened. */
+  /** The sender's feed through `at` includes all that `region` had when this link opened. */
   vouch: [33, { region, at: uint }],
+
+  /** Precedes a `vouch`: the sender's own catch-up with `region` has made progress. */
+  relaying: [34, { region }],
+
+  /** Until the next such message, a `mark` may lie unread at the sender for this long, because its event loop is busy. */
+  busy: [35, { ms: uint }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -328,6 +336,8 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   copy: 'keys',
   complete: 'keys',
   vouch: 'vouch',
+  relaying: 'delays',
+  busy: 'delays',
 }
 
 type MessageOfType<T extends Message['type']> = Extract<Message, { type: T }>

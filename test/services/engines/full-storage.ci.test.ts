@@ -93,7 +93,7 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
           async () => (await forAllUsers(() => first.create(draft()).catch(orIfFull))).every((made) => !made),
           'a full storage',
         )
-        expect(first.health()).toEqual({ isHealthy: false, reason: expect.stringContaining('refuses writes') })
+        expect(first.health()).toEqual({ isHealthy: true })
         expect(await first.touch(kept.id, { idleTimeout: '2d' })).toBeDefined()
         expect(await first.end(ended.id)).toBe(true)
         await first.close()
@@ -162,7 +162,7 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     for (const region of [eu, us]) await until(async () => (await region.count()) === 2 * drafts + 1, 'all sessions')
   })
 
-  it('[HEALTH-1] [ROOM-2] an app without shards is unhealthy meanwhile, and its users log out by deleting a field', async () => {
+  it('[HEALTH-1] [ROOM-2] all processes stay healthy meanwhile, and users log out by deleting a field', async () => {
     await using redis = await startService('redis')
     await using owner = await open({ location: redis.url })
     await using app = await open({ location: redis.url, processes: { host: '127.0.0.1', runsShards: false } })
@@ -170,8 +170,8 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     fill(redis.url)
     await expect(app.create({})).rejects.toMatchObject({ code: 'STORE_FAILED' })
     await until(() => owner.status().shards.every(({ replica }) => replica?.isRefusingWrites), 'a full storage')
-    await until(() => !app.health().isHealthy, 'the health of the app')
-    expect(app.health()).toEqual(owner.health())
+    expect([app.health(), owner.health()]).toEqual([{ isHealthy: true }, { isHealthy: true }])
+    expect(owner.readiness.shardReasons()).toEqual([])
 
     for (const [at, options] of [{}, { subject: (data: { user?: string }) => data.user }].entries()) {
       const logOut = sessionHandler({ sessions: app, cookie: {}, ...options }, (_request, session) => {
@@ -183,6 +183,6 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
       expect((await app.get(ids[at]!))?.data.user).toBeUndefined()
     }
     fill(redis.url, 0)
-    await until(() => app.health().isHealthy, 'the recovery')
+    await until(() => app.create({}).then(Boolean, () => false), 'the recovery')
   })
 })

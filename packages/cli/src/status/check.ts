@@ -7,7 +7,7 @@ export const unownedShardsOf = ({ shards = 1, servers }: AdminStatus): number[] 
   return servers ? Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !owned.has(shard)) : []
 }
 
-/** Returns why a region fails the check. It passes if all its processes are ready and alike, and all its links keep up. */
+/** Returns why a region fails the check. It passes if all its processes are ready and alike, it can write, and its links keep up. */
 export const failedChecksOf = (status: AdminStatus): string[] => {
   const { region, servers = [], replica } = status
   const unready = [status, ...servers].filter(({ ready }) => !ready)
@@ -16,6 +16,7 @@ export const failedChecksOf = (status: AdminStatus): string[] => {
   const options = [...new Set(servers.flatMap(({ differingOptions = [] }) => differingOptions))]
   return [
     ...(unready.length > 0 ? [`${region} is not ready: ${reasons.join('; ')}`] : []),
+    ...(replica.isRefusingWrites ? [`the storage of ${region} refuses writes, and may be full`] : []),
     ...(options.length > 0 ? [`the processes of ${region} differ in ${options.join(', ')}`] : []),
     // The links of those shards are missing from the status.
     ...(unowned.length > 0 ? [`no process of ${region} runs the shards ${rangesOf(unowned)}`] : []),

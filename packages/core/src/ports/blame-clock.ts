@@ -10,13 +10,16 @@
 import type { Clock, Timer } from './ports.js'
 
 const TICK_MS = 250
+/** A process cannot tell a freeze from a long queue of requests, but no queue is this long. */
+const FROZEN_MS = 60_000
 /** Real timers may fire this much too early. */
 const TIMER_ERROR_MS = 1
 
 export class BlameClock implements Clock {
   readonly #real: Clock
-  /** The blocked time up to the last tick. */
+  /** The blocked and the frozen time up to the last tick. */
   #blockedMs = 0
+  #frozenMs = 0
   #nextTick: { readonly timer: Timer; readonly dueAt: number } | undefined
   #watchCount = 0
 
@@ -27,6 +30,12 @@ export class BlameClock implements Clock {
   /** The total time for which the event loop was blocked while the clock was watching. */
   get blockedMs(): number {
     return this.#blockedMsAt(this.#real.monotonic())
+  }
+
+  /** The part of {@link blockedMs} that came in blocks of over a minute. */
+  get frozenMs(): number {
+    const latestMs = this.blockedMs - this.#blockedMs
+    return this.#frozenMs + (latestMs > FROZEN_MS ? latestMs : 0)
   }
 
   #blockedMsAt(now: number): number {
@@ -51,6 +60,7 @@ export class BlameClock implements Clock {
 
   /** Adds up the blocked time, and plans the next tick if the clock is watching. */
   readonly #tick = (): void => {
+    this.#frozenMs = this.frozenMs
     const now = this.#real.monotonic()
     this.#blockedMs = this.#blockedMsAt(now)
     this.#nextTick?.timer.cancel()

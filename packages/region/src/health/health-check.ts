@@ -1,15 +1,10 @@
-/**
- * Answers one question, for apps and servers alike: should this process get users? It should once its region has caught
- * up. After that, only its own faults count, and no state of a peer does (ADR 9). After a partition or the expiry of a
- * certificate, all regions would otherwise leave their balancer together.
- */
+/** Collects the facts from which `health-table.ts` decides whether a process should get users, for apps and servers. */
 import type { ReplicaStatus } from '@sojourn/replica'
 import { isLinkOpen } from '@sojourn/wire'
+import { type HealthFacts, unhealthyReasons } from './health-table.js'
 
 /** The result of `Region.health`. */
 export type Health = { readonly isHealthy: true } | { readonly isHealthy: false; readonly reason: string }
-
-export const FULL_STORAGE = 'its storage refuses writes, and may be full'
 
 export interface HealthCheckOptions {
   /** Returns the status of this process's shards, joined into one. */
@@ -23,6 +18,8 @@ export interface HealthCheckOptions {
   readonly isMember?: () => boolean
   /** Returns the error that keeps this process from opening any shard. */
   readonly openingError?: () => Error | undefined
+  /** @internal Returns the facts about the process's place in its region. */
+  readonly placement?: () => Pick<HealthFacts, 'hasMovedAway' | 'ownerFaults'>
 }
 
 export class HealthCheck {
@@ -42,43 +39,32 @@ export class HealthCheck {
 
   /** Returns the reasons why the process is not ready, or an empty list if it is. */
   reasons(): string[] {
-    if (this.#stopReason) return [this.#stopReason]
-    const isStorageAway = !this.#options.isRemoved() && this.#options.isMember?.() === false
-    return isStorageAway ? ['the storage of the region does not answer'] : this.shardReasons()
+    const { placement, isMember } = this.#options
+    // The shards of a process that stops may be closed, and have no status.
+    if (this.#stopReason) return unhealthyReasons({ stopReason: this.#stopReason })
+    return unhealthyReasons({ ...this.#shardFacts, ...placement?.(), isStorageAway: isMember?.() === false })
   }
 
   /** @internal Returns those reasons that also concern the processes which call this one's shards. */
   shardReasons(): string[] {
-    if (this.#options.isRemoved()) return ['this region was removed from the others']
-    const error = this.#options.openingError?.()
-    if (error) return [`it cannot open the shards: ${error.message}`]
-    return [...this.#ownFaults(), ...this.#options.catchUpReasons()]
+    return unhealthyReasons(this.#shardFacts)
+  }
+
+  get #shardFacts(): HealthFacts {
+    const { isRemoved, openingError, replica, catchUpReasons } = this.#options
+    const shards = replica()
+    return {
+      isRemoved: isRemoved(),
+      openingError: openingError?.(),
+      peersOfClone: this.#peersLinkedToDuplicate(shards),
+      shards,
+      catchUpReasons: catchUpReasons(),
+    }
   }
 
   /** True if the client listener may open for the first time. */
   get mayOpen(): boolean {
     return !this.#options.isRemoved() && this.isCaughtUp && this.#peersLinkedToDuplicate().length === 0
-  }
-
-  /** Returns this replica's own faults, which make it unready even after it has caught up. */
-  #ownFaults(): string[] {
-    const { clock, links, isRefusingWrites, vector = {} } = this.#options.replica()
-    const peersLinkedToDuplicate = this.#peersLinkedToDuplicate()
-    // An app has no member list. It was removed if its former peers all deny knowing it. One alone may be misconfigured.
-    const errors = Object.values(links).map(({ state, lastError }) => state === 'down' && lastError?.code)
-    const isUnknown =
-      Object.keys(vector).length > 0 && errors.length > 1 && errors.every((code) => code === 'LINK_REGION')
-    const clockOffset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
-    return [
-      ...(peersLinkedToDuplicate.length === 0
-        ? []
-        : [`another process runs as this region, and is linked with ${peersLinkedToDuplicate.join(', ')}`]),
-      ...(clock.isTrusted || clock.isDisputed
-        ? []
-        : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
-      ...(isRefusingWrites ? [FULL_STORAGE] : []),
-      ...(isUnknown ? ['this region was removed from the others: all refuse it with LINK_REGION'] : []),
-    ]
   }
 
   /**
@@ -87,9 +73,8 @@ export class HealthCheck {
    * This process gives way only if it has no peer left. Otherwise two processes with some peers each would both become
    * unready. Having given way, it stays unready until no peer refuses it.
    */
-  #peersLinkedToDuplicate(): readonly string[] {
+  #peersLinkedToDuplicate({ links, takenAt } = this.#options.replica()): readonly string[] {
     // `takenAt` lists the peers that refuse this process because of a duplicate.
-    const { links, takenAt } = this.#options.replica()
     const isLinked = Object.entries(links).some(([region, link]) => isLinkOpen(link) && !takenAt.includes(region))
     this.#isNameTaken = takenAt.length > 0 && (this.#isNameTaken || !isLinked)
     return this.#isNameTaken ? takenAt : []

@@ -38,14 +38,19 @@ export class OwnerHealth {
 
   /** The reasons for the health check. Empty if all owners can be called. */
   get reasons(): string[] {
-    const { processes, nonOwners, shards, candidacy } = this.#membership
-    if (nonOwners.noCandidateMs >= this.#timeoutMs) return [NO_CANDIDATE_TEXT]
+    const { processes, shards, candidacy } = this.#membership
+    if (this.lacksOwners) return [NO_CANDIDATE_TEXT]
     const { obstacle } = candidacy
     if (obstacle) return [obstacle]
     if (shards.hasExpiringLeases) return []
     // Open a client for each owner, because only the pings of a client can show that its process is blocked.
     for (const owner of shards.otherOwners) processes.clientFor(owner)
     return this.#blockedOwners.map((owner) => this.#describe(owner))
+  }
+
+  /** True if no process has been able to run shards for a while. */
+  get lacksOwners(): boolean {
+    return this.#membership.nonOwners.noCandidateMs >= this.#timeoutMs
   }
 
   get #blockedOwners(): Member[] {
@@ -60,7 +65,7 @@ export class OwnerHealth {
 
   /** Reports a fault when an owner has become blocked, or none is left. Call it regularly. */
   report(): void {
-    const lacksOwners = this.#membership.nonOwners.noCandidateMs >= this.#timeoutMs
+    const { lacksOwners } = this
     if (lacksOwners && !this.#lackedOwners) this.#onError(new SojournError('UNAVAILABLE', NO_CANDIDATE_TEXT))
     this.#lackedOwners = lacksOwners
     const blocked = this.#blockedOwners

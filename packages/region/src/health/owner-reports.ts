@@ -1,18 +1,14 @@
 /**
  * Gives a process with `runsShards: false` the health of the processes that run the shards, its *owners* (ADR 103).
  *
- * Only an owner knows that the region is half filled, restored, a copy of another, or out of space. But the load
+ * Only an owner knows that the region is half filled, restored, returning, or a clone of another. But the load
  * balancer asks the app, which would get users for a region that cannot serve them. So the app asks its owners, and is
  * unhealthy while all of them are. One healthy owner is enough, or the fault of one server would stop every app.
- *
- * Any other process without shards asks one owner, and adopts only a full storage. It may be about to replace an owner
- * that has another fault.
  */
 import { backoffMs, isSojournError, type Member, SojournError, Task } from '@sojourn/core/internal'
 import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
 import { type OwnerOptions, unmatchedOptions } from '../owner-options.js'
-import { FULL_STORAGE } from './health-check.js'
 
 /** The report of a process about its shards, for the others. */
 export interface OwnerReport {
@@ -35,11 +31,7 @@ const FIRST_REPORT_MS = 1_000
  * Asks each other owner for its report or, without any owner, each process that should be one. One that does not answer
  * gives undefined, and an earlier version no options.
  */
-export const askForReports = (
-  { shards, processes, nonOwners }: Membership,
-  signal?: AbortSignal,
-  maxOwners = Infinity,
-) => {
+export const askForReports = ({ shards, processes, nonOwners }: Membership, signal?: AbortSignal) => {
   const { members, owners } = shards.roster
   const ask = (owner: Member) =>
     processes
@@ -47,21 +39,24 @@ export const askForReports = (
       .catch((error: unknown) => (isSojournError(error, 'LINK_VERSION') ? { reasons: [] } : undefined))
   const isAsked = (id: string) =>
     owners.some(Boolean) ? owners.some((owner) => owner?.id === id) : nonOwners.roleOf(id) === 'app'
-  return members
-    .filter(({ id }) => id !== shards.member.id && isAsked(id))
-    .slice(0, maxOwners)
-    .map(ask) as Promise<(Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>) | undefined>[]
+  return members.filter(({ id }) => id !== shards.member.id && isAsked(id)).map(ask) as Promise<
+    (Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>) | undefined
+  >[]
 }
+
+const NO_REPORT = ['the processes that run the shards have not answered yet']
 
 export class OwnerReports {
   /** The owners' reasons. They stay as they are while no owner answers, as during a takeover. */
-  #reasons: readonly string[] = ['the processes that run the shards have not answered yet']
+  reasons: readonly string[] = NO_REPORT
+  /** Counts the polls, so that a late answer to an earlier one is ignored. */
+  #pollCount = 0
   readonly #settings: RegionSettings
   readonly #membership: () => Membership
   readonly #onError: (error: unknown) => void
   readonly #task: Task
   readonly #reportedOptions = new Set<string>()
-  /** True once a region that runs no shards has opened. Until then, the app has no listener for faults. */
+  /** True once the region has opened. Until then, the app has no listener for faults. */
   #checksOptions = false
 
   constructor(settings: RegionSettings, membership: () => Membership, onError: (error: unknown) => void) {
@@ -71,37 +66,32 @@ export class OwnerReports {
     this.#task = new Task(settings.clock)
   }
 
-  /** The reasons for the health check. */
-  get reasons(): readonly string[] {
-    return this.#mayRunShards ? this.#reasons.filter((reason) => reason === FULL_STORAGE) : this.#reasons
-  }
-
-  get #mayRunShards(): boolean {
-    return this.#settings.processes.runsShards
-  }
-
   /** Begins to ask. Resolves at the first report, so that a process is usually healthy when it has opened. */
   async start(): Promise<void> {
-    if (this.#mayRunShards) return this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
     void this.#poll(1)
     await this.#task.sleep(FIRST_REPORT_MS, true)
     this.#checksOptions = true
   }
 
+  /** Forgets the reports, and asks again. Call it when the region may have been away since the last ones. */
+  renew(): void {
+    this.reasons = NO_REPORT
+    this.#task.after(0, () => this.#poll(1))
+  }
+
   async #poll(attempt: number): Promise<void> {
-    const membership = this.#membership()
-    const hasShards = membership.shards.all.length > 0
-    if (hasShards) this.#adopt([])
-    const maxOwners = this.#mayRunShards ? Number(!hasShards) : Infinity
+    const poll = ++this.#pollCount
     const reports = await Promise.all(
-      askForReports(membership, this.#task.signal, maxOwners).map(async (asking) => {
+      askForReports(this.#membership(), this.#task.signal).map(async (asking) => {
         const report = await asking
+        if (poll !== this.#pollCount) return []
         // A healthy owner counts at once, because another one may be frozen.
         if (report?.reasons.length === 0) this.#adopt([])
         if (report?.options && this.#checksOptions) this.#checkOptions(report.options)
         return report ?? []
       }),
     )
+    if (poll !== this.#pollCount) return
     const faults = reports.flat().map(({ reasons }) => reasons)
     if (faults.length > 0 && faults.every(({ length }) => length > 0)) this.#adopt(faults[0]!)
     if (this.reasons.length === 0) this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
@@ -109,7 +99,7 @@ export class OwnerReports {
   }
 
   #adopt(reasons: readonly string[]): void {
-    this.#reasons = reasons
+    this.reasons = reasons
     this.#task.wake()
   }
 

@@ -3,15 +3,18 @@
  *
  * Each shard decides by itself when it has caught up. This class adds only what needs all of them: it asks their owners
  * until every shard serves, keeps the notes from which the next start learns that the region is restored or half
- * filled, and tells each shard that opens where the region stands.
+ * filled, and tells each shard that opens where the region stands. After an absence, all of that begins again.
  */
 import { backoffMs, isSojournError, quoted, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
 import { isRefusal, longestPast, type ReplicaStatus, type ShardStart } from '@sojourn/replica'
 import { isLinkOpen, type ShardPast } from '@sojourn/wire'
 import type { Membership, RegionContext } from '../membership.js'
 import { checkRestored, forgetRestored } from '../restored-region.js'
+import type { OwnShard } from '../shards/own-shard.js'
 import { collectShardStatuses } from '../status.js'
+import { Absences } from './absences.js'
 import { refusalOf, type ShardProgress, withPhase } from './reasons.js'
+import { ServiceRecord } from './service-record.js'
 
 /**
  * The name of the note which says that the region's first copy of its peers' sessions is unfinished. Without it, a
@@ -21,8 +24,14 @@ const FILLING_NOTE = 'filling'
 
 const MIN_POLL_MS = 50
 const MAX_POLL_MS = 500
+/** The longest wait of a returning region for a peer that makes no progress. */
+const MAX_RETURN_WAIT_MS = 60_000
 
-type PhaseContext = Pick<RegionContext, 'settings' | 'host' | 'onError'>
+interface PhaseContext extends Pick<RegionContext, 'settings' | 'host' | 'onError'> {
+  readonly peers: () => readonly string[]
+  readonly onReturn: () => void
+  readonly warn: (text: string) => void
+}
 
 export class RegionPhase {
   readonly #context: PhaseContext
@@ -34,12 +43,19 @@ export class RegionPhase {
   /** The last answers of the shards' owners, by shard. */
   #statuses: ReadonlyMap<number, ReplicaStatus> = new Map()
   #pollCount = 0
-  #isWatching = false
+  /** Undefined until the region has opened, and in a command. */
+  #absences: Absences | undefined
+  readonly #record: ServiceRecord
+  /** For how long the region had not served, at this process's start or latest return. */
+  #awayMs = 0
+  /** Set from a return of this process until the region serves again. */
+  #return: { readonly awayMs: number; hasReadRecord: boolean } | undefined
   readonly #reportedPeers = new Set<string>()
 
   constructor(context: PhaseContext, membership: () => Membership) {
     this.#context = context
     this.#membership = membership
+    this.#record = new ServiceRecord(context.settings.clock)
     this.#task = new Task(context.settings.clock)
   }
 
@@ -54,6 +70,7 @@ export class RegionPhase {
     const willWait = host.awaitsRestored || asksPeers || !settings.processes.runsShards
     const isRestored = await checkRestored(storage, location, willWait)
     const wasFilling = (await storage.notes?.read(FILLING_NOTE)) !== undefined
+    if (asksPeers) this.#awayMs = await this.#record.read(storage)
     if (isRestored && (host.readiness?.awaitsAllIfRestored ?? asksPeers)) this.#name = 'restored'
     else if (wasFilling && asksPeers) this.#name = 'filling'
     else this.#name = hasPeers ? 'starting' : 'serving'
@@ -63,21 +80,63 @@ export class RegionPhase {
   }
 
   /** The region's part of the facts with which a shard opens. */
-  get forShard(): Pick<ShardStart, 'phase' | 'past'> {
-    return { phase: this.#name, past: this.#past }
+  get forShard(): Pick<ShardStart, 'phase' | 'past' | 'awayMs'> {
+    return { phase: this.#name, past: this.#past, awayMs: this.#return?.awayMs }
   }
+
+  /** Returns how long shards wait for a silent peer. The survivor of a failover does not wait for the region that failed. */
+  readonly returnWaitMs = (peer: string): number =>
+    this.#record.absentPeers.includes(peer) ? 0 : Math.min(MAX_RETURN_WAIT_MS, this.#awayMs)
 
   /** Call it when the region has opened. */
   watch(): void {
-    this.#isWatching = !this.#context.host.isCommand
+    const { settings, host } = this.#context
+    if (host.isCommand) return
+    this.#absences = new Absences({
+      clock: settings.clock,
+      linkTimeoutMs: this.#linkTimeoutMs,
+      outageMs: () => {
+        const { shards, ownerHealth, nonOwners } = this.#membership()
+        if (shards.leases.isStorageAway) return shards.leases.silentMs
+        return ownerHealth.lacksOwners ? nonOwners.noCandidateMs : 0
+      },
+      takeEndedOutageMs: () => this.#membership().shards.leases.takeEndedOutageMs(),
+      onAway: () => {
+        for (const standings of this.#ownStandings) standings.onAway()
+      },
+      onReturn: (awayMs) => this.#onReturn(awayMs),
+    })
+    this.onShardChange()
+  }
+
+  /** Notices an absence, and records that the region serves. Call it with each roster, and before reporting on the shards. */
+  notice(): void {
+    if (this.#absences === undefined || this.#task.isClosed) return
+    this.#absences.notice()
+    if (this.#name === 'serving') void this.#record.update(this.#membership().shards, this.#context.peers())
+  }
+
+  #onReturn(awayMs: number): void {
+    const { peers, onReturn } = this.#context
+    this.#awayMs = awayMs
+    onReturn()
+    for (const standings of this.#ownStandings) standings.onReturn()
+    if (peers().length === 0) return
+    if (this.#name === 'serving') this.#name = 'starting'
+    this.#return = { awayMs, hasReadRecord: false }
+    this.#statuses = new Map()
     this.onShardChange()
   }
 
   /** Call it when a shard of this process has opened, or has changed its phase. */
   readonly onShardChange = (): void => {
-    if (!this.#isWatching || this.#isServing) return
+    if (this.#absences === undefined || this.#isServing) return
     this.#pollCount = 0
     if (!this.#task.isBusy) this.#task.after(0, () => this.#poll())
+  }
+
+  get #linkTimeoutMs(): number {
+    return this.#context.settings.links.transportOptions.connectTimeoutMs
   }
 
   get #ownStandings() {
@@ -97,6 +156,11 @@ export class RegionPhase {
 
   /** Asks the owners of all shards, and brings the region's phase and notes up to date. */
   async #review(): Promise<void> {
+    const current = this.#return
+    if (current?.hasReadRecord === false) {
+      this.#awayMs = Math.max(current.awayMs, await this.#record.read(this.#membership().shards.storage))
+      current.hasReadRecord = true
+    }
     if (!(await this.#askOwners()) || this.#task.isClosed) return
     const { storage } = this.#membership().shards
     if (this.#name === 'starting' || this.#name === 'serving') {
@@ -111,6 +175,21 @@ export class RegionPhase {
     if (this.#name === 'restored') await forgetRestored(storage)
     if (this.#name === 'filling') await storage.notes?.write(FILLING_NOTE, undefined)
     this.#name = 'serving'
+    this.#return = undefined
+    this.#warnOfMissedPeers()
+  }
+
+  /** Warns if a return has given up on a peer with which the region was linked before. */
+  #warnOfMissedPeers(): void {
+    const { peers, warn } = this.#context
+    // A clone of another region serves nobody.
+    const isMissed = (peer: string) => (shard: OwnShard) =>
+      shard.presenceOf(peer) === 'absent' && shard.replica.status().takenAt.length === 0
+    for (const peer of peers())
+      if (this.returnWaitMs(peer) > this.#linkTimeoutMs && this.#membership().shards.all.some(isMissed(peer)))
+        warn(
+          `it has stopped waiting for ${quoted(peer)}, and serves without that peer's latest logins and logouts. Run \`sojourn status\``,
+        )
   }
 
   /** An empty region that is refused counts, too. Otherwise, one stray session and a restart would make it healthy. */
@@ -141,7 +220,11 @@ export class RegionPhase {
   /** Returns false if a shard has no owner that answers. */
   async #askOwners(): Promise<boolean> {
     try {
-      this.#statuses = await collectShardStatuses(this.#membership(), 0)
+      const previous = this.#return
+      const statuses = await collectShardStatuses(this.#membership(), 0)
+      // These answers may be from before an absence.
+      if (this.#return && this.#return !== previous) return false
+      this.#statuses = statuses
       return true
     } catch (error) {
       if (!isSojournError(error)) throw error
@@ -160,6 +243,7 @@ export class RegionPhase {
 
   /** The shards that should get no users yet. Undefined until the other processes have answered. */
   get waitingShards(): ShardProgress[] | undefined {
+    this.notice()
     return this.#isServing ? [] : this.#shards?.filter(({ phase }) => phase !== 'serving')
   }
 

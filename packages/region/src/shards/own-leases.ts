@@ -1,8 +1,8 @@
 /**
  * Renews this process's *leases*, its rights to run shards, and knows until when they are valid. The renewals also show
- * whether a database is slow or away. Times are monotonic.
+ * whether a database is slow or away. Validity is in real time, and silence by the clock for blame.
  */
-import { type Clock, type Roster, type SharedStorage, Task } from '@sojourn/core/internal'
+import { type BlameClock, blameClockOf, type Clock, type Roster, type SharedStorage } from '@sojourn/core/internal'
 import { LeaseLength } from './lease-length.js'
 import { countFailure, type Failure } from './shard-state.js'
 
@@ -10,8 +10,6 @@ import { countFailure, type Failure } from './shard-state.js'
 export const RENEWALS_PER_LEASE = 3
 /** This share of a lease stays unused, because clocks may run at slightly different speeds. */
 const CLOCK_MARGIN = 0.1
-/** How precisely the silence of a database is counted. */
-const SILENCE_TICKS_PER_LEASE = 12
 
 /** A renewal that has succeeded. */
 export interface RenewedRoster {
@@ -33,17 +31,18 @@ export class OwnLeases {
   failure: Failure | undefined
   readonly #storage: SharedStorage
   readonly #clock: Clock
-  readonly #silenceTask: Task
+  readonly #blameClock: BlameClock
   #validUntil = 0
+  /** The length of the outage that the latest renewal has ended, until it is taken. */
+  #outageMs = 0
   /** The time of the first renewal since the last answer. Undefined while none is unanswered. */
   #unansweredSince: number | undefined
-  #silentTicks = 0
 
   constructor(storage: SharedStorage, clock: Clock) {
     this.#storage = storage
     this.#clock = clock
     this.length = new LeaseLength(storage.leaseMs ?? 0)
-    this.#silenceTask = new Task(clock)
+    this.#blameClock = blameClockOf(clock)
   }
 
   /** True while the leases are certainly valid. */
@@ -53,7 +52,7 @@ export class OwnLeases {
 
   /** How long a database has not answered the renewals. */
   get silentMs(): number {
-    const now = this.#clock.monotonic()
+    const now = this.#blameClock.monotonic()
     return now - (this.#unansweredSince ?? now)
   }
 
@@ -70,7 +69,7 @@ export class OwnLeases {
   async renew(dueAt: number, dropLost: (renewal: RenewedRoster) => void): Promise<void> {
     const { leaseMs } = this.#storage
     const requestedAt = this.#clock.monotonic()
-    if (leaseMs !== undefined && this.#unansweredSince === undefined) this.#beginSilence(requestedAt, leaseMs)
+    if (leaseMs !== undefined) this.#unansweredSince ??= this.#blameClock.monotonic()
     const wantedMs = leaseMs === undefined ? undefined : this.length.ms
     // The storage may shorten the leases even if its answer is lost.
     this.#validUntil = Math.min(this.#validUntil, expiryOf(requestedAt, wantedMs))
@@ -78,9 +77,9 @@ export class OwnLeases {
       const roster = await this.#storage.renew(wantedMs)
       const now = this.#clock.monotonic()
       const hadLeasesExpired = !this.areValid
-      const wasDatabaseSilent = this.#silentTicks >= SILENCE_TICKS_PER_LEASE / RENEWALS_PER_LEASE
+      const wasDatabaseSilent = this.silentMs >= (leaseMs ?? Infinity) / RENEWALS_PER_LEASE
+      this.#outageMs = this.isStorageAway ? this.silentMs : 0
       this.#unansweredSince = undefined
-      this.#silenceTask.cancel()
       if (!this.failure) this.length.record(now - dueAt, now)
       dropLost({ roster, requestedAt, hadLeasesExpired, wasDatabaseSilent })
       this.#validUntil = expiryOf(requestedAt, roster.leaseMs ?? leaseMs)
@@ -90,14 +89,10 @@ export class OwnLeases {
     }
   }
 
-  /** Counts the ticks of a timer, and not the time, so that a pause of this process is not blamed on the database. */
-  #beginSilence(now: number, leaseMs: number): void {
-    this.#unansweredSince = now
-    this.#silentTicks = 0
-    this.#silenceTask.every(leaseMs / SILENCE_TICKS_PER_LEASE, () => void this.#silentTicks++)
-  }
-
-  close(): void {
-    this.#silenceTask.close()
+  /** Returns the length of an outage that has just ended, and otherwise 0. */
+  takeEndedOutageMs(): number {
+    const ms = this.#outageMs
+    this.#outageMs = 0
+    return ms
   }
 }

@@ -23,6 +23,7 @@ export class OwnShard {
   readonly standings: Replica['runtime']['links']['standings']
   /** Knows whether the peers agree with this process's clock. It, too, outlasts the replica. */
   readonly clock: Replica['runtime']['clock']
+  readonly #links: Replica['runtime']['links']
   readonly #states: ShardStates
   readonly #grants: Grants
   readonly #calls = new WorkCounter()
@@ -32,6 +33,7 @@ export class OwnShard {
     this.replica = replica
     this.standings = replica.runtime.links.standings
     this.clock = replica.runtime.clock
+    this.#links = replica.runtime.links
     this.#states = states
     this.#grants = grants
   }
@@ -45,6 +47,13 @@ export class OwnShard {
   /** True in the shard's first seconds here, until it has caught up with the other regions. */
   get isStarting(): boolean {
     return this.replica.states.catchUp.isStarting
+  }
+
+  /** Says whether a peer's writes arrive, directly or through a relay. Undefined while the shard is finding that out. */
+  presenceOf(peer: string): 'present' | 'absent' | undefined {
+    const { standing, isAwaited } = this.standings.statusOf(peer)
+    if (standing === 'level' || this.#links.relayOf(peer) !== undefined) return 'present'
+    return standing === 'alone' && !isAwaited ? 'absent' : undefined
   }
 
   /** True once the shard will never take calls here again. */

@@ -523,7 +523,6 @@ export class Shards implements ShardStates {
       await this.nextChange()
     }
     outage.close()
-    this.leases.close()
     const lastRound = this.#task.close()
     if (this.leases.isStorageAway) this.#phase = 'gone'
     else await lastRound

@@ -175,12 +175,11 @@ it('[BACKUP-3] a restored server waits for each shard separately, so a busy shar
   expect(readiness.mayOpen).toBe(true)
 })
 
-it("[HEALTH-1] a process is unready while its storage refuses writes, but not for the peer's storage", () => {
+it('[HEALTH-1] a process stays ready while its storage, or that of a peer, refuses writes', () => {
   const { hear, storage } = open(['us'])
   const lastError = { code: 'STORE_FAILED', reason: 'STORE_FAILED', why: 'full', at: 0 } as const
   const states = [link('live', 0), link('lagging', 3), { ...link('down'), lastError }, link('down')]
   expect(states.flatMap(hear)).toEqual([])
   storage.isRefusingWrites = true
-  const refusal = [expect.stringContaining('refuses writes')]
-  expect(states.map(hear)).toEqual([refusal, refusal, refusal, refusal])
+  expect(states.flatMap(hear)).toEqual([])
 })

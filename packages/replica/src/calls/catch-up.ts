@@ -7,7 +7,8 @@ import type { Duration, SessionKey } from '@sojourn/core/internal'
 import { deferred, pause, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
 import { callTimeoutMs } from '../options.js'
 import type { Link } from '../peering/link.js'
-import { LINK_WAIT_MS, type Standings } from '../peering/standing/standings.js'
+import { LINK_WAIT_MS } from '../peering/standing/link-waits.js'
+import type { Standings } from '../peering/standing/standings.js'
 import type { Runtime } from '../runtime.js'
 import { fetchWithCutoffs } from './cutoff-records.js'
 
@@ -90,7 +91,7 @@ export class CatchUp {
     if (this.isComplete || this.#runtime.settings.peers.size === 0) return false
     this.#standings.noticePause()
     this.#standings.checkMayServe()
-    return this.#standings.isAwaitingLink || this.#standings.linksBehind.some(this.isResponsive)
+    return this.#standings.waits.isAwaitingLink || this.#standings.linksBehind.some(this.isResponsive)
   }
 
   /**
@@ -110,7 +111,7 @@ export class CatchUp {
 
   /** Returns the lookups that later calls may reuse. A new link voids all, because its peer was not asked. */
   #recentLookups(): Map<SessionKey, Lookup> {
-    const { linksOpened } = this.#standings
+    const { linksOpened } = this.#standings.waits
     if (this.#recent.linksOpened !== linksOpened) this.#recent = { lookups: new Map(), linksOpened }
     const { lookups } = this.#recent
     for (const [key, { startedAt }] of lookups) {
@@ -153,7 +154,7 @@ export class CatchUp {
     const asked = new Set<Link>()
     // Loop, because a first link may be replaced at once when both sides dial.
     do {
-      await this.#standings.waitForLink()
+      await this.#standings.waits.waitForLink()
       const links = this.#standings.linksBehind.filter(
         (link) => this.isResponsive(link) && !asked.has(link) && link.peerHead.mayLack(key),
       )

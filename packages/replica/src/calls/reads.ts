@@ -81,7 +81,7 @@ export class Reads {
     const { settings, clock, reads, links } = this.#runtime
     const deadline = clock.monotonic() + callTimeoutMs(settings, options?.timeout)
     let tally!: QuorumTally
-    const isMet = await links.standings.askUntil(deadline, async () => {
+    const isMet = await links.standings.waits.askUntil(deadline, async () => {
       tally = await reads.askRegions(key, need, Math.max(0, deadline - clock.monotonic()), contextOf(options).caller)
       return verdictOf(tally) === 'met'
     })
@@ -106,7 +106,7 @@ export class Reads {
     const startedAt = clock.monotonic()
     const deadline = startedAt + 2 * linkWaitMs
     let tally!: QuorumTally
-    const isFetched = await links.standings.askUntil(startedAt + linkWaitMs, async () => {
+    const isFetched = await links.standings.waits.askUntil(startedAt + linkWaitMs, async () => {
       const timeoutMs = Math.min(allowedMs, Math.max(0, deadline - clock.monotonic()))
       tally = await reads.askRegions(key, 'linked', timeoutMs, contextOf(options).caller)
       return (

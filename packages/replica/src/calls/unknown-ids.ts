@@ -27,7 +27,7 @@ export class UnknownIds {
    * The limit per second and {@link UNKNOWN_FOR_MS} bound their number.
    */
   readonly #questions = new Map<string, { readonly askedAt: number; readonly isFound: Promise<boolean> }>()
-  /** `Standings.linksOpened` when the questions were last looked at. */
+  /** `LinkWaits.linksOpened` when the questions were last looked at. */
   #linksOpened = 0
   #reportedAt = Number.NEGATIVE_INFINITY
   /** The questions that may be asked now (a token bucket), and when that was computed. */
@@ -74,7 +74,7 @@ export class UnknownIds {
 
   /** Returns the questions whose answers still hold. A new link voids all, because its peer was not asked. */
   #recentQuestions(now: number) {
-    const { linksOpened } = this.#runtime.links.standings
+    const { linksOpened } = this.#runtime.links.standings.waits
     if (this.#linksOpened !== linksOpened) this.#questions.clear()
     this.#linksOpened = linksOpened
     for (const [name, { askedAt }] of this.#questions) {
@@ -104,7 +104,7 @@ export class UnknownIds {
     const { links, settings } = this.#runtime
     const answered = new Set<string>()
     const known = deferred()
-    await links.standings.askUntil(now + this.#catchUp.askTimeoutMs, async () => {
+    await links.standings.waits.askUntil(now + this.#catchUp.askTimeoutMs, async () => {
       const unasked = [...links].filter((link) => this.#catchUp.isResponsive(link) && !answered.has(link.peer.region))
       const asking = unasked.map(async (link) => {
         if (await this.#catchUp.ask(link, id.key)) answered.add(link.peer.region)

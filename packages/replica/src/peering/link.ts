@@ -329,7 +329,11 @@ export class Link {
         this.#outbound.resume({ scanned: 0, isPaused: false, ...message }, message.epoch)
         this.pump()
         break
+      case 'busy':
+        this.#lanes.peerLagMs = message.ms
+        break
       case 'mark':
+        if (this.can('delays')) this.#lanes.reportLag()
         this.send({ type: 'reached', number: message.number })
         break
       case 'reached':

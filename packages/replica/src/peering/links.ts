@@ -252,9 +252,8 @@ export class Links implements LinkHost<Link> {
       const { region } = link.peer
       link.close(error)
       this.#onLinkLost(link, { region, code: error.code, why: error.message })
-      const url = this.#context.settings.peers.get(region)
-      if (url) this.add(region, url)
     }
+    for (const [region, url] of this.#context.settings.peers) if (url) this.add(region, url)
   }
 
   #closeAll(error: SojournError): void {

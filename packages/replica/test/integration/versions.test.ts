@@ -18,7 +18,18 @@ describe('links', () => {
   it('[WIRE-4] a link uses the latest protocol version that both sides support, and reports it in the status', async () => {
     expect(a.status().links.c).toMatchObject({
       version: LINK_DIALECT.newest,
-      capabilities: ['digest', 'options', 'events', 'format', 'split', 'subjectKey', 'lanes', 'keys', 'vouch'],
+      capabilities: [
+        'digest',
+        'options',
+        'events',
+        'format',
+        'split',
+        'subjectKey',
+        'lanes',
+        'keys',
+        'vouch',
+        'delays',
+      ],
     })
     expect(a.status().links.b).toMatchObject({ version: undefined, capabilities: [] })
     const peers = { a: `ws://127.0.0.1:${a.address!.port}`, c: null }
@@ -38,7 +49,7 @@ describe('links', () => {
       'a later version',
       { max: 9 },
       LINK_DIALECT.newest,
-      ['digest', 'options', 'events', 'format', 'split', 'subjectKey', 'lanes', 'keys', 'vouch'],
+      ['digest', 'options', 'events', 'format', 'split', 'subjectKey', 'lanes', 'keys', 'vouch', 'delays'],
     ],
     ['an unknown capability', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],

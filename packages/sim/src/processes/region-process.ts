@@ -4,9 +4,7 @@
  */
 
 import type { EventSink, SharedEngine, Transport } from '@sojourn/core/internal'
-import { forgetRestored, hostRegion, isRestored, type Region, type RegionOptions } from '@sojourn/region'
-import type { ReplicaStatus } from '@sojourn/replica'
-import { Readiness } from '@sojourn/server'
+import { hostRegion, isRestored, type Region, type RegionOptions } from '@sojourn/region'
 import { simulatedSockets } from '../clients/sockets.js'
 import { type HostMachine, SimulatedProcess } from '../machine/host.js'
 import { FIXED_MEMORY } from '../machine/process.js'
@@ -22,6 +20,7 @@ const CLOSED_PORT = 7_301
 const LOOPBACK = '//127.0.0.1:'
 /** How often a server checks whether a restored region has caught up. */
 const READY_POLL_MS = 50
+const SERVER_READINESS = { peerWaitMs: 5_000, awaitsAllIfRestored: true, isRemoved: () => false }
 const SILENCING_FAULTS: readonly ProcessFaultKind[] = ['process-pause', 'process-apart']
 
 /** The region to which the process belongs. */
@@ -35,8 +34,6 @@ export interface ProcessHost {
   engineFor(host: SimulatedProcess, process: RegionProcess): SharedEngine
   newSink(): EventSink
   readonly adminCalls: { readonly keyRing: NonNullable<RegionOptions['encryption']> }
-  /** The status of all shards. Undefined while a shard has no owner. */
-  readonly shardStatuses: readonly ReplicaStatus[] | undefined
   /** Returns the machine to which another region's address currently leads. */
   resolveRegion(region: string): string
   /** Called when a process has ended, for any reason. */
@@ -114,6 +111,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
       { ...regionOptions, ...hangingKeys },
       {
         awaitsRestored: role === 'server',
+        ...(role === 'server' && { readiness: SERVER_READINESS }),
         isCommand: role === 'command',
         notice() {},
       },
@@ -129,17 +127,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
   async #waitUntilCaughtUp(region: Region, process: SimulatedProcess): Promise<Region> {
     const { clock } = process
     if (!(await isRestored(region.storage))) return region
-    let shardStatuses: readonly ReplicaStatus[] = []
-    const readiness = new Readiness({
-      ...{ clock, peerWaitMs: 0, awaitsAll: true, isRemoved: () => false },
-      replica: () => shardStatuses[0]!,
-      shards: () => shardStatuses,
-    })
-    while (!readiness.isCaughtUp) {
-      await new Promise<void>((resolve) => clock.after(READY_POLL_MS, resolve))
-      shardStatuses = this.#host.shardStatuses ?? shardStatuses
-    }
-    await forgetRestored(region.storage)
+    while (!region.readiness.mayOpen) await new Promise<void>((resolve) => clock.after(READY_POLL_MS, resolve))
     return region
   }
 

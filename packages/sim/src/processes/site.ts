@@ -101,13 +101,6 @@ export class Site {
     return true
   }
 
-  /** The status of each shard, as servers request it from each other. Undefined while a shard has no owner. */
-  get shardStatuses(): ReplicaStatus[] | undefined {
-    const replicas = new Map(this.processes.flatMap(({ hostedRegion }) => [...(hostedRegion?.replicas ?? [])]))
-    const byShard = Array.from({ length: this.#world.plan.processes!.shards }, (_, shard) => replicas.get(shard))
-    return byShard.every((replica) => replica !== undefined) ? byShard.map((replica) => replica.status()) : undefined
-  }
-
   onProcessExit(host: SimulatedProcess): void {
     for (const { directories } of this.locations)
       for (const directory of directories.values()) directory.releaseLocksOf(host)

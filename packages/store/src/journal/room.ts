@@ -27,7 +27,7 @@ const CAUTION_MS = 3_600_000
 const PEER_RESERVE_BYTES = 4 * 1024 * 1024
 
 const FULL_TEXT =
-  'the storage is full. Sessions can be read and ended, and writes work again when enough of them have expired. Give it more disk space, or raise the maxmemory of Redis'
+  'the storage is full. Sessions can be read and ended, and writes work again when enough of them have expired. Give it more disk space (a directory leaves up to about 128 MB free, as a reserve for compactions), or raise the maxmemory of Redis'
 
 export class Room {
   readonly #context: StoreContext

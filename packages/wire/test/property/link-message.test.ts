@@ -75,6 +75,8 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
   keys: message('keys', { keys: bytes }),
   copy: message('copy', { request: number, through: number, record: bytes }),
   complete: message('complete', { at: maybe(number) }),
+  relaying: message('relaying', { region }),
+  busy: message('busy', { ms: number }),
   vouch: message('vouch', { region, at: number }),
   ask: message('ask', { request: number, key: id, version: maybe(id) }),
   tell: message('tell', {

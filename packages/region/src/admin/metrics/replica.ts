@@ -116,6 +116,12 @@ export const addTrafficMetrics = (instruments: Instruments, ownShards: OwnShards
     for (const [code, count] of withZeros(PEER_CODES, status().totals.refused)) set({ code }, count)
   })
   instruments.gauge(
+    'sojourn_storage_writable',
+    '0 while the storage is full or refuses writes, else 1',
+    () => (status().isRefusingWrites ? 0 : 1),
+    'min',
+  )
+  instruments.gauge(
     'sojourn_clock_trusted',
     '0 if the wall clock jumped or most regions disagree with it, else 1',
     () => (status().clock.isTrusted ? 1 : 0),

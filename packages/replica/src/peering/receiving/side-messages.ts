@@ -152,6 +152,9 @@ export class SideMessages {
       case 'vouch':
         link.vouching.received(message.region, message.at)
         break
+      case 'relaying':
+        link.vouching.onRelaying(message.region)
+        break
       case 'options':
         this.#compareOptions(message.hashes)
         break

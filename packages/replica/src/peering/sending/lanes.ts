@@ -15,6 +15,7 @@
 import type { Connection, Limits } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { encodeMessage, type FramePart, LANES, type Lane } from '@sojourn/wire'
+import { MAX_LAG_MS } from './loop-lag.js'
 import type { SendWindow, WindowUser } from './send-window.js'
 import { MIN_WINDOW_BYTES, type WindowFlight } from './window-size.js'
 
@@ -37,6 +38,9 @@ interface WaitingFrame {
 }
 
 export class Lanes implements WindowUser {
+  /** The lag of the peer's event loop, by its own account. */
+  peerLagMs = 0
+  #reportedLagMs = 0
   readonly #options: LanesOptions
   readonly #queues = new Map<Lane, WaitingFrame[]>(LANES.map((lane) => [lane, []]))
   #waitingBytes = 0
@@ -130,8 +134,18 @@ export class Lanes implements WindowUser {
   reached(mark: number): void {
     if (mark > this.#lastMark) throw new SojournError('FRAME_INVALID', `mark ${mark} was answered but never sent`)
     const arrived = this.#flights.splice(0, this.#flights.length - (this.#lastMark - mark))
-    for (const flight of arrived) this.#options.window!.arrive(flight)
+    const window = this.#options.window!
+    const lagMs = window.loopLag.measure() + Math.min(MAX_LAG_MS, this.peerLagMs)
+    for (const flight of arrived) window.arrive(flight, lagMs)
     this.resume()
+  }
+
+  /** Tells the peer the lag of our event loop, if that has changed. Call it before answering a mark. */
+  reportLag(): void {
+    const { connection, window } = this.#options
+    const ms = window!.loopLag.measure()
+    if (ms !== this.#reportedLagMs) connection.send(encodeMessage({ type: 'busy', ms }))
+    this.#reportedLagMs = ms
   }
 
   /** Asks for a turn for each lane with waiting frames. Call it when the socket has drained. */

@@ -8,6 +8,7 @@
  */
 import type { Clock, Limits, Timer } from '@sojourn/core/internal'
 import { LANES, type Lane } from '@sojourn/wire'
+import { LoopLag } from './loop-lag.js'
 import { Spacing } from './spacing.js'
 import { type WindowFlight, WindowSize } from './window-size.js'
 
@@ -51,12 +52,14 @@ export class SendWindow {
   #flyingBytes = 0
   readonly #size: WindowSize
   readonly spacing: Spacing
+  readonly loopLag: LoopLag
   #spacingTimer: Timer | undefined
 
   constructor(clock: WindowClock, limits: WindowLimits) {
     this.#clock = clock
     this.#limits = limits
     this.#size = new WindowSize(clock, limits.maxUnackedBytes)
+    this.loopLag = new LoopLag(clock)
     this.spacing = new Spacing(clock, this.#size)
   }
 
@@ -126,10 +129,13 @@ export class SendWindow {
     return flight
   }
 
-  /** Counts the arrival of a flight. Call {@link grant} afterwards. */
-  arrive(flight: WindowFlight): void {
+  /**
+   * Counts the arrival of a flight. Call {@link grant} afterwards.
+   * @param lagMs for how long its mark and the answer may have lain unread in the two processes
+   */
+  arrive(flight: WindowFlight, lagMs = 0): void {
     this.#release(flight)
-    this.#size.measure(flight)
+    this.#size.measure(flight, lagMs)
     this.spacing.arrive(flight.bytes)
   }
 
@@ -167,6 +173,7 @@ export class SendWindow {
     for (const flight of flights) this.#release(flight)
     // The next connection may take a slower way than the one that has broken.
     this.#size.reset()
+    this.loopLag.stop()
     this.grant()
   }
 }

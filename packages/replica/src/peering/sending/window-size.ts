@@ -4,7 +4,8 @@
  *
  * Each confirmed flight gives a rate: the bytes that were in flight with it, divided by its round trip. The window is
  * what that rate carries in an empty network's round trip and `QUEUE_MS`. So it grows while the queue is shorter than
- * that, and shrinks while it is longer. FAST TCP has the same rule.
+ * that, and shrinks while it is longer. FAST TCP has the same rule. The lag of the two event loops is no queue, so the
+ * window covers that time as well (`loop-lag.ts`).
  *
  * Confirmations can wait in the queue of the other direction, and then arrive together. The last of them has a short
  * round trip, although the bytes that were in flight with it took much longer to cross. So the rate uses the longer of
@@ -96,14 +97,14 @@ export class WindowSize {
   }
 
   /** Adjusts the window to a flight whose arrival has just been confirmed. */
-  measure({ bytes, sentAt, flyingBytes, earlierTripMs }: WindowFlight): void {
+  measure({ bytes, sentAt, flyingBytes, earlierTripMs }: WindowFlight, lagMs: number): void {
     const now = this.#clock.monotonic()
     const size = this.bytes
     const tripMs = now - sentAt
     this.noteRoundTrip(tripMs)
     this.latestMs = tripMs
     // Above 1 if the flight has waited less than `QUEUE_MS` in a queue, and below 1 if it has waited longer.
-    const growth = Math.min(MAX_GROWTH, (this.roundTripMs + QUEUE_MS) / Math.max(tripMs, earlierTripMs))
+    const growth = Math.min(MAX_GROWTH, (this.roundTripMs + lagMs + QUEUE_MS) / Math.max(tripMs, earlierTripMs))
     const target = Math.min(this.#maxBytes, flyingBytes * growth + MIN_WINDOW_BYTES)
     // The window grows at once. With a long queue, it shrinks within one round trip. Without one, a low target means
     // only that little was sent, so the window shrinks slowly.

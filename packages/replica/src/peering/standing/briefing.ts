@@ -9,6 +9,7 @@
 import type { RecordStore } from '@sojourn/store'
 import type { ShardPast } from '@sojourn/wire'
 import { firstPhase, nextPhase, type Phase } from './phase.js'
+import type { WaitedTimes } from './return-wait.js'
 import { absentFrom, type Standing } from './standing.js'
 
 /** Raise it when a briefing changes its form. Other versions then ignore it, as after a crash. */
@@ -18,6 +19,9 @@ const VERSION = 1
 export interface Briefing {
   /** The wall clock when the briefing was made, if peers had confirmed that clock. */
   readonly verifiedTime: number | undefined
+  /** The same time, confirmed or not. Version 0.5 leaves neither this field nor the next. */
+  readonly madeAt?: number | undefined
+  readonly waitedMs?: WaitedTimes
   readonly phase: Phase
   readonly past: ShardPast
   /** The peers that have linked or refused since the region's start, and so may have sessions. */
@@ -33,6 +37,8 @@ export interface ShardStart {
   /** The phase of the region. */
   readonly phase: Phase['name']
   readonly past: ShardPast
+  /** For how long this process was away, while it is returning from an outage or a suspension. */
+  readonly awayMs?: number | undefined
   /** True if this process has seen the shard run. Otherwise, the region may have been off for any time. */
   readonly isHandover: boolean
   /** The briefings of the other shards in this process. */
@@ -55,9 +61,17 @@ const decodeBriefing = (text: string | undefined): Briefing | undefined => {
 }
 
 /** Returns the facts with which a shard begins. A peer without a standing in them is expected, as at any start. */
-export const firstBriefing = (store: RecordStore, peers: readonly string[], start = COLD_START): Briefing => {
+export const firstBriefing = (
+  store: RecordStore,
+  peers: readonly string[],
+  now: number,
+  start = COLD_START,
+): Briefing => {
   const { phase, past, isHandover, siblings } = start
-  const left = isHandover && phase !== 'restored' ? decodeBriefing(store.briefing) : undefined
+  const stored = decodeBriefing(store.briefing)
+  const closedMs = Math.max(0, now - (stored?.madeAt ?? now))
+  const predatesReturn = start.awayMs !== undefined && closedMs > start.awayMs / 2
+  const left = isHandover && phase !== 'restored' && !predatesReturn ? stored : undefined
   if (left) {
     const levelWith = left.levelWith.filter((peer) => peers.includes(peer))
     return { ...left, levelWith, phase: phaseWithPeers(left, peers) }
@@ -67,6 +81,7 @@ export const firstBriefing = (store: RecordStore, peers: readonly string[], star
     standings.some(([name, standing]) => name === peer && absentFrom(standing) <= 0)
   return {
     verifiedTime: siblings.find(({ verifiedTime }) => verifiedTime !== undefined)?.verifiedTime,
+    waitedMs: unfinishedWaitsIn(stored).map(([peer, ms]) => [peer, ms + closedMs]),
     phase: firstPhase(phase, peers),
     // A half-filled store has records and progress, which prove nothing.
     past: phase === 'filling' ? 'empty' : wasFilled ? 'filled' : past,
@@ -74,6 +89,13 @@ export const firstBriefing = (store: RecordStore, peers: readonly string[], star
     levelWith: [],
     standings: siblings[0]?.standings.filter(([peer]) => siblings.every((each) => isAbsentIn(peer, each))) ?? [],
   }
+}
+
+/** Returns the waits for peers that never linked in the previous run. They run on, or restarts could prolong them for good. */
+const unfinishedWaitsIn = (previous: Briefing | undefined): WaitedTimes => {
+  if (previous?.phase.name !== 'starting' || previous.madeAt === undefined) return []
+  const { awaited, owed } = previous.phase
+  return previous.waitedMs!.filter(([peer]) => awaited.includes(peer) && !owed.includes(peer))
 }
 
 /** Returns the phase of a briefing for this owner's peers. A deploy may have changed them. */

@@ -8,7 +8,7 @@
  *        └───────────┴────────────┘          it has never been filled, and a peer announces more
  *
  * A shard is *filled* if it has started with sessions, or has had those of a peer. No peer then takes it out of
- * `serving`, and none keeps it in `starting` for longer than its catch-up makes progress.
+ * `serving`, and none keeps it in `starting` for long without progress. Only its own absence makes it start again.
  */
 import type { ShardPast } from '@sojourn/wire'
 
@@ -32,9 +32,10 @@ interface RunningPhase {
 export type PhaseEvent =
   /**
    * `announced`: the peer has more commits than a shard that has never been filled. `reached`: the shard has all that
-   * the peer had when they linked. `absent`: the wait for the peer is over.
+   * the peer had when they linked. `absent`: the wait for the peer is over. `away`: the shard is missing the peer's
+   * commits, because of an outage or a suspension.
    */
-  | { readonly name: 'added' | 'linked' | 'announced' | 'reached' | 'absent'; readonly peer: string }
+  | { readonly name: 'added' | 'linked' | 'announced' | 'reached' | 'absent' | 'away'; readonly peer: string }
   | { readonly name: 'removed'; readonly peer: string; readonly wasLast: boolean }
   /** The other shards show that the region had been filled, although this one has never had a session. */
   | { readonly name: 'filled' }
@@ -85,7 +86,7 @@ const nextOfRunning = (phase: RunningPhase, { name, peer }: PeerEvent): RunningP
   const { awaited, owed } = phase
   if (name === 'reached' || name === 'removed') return running(without(awaited, peer), without(owed, peer))
   if (name === 'absent') return running(without(awaited, peer), owed)
-  if (name === 'added' && phase.name === 'starting') return running(including(awaited, peer), owed)
+  if (name === 'away' || (name === 'added' && phase.name === 'starting')) return running(including(awaited, peer), owed)
   return name === 'linked' && awaited.includes(peer) ? running(awaited, including(owed, peer)) : phase
 }
 

@@ -6,21 +6,19 @@
  * stop all others. Two state machines decide how long to wait, and this class feeds them the events of links and time:
  *
  * - The *standing* with each peer (`standing.ts`) says whether a call may be answered now. It changes with every cut.
- * - The *phase* (`phase.ts`) says whether the shard should get users. No cut takes that back.
+ * - The *phase* (`phase.ts`) says whether the shard should get users. No cut takes that back, but its own absence does.
  */
 import type { FeedId } from '@sojourn/core/internal'
-import { pause, SojournError, Task } from '@sojourn/core/internal'
+import { SojournError, Task } from '@sojourn/core/internal'
 import type { LinkFailure, LinkStatus, ShardPast } from '@sojourn/wire'
 import type { ReplicaContext } from '../../context.js'
-import { tooManyWaiting } from '../../options.js'
 import { isRefusal, isWrongAnswer } from '../connecting/refusals.js'
 import type { Link } from '../link.js'
 import type { Briefing } from './briefing.js'
+import { type AwaitedPeer, LINK_WAIT_MS, LinkWaits } from './link-waits.js'
 import { awaitedIn, isCompleteFor, longestPast, nextPhase, type Phase, type PhaseEvent } from './phase.js'
+import { ReturnWait } from './return-wait.js'
 import { absentFrom, isOutOfReach, nextStanding, type Standing, type StandingEvent, shifted } from './standing.js'
-
-/** How long calls wait for a link after a start or a pause. */
-export const LINK_WAIT_MS = 2_000
 
 /** The part of `Links` that is needed here. */
 interface StandingLinks {
@@ -30,14 +28,10 @@ interface StandingLinks {
   reconnect(error: SojournError): void
 }
 
-interface PeerState {
+interface PeerState extends AwaitedPeer {
   readonly region: string
-  standing: Standing
-  link: Link | undefined
   /** True once a link has opened since the start or the last pause. */
   hasLinked: boolean
-  /** The monotonic time until which calls wait for a link. */
-  callsWaitUntil: number
   /**
    * The head (the last sequence of its feed) that the peer has announced, until we have reached it. It outlives the
    * link, because the commits may also come through a third region.
@@ -50,6 +44,7 @@ interface PeerState {
 }
 
 export class Standings {
+  readonly waits: LinkWaits
   readonly #context: ReplicaContext
   readonly #links: StandingLinks
   readonly #peers = new Map<string, PeerState>()
@@ -66,19 +61,14 @@ export class Standings {
   #ranAt: { wall: number; monotonic: number }
   /** The start, or the end of the last pause (monotonic). */
   #wokeAt: number
-  /**
-   * The peers' feeds as of the start or the last pause. A peer with a new feed has restarted, and may be behind, too.
-   */
-  #knownFeeds: ReadonlySet<FeedId>
-  /** The number of links that have opened. It tells a caller whether asking again could help. */
-  linksOpened = 0
-  /** Wakes the calls that wait for a link. */
-  readonly #waiters = new Set<() => void>()
+  #returnWait: ReturnWait
+  /** True from {@link onAway} until {@link onReturn}. */
+  #isAway = false
   /** Caches {@link isSettled}, until the next event. */
   #isSettled = false
 
   constructor(context: ReplicaContext, links: StandingLinks, briefing: Briefing) {
-    const { store, settings, clock } = context
+    const { settings, clock } = context
     const now = clock.monotonic()
     this.#context = context
     this.#links = links
@@ -89,9 +79,11 @@ export class Standings {
     this.#levelWith = new Set(briefing.levelWith)
     this.#ranAt = { wall: Infinity, monotonic: now }
     this.#wokeAt = now
-    this.#knownFeeds = new Set(
-      store.recovered.progress.vector.flatMap(({ feed, through }) => (through > 0 ? feed : [])),
-    )
+    this.#returnWait = new ReturnWait(context, briefing.waitedMs)
+    this.waits = new LinkWaits(context, {
+      peers: () => (links.isIsolated ? [] : this.#peers.values()),
+      noticePause: () => this.noticePause(),
+    })
     const standings = new Map(briefing.standings)
     for (const region of settings.peers.keys()) {
       const peer = this.#addState(region, standings.get(region))
@@ -148,7 +140,7 @@ export class Standings {
     this.#changePhase({ name: 'removed', peer: region, wasLast: this.#peers.size === 0 })
     // Without peers, the waits of the start are over, even if others are added later.
     if (this.#peers.size === 0) this.#wokeAt = -Infinity
-    this.#wakeWaiters()
+    this.waits.wake()
   }
 
   #changeStanding(peer: PeerState, event: StandingEvent): void {
@@ -192,9 +184,11 @@ export class Standings {
   /** Returns the time until which a start waits for a peer, unless that links or makes progress. */
   #waitEndOf(peer: PeerState): number {
     const { peerWaitMs } = this.#context.settings
+    if (this.#isAway) return Infinity
     // Without any session, the shard would log out every user of a peer that evidently runs.
     if (this.#past === 'empty' && !this.#hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
-    return peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.standing) : this.#wokeAt + peerWaitMs
+    const usualEnd = peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.standing) : this.#wokeAt + peerWaitMs
+    return Math.max(usualEnd, this.#returnWait.endOf(peer.region))
   }
 
   /** True if the shard has started with sessions, has had those of a peer, or has seen that no peer has any. */
@@ -248,18 +242,47 @@ export class Standings {
     this.#ranAt = { wall: clock.wall(), monotonic: this.#now }
     this.#dropCopies()
     if (linked.length === 0) return
+    this.waits.knownFeeds = new Set(linked.map(({ peer }) => peer.feed))
+    this.#linkAnew(`this process was paused for ${Math.round(pausedMs)} ms`)
+  }
+
+  /** Replaces all links, and lets calls wait for the new ones as after a start. */
+  #linkAnew(why: string): void {
     this.#wokeAt = this.#now
     for (const peer of this.#peers.values()) {
       peer.hasLinked = false
       peer.callsWaitUntil = this.#wokeAt + LINK_WAIT_MS
     }
-    this.#knownFeeds = new Set(linked.map(({ peer }) => peer.feed))
-    this.#links.reconnect(new SojournError('LINK_TIMEOUT', `this process was paused for ${Math.round(pausedMs)} ms`))
+    this.#links.reconnect(new SojournError('LINK_TIMEOUT', why))
+  }
+
+  /** Called when the shard's storage has gone. The shard should get no users until it has returned and caught up. */
+  onAway(): void {
+    this.#isAway = true
+    this.#past = this.#hasBeenFilled ? 'filled' : this.#pastUntilNow
+    for (const peer of this.#peers.keys()) this.#changePhase({ name: 'away', peer })
+  }
+
+  /** Called at the end of an outage or a suspension. The shard then waits for its peers as after a restart. */
+  onReturn(): void {
+    this.noticePause()
+    this.onAway()
+    this.#isAway = false
+    if (this.#peers.size === 0 || this.#task.isClosed) return
+    this.#returnWait = new ReturnWait(this.#context)
+    this.#linkAnew('this process was away')
+    for (const peer of this.#peers.values()) {
+      peer.announcement = undefined
+      peer.standing = { name: 'expected', until: this.#now + this.#timeoutMs }
+    }
+    this.#dropCopies()
+    this.#tick()
   }
 
   /** Takes the time since the replica last ran out of all waits. */
   #postponeWaits(): void {
     const ms = this.#now - this.#ranAt.monotonic
+    this.#returnWait.postpone(ms)
     for (const peer of this.#peers.values()) {
       this.#changeStanding(peer, { name: 'paused', ms })
       peer.callsWaitUntil += ms
@@ -279,11 +302,10 @@ export class Standings {
     peer.hasLinked = true
     peer.ownHeadAtFirstLink ??= this.#context.store.committed
     if (peer.received?.feed !== feed) peer.received = { feed, through: link.inbound.position }
-    this.linksOpened++
     this.#seenRunning.add(region)
     this.#changeStanding(peer, { name: 'linked' })
     this.#changePhase({ name: 'linked', peer: region })
-    this.#wakeWaiters()
+    this.waits.onLinked()
   }
 
   /** Called with each heartbeat of a peer. The first of a link announces the head that we must reach. */
@@ -298,12 +320,15 @@ export class Standings {
     this.onProgress()
   }
 
-  /** Vouches for the other peers on this link, and ends a restore's wait for those that the link's peer has covered. */
+  /** Vouches for the other peers on this link, and waits for those that the link's peer is relaying. */
   #reviewVouching(link: Link): void {
-    for (const { region, link: other } of this.#peers.values()) {
-      if (other && other !== link) link.vouching.offer(other)
-      if (this.#phase.name === 'restored' && link.vouching.covers(region))
-        this.#changePhase({ name: 'reached', peer: region })
+    const { vouching } = link
+    for (const region of vouching.takeProgress(link.inbound.position)) this.#returnWait.onProgress(region)
+    for (const { region, link: other, received } of this.#peers.values()) {
+      if (other && other !== link) vouching.offer(other, received!.through)
+      if (!vouching.covers(region)) continue
+      this.#returnWait.end(region)
+      if (this.#phase.name === 'restored') this.#changePhase({ name: 'reached', peer: region })
     }
   }
 
@@ -323,8 +348,11 @@ export class Standings {
       if (peer.standing.name !== 'behind' || link!.inbound.position <= received!.through) continue
       received!.through = link!.inbound.position
       // The past of a paused link comes over this one (`sources.ts`).
-      for (const each of this.#peers.values())
-        if (each === peer || each.link?.inbound.isPaused) this.#changeStanding(each, { name: 'progressed' })
+      for (const each of this.#peers.values()) {
+        if (each !== peer && !each.link?.inbound.isPaused) continue
+        this.#changeStanding(each, { name: 'progressed' })
+        this.#returnWait.onProgress(each.region)
+      }
     }
   }
 
@@ -376,7 +404,7 @@ export class Standings {
   /** True while a peer that has had no link since the start or the pause may still connect. */
   get #expectsFirstLink(): boolean {
     const isMissing = ({ hasLinked, region }: PeerState) => !hasLinked && !this.isOutOfReach(region)
-    return this.isAwaitingLink || [...this.#peers.values()].some(isMissing)
+    return this.waits.isAwaitingLink || [...this.#peers.values()].some(isMissing)
   }
 
   /** The links whose peers may have writes that this replica lacks, and can be asked for them. */
@@ -394,72 +422,6 @@ export class Standings {
         'UNAVAILABLE',
         'this region was restored from a backup, and serves no session until every peer has reported what ended since. Check the links. A lost peer can be removed if another one has reported',
       )
-  }
-
-  /**
-   * For how long calls still wait for a link, because no peer that is likely to be up to date has connected since the
-   * start or pause. The loss of a link makes no call wait, or a region's failure would stall all others.
-   */
-  get #linkWaitMs(): number {
-    if (this.#links.isIsolated) return 0
-    let until = -Infinity
-    for (const { link, region, callsWaitUntil } of this.#peers.values())
-      if (link?.isClosed !== false) until = Math.max(until, callsWaitUntil)
-      else if ((this.#knownFeeds.size === 0 || this.#knownFeeds.has(link.peer.feed)) && !this.isOutOfReach(region))
-        return 0
-    return Math.max(0, until - this.#now)
-  }
-
-  get isAwaitingLink(): boolean {
-    return this.#linkWaitMs > 0
-  }
-
-  /** Resolves when {@link isAwaitingLink} is false. */
-  waitForLink(): Promise<void> {
-    return this.#wait(() => this.#linkWaitMs)
-  }
-
-  /**
-   * Asks the linked peers, and again whenever a link opens, as long as a missing peer is expected back.
-   * @param deadline the end of the wait for links, on the monotonic clock
-   * @param ask returns true if it has the answers that it needs
-   * @throws OVERLOADED
-   */
-  async askUntil(deadline: number, ask: () => Promise<boolean>): Promise<boolean> {
-    const { clock, settings } = this.#context
-    this.noticePause()
-    for (;;) {
-      const linksOpened = this.linksOpened
-      if (await ask()) return true
-      if (this.#waiters.size >= settings.limits.maxPendingQuorums)
-        throw tooManyWaiting(settings.limits, 'maxPendingQuorums', 'reads wait for links')
-      const remainingMs = () => Math.min(deadline - clock.monotonic(), this.#expectedMs)
-      await this.#wait(() => (linksOpened === this.linksOpened ? remainingMs() : 0))
-      if (linksOpened === this.linksOpened || clock.monotonic() >= deadline) return false
-    }
-  }
-
-  /** For how long a missing link is still expected. */
-  get #expectedMs(): number {
-    if (this.#links.isIsolated) return 0
-    return Math.max(
-      0,
-      ...[...this.#peers.values()].map((peer) => (peer.link ? 0 : absentFrom(peer.standing) - this.#now)),
-    )
-  }
-
-  async #wait(remainingMs: () => number): Promise<void> {
-    for (let ms = remainingMs(); ms > 0 && !this.#task.isClosed; ms = remainingMs()) {
-      const { timer, over, end } = pause(this.#context.clock, ms)
-      timer.hold()
-      this.#waiters.add(end)
-      await over
-      this.#waiters.delete(end)
-    }
-  }
-
-  #wakeWaiters(): void {
-    for (const wake of this.#waiters) wake()
   }
 
   /** True while this replica has never been filled, and knows that a peer has more. */
@@ -488,12 +450,15 @@ export class Standings {
 
   /** The facts for the shard's next owner, as if the links closed now. */
   get briefing(): Briefing {
-    const { verifiedTime } = this.#context.clock
+    const { clock, settings } = this.#context
     const now = this.#now
     const unlinked = (standing: Standing) => nextStanding(shifted(standing, -now), { name: 'lost' }, 0, this.#timeoutMs)
     const standings = [...this.#peers].map(([region, { standing }]) => [region, unlinked(standing)] as const)
     return {
-      verifiedTime,
+      verifiedTime: clock.verifiedTime,
+      // A command has not waited for any peer on behalf of users.
+      madeAt: settings.host?.visit ? undefined : clock.wall(),
+      waitedMs: this.#returnWait.waitedMs,
       phase: this.#phase,
       past: this.#past,
       seenRunning: [...this.#seenRunning],
@@ -505,7 +470,7 @@ export class Standings {
   close(): void {
     void this.#task.close()
     this.#ranAt.wall = Infinity
-    this.#wakeWaiters()
+    this.waits.close()
   }
 }
 

@@ -1,0 +1,57 @@
+/**
+ * The whole rule of `health()`, as one pure function (ADR 120).
+ *
+ * A process is unhealthy only if it cannot serve its users correctly, or is leaving. A sick peer, a full storage and an
+ * overload are not among its facts. They hit all processes at once, so a load balancer would turn them into an outage.
+ */
+import type { ReplicaStatus } from '@sojourn/replica'
+
+/** A missing fact is a good one. */
+export interface HealthFacts {
+  /** Set once the process drains or closes. */
+  readonly stopReason?: string | undefined
+  readonly hasMovedAway?: boolean | undefined
+  /** True if the region was removed from the member list of the servers. */
+  readonly isRemoved?: boolean
+  readonly isStorageAway?: boolean
+  /** The error that keeps the process from opening any shard, such as a wrong key. */
+  readonly openingError?: Error | undefined
+  /** The reasons why it cannot call the owners of other shards. */
+  readonly ownerFaults?: readonly string[] | undefined
+  /** The peers that link with a clone of this region instead. */
+  readonly peersOfClone?: readonly string[]
+  /** The status of the process's shards, joined into one. */
+  readonly shards?: Partial<Pick<ReplicaStatus, 'clock' | 'links' | 'vector'>>
+  /** The reasons why the region still waits for its peers: it is unfilled, restored or returning. */
+  readonly catchUpReasons?: readonly string[]
+}
+
+const REMOVED = 'this region was removed from the others'
+
+/** Returns the reasons why a process should get no users, or an empty list if it is healthy. */
+export const unhealthyReasons = (facts: HealthFacts): string[] => {
+  const { openingError, ownerFaults = [], peersOfClone = [], catchUpReasons = [] } = facts
+  const { clock, links = {}, vector = {} } = facts.shards ?? {}
+
+  // Each of these hides the later reasons, which would only be its symptoms.
+  if (facts.hasMovedAway) return ['the region has moved to a location that this process does not know']
+  if (facts.stopReason) return [facts.stopReason]
+  if (facts.isRemoved) return [REMOVED]
+  if (facts.isStorageAway) return ['the storage of the region does not answer']
+  if (openingError) return [`it cannot open the shards: ${openingError.message}`]
+
+  const reasons = [...ownerFaults]
+  if (peersOfClone.length > 0)
+    reasons.push(`another process runs as this region, and is linked with ${peersOfClone.join(', ')}`)
+  if (clock && !clock.isTrusted && !clock.isDisputed) {
+    const offset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
+    reasons.push(`its clock is ${offset}: it jumped, or most regions disagree with it`)
+  }
+  // An app has no member list. It was removed if its former peers all deny knowing it. One alone may be misconfigured.
+  const denials = Object.values(links).map(
+    ({ state, lastError }) => state === 'down' && lastError?.code === 'LINK_REGION',
+  )
+  if (Object.keys(vector).length > 0 && denials.length > 1 && denials.every(Boolean))
+    reasons.push(`${REMOVED}: all refuse it with LINK_REGION`)
+  return [...reasons, ...catchUpReasons]
+}

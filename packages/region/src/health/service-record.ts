@@ -1,0 +1,59 @@
+/**
+ * Records when the region last served users, and which peers were absent then (ADR 120). A return learns from it for how
+ * long to wait, and for whom. It is a metadata entry of the location, because it must outlast a crash.
+ */
+import type { Clock, SharedStorage } from '@sojourn/core/internal'
+import { tryParseJson } from '@sojourn/net'
+import type { Shards } from '../shards/shards.js'
+
+const SERVED_NOTE = 'served'
+/** How often the entry is written. A return overstates its absence by up to this time. */
+const INTERVAL_MS = 5_000
+
+export class ServiceRecord {
+  /** The absent peers, as they were last read or written. */
+  absentPeers: readonly string[] = []
+  readonly #clock: Clock
+  /** The monotonic time of this process's last write. Infinite during one. */
+  #writtenAt = Number.NEGATIVE_INFINITY
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Returns the time since the region last served, or 0 if it never has with peers. */
+  async read({ notes }: SharedStorage): Promise<number> {
+    const { at, absent } = Object(tryParseJson((await notes?.read(SERVED_NOTE)) ?? '{}'))
+    this.absentPeers = Array.isArray(absent) ? absent : []
+    return typeof at === 'number' ? Math.max(0, this.#clock.now() - at) : 0
+  }
+
+  /** Brings the entry up to date, if this process runs the first shard. Call it regularly while the region serves. */
+  async update(shards: Shards, peers: readonly string[]): Promise<void> {
+    if (peers.length === 0 || !shards.own(0)?.isOpen) return
+    const ageMs = this.#clock.monotonic() - this.#writtenAt
+    const isUnchanged = this.#absentAmong(peers, shards).join() === this.absentPeers.join()
+    if (ageMs < (isUnchanged ? INTERVAL_MS : 0)) return
+    this.#writtenAt = Number.POSITIVE_INFINITY
+    try {
+      // Another process may have run the first shard meanwhile.
+      if (ageMs > 2 * INTERVAL_MS) await this.read(shards.storage)
+      this.absentPeers = this.#absentAmong(peers, shards)
+      await shards.storage.notes?.write(
+        SERVED_NOTE,
+        JSON.stringify({ at: this.#clock.now(), absent: this.absentPeers }),
+      )
+    } catch {
+      // The shards report a storage that fails.
+    }
+    this.#writtenAt = this.#clock.monotonic()
+  }
+
+  /** A peer that is only expected, as after a takeover, keeps its previous state. */
+  #absentAmong(peers: readonly string[], { all }: Shards): string[] {
+    return peers.filter((peer) => {
+      const presences = all.map((shard) => shard.presenceOf(peer))
+      return presences.includes('absent') || (presences.includes(undefined) && this.absentPeers.includes(peer))
+    })
+  }
+}
