@@ -372,6 +372,17 @@ describe('[KV-9] a one-time code', () => {
   const codeOf = (attempts: number, sentAt = 0) =>
     JSON.stringify({ value: `123:${attempts}`, createdAt: dateOf(sentAt), expiresAt: dateOf(sentAt + 300) })
 
+  it('[ROOM-3] is deleted across a partition, and does not count as an unknown logout', async () => {
+    const { eu, us, apart } = await open(undefined, { maxUnknownEndsPerDay: 1 })
+    await apart(async () => {
+      await us.set(KEY, codeOf(0), 300)
+      for (const key of [`${KEY}-1`, `${KEY}-2`, KEY]) await eu.delete(key)
+      await eu.delete(tokenOf(1))
+      await expect(eu.delete(tokenOf(2))).rejects.toMatchObject({ code: 'OVERLOADED' })
+    })
+    expect([await eu.get(KEY), await us.get(KEY)]).toEqual([null, null])
+  })
+
   it('replaces the previous code, even if it is typed before it arrives', async () => {
     const { eu, us, beforeArrival } = await open()
     await eu.set(KEY, codeOf(0), 300)

@@ -3,7 +3,7 @@
  * key each create a later one. Then the newest has the value, and whoever lists them ends the others, so that an older
  * value never reappears.
  */
-import { KEY_EXPIRY_FIELD, SojournError, sameValue } from '@sojourn/core/internal'
+import { KEY_EXPIRY_FIELD, SojournError, sameValue, sessionKey } from '@sojourn/core/internal'
 import { ignoreRefusal, ignoring } from '../store/store-calls.js'
 import { EarlierWriters } from './earlier-writers.js'
 import { LIFETIME_TOLERANCE_MS, SessionsOfKey, withUnit } from './key-sessions.js'
@@ -165,12 +165,13 @@ export class KeyValue {
   /**
    * @param deletedForMs how long the key rejects new values
    * @param valueLifeMs how long a value that has not arrived may live
+   * @param mayBeSession false if the deletion is no logout, and so must not count toward the limit of unknown ones
    */
-  async delete(deletedForMs: number, valueLifeMs: number): Promise<void> {
+  async delete(deletedForMs: number, valueLifeMs: number, mayBeSession = true): Promise<void> {
     const key = this.#key
     const { current, markers, isDeleted } = await this.#settle()
     if (isDeleted) return
-    const wasFound = current ? await key.sessions.end(current.id) : await this.#endElsewhere()
+    const wasFound = current ? await key.sessions.end(current.id) : await this.#endElsewhere(mayBeSession)
     if (deletedForMs === 0) return
     await this.#create(
       { deletedUntil: key.now + deletedForMs },
@@ -180,9 +181,11 @@ export class KeyValue {
   }
 
   /** Ends a value that has not arrived. The end of the first session also reaches a region that is cut off. */
-  async #endElsewhere(): Promise<boolean> {
+  async #endElsewhere(mayBeSession: boolean): Promise<boolean> {
     const key = this.#key
-    await Promise.all([key.sessions.end(key.firstId), key.awaitPeers()])
+    const { sessions, firstId } = key
+    const ending = mayBeSession ? sessions.end(firstId) : sessions.endHandle(sessionKey(firstId))
+    await Promise.all([ending, key.awaitPeers()])
     const { current } = await this.#settle()
     return current !== undefined && key.sessions.end(current.id)
   }
