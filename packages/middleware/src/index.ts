@@ -31,7 +31,13 @@ export {
 } from './adoption/sync-marks.js'
 export { describeTypedValue, foreignTypeOf, type TypedValue, typedValuesIn } from './adoption/typed-values.js'
 export { isRenewal } from './cookies/browser-cookies.js'
-export { type FollowCookieScope, formatFollowCookie, LOGGED_OUT, readFollowCookie } from './cookies/follow-cookie.js'
+export {
+  type FollowCookieScope,
+  formatFollowCookie,
+  LOGGED_OUT,
+  readCookieFor,
+  readFollowCookie,
+} from './cookies/follow-cookie.js'
 export type { IncomingRequest, IncomingRequest as VisitedRequest } from './cookies/other-sites.js'
 export { cookiesToSend, isPublic, makePrivate, warnCachedRoute } from './cookies/shared-caches.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'

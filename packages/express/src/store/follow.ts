@@ -11,27 +11,42 @@ import {
   formatFollowCookie,
   LOGGED_OUT,
   RecentIds,
+  readCookieFor,
   readFollowCookie,
+  reportDrop,
   withStatus,
 } from '@sojourn/middleware'
 import { type FollowOptions, readFollowOptions } from '../options.js'
+import { omitCookie } from './cookie-hooks.js'
 import type { SessionRequest } from './requests.js'
+import { openStandIn, type StandIn, type StandInStore } from './stand-ins.js'
 import type { RequestTracker } from './tracker.js'
 
 /** A request, and the position or `LOGGED_OUT` that it carries for its session. */
 export interface FollowedRead {
   readonly request: IncomingMessage
   readonly position: string
+  /** Call it if the read goes on without the write at that position. */
+  readonly onOutOfReach: () => void
 }
 
 interface FollowedRequest {
   readonly cookieName: string
   /** The `cookie` object of the session that the request began with. `destroy` removes that from the request. */
   scope?: FollowCookieScope | undefined
+  /** The id in the cookie, if its last write has not arrived. */
+  missingId?: string
+  standIn?: StandIn
 }
+
+type HttpRequest = IncomingMessage & SessionRequest
+
+const saltCookieOf = ({ cookieName }: FollowedRequest): string => `${cookieName}.guest`
 
 export class StoreFollowing {
   readonly #tracker: RequestTracker
+  readonly #store: StandInStore
+  readonly #onStandIn: (standIn: StandIn) => void
   readonly #clock: Clock
   readonly #requests = new WeakMap<object, FollowedRequest>()
   /** The ids that this process has ended. A request without a session object may only have dropped that object. */
@@ -39,7 +54,9 @@ export class StoreFollowing {
   /** The request that is entering express-session at this moment. */
   #entering: IncomingMessage | undefined
 
-  constructor(tracker: RequestTracker) {
+  constructor(store: StandInStore, tracker: RequestTracker, onStandIn: (standIn: StandIn) => void) {
+    this.#store = store
+    this.#onStandIn = onStandIn
     this.#tracker = tracker
     this.#clock = tracker.settings.clock
   }
@@ -58,13 +75,22 @@ export class StoreFollowing {
         ;(middleware as typeof following)(request, response, (error) => {
           this.#entering = undefined
           followed.scope = (request as Partial<SessionRequest>).session?.cookie
-          next(withStatus(error))
+          const { missingId } = followed
+          if (error || missingId === undefined || missingId === (request as HttpRequest).sessionID)
+            next(withStatus(error))
+          else this.#useStandIn(request as HttpRequest, followed).then(next, (failure) => next(withStatus(failure)))
         })
       } finally {
         this.#entering = undefined
       }
     }
     return following as M
+  }
+
+  async #useStandIn(request: HttpRequest, followed: FollowedRequest): Promise<void> {
+    const salt = readCookieFor(request.headers, saltCookieOf(followed), followed.missingId!)
+    followed.standIn = await openStandIn(this.#store, request, followed.missingId!, salt)
+    this.#onStandIn(followed.standIn)
   }
 
   isFollowed(request: object): boolean {
@@ -76,8 +102,12 @@ export class StoreFollowing {
     const request = this.#entering
     if (request === undefined) return undefined
     this.#entering = undefined
-    const position = readFollowCookie(request.headers, this.#requests.get(request)!.cookieName, sid)
-    return position === undefined ? undefined : { request, position }
+    const followed = this.#requests.get(request)!
+    const position = readFollowCookie(request.headers, followed.cookieName, sid)
+    const onOutOfReach = () => {
+      followed.missingId = sid
+    }
+    return position === undefined ? undefined : { request, position, onOutOfReach }
   }
 
   onEnded(sid: string): void {
@@ -87,11 +117,24 @@ export class StoreFollowing {
   /** Returns the cookies for the response of a request whose saves are done. One that has only read gets none. */
   cookiesFor(request: SessionRequest): readonly string[] {
     const followed = this.#requests.get(request)
-    if (followed === undefined) return []
+    const scope = request.session?.cookie ?? followed?.scope
+    if (followed === undefined || scope === undefined) return []
+    const { cookieName, standIn } = followed
+    const { session, sessionID, headers } = request as HttpRequest
+    const format = (name: string, id: string, value: string | undefined) =>
+      value === undefined ? [] : [formatFollowCookie(name, { id, position: value }, scope, this.#clock.now())]
     const position = this.#positionAfter(request)
-    const scope = request.session?.cookie ?? followed.scope
-    if (position === undefined || scope === undefined) return []
-    return [formatFollowCookie(followed.cookieName, { id: request.sessionID, position }, scope, this.#clock.now())]
+    const isLoggedIn = () => session && this.#tracker.find(sessionID, session)?.saver.live?.subject !== undefined
+    if (standIn?.id === sessionID && !isLoggedIn()) {
+      omitCookie(request, sessionID)
+      if (position === LOGGED_OUT) return format(cookieName, standIn.missingId, position)
+      return format(saltCookieOf(followed), standIn.missingId, position && standIn.salt)
+    }
+    const cookies = format(cookieName, sessionID, position)
+    if (readCookieFor(headers, saltCookieOf(followed), sessionID) === '') return cookies
+    // The browser's own session has arrived, so the data of its stand-in is lost.
+    reportDrop('away', this.#tracker.settings.onDropped)
+    return [...cookies, ...format(saltCookieOf(followed), sessionID, '')]
   }
 
   #positionAfter({ session, sessionID }: SessionRequest): string | undefined {

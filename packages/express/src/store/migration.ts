@@ -24,7 +24,7 @@ export const findOrAdopt = (settings: StoreSettings, adoption: Adoption, sid: st
   if (settings.sync) return settings.sync.find(sid)
   const sessions = settings.source.store!
   const read = followed
-    ? getFollowedSession(sessions, sid, followed.position, followed.request)
+    ? getFollowedSession(sessions, sid, followed.position, followed.request, followed.onOutOfReach)
     : getPresentedSession(sessions, sid)
   return andThen(read, (found) =>
     found && !hasLostEntry(fieldsOf(found))

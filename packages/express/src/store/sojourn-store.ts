@@ -118,7 +118,9 @@ export class SojournStore extends session.Store {
     const { timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
     this.#tracker = new RequestTracker(this.#settings)
     this.#locks = new StoreLocks(this, this.#tracker, this.#settings)
-    this.#following = new StoreFollowing(this.#tracker)
+    this.#following = new StoreFollowing(this, this.#tracker, ({ id, missingId }) =>
+      this.#unknownIds.set(id, missingId),
+    )
     this.sync = this.#settings.sync?.counts
     this.#delivery = new ResultDelivery(clock, timeoutMs, (this.sync || adoptFrom) && withOutageStatus)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)

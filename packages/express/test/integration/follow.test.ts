@@ -19,6 +19,7 @@ describe.each([false, true])('[EXPR-20] store.follow (with store.lock: %s)', (is
       const app = express().use(store.follow(isLocked ? store.lock(plain) : plain))
       app.get('/', show).get('/view', view)
       app.get('/logout', (req, res) => req.session.destroy(() => res.json({})))
+      app.get('/login', (req, _res, next) => req.session.regenerate(next), view)
       const { url, stop } = await serving(app.listen(0, '127.0.0.1'))
       onTestFinished(async () => void (await stop()))
       return url
@@ -42,7 +43,7 @@ describe.each([false, true])('[EXPR-20] store.follow (with store.lock: %s)', (is
     const { regions, browser, eu, us } = await shops()
     regions.stall('eu', 'us')
     await browser.json('GET', `${eu}/view`)
-    const get = vi.spyOn(regions.us, 'get')
+    const get = vi.spyOn(regions.us, 'getNow')
     const answer = browser.json('GET', us)
     await until(() => get.mock.calls.length > 0, 'the read')
     regions.flow('eu', 'us')
@@ -56,6 +57,24 @@ describe.each([false, true])('[EXPR-20] store.follow (with store.lock: %s)', (is
     expect(await browser.json('GET', us)).toMatchObject({ views: 1 })
     await browser.json('GET', `${eu}/logout`)
     expect(await browser.json('GET', us)).not.toHaveProperty('views')
+  })
+
+  it.each([
+    ['keeps its cookie', '/', 3],
+    ['can log in', '/login', 1],
+    ['can log out', '/logout', undefined],
+  ])('a browser whose session has not arrived gets a stand-in, and %s', async (_, path, views) => {
+    const { regions, eu, us } = await shops()
+    await regions.cut('eu', 'us')
+    const browser = new Browser()
+    for (const url of [eu, eu, eu, us, us]) await browser.json('GET', `${url}/view`)
+    expect(await browser.json('GET', us)).toMatchObject({ views: 2 })
+    await browser.json('GET', us + path)
+    regions.heal('eu', 'us')
+    await regions.settled()
+    for (const url of [eu, us]) expect(Object(await browser.json('GET', url)).views).toBe(views)
+    // The first browser has one session. A login or logout has ended both the stand-in and the missing session.
+    expect(await regions.eu.count()).toBe({ '/': 3, '/login': 2, '/logout': 1 }[path])
   })
 
   it("a read sets no cookie, and ignores a damaged one or another session's", async () => {

@@ -25,11 +25,17 @@ export interface FollowCookieScope {
 
 const prefixFor = (id: string): string => `${sessionKey(id).slice(0, HANDLE_CHARS)}.`
 
+/** Returns the value that {@link formatFollowCookie} has given a cookie for this session, or an empty text. */
+export const readCookieFor = (headers: RequestHeaders, name: string, id: string): string => {
+  const values = findCookieValues(headerOf(headers, 'cookie', '; ') ?? '', name, MAX_COOKIES)
+  if (!values?.length) return ''
+  const prefix = prefixFor(id)
+  return values.find((value) => value.startsWith(prefix))?.slice(prefix.length) ?? ''
+}
+
 /** Returns the position or {@link LOGGED_OUT} that a request carries for this session. Anything else is ignored. */
 export const readFollowCookie = (headers: RequestHeaders, name: string, id: string): string | undefined => {
-  const prefix = prefixFor(id)
-  const values = findCookieValues(headerOf(headers, 'cookie', '; ') ?? '', name, MAX_COOKIES)
-  const position = values?.find((value) => value.startsWith(prefix))?.slice(prefix.length) ?? ''
+  const position = readCookieFor(headers, name, id)
   const isValid = isPositionToken(position) && Number.isSafeInteger(Number.parseInt(position.split('.')[1]!, 36))
   return isValid || position === LOGGED_OUT ? position : undefined
 }

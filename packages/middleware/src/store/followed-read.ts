@@ -1,17 +1,22 @@
 /** The read of a request with `follow`, in Sojourn's middleware and in `SojournStore`. */
-import { isSojournError, type Session, sessionKey } from '@sojourn/core/internal'
+import { callAsPromise, isSojournError, type Session, sessionKey } from '@sojourn/core/internal'
 import { type IncomingRequest, isRead } from '../cookies/other-sites.js'
-import type { ResilientSessions } from './store-calls.js'
+import { getSession, type ResilientSessions } from './store-calls.js'
 
-/** Reads a session once the browser's last write (`after`) has arrived from its region. */
+/**
+ * Reads a session once the browser's last write (`after`) has arrived from its region.
+ * @param onOutOfReach called if the read goes on without that write
+ */
 export const getFollowedSession = (
   sessions: ResilientSessions,
   id: string,
   after: string,
   request: IncomingRequest,
+  onOutOfReach?: () => void,
 ): Promise<Session | undefined> =>
-  sessions.get(id, { after }).catch(async (error: unknown) => {
+  callAsPromise(() => getSession(sessions, id, { after })).catch(async (error: unknown) => {
     if (!isSojournError(error, 'QUORUM_UNMET')) throw error
+    onOutOfReach?.()
     const local = await sessions.get(id, { read: 'local' })
     // The error has a time limit only if the read has waited for a linked region. Without a link to the region
     // that made the write, settle for this region's state, so that it can serve alone.
