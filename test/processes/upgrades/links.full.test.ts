@@ -16,6 +16,7 @@ const NAMES: readonly Name[] = ['ap', 'eu', 'us']
 describe.each([
   ['b1812629', 3],
   ['9c5e5e72', 4],
+  ['7756aa81', 6],
 ])('the current build and an earlier one (commit %s)', (commit, version) => {
   const builds = { current: openReplica, earlier: openReplica }
   beforeAll(async () => {

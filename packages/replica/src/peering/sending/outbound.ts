@@ -301,6 +301,8 @@ export class Outbound {
       if (this.#itemBytes >= frameBytes) break
     }
     if (this.#itemBytes < frameBytes) this.#position = store.committed
+    // After a full segment, the next must not wait for a timer: a busy process would send only one in each turn.
+    else this.#lastSentAt = Number.NEGATIVE_INFINITY
     // If all entries were left out, send nothing. The next segment or heartbeat reports them.
     if (this.#items.length > 0) this.#sendSegment(writes.pending > 0 ? 'prompt' : 'live')
   }
