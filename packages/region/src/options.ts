@@ -1,7 +1,9 @@
 /** Validates the options of `openRegion`, and resolves them into the settings that the rest of this package uses. */
 import {
   type Clock,
+  type Duration,
   type EventSink,
+  exactDuration,
   FORMATS,
   idleLifetimeOf,
   type Level,
@@ -60,6 +62,8 @@ export interface RegionSettings {
   /** The latest data format that this process's options allow. */
   readonly maxFormat: number
   readonly lifetimes: Lifetimes
+  /** The options that travel with each `create`. A command, or a caller that sets none, uses those of the owner. */
+  readonly createOptions: { readonly idleTimeout: Duration } | undefined
   readonly session: ParsedOptions['session']
   readonly levels: { readonly read: Level; readonly write: Level }
   /** In bytes. */
@@ -109,6 +113,10 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     shared: { ...settings, session, sinks: events.isOn ? sinks : undefined },
     ownerOptions: ownerOptionsOf(settings, readRegionOptions({ region, location: IN_MEMORY }), sinks),
     maxFormat: settings.links.maxVersion < LINK_DIALECT.capabilities.format ? FORMATS.first : settings.maxFormat,
+    createOptions:
+      host.isCommand || (!processes.runsShards && givenOptions.session?.idleTimeout === undefined)
+        ? undefined
+        : { idleTimeout: exactDuration(session.idleTimeout) },
     lifetimes: {
       ...idleLifetimeOf(session.idleTimeout, givenOptions.session?.idleTimeout),
       ...maxLifetimeOf(session.maxLifetime, givenOptions.session?.maxLifetime),

@@ -27,6 +27,7 @@ import { joinStatuses } from './admin/joined-status.js'
 import { DesiredSettings } from './desired.js'
 import { type Health, HealthCheck } from './health/health-check.js'
 import { OwnerReports } from './health/owner-reports.js'
+import { ReadPacer } from './health/read-pacer.js'
 import { waitingReasons } from './health/reasons.js'
 import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
@@ -52,6 +53,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   readonly #events: RegionEvents
   readonly #desired: DesiredSettings
   readonly #phase: RegionPhase
+  readonly #readPacer: ReadPacer
   /** Undefined in a process that may run shards. */
   readonly #ownerReports: OwnerReports | undefined
   /** @internal */
@@ -89,6 +91,11 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     this.#events = events
     this.#desired = desired
     this.#phase = phase
+    this.#readPacer = new ReadPacer({
+      clock: settings.clock,
+      perform: (call) => this.#perform(call),
+      isNeeded: () => this.#shards.hasExpiringLeases || this.roster.members.length > 1,
+    })
     if (!settings.processes.runsShards)
       this.#ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
     const replicaOptions = () => desired.replicaOptions
@@ -164,7 +171,8 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
 
   readonly #route = (call: Call): unknown => {
     this.#checkOpen()
-    return this.#placement.perform(call)
+    const lacksTimeout = call.name === 'create' && call.options?.idleTimeout === undefined
+    return this.#placement.perform(lacksTimeout ? call.with(this.#settings.createOptions) : call)
   }
 
   #checkOpen(): void {
@@ -181,7 +189,9 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     options?: ReadOptions,
     isAborted?: () => boolean,
   ): MaybePromise<Session<T> | undefined> {
-    return this.#perform(new Call('get', [id, options], undefined, isAborted)) as MaybePromise<Session<T> | undefined>
+    return this.#readPacer.read(new Call('get', [id, options], undefined, isAborted)) as MaybePromise<
+      Session<T> | undefined
+    >
   }
 
   /** @internal Like `touch`, but may return synchronously. */

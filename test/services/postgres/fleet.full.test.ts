@@ -185,7 +185,7 @@ describe.skipIf(!(await hasPostgres()))('a fleet on PostgreSQL', { timeout: TIME
     expect(await refused.instance.ended).toBe(2)
     await poll(() => /peers.*lacks .*us.*running app/.test(log()))
     const lacking = await addServer(JSON.stringify({ region: 'eu', peers: options.peers }))
-    await poll(() => log().includes('session.idleTimeout'))
+    await poll(() => log().includes('session.maxLifetime'))
     await poll(() => log().includes('["reuse","limits.maxSessionBytes"]'))
     for (const server of [refused, lacking]) await app.stopServer(server, 'SIGTERM')
     app.printed.length = 0

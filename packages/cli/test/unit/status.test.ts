@@ -106,6 +106,10 @@ it.each([
   ['the link eu → us is lagging', withLink({ state: 'lagging' })],
   ['the link eu → us is stalled', withLink({ state: 'live', standing: 'alone' })],
   ['the link eu → us is lagging through ap', withLink({ state: 'down', via: 'ap', lag: 60_000 })],
+  [
+    'the storage of eu refuses writes, and may be full',
+    { replica: { ...statusOf(['eu']).replica, isRefusingWrites: true } },
+  ],
   ['eu is not ready: no disk', { ready: false, reasons: ['no disk'] }],
   ['eu is not ready: it stops', { servers: [SERVER, { ...SERVER, ready: false, reasons: ['it stops'] }] }],
   ['no process of eu runs the shards 1', { shards: 2, servers: [SERVER] }],

@@ -10,6 +10,8 @@
 import type { Clock, Timer } from './ports.js'
 
 const TICK_MS = 250
+/** A tick that is this late shows a block, and not just an imprecise timer. */
+const BLOCK_MS = 100
 /** A process cannot tell a freeze from a long queue of requests, but no queue is this long. */
 const FROZEN_MS = 60_000
 /** Real timers may fire this much too early. */
@@ -20,6 +22,7 @@ export class BlameClock implements Clock {
   /** The blocked and the frozen time up to the last tick. */
   #blockedMs = 0
   #frozenMs = 0
+  #blockEndedAt = Number.NEGATIVE_INFINITY
   #nextTick: { readonly timer: Timer; readonly dueAt: number } | undefined
   #watchCount = 0
 
@@ -36,6 +39,12 @@ export class BlameClock implements Clock {
   get frozenMs(): number {
     const latestMs = this.blockedMs - this.#blockedMs
     return this.#frozenMs + (latestMs > FROZEN_MS ? latestMs : 0)
+  }
+
+  /** The real time since the last block. It is 0 during one, which is a turn of the event loop that has lasted long. */
+  get msSinceBlock(): number {
+    const now = this.#real.monotonic()
+    return this.#blockedMsAt(now) - this.#blockedMs >= BLOCK_MS ? 0 : now - this.#blockEndedAt
   }
 
   #blockedMsAt(now: number): number {
@@ -62,6 +71,7 @@ export class BlameClock implements Clock {
   readonly #tick = (): void => {
     this.#frozenMs = this.frozenMs
     const now = this.#real.monotonic()
+    if (this.msSinceBlock === 0) this.#blockEndedAt = now
     this.#blockedMs = this.#blockedMsAt(now)
     this.#nextTick?.timer.cancel()
     this.#nextTick =

@@ -1,8 +1,9 @@
 /**
  * Our knowledge of one other process, and the greetings that provide it. A greeting is repeated until calls work in
- * both directions and the process knows our handicap. After that, a contact has no timer. All times are monotonic.
+ * both directions and the process knows our handicap. After that, a contact has no timer. Times are on the clock for
+ * blame, so our own overload never counts against the other process.
  */
-import { backoffMs, type Clock, type Member, Task } from '@sojourn/core/internal'
+import { backoffMs, blameClockOf, type Clock, type Member, Task } from '@sojourn/core/internal'
 import { HANDICAPS, type Handicap } from '../shards/ranking.js'
 import { CUT_OFF_LEASES, type OtherProcess } from '../shards/separation.js'
 import type { Stalls } from '../shards/stalls.js'
@@ -15,6 +16,8 @@ export interface ContactOptions {
   /** True in a directory, whose processes share a machine, and so need not prove that they can call each other. */
   readonly isLocal: boolean
   readonly clock: Clock
+  /** Returns true for a process with `runsShards: false`. */
+  readonly isCaller: (id: string) => boolean
   /** The current state of this process. */
   readonly own: { readonly notice: HandicapNotice; readonly isReady: boolean; readonly stalls: Stalls }
   readonly greet: (member: Member, greeting: Greeting, signal: AbortSignal) => Promise<unknown>
@@ -33,11 +36,12 @@ export const OWNER_LEASES = 2
 export class Contact implements OtherProcess {
   readonly member: Member
   readonly isYounger: boolean
-  /** Our first greeting, until it is answered or has failed. */
+  readonly isCaller: boolean
+  /** Our first greeting, or any to a caller, until it is answered or has failed. */
   firstGreeting: Promise<void> | undefined
   /** Its latest answer. */
   answer: GreetingAnswer | undefined
-  /** When our latest greeting began. */
+  /** When our latest greeting began, in real time. */
   greetedAt = Number.NEGATIVE_INFINITY
   hasShards = false
   /** True if, at its latest answer, this process kept stalling and that one did not. */
@@ -65,6 +69,7 @@ export class Contact implements OtherProcess {
   constructor(member: Member, isYounger: boolean, answer: GreetingAnswer | undefined, options: ContactOptions) {
     this.member = member
     this.isYounger = isYounger
+    this.isCaller = options.isCaller(member.id)
     this.answer = answer
     this.#options = options
     this.#task = new Task(options.clock)
@@ -77,7 +82,7 @@ export class Contact implements OtherProcess {
   }
 
   get #now(): number {
-    return this.#options.clock.monotonic()
+    return blameClockOf(this.#options.clock).monotonic()
   }
 
   #leasesSince(time: number | undefined): number {
@@ -163,7 +168,7 @@ export class Contact implements OtherProcess {
 
   /** The part of our answer that says whether our calls reach it. */
   get reach(): Pick<GreetingAnswer, 'reaches' | 'failingMs' | 'isCutOff'> {
-    if (this.#options.isLocal) return { reaches: true }
+    if (this.#options.isLocal || this.isCaller) return { reaches: true }
     const failingMs = this.#failedSince === undefined ? undefined : this.#now - this.#failedSince
     return { reaches: this.answer !== undefined && !this.#isCutOff, failingMs, isCutOff: this.#isCutOff }
   }
@@ -219,25 +224,27 @@ export class Contact implements OtherProcess {
 
   /** Greets the process, unless that was done within a lease period. */
   check(wishes?: GreetingWishes): void {
-    if (!this.#task.isBusy && this.#leasesSince(this.greetedAt) >= 1) this.greet(wishes)
+    const { clock, leaseMs } = this.#options
+    if (!this.#task.isBusy && clock.monotonic() - this.greetedAt >= leaseMs) this.greet(wishes)
   }
 
   /** Greets the process now, or after the greeting that is under way. */
   greet(wishes?: GreetingWishes): void {
     this.#wishes = { ...this.#wishes, ...wishes }
     if (this.#task.isBusy || this.#task.isClosed) return
-    const isFirst = this.greetedAt === Number.NEGATIVE_INFINITY
+    const isFirst = this.isCaller || this.greetedAt === Number.NEGATIVE_INFINITY
     const greeting = this.#send(1)
     if (isFirst) this.firstGreeting = greeting
   }
 
   async #send(attempt: number): Promise<void> {
-    const { id, leaseMs, own, greet, onChange } = this.#options
+    const { id, leaseMs, own, clock, isCaller, greet, onChange } = this.#options
     const { notice } = own
     const task = this.#task
     const greeting = { lists: id, greets: true, notice, isDraining: notice.handicap === 'draining', ...this.#wishes }
     this.#wishes = undefined
-    this.greetedAt = this.#now
+    this.greetedAt = clock.monotonic()
+    const sentAt = this.#now
     task.cancel()
     task.enter()
     const answer = answerIn(this.id, await greet(this.member, greeting, task.signal).catch((error: unknown) => error))
@@ -245,8 +252,15 @@ export class Contact implements OtherProcess {
     if (task.isClosed) return
     const before = this.#summary
     this.firstGreeting = undefined
-    if (answer) this.#recordAnswer(answer, notice.revision)
-    else this.#failedSince ??= this.#now
+    const tookMs = clock.monotonic() - this.greetedAt
+    const wasBlocked = tookMs - (this.#now - sentAt) >= GREETING_MS
+    // A process that has listed us before uses our database. It misses us only because our lease was late.
+    const isConclusive = answer !== undefined && (answer.isListed || !this.answer?.isListed)
+    if (isConclusive) this.#recordAnswer(answer, notice.revision, tookMs)
+    else if (answer) this.confirm()
+    // A connection times out in real time. And for a caller, only its calls count.
+    else if (!wasBlocked && !isCaller(id)) this.#failedSince ??= this.#now
+    if (this.isCaller) return
     const pauseMs = this.apartLeases > CUT_OFF_LEASES ? leaseMs : backoffMs(attempt, MIN_PAUSE_MS, MAX_PAUSE_MS)
     if (this.#wishes || !this.#isSettled) task.after(pauseMs, () => this.#send(attempt + 1))
     else if (!this.sendsNews && !this.#options.isLocal) task.after(leaseMs, () => this.#send(1))
@@ -265,7 +279,7 @@ export class Contact implements OtherProcess {
     return [ownHandicap, isReached, isMutual, isInformed, isCalmer, answer?.isListed, !firstGreeting].join()
   }
 
-  #recordAnswer(answer: GreetingAnswer, sentRevision: number): void {
+  #recordAnswer(answer: GreetingAnswer, sentRevision: number, tookMs: number): void {
     const { leaseMs, clock, own } = this.#options
     const { failingMs, isCutOff, stalledMs, time } = answer
     const now = this.#now
@@ -280,7 +294,7 @@ export class Contact implements OtherProcess {
     if (typeof time !== 'number') return
     // It has read its clock at some time during the greeting. A slow greeting must not look like a change of the clock.
     const leastMs = time - clock.now()
-    this.clockAheadMs = Math.min(Math.max(this.clockAheadMs ?? 0, leastMs), leastMs + now - this.greetedAt)
+    this.clockAheadMs = Math.min(Math.max(this.clockAheadMs ?? 0, leastMs), leastMs + tookMs)
   }
 
   #recordNotice(notice: HandicapNotice | undefined): void {

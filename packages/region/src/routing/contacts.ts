@@ -8,6 +8,8 @@
  * Regular greetings between all pairs would keep a large fleet busy. So a process greets another one when they meet,
  * when a call has failed, and when it has news. Besides, it greets just one in each lease period, in turns, because only
  * an answer can tell it that nobody can call it. In a directory, it greets only with news or a question.
+ *
+ * Nobody needs to call a process with `runsShards: false`, so it is greeted only before a request, and has no say.
  */
 import { type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import { Contact, type ContactOptions } from './contact.js'
@@ -32,8 +34,9 @@ export class Contacts {
     this.#options = options
   }
 
+  /** The contacts of the processes that may run shards. */
   get all(): Contact[] {
-    return [...this.#contacts.values()]
+    return [...this.#contacts.values()].filter(({ isCaller }) => !isCaller)
   }
 
   get(id: string): Contact | undefined {
@@ -87,7 +90,9 @@ export class Contacts {
     const contact = this.get(greeting.lists)
     this.wasCalled ||= isListed && greeting.lists !== id
     contact?.onGreeting(greeting)
-    return { id, isListed, reaches: false, ...contact?.reach, notice, isReady, stalledMs, time: clock.now() }
+    // A process whose lease was late has no contact until our next roster.
+    const reaches = this.#formerAnswers.get(greeting.lists) !== undefined
+    return { id, isListed, reaches, ...contact?.reach, notice, isReady, stalledMs, time: clock.now() }
   }
 
   /** Records that a call to a process has failed. */
@@ -110,7 +115,9 @@ export class Contacts {
    * @throws CONNECTION_LOST unless this process may then call the other one
    */
   async checkCallable({ id, address }: Member): Promise<void> {
-    await this.get(id)?.firstGreeting
+    const contact = this.get(id)
+    if (contact?.isCaller && !this.mayCall(id)) contact.greet()
+    await contact?.firstGreeting
     if (!this.mayCall(id))
       throw new SojournError('CONNECTION_LOST', `the process at ${address} does not answer as one of the region`)
   }

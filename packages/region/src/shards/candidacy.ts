@@ -3,7 +3,7 @@
  * tells the others, and ranks all whose options let them run shards (ADR 102). The decisions are pure functions in
  * `separation.ts`, `wrong-clock.ts`, `stalls.ts` and `ranking.ts`. This class keeps their evidence. Times are monotonic.
  */
-import { backoffMs, type Member, type Roster, SojournError } from '@sojourn/core/internal'
+import { backoffMs, blameClockOf, type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import { type Contact, type ContactOptions, OWNER_LEASES } from '../routing/contact.js'
 import { Contacts } from '../routing/contacts.js'
 import type { HandicapNotice } from '../routing/greeting.js'
@@ -25,7 +25,7 @@ import { isClockWrong, MIN_DIFFERENCE_MS } from './wrong-clock.js'
 /** The reason why a process is given no shards: a handicap, or its options. */
 export type PassedOverReason = Handicap | 'caller' | 'command' | 'other-options'
 
-export interface CandidacyOptions extends Omit<ContactOptions, 'own'> {
+export interface CandidacyOptions extends Omit<ContactOptions, 'own' | 'isCaller'> {
   readonly nonOwners: NonOwners
   readonly maxClockSkewMs: number
   readonly ownShards: () => readonly OwnShard[]
@@ -56,7 +56,7 @@ export class Candidacy {
   #candidateIds: ReadonlySet<string> = new Set()
   #takerIds: ReadonlySet<string> = new Set()
   #hasShards = false
-  /** Since when the rosters have shown no owner at all. */
+  /** Since when the rosters have shown no owner at all, on the clock for blame. */
   #ownerlessSince: number | undefined
   /** True once an owner has shut this process out (`separation.ts`). */
   #wasShutOut = false
@@ -74,7 +74,7 @@ export class Candidacy {
     this.stalls = new Stalls(clock, () => this.#askIfInDoubt())
     this.#warmAt = clock.monotonic() + (isLocal ? 0 : Math.min(WARM_UP_LEASES * leaseMs, MAX_WARM_UP_MS))
     this.notice = { handicap: isLocal || this.#isCaller ? undefined : 'new', revision: 0 }
-    this.contacts = new Contacts({ ...options, own: this })
+    this.contacts = new Contacts({ ...options, own: this, isCaller: (id) => options.nonOwners.roleOf(id) === 'caller' })
   }
 
   /** True with `runsShards: false`. Such a process needs no handicap, because nobody ranks it. */
@@ -131,14 +131,14 @@ export class Candidacy {
   #recordOwners({ owners }: Roster): void {
     const { id, clock } = this.#options
     this.#hasShards = owners.some((owner) => owner?.id === id)
-    this.#ownerlessSince = owners.some(Boolean) ? undefined : (this.#ownerlessSince ?? clock.monotonic())
+    this.#ownerlessSince = owners.some(Boolean) ? undefined : (this.#ownerlessSince ?? blameClockOf(clock).monotonic())
     if (this.#ownerlessLeases >= OWNERLESS_LEASES) this.#wasShutOut = false
     else this.#wasShutOut ||= !this.#hasShards && this.contacts.all.some(shutsUsOut)
   }
 
   get #ownerlessLeases(): number {
     const { clock, leaseMs } = this.#options
-    return this.#ownerlessSince === undefined ? 0 : (clock.monotonic() - this.#ownerlessSince) / leaseMs
+    return this.#ownerlessSince === undefined ? 0 : (blameClockOf(clock).monotonic() - this.#ownerlessSince) / leaseMs
   }
 
   get #separation(): Separation<Contact> {

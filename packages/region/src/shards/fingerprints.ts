@@ -2,10 +2,10 @@
  * A *fingerprint* is a short hash of a setting that all processes of a region must share. Each process appends its
  * fingerprints to its address in the *roster*, the shared list of processes, so that the others can detect differences:
  *
- *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x, if it wants to move]/?<pid>/?v
+ *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x, if it wants to move]/?<pid>/?vw
  *
  * The role is `app`, `caller` for an app with `processes.runsShards: false`, or `command`. Earlier versions, too, give
- * shards only to the role `app`. The flag `v` is `countsVotes`.
+ * shards only to the role `app`. The flags name the rules by which the process ranks settings: all must use the same.
  */
 import { hash } from 'node:crypto'
 import { defaultsOf, type Member } from '@sojourn/core/internal'
@@ -65,6 +65,7 @@ interface DesiredLayout {
 const SEPARATOR = '/?'
 const LEAVING_FLAG = 'x'
 const VOTES_FLAG = 'v'
+const WEIGHTS_FLAG = 'w'
 
 /**
  * Appends the fingerprints to a member's address, which every engine stores. Earlier versions ignore the query.
@@ -83,7 +84,7 @@ export const withFingerprints = (
     format,
     `${layout.shards}${layout.isLeaving ? LEAVING_FLAG : ''}`,
     process.pid,
-    VOTES_FLAG,
+    VOTES_FLAG + WEIGHTS_FLAG,
   ].join(SEPARATOR),
 })
 
@@ -106,6 +107,8 @@ export const parseMember = ({ id, address: published }: Member) => {
     pid: Number(pid) || undefined,
     /** False for an earlier version, for which only the size of a group counts (`non-owners.ts`). */
     countsVotes: flags.includes(VOTES_FLAG),
+    /** False for version 0.5 and earlier, for which callers vote, and timeouts count like any other option. */
+    ignoresTimeouts: flags.includes(WEIGHTS_FLAG),
   }
 }
 
@@ -115,6 +118,12 @@ export const membersOf = (processes: readonly ListedProcess[]): Member[] => proc
 export const differingOptions = (a: Fingerprints, b: Fingerprints): string[] => {
   const ignored = ['role', 'acceptedSecret', ...(a.role === 'caller' || b.role === 'caller' ? ['events'] : [])]
   return Object.keys({ ...a, ...b }).filter((name) => !ignored.includes(name) && a[name] !== b[name])
+}
+
+/** Leaves out the options in which owners may differ, because that loses no data (ADR 122). */
+export const withoutTimeouts = (fingerprints: Fingerprints): Fingerprints => {
+  const { 'session.idleTimeout': _idleTimeout, 'session.touchGranularity': _granularity, ...others } = fingerprints
+  return others
 }
 
 const acceptsSecretOf = ({ secret, acceptedSecret }: Fingerprints, other: Fingerprints): boolean =>

@@ -16,6 +16,7 @@ import {
   type ListedProcess,
   membersOf,
   parseMember,
+  withoutTimeouts,
 } from './fingerprints.js'
 
 /** A roster, and the roles that follow from its members' settings. */
@@ -49,7 +50,7 @@ const groupsOf = (processes: readonly ListedProcess[]): SettingsGroup[] => {
 }
 
 /**
- * Returns the votes with which a group contests the ruling one: its processes, and the callers that agree with it. A
+ * Returns the votes with which a group contests the ruling one: one for each of its processes. A
  * group that would drop an option, such as a sink, has none, because servers and scripts lack one by mistake.
  */
 const votesOf = (
@@ -59,6 +60,8 @@ const votesOf = (
 ): number => {
   if (!all.every(({ countsVotes }) => countsVotes)) return ids.length
   if (differingOptions(ruling.fingerprints, {}).some((name) => !(name in fingerprints))) return 0
+  if (all.every(({ ignoresTimeouts }) => ignoresTimeouts)) return ids.length
+  // Version 0.5 counts callers, too, and all processes must reach the same result.
   const agrees = ({ fingerprints: theirs }: ListedProcess) =>
     theirs?.role === 'caller' &&
     differingOptions(theirs, fingerprints).length === 0 &&
@@ -107,6 +110,8 @@ export class NonOwners implements FormatHost {
   readonly fingerprints: Fingerprints
   /** The processes of the last roster. */
   processes: readonly ListedProcess[] = []
+  /** Those of {@link fingerprints} that decide where shards run. */
+  #decisive: Fingerprints = {}
   #processesById = new Map<string, ListedProcess>()
   /** True for a command that waits for an app's restart before it takes the shards. */
   readonly #awaitsRestart: boolean
@@ -140,9 +145,13 @@ export class NonOwners implements FormatHost {
   read(storedRoster: Roster, isDraining: boolean, isLeaving: (id: string) => boolean): Eligibility {
     // A process publishes its settings only once, so they are parsed only once.
     const parse = (member: Member) => this.#processesById.get(member.id) ?? parseMember(member)
-    const processes = storedRoster.members.map(parse)
-    this.processes = processes
-    this.#processesById = new Map(processes.map((process) => [process.member.id, process]))
+    this.processes = storedRoster.members.map(parse)
+    this.#processesById = new Map(this.processes.map((process) => [process.member.id, process]))
+    const ignoresTimeouts = this.processes.every((process) => process.ignoresTimeouts)
+    const processes = ignoresTimeouts
+      ? this.processes.map((process) => ({ ...process, fingerprints: withoutTimeouts(process.fingerprints!) }))
+      : this.processes
+    this.#decisive = ignoresTimeouts ? withoutTimeouts(this.fingerprints) : this.fingerprints
     const owners = storedRoster.owners.map((owner) => owner && parse(owner))
     const staying = processes.filter(({ member }) => !isLeaving(member.id))
     const isReplaced = ({ member, fingerprints }: ListedProcess) =>
@@ -158,7 +167,7 @@ export class NonOwners implements FormatHost {
     // A process that drains keeps its own settings in force until its successor has taken over, which may fail.
     const inForce = isDraining ? leadingGroupIn(processes, storedRoster, this.#needsSecret) : leading
     const hasOtherSettings =
-      isApp && inForce !== undefined && differingOptions(this.fingerprints, inForce.fingerprints).length > 0
+      isApp && inForce !== undefined && differingOptions(this.#decisive, inForce.fingerprints).length > 0
     this.#recordDifference(hasOtherSettings && !isDraining ? inForce.fingerprints : undefined)
     const apps = processes.filter(({ isCommand }) => !isCommand)
     const hasCandidate = apps.length === 0 || apps.some(({ fingerprints }) => fingerprints?.role !== 'caller')
@@ -219,7 +228,7 @@ export class NonOwners implements FormatHost {
 
   /** The options in which this process differs from those that run the shards. Undefined if there are none. */
   get differingOptions(): string[] | undefined {
-    return this.#regionSettings && differingOptions(this.fingerprints, this.#regionSettings)
+    return this.#regionSettings && differingOptions(this.#decisive, this.#regionSettings)
   }
 
   #recordDifference(regionSettings: Fingerprints | undefined): void {
@@ -227,7 +236,7 @@ export class NonOwners implements FormatHost {
     this.#reportAt = regionSettings && (this.#reportAt ?? this.#clock.monotonic() + REPORT_AFTER_MS)
     if (regionSettings === undefined || this.#clock.monotonic() < this.#reportAt!) return
     this.#reportAt = Number.POSITIVE_INFINITY
-    const options = differingOptions(this.fingerprints, regionSettings)
+    const options = differingOptions(this.#decisive, regionSettings)
     // Secrets that accept each other are a step of a rotation.
     if (options.join() === 'secret' && conflictOf(this.fingerprints, regionSettings, true) === undefined) return
     const text = `other processes of the region have other values for ${options.join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`

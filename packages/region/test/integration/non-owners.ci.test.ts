@@ -1,4 +1,5 @@
 /** Processes of one region whose settings differ. */
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { statSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -78,7 +79,7 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     script.on('fault', ({ message }) => faults.push(message))
     aheadMs = 2_000
     await expectStaying([app, script], [4, 0])
-    expect(faults).toEqual([expect.stringMatching(/^OPTIONS_DIFFER: .* subjectKey, session.idleTimeout\. /)])
+    expect(faults).toEqual([expect.stringMatching(/^OPTIONS_DIFFER: .* subjectKey\. /)])
     expect(script.status().processes.map(({ address }) => address)).not.toContainEqual(expect.stringContaining('?'))
     await app.close()
     await untilRunning([script], [4])
@@ -86,17 +87,36 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
 
   it('a process with different settings gets its share of the shards once most processes have its settings', async () => {
     const { enter } = await directory()
-    const changed = { ...APP, session: { idleTimeout: '2d' } } as const
+    const changed = { ...APP, session: { maxLifetime: '2h' } } as const
     const [old, first] = [await enter(APP), await enter(changed)]
     await expectStaying([old, first], [4, 0])
     const second = await enter(changed)
     await untilRunning([old, first, second], [0, 2, 2])
-    expect((await old.create({})).livesForMs).toBeGreaterThan(47 * HOUR_MS)
+    expect((await old.create({})).livesForMs).toBeLessThanOrEqual(2 * HOUR_MS)
+  })
+
+  it('[GUEST-10] an idle timeout travels with the call, and does not decide where shards run', async () => {
+    const { enter } = await directory()
+    const [long, usual] = [await enter(APP), await enter({ ...APP, session: {} })]
+    await untilRunning([long, usual], [2, 2])
+    const hoursAt = async (region: Region, options = {}) => {
+      const made = await Promise.all(
+        Array.from({ length: 16 }, () => region.create({}, { id: randomUUID(), ...options })),
+      )
+      return [...new Set(made.map((session) => Object(session).idleTimeoutMs / HOUR_MS))]
+    }
+    expect([await hoursAt(long), await hoursAt(usual), await hoursAt(usual, { idleTimeout: '2h' })]).toEqual([
+      [24],
+      [0.5],
+      [2],
+    ])
+    await usual.close()
+    expect(await hoursAt(await enter({ ...APP, session: {}, processes: { runsShards: false } }))).toEqual([24])
   })
 
   it('a process with different settings does not take the only shard, however many processes share them', async () => {
     const { enter } = await directory()
-    await expectStaying([await enter({ session: APP.session }), await enter(), await enter()], [1, 0, 0])
+    await expectStaying([await enter({ session: { maxLifetime: '2d' } }), await enter(), await enter()], [1, 0, 0])
   })
 
   it('a starting process causes no handover before it has published its settings', async () => {

@@ -26,7 +26,7 @@ describe.each(['directory', 'db'])('[PROC-22] a process that drains, in a %s', (
     first.region.drain()
     await world.after(5_000)
     expect([...first.region.replicas.values()].filter((replica) => replicas.has(replica))).toHaveLength(SHARDS)
-    const next = await open('eu-2', { session: { idleTimeout: '2h' } })
+    const next = await open('eu-2', { session: { maxLifetime: '2h' } })
     await world.until(() => next.region.replicas.size === SHARDS, 8_000)
     expect([await write(first.region), first.faults]).toEqual([[], []])
   })

@@ -137,3 +137,22 @@ it('[HEALTH-2] a region that has served without peers stays healthy when its fir
   await world.after(1_000)
   expect([eu.region.health(), (await eu.region.count()) < 400]).toEqual([HEALTHY, true])
 })
+
+it('[HEALTH-7] a region waits for a dead peer as long as it was away, warns, and then restarts quickly', async () => {
+  const { world, open } = start()
+  const [eu, us] = [await open('eu-1', ['us']), await open('us-1', ['eu'])]
+  await eu.region.create({})
+  await world.after(3_000)
+  await Promise.all([world.stop(eu), world.stop(us)])
+  await world.after(20_000)
+  const returned = await open('eu-2', ['us'])
+  await world.after(19_000)
+  expect(returned.region.health()).toEqual(unhealthy('"us"'))
+  await world.until(() => isHealthy(returned), 7_000)
+  await world.after(2_000)
+  expect(returned.notices).toEqual([expect.stringContaining('stopped waiting for "us"')])
+  await world.stop(returned)
+  await world.after(20_000)
+  const survivor = await open('eu-3', ['us'])
+  await world.until(() => isHealthy(survivor), 5_500)
+})

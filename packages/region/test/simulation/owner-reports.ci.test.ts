@@ -121,14 +121,16 @@ it('[FLEET-7] servers that lack an option of the app get its shards only when it
   await world.until(() => servers.every(({ region }) => region.replicas.size === 1), 5_000)
 })
 
-it('[FLEET-7] an owner that agrees with the app gets its shards back from a process that does not', async () => {
+it('[FLEET-7] a process that runs no shards has no vote on the settings, and one that may run them has', async () => {
   const { world, open } = start()
   const options = { session: { maxPerSubject: 2 } }
   await open('eu-1')
   await open('eu-2', { ...options, ...CALLER })
   const { region } = await open('eu-3', options)
   await world.after(10_000)
-  expect(region.replicas.size).toBe(2)
+  expect(region.replicas.size).toBe(0)
+  await open('eu-4', options)
+  await world.until(() => region.replicas.size === 1, 15_000)
 })
 
 it('[BACKUP-3] a restored region whose last peer is removed serves no session, and names the way out', async () => {
@@ -143,4 +145,17 @@ it('[BACKUP-3] a restored region whose last peer is removed serves no session, a
   expect(region.health()).toEqual(unhealthy('--dangerously-serve-at-once'))
   await region.endAll()
   expect(await region.count()).toBe(0)
+})
+
+it('[LIVE-2] nobody greets an app without shards, which is listed, and is unhealthy only if its own calls fail', async () => {
+  const { world, open } = start()
+  const owner = await open('eu-1')
+  const greet = vi.spyOn(owner.region.membership.processes, 'greet')
+  const app = await open('eu-2', CALLER)
+  await world.after(10_000)
+  expect([greet.mock.calls, app.region.health()]).toEqual([[], HEALTHY])
+  expect(owner.region.status().processes).toContainEqual(expect.objectContaining({ passedOver: 'caller' }))
+  world.network.block('eu-2', 'eu-1')
+  await world.until(() => !isHealthy(app), 45_000)
+  expect([owner.region.health(), app.region.health()]).toEqual([HEALTHY, unhealthy('cannot reach')])
 })

@@ -152,7 +152,7 @@ describe('[RANK-4] a laptop that nobody can call', () => {
 
   it.each([
     ['can call the app', 5_000, 6_000, LAPTOP],
-    ['has other options', 5_000, 6_000, { ...LAPTOP, session: { idleTimeout: '2h' } }],
+    ['has other options', 5_000, 6_000, { ...LAPTOP, session: { maxLifetime: '2h' } }],
     ['cannot call the app either', 20_000, 12_000, undefined],
   ] as const)('and that %s returns the shards after a restart of the app', async (_, besideMs, limitMs, options) => {
     const { world, open, first, write, setWire } = await startSharedRegion()

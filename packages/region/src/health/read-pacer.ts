@@ -1,0 +1,101 @@
+/**
+ * Keeps the event loop of an overloaded app turning, by handing sessions to its requests a few at a time (ADR 121).
+ *
+ * The answer to a read starts a request's handler. Answers come from memory or in batches, so a queue of a hundred
+ * requests would run in one turn of the loop. No lease is renewed meanwhile, and no other process is answered. The shards
+ * then move, more requests wait for them, and the next batch is larger still. A store with a pool of connections is
+ * paced by that pool. Here, the answers queue instead, but only in a process whose loop has been blocked.
+ *
+ * A request whose client has gone must still run, because it may be a logout. But it goes last. Otherwise, the app would
+ * work for nobody long after a rush, while each new request times out in the queue.
+ */
+import { andThen, type BlameClock, blameClockOf, type Call, type Clock, callAsPromise } from '@sojourn/core/internal'
+
+/** After this much of a turn, further answers wait for the next one. */
+const SLICE_MS = 50
+const MAX_ANSWERS_PER_TURN = 256
+/** How long after a block asynchronous answers are paced. They arrive together, before the first handler can block. */
+const CAUTION_MS = 60_000
+/** The length of each queue. Further answers pass it. */
+const MAX_WAITING = 10_000
+
+interface WaitingRead {
+  readonly call: Call
+  readonly answer: unknown
+  readonly resolve: (answer: unknown) => void
+}
+
+interface PacerOptions {
+  readonly clock: Clock
+  readonly perform: (call: Call) => unknown
+  /** Returns false if no lease and no other process depends on this one's event loop. */
+  readonly isNeeded: () => boolean
+}
+
+export class ReadPacer {
+  readonly #options: PacerOptions
+  readonly #blameClock: BlameClock
+  /** The oldest comes first. */
+  readonly #waiting: WaitingRead[] = []
+  /** The reads whose clients have gone. */
+  readonly #abandoned: WaitingRead[] = []
+  #isRereading = false
+  /** The number of planned calls of `#deliver`. Each has its own callback, so that its handler runs before the next. */
+  #plannedCount = 0
+  /** When the first of those began (monotonic). */
+  #sliceStart: number | undefined
+
+  constructor(options: PacerOptions) {
+    this.#options = options
+    this.#blameClock = blameClockOf(options.clock)
+  }
+
+  /** Performs a read now. Returns its answer, or a promise that delivers the answer in its turn. */
+  read(call: Call): unknown {
+    const answer = this.#options.perform(call)
+    const cautionMs = answer instanceof Promise ? CAUTION_MS : 0
+    const isCalm = this.#waiting.length === 0 && this.#blameClock.msSinceBlock > cautionMs
+    if (isCalm || !this.#options.isNeeded()) return answer
+    return andThen(answer, (found) => this.#enqueue(call, found))
+  }
+
+  #enqueue(call: Call, answer: unknown): unknown {
+    if (this.#waiting.length >= MAX_WAITING) return answer
+    return new Promise((resolve) => {
+      this.#waiting.push({ call, answer, resolve })
+      if (this.#sliceStart === undefined) this.#plan()
+    })
+  }
+
+  #plan(): void {
+    const count = Math.min(this.#waiting.length, MAX_ANSWERS_PER_TURN)
+    for (; this.#plannedCount < count; this.#plannedCount++) this.#options.clock.soon(this.#deliver)
+    if (count === 0 && this.#abandoned.length > 0) this.#options.clock.soon(() => this.#rereadAbandoned())
+  }
+
+  readonly #deliver = (): void => {
+    const now = this.#options.clock.monotonic()
+    this.#sliceStart ??= now
+    const read = now - this.#sliceStart < SLICE_MS ? this.#waiting.shift() : undefined
+    if (read?.call.isAborted?.() && this.#abandoned.length < MAX_WAITING)
+      this.#abandoned.push({ ...read, answer: undefined })
+    else read?.resolve(read.answer)
+    if (--this.#plannedCount > 0) return
+    this.#sliceStart = undefined
+    this.#plan()
+  }
+
+  /** Serves one abandoned read. It is performed again, because later requests have overtaken it. */
+  #rereadAbandoned(): void {
+    const read = this.#isRereading || this.#waiting.length > 0 ? undefined : this.#abandoned.shift()
+    if (read === undefined) return
+    this.#isRereading = true
+    const answer = callAsPromise(() => this.#options.perform(read.call))
+    const next = () => {
+      this.#isRereading = false
+      if (this.#plannedCount === 0) this.#plan()
+    }
+    answer.then(next, next)
+    read.resolve(answer)
+  }
+}
