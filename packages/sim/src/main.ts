@@ -39,6 +39,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --events       worlds that deliver events to unreliable sinks
   --links        worlds whose thin links fall behind while users keep writing
   --peers        worlds in which a region deploys, while its peers refuse, stall or have wrong clocks
+  --returns      worlds in which a region returns after a stop, an outage or a suspension, and is then overloaded
   --directories  worlds of one real directory, which is opened in every way, and restored
   --jobs N       worlds at one time, each on a thread of its own (the number of cores)
   --keep-going   do not stop at the first failure
@@ -63,6 +64,7 @@ const OPTIONS = {
   events: { type: 'boolean' },
   links: { type: 'boolean' },
   peers: { type: 'boolean' },
+  returns: { type: 'boolean' },
   directories: { type: 'boolean' },
   logins: { type: 'boolean' },
   logouts: { type: 'boolean' },

@@ -10,6 +10,7 @@ import { runLogouts } from './logins/logout-world.js'
 import { runLogins } from './logins/world.js'
 import { withMishap } from './moves/mishap-swarm.js'
 import { movePlanOf } from './moves/swarm.js'
+import { runReturns } from './peers/return-world.js'
 import { runPeers } from './peers/world.js'
 import { withAdminCalls } from './processes/admin-swarm.js'
 import { withBadDay } from './processes/bad-day-swarm.js'
@@ -45,6 +46,7 @@ export const UNPLANNED_WORLDS = {
   events: runEvents,
   links: runLinks,
   peers: runPeers,
+  returns: runReturns,
   directories: runDirectories,
 } as const
 

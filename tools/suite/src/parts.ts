@@ -26,6 +26,7 @@ const WORLDS = {
   ' --events': 60,
   ' --links': 60,
   ' --peers': 100,
+  ' --returns': 100,
   ' --directories': 30,
 }
 

@@ -26,6 +26,8 @@ export interface Day {
   readonly usesDirectory?: boolean
   /** Requests a second, if not the usual rate. */
   readonly rate?: number
+  /** Further variables for the processes. */
+  readonly env?: NodeJS.ProcessEnv
   /** Runs after the logins, and before requests count. */
   readonly prepare?: (scene: Scene) => Promise<unknown>
   readonly play: (scene: Scene) => Promise<unknown>
@@ -124,6 +126,16 @@ export const DAYS: { readonly [name: string]: Day } = {
     },
   },
   starved: { what: 'Both instances get 3 % of a core, and stall for up to 3 s', rate: 2, play: inEachApp(starve) },
+  overload: {
+    what: 'Both instances get twice the requests that they can handle',
+    rate: 10,
+    env: { NODE_OPTIONS: `--import ${new URL('./slow-handlers.js', import.meta.url)}` },
+    play: inEachApp(({ backends }) => {
+      const toggle = () => backends.map(({ instance }) => instance.signal('SIGUSR2'))
+      toggle()
+      return during(toggle, 1.5 * FAULT_MS)
+    }),
+  },
   frozen: {
     what: 'An instance is frozen',
     play: inEachApp(({ backends: [first] }) => freeze(first!, FAULT_MS)),

@@ -110,7 +110,7 @@ const runDay = async (name: string, { kind, setups, file, isVerbose }: Run): Pro
   const affected = setups.filter((setup) => setup === (day.setup ?? setup))
   if (affected.length === 0 || (day.needs && !kind[day.needs])) return true
   const database = await startDatabase(kind)
-  const env = { DATABASE_URL: database.url, SOJOURN_SECRET: randomBytes(32).toString('base64') }
+  const env = { ...day.env, DATABASE_URL: database.url, SOJOURN_SECRET: randomBytes(32).toString('base64') }
   const stores = new Map<string, Deployment>()
   for (const setup of affected) {
     const url = new URL(database.url)
