@@ -23,7 +23,7 @@ export class BlameClock implements Clock {
   #blockedMs = 0
   #frozenMs = 0
   #blockEndedAt = Number.NEGATIVE_INFINITY
-  #nextTick: { readonly timer: Timer; readonly dueAt: number } | undefined
+  #plannedTick: { readonly timer: Timer; readonly dueAt: number } | undefined
   #watchCount = 0
 
   constructor(real: Clock) {
@@ -48,7 +48,7 @@ export class BlameClock implements Clock {
   }
 
   #blockedMsAt(now: number): number {
-    return this.#blockedMs + Math.max(0, now - (this.#nextTick?.dueAt ?? now))
+    return this.#blockedMs + Math.max(0, now - (this.#plannedTick?.dueAt ?? now))
   }
 
   /** Leaves out blocks only during a {@link watch}, or while a timer of this clock is pending. */
@@ -73,8 +73,8 @@ export class BlameClock implements Clock {
     const now = this.#real.monotonic()
     if (this.msSinceBlock === 0) this.#blockEndedAt = now
     this.#blockedMs = this.#blockedMsAt(now)
-    this.#nextTick?.timer.cancel()
-    this.#nextTick =
+    this.#plannedTick?.timer.cancel()
+    this.#plannedTick =
       this.#watchCount > 0 ? { timer: this.#real.after(TICK_MS, this.#tick), dueAt: now + TICK_MS } : undefined
   }
 
