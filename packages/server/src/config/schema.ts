@@ -282,7 +282,7 @@ export const SERVER_OPTIONS = {
   readyPeerWait: option(
     DURATION_RULE,
     '5s',
-    'How long a starting server waits for its peers before it counts them as down',
+    'The least time for which a starting server waits for its peers',
   ),
   restoredDangerouslyServeAtOnce: switchOption(
     'Serve a restored backup before every peer has reported later changes: ended sessions may reappear',
