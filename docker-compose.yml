@@ -25,8 +25,9 @@ x-server: &server
   depends_on: *after-secrets
   healthcheck:
     test: [CMD, node, /app/deploy/docker/health.mjs]
-    interval: 2s
-    timeout: 5s
+    interval: 5s
+    # The shops wait for this check, so it must also pass on a machine that is short of CPU.
+    timeout: 30s
     retries: 15
 
 x-server-environment: &server-environment
@@ -52,7 +53,6 @@ x-shop: &shop
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  depends_on: *after-secrets
   volumes: ["shop-secrets:/run/secrets:ro"]
 
 x-shop-environment: &shop-environment
@@ -116,6 +116,7 @@ services:
   # Each shop asks the server of its region, and, while that one is away, the next.
   shop-eu:
     <<: *shop
+    depends_on: { <<: *after-secrets, server-eu: { condition: service_healthy } }
     build:
       context: .
       target: shop
@@ -129,6 +130,7 @@ services:
 
   shop-us:
     <<: *shop
+    depends_on: { <<: *after-secrets, server-us: { condition: service_healthy } }
     environment:
       <<: *shop-environment
       SHOP_REGION: us
@@ -138,6 +140,7 @@ services:
 
   shop-ap:
     <<: *shop
+    depends_on: { <<: *after-secrets, server-ap: { condition: service_healthy } }
     environment:
       <<: *shop-environment
       SHOP_REGION: ap

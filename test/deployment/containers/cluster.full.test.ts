@@ -206,7 +206,11 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   it(
     '[CLUSTER-3] the image has no secrets, does not run as root, passes its health check, and stops cleanly',
     async () => {
-      const server = await cluster.inspect('server-us')
+      // An earlier test may have just restarted it.
+      const server = await eventually(async () => {
+        const inspected = await cluster.inspect('server-us')
+        return JSON.stringify(inspected.State).includes('"starting"') ? undefined : inspected
+      }, 'the first health check')
       const { Config, State } = server as unknown as {
         Config: { User: string; Env: string[]; Healthcheck: { Test: string[] } }
         State: { Health: { Status: string } }

@@ -51,8 +51,12 @@ export const eventually = async <T>(ask: () => Promise<T | undefined>, what: str
   }
 }
 
-/** Builds both images. Set `SOJOURN_BUILD_NETWORK=host` if only that reaches a package registry. */
+/**
+ * Builds both images. Set `SOJOURN_BUILD_NETWORK=host` if only that reaches a package registry, and
+ * `SOJOURN_SKIP_BUILD=1` to use the images of an earlier run.
+ */
 export const buildImages = async (): Promise<void> => {
+  if (process.env.SOJOURN_SKIP_BUILD === '1') return
   const network = process.env.SOJOURN_BUILD_NETWORK
   for (const [target, tag] of [
     ['server', SERVER_IMAGE],
@@ -105,7 +109,6 @@ export class Cluster implements AsyncDisposable {
 
   static async start(): Promise<Cluster> {
     const cluster = new Cluster((await composeCommand())!, await mkdtemp(join(tmpdir(), 'sojourn-cluster-')))
-    await output('sh', [join(ROOT, 'deploy/make-secrets.sh'), cluster.secrets])
     try {
       await cluster.compose('up', '-d', '--no-build')
       await Promise.all(REGIONS.map((region) => cluster.ready(region)))
