@@ -43,11 +43,11 @@ describe("[WEB-9] requests without the browser's current session", () => {
     expect([pairsOf(page)[1], drops]).toEqual(['sid-guest=', ['displaced']])
   })
 
-  it('a request with the cookie of a revoked session starts a new session, and can log in with it', async () => {
+  it('a request with the cookie of a session that has just ended starts a new session, and can log in with it', async () => {
     const { url, sessions } = await sessionApp({ '/cart': cart })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
-    await sessions.endSubject('ada')
+    await sessions.endAll()
     const [spare] = pairsOf(await browser.request('GET', `${url}/cart`))
     const found = await sessionCookie(CONTRACT_OPTIONS.cookie).find({ cookie: spare }, sessions)
     expect(found?.data).toEqual({ cart: { tea: 1 } })

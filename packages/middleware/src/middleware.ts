@@ -31,7 +31,13 @@ import { boundToUser } from './saving/subject.js'
 import { plainFields } from './snapshots/plain.js'
 import { getFollowedSession } from './store/followed-read.js'
 import { PRERENDER_HEADER, SessionsSource } from './store/opening.js'
-import { getPresentedSession, getSession, type OpenSessions, type ResilientSessions } from './store/store-calls.js'
+import {
+  getPresentedSession,
+  getSession,
+  ignoreRefusal,
+  type OpenSessions,
+  type ResilientSessions,
+} from './store/store-calls.js'
 
 /** The request property with the cookie name of the middleware that has handled the request. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
@@ -49,6 +55,8 @@ interface Opening {
   readonly settings: MiddlewareSettings
   /** The request's session cookies. They are {@link UNVERIFIED} until the keys for that are there. */
   cookies: readonly CookieValue[]
+  /** True once the store has confirmed that all those cookies are dead. */
+  areDead?: boolean
   /** The id in the cookie of the app's previous middleware (`adoptFrom`). */
   readonly formerId: string | undefined
   readonly expose: ExposeSession | undefined
@@ -194,6 +202,7 @@ export class SessionMiddleware {
       Session: this.#Session,
       request,
       values: cookies,
+      areDead: opening.areDead,
       unusedCookie: settings === this.#settings ? this.#localSettings?.cookie : undefined,
       state,
       expose,
@@ -220,7 +229,7 @@ export class SessionMiddleware {
   #onFound(opening: Opening, stored: Session | undefined, isExempt: boolean): MaybePromise<RequestSession> {
     if (stored === undefined) {
       if (opening.cookies.length > 0 || opening.formerId !== undefined) rejectedCookies.no_session++
-      return this.#requestSession(opening, VISITOR)
+      return this.#openAsVisitor(opening)
     }
     const { request } = opening
     const { lock } = opening.settings
@@ -230,6 +239,17 @@ export class SessionMiddleware {
       (locked) => this.#requestSession(opening, locked.state, locked.lock),
       (error: unknown) => (isOutage(error) ? this.#onStoreDown(opening, error) : Promise.reject(withStatus(error))),
     )
+  }
+
+  /**
+   * Continues a request whose cookies open nothing. The store is asked now if they are dead, and not at the save: by
+   * then, a login that overlaps a slow request would look long past. An older server refuses the question.
+   */
+  async #openAsVisitor(opening: Opening): Promise<RequestSession> {
+    const isDead = async ({ id }: CookieValue) => (await this.sessions()).isDead?.(id)
+    const answers = await Promise.all(opening.cookies.map(isDead)).catch(ignoreRefusal)
+    opening.areDead = answers?.every(Boolean) === true
+    return this.#requestSession(opening, VISITOR)
   }
 
   /** Fails a request whose session cannot be read. With `guestsWhenAway`, it continues as a visitor's instead. */

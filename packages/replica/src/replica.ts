@@ -271,6 +271,12 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     return this.turns.ask(checkHandle(handle), options)
   }
 
+  /** @internal See `DeadIdCall`. */
+  async isDead(id: string): Promise<boolean> {
+    this.#checkedRuntime()
+    return this.#reads.isDead(id)
+  }
+
   /** @internal Lists the sessions that recently ended or expired; see `RecentEndsCall`. */
   async recentEnds(options?: RecentEndsOptions): Promise<RecentEnds> {
     const runtime = this.#checkedRuntime('recentEnds', options)

@@ -14,6 +14,7 @@ import type {
 import type { SyncSessionCalls } from './at-once.js'
 import { addContext, type CallContext, contextOf } from './call-context.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
+import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { AnyData, SessionApi } from './session.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './session-id.js'
@@ -176,4 +177,4 @@ class ForwardingCalls {
 /** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
 export const SessionCalls = ForwardingCalls as unknown as new <D extends object = AnyData>(
   perform: PerformCall,
-) => SessionApi<D> & LockCalls & RecentEndsCall
+) => SessionApi<D> & LockCalls & RecentEndsCall & DeadIdCall

@@ -53,13 +53,17 @@ import {
   WITH_GRANTS,
   WRITE_ID_FIELD,
 } from './call-options.js'
+import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
 import { HANDLE_RULE, ID_RULE } from './session-id.js'
 import { LOCK_STEPS, type LockCalls, MAX_LOCK_POLL_MS } from './session-lock.js'
 import { WRITE_POSITION_RULE } from './write-position.js'
 
-export type CallName = Exclude<keyof (SessionApi & LockCalls & RecentEndsCall), 'answersWithinMs' | 'now' | 'lifetimes'>
+export type CallName = Exclude<
+  keyof (SessionApi & LockCalls & RecentEndsCall & DeadIdCall),
+  'answersWithinMs' | 'now' | 'lifetimes'
+>
 
 /** The parameters before the options. A `patch` is a merge patch; within one process it can be a function. */
 export type Parameter = 'id' | 'handle' | 'subject' | 'data' | 'patch' | 'next' | 'path' | 'by'
@@ -431,6 +435,8 @@ const ROWS = {
       place: sent('number', optional(wholeNumberRule(1), 'The answer to the previous `take`', 'the end of the queue')),
     },
   },
+
+  isDead: { ...READ, parameters: ['id'], waits: 'read', since: refusedBefore(17, 'deadIds', 'check for dead cookies') },
 
   recentEnds: {
     ...READ,

@@ -2,6 +2,12 @@
 import { isSojournError } from '../errors/errors.js'
 import { UNKNOWN_WRITE } from './write-position.js'
 
+/** The call with which the middleware decides if a visitor's session may replace a cookie (ADR 36). */
+export interface DeadIdCall {
+  /** @internal True if the id opens no session in any region, and no login can just have replaced it. */
+  isDead(id: string): Promise<boolean>
+}
+
 const ASK_PEERS = Object.freeze({ after: UNKNOWN_WRITE })
 
 /** Only a region of an earlier version fails for an absent peer. A server may also refuse too many waiting calls. */

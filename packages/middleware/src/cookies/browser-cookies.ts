@@ -4,7 +4,7 @@
  * There are two cookies, "main" and "spare". A request may arrive without the browser's current session: a login has
  * just replaced its id, or `SameSite` withheld the cookie. If such a request stores data, overwriting the main cookie
  * would log the user out. So its anonymous session goes into the spare cookie, which is read only if the main one names
- * no live session (ADR 36).
+ * no live session (ADR 36). Only cookies that are known to be dead are replaced.
  *
  * A cookie's expiry is of one of three kinds. Usually, it is that of the session, and responses renew it. A *lasting*
  * cookie has the maximum lifetime of a session instead. The third kind ends with the browser.
@@ -61,6 +61,8 @@ export interface SessionUse {
 export interface SentCookies {
   readonly request: IncomingRequest
   readonly values: readonly CookieValue[]
+  /** True if the store has confirmed that none of them can stand for a login. */
+  readonly areDead?: boolean | undefined
   /** Set for lasting cookies: the source of the store, whose maximum lifetime they get. */
   readonly lastingIn?: { readonly store: SessionApi | undefined } | undefined
 }
@@ -97,7 +99,11 @@ export class BrowserCookies {
   #isEndChosen = false
 
   /** @param found the request's session, even if it was found through the cookie of a previous store */
-  constructor(settings: MiddlewareSettings, { request, values, lastingIn }: SentCookies, found: Session | undefined) {
+  constructor(
+    settings: MiddlewareSettings,
+    { request, values, areDead, lastingIn }: SentCookies,
+    found: Session | undefined,
+  ) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
     this.#request = request
@@ -106,7 +112,7 @@ export class BrowserCookies {
     // `values` lists the main cookies first, and the spare ones last.
     this.#hasMainCookie = values.length > 0 && !values[0]!.isSpare
     this.#spareId = values.at(-1)?.isSpare ? values.at(-1)!.id : undefined
-    this.#needsSpare = found ? matchingCookie?.isSpare === true : values.length > 0
+    this.#needsSpare = found ? matchingCookie?.isSpare === true : values.length > 0 && !areDead
     this.#spareStandsInFor = !found && this.#hasMainCookie ? standInMark(values[0]!.id) : values.at(-1)?.standsInFor
     this.#lastSent = matchingCookie && found
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY

@@ -11,6 +11,7 @@ import {
   callAsPromise,
   childOf,
   type Data,
+  type DeadIdCall,
   deviceHandleOf,
   diff,
   type EndReason,
@@ -36,7 +37,7 @@ import {
 } from '@sojourn/core/internal'
 
 /** A region or a client. Not every version has the synchronous calls, locks and `recentEnds`, so they are optional. */
-export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCalls & RecentEndsCall>
+export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCalls & RecentEndsCall & DeadIdCall>
 
 /** Returns the session store (a region or a client), which is opened on first use. */
 export type OpenSessions = () => MaybePromise<ResilientSessions>

@@ -15,6 +15,7 @@ import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
 import { fetchWithCutoffs } from './cutoff-records.js'
+import { isDeadId } from './dead-ids.js'
 import { type HashedId, hashId } from './id-cache.js'
 import { UnknownIds } from './unknown-ids.js'
 
@@ -51,6 +52,10 @@ export class Reads {
   isLive(key: SessionKey): MaybePromise<boolean> {
     this.#commits.fetchIfCatchingUp(key)
     return this.#commits.order.runInOrder(key, () => this.#commits.isLive(key))
+  }
+
+  isDead(id: string): Promise<boolean> {
+    return isDeadId(this.#runtime, this.#unknownIds, hashId(id))
   }
 
   #read<T extends object>(

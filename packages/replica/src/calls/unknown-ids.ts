@@ -18,6 +18,8 @@ const REPORT_INTERVAL_MS = 600_000
 const FLOOD_TEXT =
   'too many requests have cookies that no region knows (limits.maxUnknownIdsPerSecond), so a user who changes the region just after a login may be taken for a guest. Sign the cookies, which keeps made-up ones away, or raise the limit'
 
+const nameOf = ({ key, secret = '' }: ResolvedId): string => key + secret
+
 export class UnknownIds {
   readonly #runtime: Runtime
   readonly #catchUp: CatchUp
@@ -44,7 +46,7 @@ export class UnknownIds {
     const state = await this.#stateOf(id)
     if (state !== 'unknown' || this.#runtime.links.standings.isAlone) return state === 'open'
     const now = this.#runtime.clock.monotonic()
-    const name = `${id.key}${id.secret ?? ''}`
+    const name = nameOf(id)
     const earlier = this.#recentQuestions(now).get(name)
     if (earlier) return earlier.isFound
     if (!this.#takeAllowance(now)) return false
@@ -55,6 +57,14 @@ export class UnknownIds {
     // A question that has found its session does not count toward the limit.
     if (outcome === 'open') this.#allowance.questions++
     return outcome === 'open'
+  }
+
+  /** Returns true if every other region has answered that the id opens nothing. */
+  async isUnknownToAll(id: ResolvedId): Promise<boolean> {
+    const { links, settings } = this.#runtime
+    if (settings.peers.size === 0) return true
+    const areAllLinked = () => [...links].filter(this.#catchUp.isResponsive).length >= settings.peers.size
+    return areAllLinked() && !(await this.opensAfterAsking(id)) && this.#questions.has(nameOf(id)) && areAllLinked()
   }
 
   /**

@@ -51,6 +51,9 @@ const SCOPES_AT_ONCE = 64
 /** The delay before a failed end is retried. */
 const RETRY_MS = 1_000
 
+/** How many sessions are remembered as cut off. */
+const MAX_JUST_CUT_OFF = 256
+
 /** A live session of a subject, without its data, because the data of all its sessions may not fit into memory. */
 export interface SubjectEntry {
   readonly key: SessionKey
@@ -79,6 +82,8 @@ export class Subjects {
   readonly #scopesOfPeers = new Set<SubjectHash>()
   /** The logins whose provider session is not stored yet. The number of sessions bounds this map. */
   readonly #providerLogins = new Map<ProviderSession, ProviderLogin>()
+  /** The last sessions that a cutoff has ended, oldest first. Their tombstones do not show that. */
+  readonly #justCutOff = new Set<SessionKey>()
   readonly #task: Task
   /** Applies the cutoffs that the previous process has left. */
   readonly #resumeTask: Task
@@ -185,6 +190,10 @@ export class Subjects {
   /** Returns the cutoff that ends a session, if there is one. */
   cutoffFor(key: SessionKey, record: LiveRecord): CutoffEntry | undefined {
     return this.cutoffs.endOf(key, record)
+  }
+
+  wasJustCutOff(key: SessionKey): boolean {
+    return this.#justCutOff.has(key)
   }
 
   /** Returns true if this region knows a login with this provider session, which may belong to `subject`. */
@@ -313,7 +322,10 @@ export class Subjects {
       const committed = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return NO_SESSION
         const entry = this.cutoffFor(key, reading.record)
-        return entry ? endByCutoff(key, reading.record, entry) : NO_SESSION
+        if (!entry) return NO_SESSION
+        if (this.#justCutOff.add(key).size > MAX_JUST_CUT_OFF)
+          this.#justCutOff.delete(this.#justCutOff.values().next().value!)
+        return endByCutoff(key, reading.record, entry)
       })
       await committed.done
     }

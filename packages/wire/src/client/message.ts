@@ -343,6 +343,9 @@ const fromClient = union({
   /** Lists the sessions that have ended since the last poll. See `RecentEndsCall` of @sojourn/core. */
   recentEnds: [27, { number, choices: choicesOf('recentEnds') }],
 
+  /** See `DeadIdCall` of @sojourn/core. */
+  isDead: [29, { number, id }],
+
   /** A `replace`, as a `DataEdit` of @sojourn/core. */
   edits: [
     28,

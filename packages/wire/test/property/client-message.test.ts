@@ -125,6 +125,7 @@ const fromClient = fc.oneof(
   message('rotate', { number, id: text, choices: choices({ graceMs: maybe(number) }) }),
   message('elevate', { number, id: text, subject, choices: choices({ ...login, maxLifetimeMs: maybe(number) }) }),
   message('recentEnds', { number, choices: fc.record({ since: fc.array(position, { maxLength: 3 }) }) }),
+  message('isDead', { number, id: text }),
   message('isLive', { number, handle: hex }),
   message('endHandle', { number, handle: hex, choices: ends }),
   message('endOthers', { number, id: text, choices: ends }),
