@@ -6,7 +6,7 @@
  * - Otherwise, it is sent to another server under a new number, if write-retries.ts allows that.
  * - Any other call fails with CONNECTION_LOST, because it may have been applied.
  */
-import { type Session, SojournError, type Timer } from '@sojourn/core/internal'
+import { blameClockOf, type Clock, type Session, SojournError, type Timer } from '@sojourn/core/internal'
 import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
 import { type NumberedItem, NumberTable } from './by-number.js'
 import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
@@ -25,7 +25,7 @@ interface PendingCall extends QueuedCall<PendingCall>, NumberedItem, RetriedCall
   readonly position: number
   readonly finish: AnswerHandler<unknown>
   readonly timing: CallTiming
-  /** On the monotonic clock. For a long-running call, it is extended while the server is connected. */
+  /** See {@link Calls.deadline}. For a long-running call, it is extended while the server is connected. */
   deadline: number
   readonly resolve: (value: unknown) => void
   readonly reject: (error: unknown) => void
@@ -69,6 +69,7 @@ export class Calls {
   readonly #settings: ClientSettings
   readonly #calls = new NumberTable<PendingCall>(TABLE_SLOTS)
   readonly #queues = new CallQueues<PendingCall>()
+  readonly #blameClock: Clock
   readonly #writes: WriteRetries
   #lastNumber = 0
   /** The highest number that was sent. A server treats a lower one as a retry. */
@@ -82,6 +83,7 @@ export class Calls {
   constructor(options: CallsOptions) {
     this.#options = options
     this.#settings = options.settings
+    this.#blameClock = blameClockOf(options.settings.clock)
     this.#writes = new WriteRetries(options.settings, options.newSessionId)
   }
 
@@ -96,6 +98,11 @@ export class Calls {
   /** All calls with a lower number are finished. */
   get oldestPendingNumber(): number {
     return this.#calls.lowestNumber
+  }
+
+  /** Returns the deadline of a call that begins now. Time in which this process is blocked does not count. */
+  deadline(extraMs = 0): number {
+    return this.#blameClock.monotonic() + this.#settings.timeoutMs + extraMs
   }
 
   /** True if a call for this session would have to wait for an earlier one. */
@@ -280,11 +287,10 @@ export class Calls {
   onChannelLost(channel: Channel, why: string): void {
     // One side refused a frame. If a call is the cause, resending it would close every new connection, too.
     const isFrameFault = why.startsWith('FRAME_')
-    const { clock, timeoutMs } = this.#settings
     for (const call of this.#calls.all()) {
       if (call.channel !== channel) continue
       call.channel = undefined
-      if (callOf(call.request).ignoresTimeout) call.deadline = clock.monotonic() + timeoutMs
+      if (callOf(call.request).ignoresTimeout) call.deadline = this.deadline()
       if (isFrameFault) call.frameFaults++
       if (callOf(call.request).repeat === 'never' || call.frameFaults === MAX_FRAME_FAULTS)
         this.#fail(call, connectionLostError(call, why))
@@ -332,13 +338,13 @@ export class Calls {
     this.#timer?.cancel()
     this.#timerFiresAt = firesAt
     const { clock } = this.#settings
-    this.#timer = clock.after(Math.max(0, firesAt - clock.monotonic()), () => this.#failOverdueCalls())
+    this.#timer = clock.after(Math.max(0, firesAt - this.#blameClock.monotonic()), () => this.#failOverdueCalls())
     this.#timer.hold()
   }
 
   /** Fails the calls that are past their deadline. All calls share one timer, because few ever time out. */
   #failOverdueCalls(): void {
-    const now = this.#settings.clock.monotonic()
+    const now = this.#blameClock.monotonic()
     let nextDeadline = Number.POSITIVE_INFINITY
     for (const call of this.#calls.all()) {
       // A long-running call gets more time while it has a connection, which the heartbeat closes if the server dies.

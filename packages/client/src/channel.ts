@@ -3,7 +3,7 @@
  * dispatches the server's messages, and pings the server to detect silence and to estimate its clock.
  */
 import type { Clock, Connection, MarkFile, SessionKey } from '@sojourn/core/internal'
-import { isSojournError, SojournError, Task } from '@sojourn/core/internal'
+import { blameClockOf, isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import { FrameBatch } from '@sojourn/net'
 import {
   type Answer,
@@ -73,6 +73,9 @@ export class Channel {
   /** Counts the invalidation messages. The client sends this count to confirm that it has dropped its copies. */
   #invalidationCount = 0
   #lastReportedOldestPending = 0
+  /** Measures the server's silence. It leaves out the time in which this process was blocked. */
+  readonly #blameClock: Clock
+  readonly #stopWatching: () => void
   #lastReceivedAt: number
   #pingCount = 0
   /** When the unanswered pings were sent, oldest first. */
@@ -88,7 +91,8 @@ export class Channel {
     this.#clock = clock
     this.#task = new Task(clock)
     this.#handler = handler
-    this.#lastReceivedAt = clock.monotonic()
+    this.#blameClock = blameClockOf(clock)
+    this.#lastReceivedAt = this.#blameClock.monotonic()
     this.#batch = new FrameBatch({
       // Each HTTP request of an app runs in its own callback. Waiting for all of them lets their calls share a frame.
       // A lone call leaves at once instead, because the next callback may be a slow page.
@@ -107,6 +111,7 @@ export class Channel {
       },
       { maxFrameBytes: limits.maxFrameBytes, connectTimeoutMs: silenceMs, tls },
     )
+    this.#stopWatching = blameClockOf(clock).watch()
     this.#startHeartbeat()
   }
 
@@ -166,7 +171,7 @@ export class Channel {
 
   #handleFrame(frame: Uint8Array): void {
     if (this.#task.isClosed) return
-    this.#lastReceivedAt = this.#clock.monotonic()
+    this.#lastReceivedAt = this.#blameClock.monotonic()
     try {
       for (const message of readFromServer(frame, this.#settings.limits.maxFrameBytes)) {
         if (this.#task.isClosed) return
@@ -234,9 +239,9 @@ export class Channel {
   /** Sends pings, and closes the connection to a server that is silent for too long. */
   #startHeartbeat(): void {
     const { heartbeatMs, silenceMs } = this.#settings
-    const isSilent = () => this.#clock.monotonic() - this.#lastReceivedAt > silenceMs
+    const isSilent = () => this.#blameClock.monotonic() - this.#lastReceivedAt > silenceMs
     this.#task.every(heartbeatMs, () => {
-      if (this.#isResting) this.#lastReceivedAt = this.#clock.monotonic()
+      if (this.#isResting) this.#lastReceivedAt = this.#blameClock.monotonic()
       else if (this.#welcome) this.#ping()
       // Check again after pending I/O, in case frames arrived while this process was busy.
       if (isSilent())
@@ -255,6 +260,7 @@ export class Channel {
   #handleClose(why: string): void {
     if (this.#task.isClosed) return
     this.#task.close()
+    this.#stopWatching()
     this.#versionStamps?.close()
     this.#versionStamps = undefined
     this.#handler.onClose(this, why)

@@ -152,7 +152,7 @@ export class SocketTransport implements CallTransport {
   }
 
   deadline(timeoutMs = 0): number {
-    return this.#settings.clock.monotonic() + this.#settings.timeoutMs + timeoutMs
+    return this.#calls.deadline(timeoutMs)
   }
 
   /** Rejects with the server's error, or with CLIENT_CLOSED, OVERLOADED, UNAVAILABLE, CONNECTION_LOST or TIMEOUT. */

@@ -45,7 +45,7 @@ export type WriteUpdate = (read?: ReadSession) => Promise<Session<object>>
 
 /** A request's deadline, and its part in a call that needs several requests. Later calls wait for all of those. */
 export interface CallTiming extends Pick<CallContext, 'onCommitted'> {
-  /** On the monotonic clock. See {@link CallTransport.deadline}. */
+  /** See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
   /** `first`: the read of an update, or an edit without its base. `next`: the request that an answer calls for. */
   readonly step?: 'first' | 'next' | undefined

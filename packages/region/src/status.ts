@@ -2,7 +2,7 @@
 import { cacheWeight } from '@sojourn/core/internal'
 import type { MemoryStatus, MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
-import type { AskOwner } from './routing/router.js'
+import { type AskOwner, askOwners } from './routing/ask-owners.js'
 import type { PassedOverReason } from './shards/candidacy.js'
 
 export interface ShardStatus {
@@ -60,7 +60,7 @@ export const collectShardStatuses = (
     owner === undefined
       ? Object.fromEntries(shards.all.map(({ number, replica }) => [number, replica.status()]))
       : Object(await processes.askOnce(owner, { ...request, shards: numbers, of: count }))
-  return router.askOwners([...Array(count).keys()], ask, timeoutMs)
+  return askOwners({ router, shards }, [...Array(count).keys()], ask, timeoutMs)
 }
 
 /** True if a shard's key ring has this active key, but the shard still needs older ones, and no rekey is running. */

@@ -5,9 +5,10 @@ import { endsCopy } from '@sojourn/store'
 import { askForReports, type OwnerReport, REPORT_REQUEST } from '../health/owner-reports.js'
 import { unmatchedOptions } from '../owner-options.js'
 import type { Region } from '../region.js'
+import { type AskOwner, askOwners } from '../routing/ask-owners.js'
 import { encodeJson } from '../routing/process-requests.js'
 import { isOwnerGone } from '../routing/retry-choice.js'
-import { type AskOwner, prefetchFirst } from '../routing/router.js'
+import { prefetchFirst } from '../routing/router.js'
 import { shardMovedError } from '../shards/own-shard.js'
 import { SHARD_CALLS } from './shard-calls.js'
 
@@ -138,7 +139,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     // A shard's number has another meaning after a split.
     if (shardCount !== this.shardCount) throw new SojournError('UNAVAILABLE', changedMessage)
     try {
-      return await membership.router.askOwners(shards, ask, HANDOVER_WAIT_MS)
+      return await askOwners(membership, shards, ask, HANDOVER_WAIT_MS)
     } catch (error) {
       if (!isSojournError(error, 'SHARD_MOVED') || membership === this.#region.membership) throw error
       return this.#askOwners(shards, shardCount, ask)

@@ -15,9 +15,10 @@
 import { type Client, sessionQueueError } from '@sojourn/client'
 import {
   asUncertain,
+  blameClockOf,
   type Call,
+  type Clock,
   isSojournError,
-  type Member,
   pause,
   SojournError,
   Task,
@@ -30,15 +31,8 @@ import type { Shards } from '../shards/shards.js'
 import { idOfShard, markAsRetry, OpenWrites } from './open-writes.js'
 import { Patience } from './patience.js'
 import type { Processes } from './processes.js'
-import { chooseRetry, isOwnerGone } from './retry-choice.js'
+import { chooseRetry } from './retry-choice.js'
 import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
-
-/**
- * Asks one process about some shards.
- * @param owner undefined for this process
- * @returns the results of the shards that it runs, by their number
- */
-export type AskOwner<T> = (owner: Member | undefined, shards: readonly number[]) => Promise<Record<number, T>>
 
 /** Performs a call in the region's new location, after a move. `shard` is the shard's number in the old location. */
 type Forwarder = (shard: number, call: Call) => unknown
@@ -71,6 +65,8 @@ export class Router {
   /** Counts the unanswered calls, so that `close` can wait for them. A call with several steps counts as a whole. */
   readonly calls = new WorkCounter()
   readonly patience: Patience
+  /** Measures how long a call has waited. It leaves out the time in which this process was blocked. */
+  readonly clock: Clock
   readonly #settings: RegionSettings
   readonly #shards: Shards
   readonly #processes: Processes
@@ -94,6 +90,7 @@ export class Router {
     this.#shards = shards
     this.#processes = processes
     this.patience = new Patience(settings, shards, processes)
+    this.clock = blameClockOf(settings.clock)
     this.#watchdog = new Task(settings.clock)
     this.#orderByShard = Array.from(
       { length: shards.count },
@@ -171,43 +168,6 @@ export class Router {
     return this.#orderByShard.some(({ hasWaiting }) => hasWaiting)
   }
 
-  /**
-   * Sends one request to each owner of the given shards, and retries for shards that change their owner meanwhile.
-   * @throws SHARD_MOVED if the region has moved, which may renumber its shards; UNAVAILABLE, and the errors of `ask`
-   */
-  async askOwners<T>(numbers: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
-    const startedAt = this.#settings.clock.monotonic()
-    const results = new Map<number, T>()
-    const askOwnerOf = async (group: readonly number[]) => {
-      try {
-        const answer = await ask(this.#shards.own(group[0]!) ? undefined : this.#shards.otherOwner(group[0]!), group)
-        for (const shard of group) if (shard in answer) results.set(shard, answer[shard]!)
-      } catch (error) {
-        if (!isOwnerGone(error)) throw error
-      }
-    }
-    for (;;) {
-      if (this.#forwarder)
-        throw new SojournError('SHARD_MOVED', 'the region has moved meanwhile. Try again, at its present location')
-      const { changeCount } = this.#shards
-      await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOwnerOf))
-      const unanswered = numbers.find((shard) => !results.has(shard))
-      if (unanswered === undefined) return results
-      const limitMs = timeoutMs === 0 ? 0 : timeoutMs + this.#shards.leases.length.extraMs
-      await this.#waitForNextOwner(unanswered, changeCount, startedAt, limitMs)
-    }
-  }
-
-  /** Groups shards by their owner, and leaves out those without one. */
-  #byOwner(numbers: readonly number[]): number[][] {
-    const groups = new Map<string, number[]>()
-    for (const shard of numbers) {
-      const id = (this.#shards.own(shard) ? this.#shards.member : this.#shards.otherOwner(shard))?.id
-      if (id !== undefined) groups.set(id, [...(groups.get(id) ?? []), shard])
-    }
-    return [...groups.values()]
-  }
-
   /** Waits for the open calls, and then stops routing to other processes. Every call has a timeout, so this ends. */
   async close(): Promise<void> {
     await this.calls.idle()
@@ -242,7 +202,7 @@ export class Router {
    * @param firstAttempt the result of an attempt that has already begun
    */
   #route(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
-    const startedAt = this.#settings.clock.monotonic()
+    const startedAt = this.clock.monotonic()
     this.calls.enter()
     return new Promise((resolve, reject) => {
       this.#watched.set(routed, { startedAt, reject })
@@ -272,7 +232,7 @@ export class Router {
    */
   #abandonStuckCalls(): void {
     const { patience } = this
-    const now = this.#settings.clock.monotonic()
+    const now = this.clock.monotonic()
     for (const [routed, { startedAt, reject }] of this.#watched) {
       const { shard, call } = routed
       if (this.#forwarder || now - startedAt < patience.minMs) break
@@ -331,7 +291,7 @@ export class Router {
         if (position) position.mustRetry = position.call.declaration.changes
         order.expectRetries()
         this.#enterWaiting(routed)
-        await this.#waitForNextOwner(shard, changeCount, startedAt, this.patience.msFor(shard))
+        await this.waitForNextOwner(shard, changeCount, startedAt, this.patience.msFor(shard))
       }
       return undefined
     } catch (error) {
@@ -354,7 +314,7 @@ export class Router {
     const { clock, timeoutMs } = this.#settings
     const order = this.#orderByShard[routed.shard]!
     const limitMs = this.patience.msFor(routed.shard)
-    const remainingMs = startedAt + limitMs - clock.monotonic()
+    const remainingMs = startedAt + limitMs - this.clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
       throw this.patience.errorFor(routed.shard, limitMs)
     this.#enterWaiting(routed, order.queuedWith(position))
@@ -433,13 +393,13 @@ export class Router {
   /**
    * Waits for a change of the roster, after which the shard may have a new owner.
    * @param changes `Shards.changeCount` before the failed attempt
-   * @param limitMs how long the call may wait in all, from the monotonic time `startedAt`
+   * @param limitMs how long the call may wait in all, from `startedAt` on {@link clock}
    * @throws UNAVAILABLE when that time is up; REPLICA_CLOSED
    */
-  #waitForNextOwner(shard: number, changes: number, startedAt: number, limitMs: number): Promise<void> | undefined {
+  waitForNextOwner(shard: number, changes: number, startedAt: number, limitMs: number): Promise<void> | undefined {
     if (this.#forwarder) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
-    if (this.#settings.clock.monotonic() - startedAt >= limitMs) throw this.patience.errorFor(shard, limitMs)
+    if (this.clock.monotonic() - startedAt >= limitMs) throw this.patience.errorFor(shard, limitMs)
     // Have the roster read again now. That is useless if the owner is blocked and the region is in a directory: it
     // keeps its shards, and its connection tells us when it answers again or dies.
     const mayHaveMoved = this.#shards.hasExpiringLeases || !this.patience.isStuck(shard, 0)

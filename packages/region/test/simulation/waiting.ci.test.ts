@@ -201,3 +201,15 @@ it('[GUEST-4] `runsShards: false` is refused for a region in memory', async () =
   const opening = openRegion({ region: 'eu', location: ':memory:', ...CALLER })
   await expect(opening).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'processes.runsShards' })
 })
+
+it('[LIVE-4] the time in which a caller is blocked itself does not count toward its timeout', async () => {
+  const { world, first, other, ids } = await blockOwner()
+  const counted = other.region.increment(ids[0]!, '/n')
+  await world.after(100)
+  other.host.pause()
+  await world.after(40_000)
+  other.host.resume()
+  await world.after(1_000)
+  first.host.resume()
+  expect((await counted).data).toEqual({ n: 2 })
+})
