@@ -37,7 +37,13 @@ export const andThen = <T, U>(value: MaybePromise<T>, next: (value: T) => MaybeP
   types.isPromise(value) ? value.then(next) : next(value)
 
 /** Calls a function and returns a promise. An async function would do the same, but allocates three more promises. */
-export const callAsPromise = <T>(call: () => MaybePromise<T>): Promise<T> => Promise.resolve(rejectOnThrow(call))
+export const callAsPromise = <T>(call: () => MaybePromise<T>): Promise<T> => {
+  try {
+    return Promise.resolve(call())
+  } catch (error) {
+    return Promise.reject(error)
+  }
+}
 
 /** Calls a function, and turns an exception into a rejected promise. */
 export const rejectOnThrow = <T>(call: () => MaybePromise<T>): MaybePromise<T> => {

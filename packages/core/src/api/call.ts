@@ -120,7 +120,7 @@ export class Call {
     if (name === 'touch' && sessions.touchNow) return sessions.touchNow(id, options)
     if (name === 'replace' && sessions.replaceNow)
       return sessions.replaceNow(id, args[1] as object, options, this.#isAssigned)
-    return this.on(sessions)
+    return ForwardingCalls.execute(sessions, this)
   }
 
   /** Returns the result of a call that fails before it starts: a rejected promise, or a list that throws when read. */

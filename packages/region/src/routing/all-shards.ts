@@ -52,7 +52,14 @@ export class AllShards {
 
   /** Performs any call. Like `Router.perform`, it may return or throw synchronously. */
   perform(call: Call): unknown {
-    if (call.declaration.about === 'one') return this.#performByKey(call)
+    if (call.declaration.about === 'many') return this.#fanOut(call)
+    const { key, subject } = call
+    const shard = key === undefined ? this.#shardForNew() : shardOf(key, this.#shardNumbers.length)
+    const mustQueue = subject !== undefined && (this.#refusingLimit || this.#loginQueues.has(subject))
+    return mustQueue ? this.#queueLogin(shard, subject, call) : this.#router.perform(shard, call)
+  }
+
+  #fanOut(call: Call): unknown {
     switch (call.name) {
       case 'sessions':
         return this.#sessions(call)
@@ -73,15 +80,8 @@ export class AllShards {
     }
   }
 
-  /**
-   * Sends a call about one session to its shard. A login first waits for its subject's queue, and is checked against
-   * `session.maxPerSubject` if that limit refuses logins.
-   */
-  #performByKey(call: Call): unknown {
-    const { key, subject } = call
-    const shard = key === undefined ? this.#shardForNew() : shardOf(key, this.#shardNumbers.length)
-    if (subject === undefined || !(this.#refusingLimit || this.#loginQueues.has(subject)))
-      return this.#router.perform(shard, call)
+  /** Sends a login after its subject's queue, and after a check of `session.maxPerSubject` if that refuses logins. */
+  #queueLogin(shard: number, subject: string, call: Call): Promise<unknown> {
     const prepared = Promise.resolve(this.#loginQueues.get(subject)).then(async () => {
       // A `rebind` only corrects the stored user of a session that is already logged in, so the limit is not checked.
       if (!call.options?.rebind) await this.#refusingLimit?.check(call)
@@ -148,7 +148,7 @@ export class AllShards {
     const { options, args, key } = call
     checkCall('endOthers', options)
     const toEndSubjectCall = async () => {
-      const session = (await this.#performByKey(new Call('get', [args[0], { read: 'local' }]))) as Session | undefined
+      const session = (await this.perform(new Call('get', [args[0], { read: 'local' }]))) as Session | undefined
       if (session === undefined) throw notFound().refusal
       if (session.subject === undefined)
         refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')

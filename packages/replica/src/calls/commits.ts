@@ -34,7 +34,6 @@ import {
   opensUntil,
   type ResolvedId,
   regionsNeeded,
-  rejectOnThrow,
   resolveId,
   SojournError,
   UNCHANGED,
@@ -94,26 +93,29 @@ export class Commits {
   ): MaybePromise<T> {
     const { store, clock, intake } = this.#runtime
     const { writeId, nextId } = contextOf(options)
-    const commit = () => {
-      const committed = store.transact(
-        id.key,
-        (reading) => {
-          if (reading.state === 'corrupt') return UNREADABLE
-          const entry = reading.state === 'held' ? reading : undefined
-          const now = clock.now()
-          // A client that lost its connection retries under the same write id, and must not apply the write twice.
-          if (writeId && store.writeIds.has(writeId)) return this.decideRetry(id, writeId, reading)
-          // So does a caller that repeats a login or rotation. Its old id must not count as reused.
-          if (nextId && hasSecretOf(nextId, entry, now)) return this.decideRetry(id, { newId: nextId }, reading)
-          if (onDenied && entry && !this.idOpensSession(id, entry, now)) return onDenied()
-          return (entry && intake.refusedLogouts.refusalOf(id.key, entry.record)) ?? decide(entry?.record, now, entry)
-        },
-        { checkSize: this.#checkSize, writeId, bookmark: id },
-      )
-      if (committed instanceof Promise) this.order.blockUntilCommitted(id.key, committed)
-      return committed
+    const decideIfOpened = (reading: RecordRead): DecisionOrRefusal => {
+      if (reading.state === 'corrupt') return UNREADABLE
+      const entry = reading.state === 'held' ? reading : undefined
+      const now = clock.now()
+      // A client that lost its connection retries under the same write id, and must not apply the write twice.
+      if (writeId && store.writeIds.has(writeId)) return this.decideRetry(id, writeId, reading)
+      // So does a caller that repeats a login or rotation. Its old id must not count as reused.
+      if (nextId && hasSecretOf(nextId, entry, now)) return this.decideRetry(id, { newId: nextId }, reading)
+      if (onDenied && entry && !this.idOpensSession(id, entry, now)) return onDenied()
+      return (entry && intake.refusedLogouts.refusalOf(id.key, entry.record)) ?? decide(entry?.record, now, entry)
     }
-    return this.commitAndWait(options, () => this.#withHealing(id.key, commit), toResult)
+    const commit = (mayHeal = true): MaybePromise<CommitResult> => {
+      let committed: MaybePromise<CommitResult>
+      try {
+        committed = store.transact(id.key, decideIfOpened, { checkSize: this.#checkSize, writeId, bookmark: id })
+        if (!(committed instanceof Promise)) return committed
+        this.order.blockUntilCommitted(id.key, committed)
+      } catch (error) {
+        committed = Promise.reject(error)
+      }
+      return mayHeal ? this.#retryAfterHealing(committed, id.key, () => commit(false)) : committed
+    }
+    return this.commitAndWait(options, commit, toResult)
   }
 
   /** Returns true if the call retries a write that was already applied. @throws CONNECTION_LOST if that is unknown */
@@ -195,12 +197,7 @@ export class Commits {
       : resultOnceJournaled(committing, hookedToResult)
   }
 
-  /** Runs a commit. If the record is corrupt, requests it from the peers and retries once. */
-  #withHealing<T>(key: SessionKey, run: () => T | Promise<T>): T | Promise<T> {
-    const committed = rejectOnThrow(run)
-    return committed instanceof Promise ? this.#retryAfterHealing(committed, key, run) : committed
-  }
-
+  /** Awaits a commit. If its record is corrupt, requests that from the peers and retries once. */
   async #retryAfterHealing<T>(committed: Promise<T>, key: SessionKey, run: () => T | Promise<T>): Promise<T> {
     try {
       return await committed
