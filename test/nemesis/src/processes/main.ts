@@ -7,6 +7,7 @@ import type { RegionOptions } from '@sojourn/region'
 import { bugEnv, REGION_BUGS } from '../bugs.js'
 import { until } from '../moves/run.js'
 import { pause } from '../pause.js'
+import { startBalancer } from './balancer.js'
 import { Contenders } from './contenders.js'
 import { Member } from './member.js'
 import { Porcupine } from './porcupine.js'
@@ -34,6 +35,7 @@ const USAGE = `Runs one region in several processes of this machine, and judges 
   npm run nemesis:processes -- --server redis                   on a database that it starts, and kills
   npm run nemesis:processes -- --rounds 200 --seed 7 --shards 4 --lease 3000 --faults kill,pause
   npm run nemesis:processes -- --bug mark-after-the-answer      with a seeded bug of the simulator
+  npm run nemesis:processes -- --clients                        through two socket clients, which outlive the faults
   npm run nemesis:processes -- --beside ../earlier              every second process from another built checkout
 
 Servers: ${Object.keys(SERVERS).join(', ')}.
@@ -54,6 +56,7 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '20' },
     seed: { type: 'string', default: '1' },
     shards: { type: 'string' },
+    clients: { type: 'boolean' },
     help: { type: 'boolean' },
   },
 })
@@ -85,6 +88,7 @@ class Round {
   readonly #members: Member[] = []
   readonly #options: RegionOptions
   readonly #random: () => number
+  readonly #clientPorts = new WeakMap<Member, number>()
   #startCount = 0
 
   constructor(options: RegionOptions, random: () => number) {
@@ -94,9 +98,26 @@ class Round {
 
   readonly running = (): readonly Member[] => this.#members.filter(({ isRunning }) => isRunning)
 
-  #startMember(): Promise<Member> {
+  async #startMember(): Promise<Member> {
     const checkout = this.#startCount++ % 2 === 0 ? values.beside : undefined
-    return Member.start(this.#options, checkout && resolve(checkout, 'test/nemesis/dist/processes/worker.js'))
+    const member = await Member.start(
+      this.#options,
+      checkout && resolve(checkout, 'test/nemesis/dist/processes/worker.js'),
+    )
+    if (values.clients) this.#clientPorts.set(member, (await member.make('serve')).value as number)
+    return member
+  }
+
+  /** Starts two processes that call the region as its clients. */
+  async startClients(): Promise<Member[]> {
+    const url = await startBalancer(() => this.running().flatMap((member) => this.#clientPorts.get(member) ?? []))
+    const start = async () => {
+      const client = await Member.start({ region: 'eu', location: ':memory:' })
+      const { error } = await client.make('connect', url)
+      if (error) throw new Error(`a client did not connect: ${error}`)
+      return client
+    }
+    return Promise.all([start(), start()])
   }
 
   async scale(count: number): Promise<void> {
@@ -138,9 +159,11 @@ const play = async (options: RegionOptions, rounds: number, seed: number, server
   const random = randomFrom(seed)
   const round = new Round(options, random)
   await round.scale(2)
-  const visitors = new Visitors(round.running, randomFrom(seed + 1), VISITORS)
+  const clients = values.clients ? await round.startClients() : []
+  const callers = values.clients ? () => clients : round.running
+  const visitors = new Visitors(callers, randomFrom(seed + 1), VISITORS)
   const visiting = visitors.run()
-  const contenders = new Contenders(round.running, randomFrom(seed + 2))
+  const contenders = new Contenders(callers, randomFrom(seed + 2))
   await until('the first histories', () => contenders.complete >= CALM_HISTORIES)
   const longest = new Map<Fault, number[]>(FAULTS.map((fault) => [fault, []]))
   for (let number = 1; number <= rounds; number++) {
@@ -161,6 +184,7 @@ const play = async (options: RegionOptions, rounds: number, seed: number, server
   visitors.stop()
   await Promise.all([visiting, contenders.stop()])
   await visitors.settle()
+  await Promise.all(clients.map((client) => client.kill()))
   await round.scale(0)
   await porcupine.judge(contenders.take())
   report(visitors.findings, longest)
@@ -185,9 +209,11 @@ else if (
   Object.assign(process.env, bugEnv(values.bug, REGION_BUGS))
   const database = server ? server.url + query : values.location
   const directory = database === undefined ? mkdtempSync(join(tmpdir(), 'sojourn-nemesis-')) : undefined
+  const retries = values.clients ? mkdtempSync(join(tmpdir(), 'sojourn-retries-')) : undefined
+  if (retries) process.env.NEMESIS_RETRIES = retries
   const cleanUp = async () => {
     await server?.[Symbol.asyncDispose]()
-    if (directory) rmSync(directory, { recursive: true, force: true })
+    for (const path of [directory, retries]) if (path) rmSync(path, { recursive: true, force: true })
   }
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => cleanUp().finally(() => process.exit(1)))
   const options: RegionOptions = {

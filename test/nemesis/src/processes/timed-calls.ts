@@ -1,6 +1,6 @@
 /** Makes the calls that Porcupine judges, and times them in the process that makes them. */
-import { Call, isSojournError, type Session, sessionKey } from '@sojourn/core/internal'
-import type { Region } from '@sojourn/region'
+import { isSojournError, type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
+import { retriesOf } from './retries.js'
 
 /** A counter, and a value that every write sets to a new number. */
 export interface Contended {
@@ -22,59 +22,51 @@ export interface Outcome {
 }
 
 type Notes = { -readonly [name in 'saw' | 'isRepeated']?: Outcome[name] }
-type Make = (region: Region, id: string, v: number, notes: Notes) => Promise<Session<Contended> | boolean | undefined>
+type Make = (
+  sessions: SessionApi,
+  id: string,
+  v: number,
+  notes: Notes,
+) => Promise<Session<Contended> | boolean | undefined>
 
 /** Microseconds on the monotonic clock of the machine, which all processes share. */
 export const microseconds = (): number => Number(process.hrtime.bigint() / 1_000n)
 
 const CALLS = {
-  create: (region, id, v) => region.create({ n: 0, v }, { id }),
-  get: (region, id) => region.get(id),
-  touch: (region, id) => region.touch(id),
-  isLive: (region, id) => region.isLive(sessionKey(id)),
-  increment: (region, id) => region.increment(id, '/n'),
-  patch: (region, id, v) => region.update(id, { v }),
-  update: (region, id, v, notes) =>
-    region.update<Contended>(id, (draft) => {
+  create: (sessions, id, v) => sessions.create({ n: 0, v }, { id }),
+  get: (sessions, id) => sessions.get(id),
+  touch: (sessions, id) => sessions.touch(id),
+  isLive: (sessions, id) => sessions.isLive(sessionKey(id)),
+  increment: (sessions, id) => sessions.increment(id, '/n'),
+  patch: (sessions, id, v) => sessions.update(id, { v }),
+  update: (sessions, id, v, notes) =>
+    sessions.update<Contended>(id, (draft) => {
       notes.saw = { n: draft.n, v: draft.v }
       draft.v = v
     }),
-  async replace(region, id, v) {
-    const base = (await region.get<Contended>(id))?.data
-    return base && region.replace(id, { ...base, v }, { base })
+  async replace(sessions, id, v) {
+    const base = (await sessions.get<Contended>(id))?.data
+    return base && sessions.replace(id, { ...base, v }, { base })
   },
-  end: (region, id) => region.end(id),
+  end: (sessions, id) => sessions.end(id),
 } satisfies { readonly [kind: string]: Make }
 
 export type Kind = keyof typeof CALLS
 
-/** The ids of the sessions of unanswered calls. */
-const unanswered = new Map<Notes, string>()
-
-// No answer says that its write was repeated. If this misses a repetition, the check fails: it cannot pass by mistake.
-const withOptions = Call.prototype.with
-Call.prototype.with = function (options) {
-  const call = withOptions.call(this, options)
-  if (call.context.writeId?.isRepeated)
-    for (const [notes, id] of unanswered) if (sessionKey(id) === call.key) notes.isRepeated = true
-  return call
-}
-
 /** @throws the error of the call, unless that is an answer about the session */
-export const timedCall = async (region: Region, kind: Kind, id: string, v: number): Promise<Outcome> => {
+export const timedCall = async (sessions: SessionApi, kind: Kind, id: string, v: number): Promise<Outcome> => {
   const notes: Notes = {}
-  unanswered.set(notes, id)
+  const retriesBefore = retriesOf(sessions, id)
   const calledAt = microseconds()
   let result: Awaited<ReturnType<Make>>
   try {
-    result = await CALLS[kind](region, id, v, notes)
+    result = await CALLS[kind](sessions, id, v, notes)
   } catch (error) {
     const refusal = kind === 'create' ? 'SESSION_EXISTS' : 'SESSION_NOT_FOUND'
     if (!isSojournError(error, refusal) || error.mayHaveApplied) throw error
-  } finally {
-    unanswered.delete(notes)
   }
   const returnedAt = microseconds()
+  if (retriesOf(sessions, id) > retriesBefore) notes.isRepeated = true
   return {
     calledAt,
     returnedAt,

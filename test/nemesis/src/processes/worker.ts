@@ -1,6 +1,8 @@
 /** A process of a region, which makes the calls that its parent sends. */
-import { isSojournError } from '@sojourn/core/internal'
+import { connect } from '@sojourn/client'
+import { isSojournError, type SessionApi } from '@sojourn/core/internal'
 import { type MoveStatus, openRegion, type RegionOptions, releaseOldLocation } from '@sojourn/region'
+import { listenForClients } from '@sojourn/region/clients'
 import { type Step, watchSteps } from './steps.js'
 import { type Kind, timedCall } from './timed-calls.js'
 
@@ -36,6 +38,7 @@ interface Counted {
 }
 
 const FILL_CALLERS = 256
+const DRAIN_MS = 5_000
 
 const send = (message: Answered | Told | 'ready') => void (process.connected && process.send!(message, () => {}))
 
@@ -61,13 +64,30 @@ if (watchRegion) {
   region.on('move', (move) => send({ move }))
 }
 
+/** Makes the judged calls: the region itself, or a client after `connect`. */
+let sessions: SessionApi = region
+let listener: Awaited<ReturnType<typeof listenForClients>> | undefined
+
 const CALLS = {
-  create: async (data: Counted) => (await region.create(data)).id,
-  get: async (id: string) => (await region.get<Counted>(id))?.data.n,
-  increment: async (id: string, path: string) => (await region.increment<Counted>(id, path)).data.n,
-  end: async (id: string) => void (await region.end(id)),
+  /** Serves clients, and returns the port. */
+  async serve() {
+    const tokens = { check: () => ({ name: 'apps', scope: 'write' as const }) }
+    listener = await listenForClients({ replica: region, tokens, listen: { port: 0 } })
+    return listener.address.port
+  },
+
+  /** Closes this process's region, and becomes a client of another one. */
+  async connect(url: string) {
+    await region.close()
+    sessions = await connect({ url, timeout: '30s', whenUnavailable: 'wait' })
+  },
+
+  create: async (data: Counted) => (await sessions.create(data)).id,
+  get: async (id: string) => (await sessions.get<Counted>(id))?.data.n,
+  increment: async (id: string, path: string) => (await sessions.increment<Counted>(id, path)).data.n,
+  end: async (id: string) => void (await sessions.end(id)),
   drain: () => region.drain(),
-  timed: (kind: Kind, id: string, value: number) => timedCall(region, kind, id, value),
+  timed: (kind: Kind, id: string, value: number) => timedCall(sessions, kind, id, value),
 
   /** Creates sessions whose ids are a prefix and a number. */
   async fill(prefix: string, count: number, data: Counted) {
@@ -109,6 +129,7 @@ const CALLS = {
 process.on('message', async (asked: Asked | 'close' | 'go on') => {
   if (asked === 'go on') return
   if (asked === 'close') {
+    await listener?.close({ drainMs: DRAIN_MS })
     await region.close()
     process.disconnect()
     return
