@@ -1,17 +1,9 @@
 /**
  * Keeps a process in its region, wherever the region is stored (ADR 52). At the start, it finds the current location
  * and joins it as a `Membership`. When a move *switches* the region to a new location, it replaces that membership, and
- * erases the old location. `Region` sends every call through it.
+ * erases the old location.
  */
-import {
-  type Call,
-  isSojournError,
-  messageOf,
-  refuseOption,
-  SojournError,
-  Task,
-  WorkCounter,
-} from '@sojourn/core/internal'
+import { isSojournError, messageOf, refuseOption, SojournError, Task, WorkCounter } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import { LinkPort } from './links/link-port.js'
 import { Membership, type RegionContext } from './membership.js'
@@ -179,10 +171,10 @@ export class Placement {
     return move !== undefined && move.state !== 'done' && !move.keptUntil && move.reasons.length === 0
   }
 
-  /** Performs a call. After a switch, it queues behind the calls that still wait in the previous membership. */
-  perform(call: Call): unknown {
+  /** The membership that takes new calls. After a switch, they queue behind those that wait in the previous one. */
+  get callTarget(): Membership {
     if (this.#previousMembership?.hasWaitingCalls === false) this.#previousMembership = undefined
-    return (this.#previousMembership ?? this.current).perform(call)
+    return this.#previousMembership ?? this.current
   }
 
   /** The status of a move. Undefined if no process wants to move, and this process has seen no move. */

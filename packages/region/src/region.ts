@@ -13,12 +13,8 @@ import {
   type ReplaceOptions,
   type Roster,
   type Session,
-  SessionCalls,
-  type SessionKey,
-  type SharedStorage,
   SojournError,
   type SyncSessionCalls,
-  sleep,
   type TouchOptions,
   traceCall,
 } from '@sojourn/core/internal'
@@ -33,21 +29,16 @@ import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
 import { proveKeys } from './key-proof.js'
 import type { Membership, RegionContext } from './membership.js'
-import { noteMigration } from './migration.js'
 import type { RegionSettings } from './options.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
-import type { Probes } from './probes.js'
+import { RegionAccess } from './region-access.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
 import { OwnerDelay } from './routing/owner-delay.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { memoryStatus, type RegionStatus } from './status.js'
 
-const HANDOVER_POLL_MS = 25
-
-export class Region<D extends object = AnyData> extends SessionCalls<D> implements SyncSessionCalls, AsyncDisposable {
-  /** @internal */
-  readonly probes: Probes = { meter: undefined, onWrite: undefined, onFault: undefined, onClose: [] }
+export class Region<D extends object = AnyData> extends RegionAccess<D> implements SyncSessionCalls, AsyncDisposable {
   readonly #settings: RegionSettings
   readonly #placement: Placement
   readonly #events: RegionEvents
@@ -156,23 +147,16 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
 
   /** Every call starts here. A cached session is returned synchronously, because a promise costs more than the read. */
   #perform(call: Call): unknown {
-    return hasTracer() ? traceCall(call, this.levels, () => this.#measure(call)) : this.#measure(call)
-  }
-
-  #measure(call: Call): unknown {
     const { meter } = this.probes
+    if (hasTracer())
+      return traceCall(call, this.levels, () => (meter ? meter.time(call, this.#route) : this.#route(call)))
     return meter ? meter.time(call, this.#route) : this.#route(call)
-  }
-
-  /** @internal */
-  timeLockWait(wait: () => Promise<void>): Promise<void> {
-    return this.probes.meter?.timeLockWait(wait) ?? wait()
   }
 
   readonly #route = (call: Call): unknown => {
     this.#checkOpen()
     const lacksTimeout = call.name === 'create' && call.options?.idleTimeout === undefined
-    return this.#placement.perform(lacksTimeout ? call.with(this.#settings.createOptions) : call)
+    return this.#placement.callTarget.perform(lacksTimeout ? call.with(this.#settings.createOptions) : call)
   }
 
   #checkOpen(): void {
@@ -265,11 +249,6 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     return reason === '' ? { isHealthy: true } : { isHealthy: false, reason }
   }
 
-  /** @internal */
-  unhealthyReasons(): string[] {
-    return this.readiness.reasons()
-  }
-
   /**
    * False after a start or an absence, until every shard in every process has the sessions of all peers that it can
    * reach. It stays true during a takeover.
@@ -314,19 +293,6 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     this.#isDraining = true
     this.readiness.stop('the process is stopping')
     this.#shards.requestStep()
-  }
-
-  /**
-   * @internal Drains, and resolves when the shards have left, when no process could take them, or after `maxMs`. A drain
-   * frees shards only as fast as others open them, while {@link close} frees them all, and their calls wait.
-   */
-  async handOver(maxMs: number): Promise<void> {
-    const { clock } = this.#settings
-    const deadline = clock.monotonic() + maxMs
-    this.drain()
-    const isWorthWaiting = () =>
-      this.replicas.size > 0 && this.membership.hasReplacement && !this.#shards.leases.isStorageAway
-    while (isWorthWaiting() && clock.monotonic() < deadline) await sleep(clock, HANDOVER_POLL_MS, true)
   }
 
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */
@@ -382,16 +348,6 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     return new Map(this.#shards.all.map(({ number, replica }) => [number, replica]))
   }
 
-  /** @internal True if this process runs the session and has caught up, so that its events report all changes. */
-  runs(key: SessionKey): boolean {
-    return this.membership.served.runs(key)
-  }
-
-  /** @internal The latest states of this process's sessions, for the caches of clients. */
-  get states(): Pick<Shards, 'latest'> {
-    return this.#shards
-  }
-
   /** The processes of the region, and the owners of its shards. */
   get roster(): Roster {
     return this.#shards.roster
@@ -403,16 +359,6 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     this.#shards.requestStep()
     if (!this.#placement.movedAwayError) await this.#shards.nextChange()
     if (this.#placement.movedAwayError) throw this.#placement.movedAwayError
-  }
-
-  /** @internal Called at the first read of a previous store. */
-  async onMigration(syncsWithRedis: boolean): Promise<void> {
-    await noteMigration(this.storage, syncsWithRedis)
-  }
-
-  /** @internal */
-  get storage(): SharedStorage {
-    return this.#shards.storage
   }
 
   /** @internal */
@@ -433,11 +379,6 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   /** This process. */
   get member(): Member {
     return this.#shards.member
-  }
-
-  /** @internal Completes the waiting calls of a client that has disconnected. */
-  abandon(caller: object): void {
-    for (const { replica } of this.#shards.all) replica.abandon(caller)
   }
 
   /** Adds a peer region, as `Replica.addPeer` does. Call it in every process. @throws INVALID_OPTION */
