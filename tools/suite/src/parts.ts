@@ -92,6 +92,7 @@ export const PARTS: { readonly [name: string]: Part } = {
     commands: [
       `${NEMESIS}/main.js --seed $SOJOURN_SEED --minutes 2`,
       `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --shards 4`,
+      `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --shards 4 --clients`,
       `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --server postgres`,
       `${NEMESIS}/moves/main.js --seed $SOJOURN_SEED --sessions 50000 --kills 20 --outages 8 --untimed`,
       `${NEMESIS}/links/main.js --seed $SOJOURN_SEED --sessions 300 --seconds 4`,

@@ -1,5 +1,6 @@
 /** An update with a function loses no other write, and keeps its place among the client's calls. */
 import { connect } from '@sojourn/client'
+import { asUncertain, SessionCalls } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { Opened, type ServeOptions } from '#support/regions/serve.js'
@@ -48,6 +49,17 @@ describe.each(['ws', 'http'])('over %s', (protocol) => {
     })
     await expect(update).rejects.toMatchObject({ code: 'TIMEOUT' })
     expect((await replica.get(id))!.data).not.toHaveProperty('isDone')
+  })
+
+  it('[NET-22] the function also runs again after its server has repeated the write at the next owner', async () => {
+    const around: ServeOptions['around'] = (replica) => {
+      const afterRetry = new SessionCalls((call) =>
+        (call.on(replica) as Promise<unknown>).catch((error) => Promise.reject(asUncertain(error))),
+      )
+      return Object.assign(afterRetry, { lifetimes: () => replica.lifetimes() })
+    }
+    const { id, client, double } = await open(protocol, { around })
+    expect((await client.update<Counted>(id, double)).data).toEqual({ n: 2 })
   })
 
   it('[UPGRADE-1] with an older server, the function runs once', async () => {

@@ -179,7 +179,12 @@ export const messageOf = ({ code, message }: SojournError): string =>
 export const asUncertain = (error: SojournError): SojournError =>
   error.mayHaveApplied
     ? error
-    : new SojournError(error.code, messageOf(error), { ...(error as object), cause: error, mayHaveApplied: true })
+    : new SojournError(error.code, messageOf(error), {
+        ...(error as object),
+        session: error.session,
+        cause: error,
+        mayHaveApplied: true,
+      })
 
 /** Parses the message of an error; undefined if it does not begin with a known code. */
 export const parseError = (text: string, details?: ErrorDetails): SojournError | undefined => {
