@@ -111,6 +111,7 @@ export {
   Sources,
   snapshotOf,
 } from './snapshots/snapshot.js'
+export type { DeviceLogin } from './store/device-logout.js'
 export { getFollowedSession } from './store/followed-read.js'
 export {
   isBuilding,
@@ -124,7 +125,6 @@ export {
 export { RecentIds } from './store/recent-ids.js'
 export type { OpenSessions, ResilientSessions as Sessions } from './store/store-calls.js'
 export {
-  type DeviceLogin,
   endSession as endTracked,
   getPresentedSession,
   getSession,

@@ -13,7 +13,8 @@ import {
   withContext,
 } from '@sojourn/core/internal'
 import { type LoginOptions, loginIn } from '../saving/subject.js'
-import { type DeviceLogin, endDevice, endSession, ignoring } from '../store/store-calls.js'
+import { type DeviceLogin, endDevice } from '../store/device-logout.js'
+import { endSession, ignoring } from '../store/store-calls.js'
 import { createFromEntry, isUnstorable } from './entry-writes.js'
 import { type FormerSession, formerKeyOf, formerSessionOf } from './former-entry.js'
 import { type LegacyStore, PreviousStore } from './previous-store.js'

@@ -4,7 +4,8 @@
  */
 import { types } from 'node:util'
 import { isSojournError, isUnknownEndRefusal, type MaybePromise, type WriteOptions } from '@sojourn/core/internal'
-import { endDevice, endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
+import { endDevice } from '../store/device-logout.js'
+import { endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
 import { type DropReason, reportDrop } from './drops.js'
 import { saveAtQuorum } from './quorum-save.js'
 import type { RequestSessionState } from './session-state.js'

@@ -1,0 +1,26 @@
+/** Logs a device out when a concurrent step-up has given its session another id. */
+import { deviceHandleOf, type Session, type SessionHandles } from '@sojourn/core/internal'
+import { type ResilientSessions, retryIfResponseLost } from './store-calls.js'
+
+/** The facts about a user's session by which {@link endDevice} finds it again after a step-up. */
+export type DeviceLogin = SessionHandles & Pick<Session, 'subject'>
+
+/** How often a logout lists the user's sessions. Each further time needs another step-up that overtakes it. */
+const MAX_DEVICE_LOOKUPS = 4
+
+/**
+ * Completes a logout whose id no longer opens the session that its request has read. A step-up has then given that
+ * session a new secret, or has copied it, or the session has simply ended.
+ */
+export const endDevice = async (sessions: ResilientSessions, login: DeviceLogin): Promise<void> => {
+  const endIfLive = async ({ handle }: SessionHandles) =>
+    (await retryIfResponseLost(() => sessions.endHandle(handle, { reason: 'logout' }))).ended > 0
+  if (await endIfLive(login)) return
+  for (let lookup = 0; lookup < MAX_DEVICE_LOOKUPS; lookup++) {
+    const copies: SessionHandles[] = []
+    for await (const session of sessions.sessionsOf(login.subject!))
+      if (session.firstHandle === deviceHandleOf(login)) copies.push(session)
+    // If a copy was still live, a step-up that is copying it in turn notices this logout by itself.
+    if ((await Promise.all(copies.map(endIfLive))).every(Boolean)) return
+  }
+}
