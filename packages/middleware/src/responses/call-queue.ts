@@ -14,7 +14,7 @@ export const SENDING_METHODS = ['writeHead', 'flushHeaders', 'write', 'end'] as 
 export type SendingMethod = (typeof SENDING_METHODS)[number]
 /** The compression middleware adds `flush`. */
 export type QueuedMethod = SendingMethod | 'flush'
-export type QueuedCall = [name: QueuedMethod, args: unknown[]]
+export type ResponseCall = [name: QueuedMethod, args: unknown[]]
 
 /** The response's property with its current queue. */
 const QUEUE = Symbol('sojourn.queue')
@@ -68,23 +68,23 @@ export const isChunk = (value: unknown): value is string | Uint8Array =>
   typeof value === 'string' || types.isUint8Array(value)
 
 /** Discards a call, and gives its callback the error. Returns what Node.js returns for a call that has failed. */
-export const discardCall = (response: ServerResponse, [name, args]: QueuedCall, error: unknown): unknown => {
+export const discardCall = (response: ServerResponse, [name, args]: ResponseCall, error: unknown): unknown => {
   const callback = args.at(-1)
   if (typeof callback === 'function') systemClock.endOfTurn(() => callback(error))
   return name === 'write' ? false : response
 }
 
-export const hasBody = ([name, [chunk]]: QueuedCall): boolean => isChunk(chunk) && (name === 'write' || chunk !== '')
+export const hasBody = ([name, [chunk]]: ResponseCall): boolean => isChunk(chunk) && (name === 'write' || chunk !== '')
 
 /**
  * Discards a write after the end. Until a response has left, Node.js would also emit an error that ends the process.
  * The wait for a save prolongs that time, so a write that is harmless without sessions would become a crash.
  */
-export const discardAfterEnd = (response: ServerResponse, call: QueuedCall): unknown =>
+export const discardAfterEnd = (response: ServerResponse, call: ResponseCall): unknown =>
   discardCall(response, call, new ResponseError('ERR_STREAM_WRITE_AFTER_END', 'write after end'))
 
 export class CallQueue {
-  readonly calls: QueuedCall[] = []
+  readonly calls: ResponseCall[] = []
   /** The status at the first call. As in Node.js, a later assignment has no effect. */
   readonly status: number
   readonly headersSent = true
@@ -128,7 +128,7 @@ export class CallQueue {
   }
 
   /** Queues a call, and returns what Node.js would. */
-  add(...call: QueuedCall): unknown {
+  add(...call: ResponseCall): unknown {
     const [name, args] = call
     const response = this.#response
     // Before version 1.8, compression repeats writeHead on each write until Node.js has created the headers.
@@ -152,7 +152,7 @@ export class CallQueue {
     this.#showFlag('writableNeedDrain')
   }
 
-  #addAfterEnd(call: QueuedCall): unknown {
+  #addAfterEnd(call: ResponseCall): unknown {
     if (hasBody(call)) return discardAfterEnd(this.#response, call)
     if (call[0] !== 'end') return undefined
     const callback = call[1].at(-1)

@@ -17,8 +17,8 @@ import {
   hasBody,
   hasEnded,
   isChunk,
-  type QueuedCall,
   type QueuedMethod,
+  type ResponseCall,
   SENDING_METHODS,
   type SendingMethod,
 } from './call-queue.js'
@@ -233,7 +233,7 @@ class ResponseHold {
   }
 
   /** Reports a failed save. It resets the methods, so the error response bypasses wrappers such as compression. */
-  #fail(error: unknown, calls: readonly QueuedCall[]): void {
+  #fail(error: unknown, calls: readonly ResponseCall[]): void {
     const response = Object.assign(this.#response, this.#interceptors)
     const state: State = { name: 'failed', status: response.statusCode, isAppWriting: false }
     this.#state = state
