@@ -7,6 +7,7 @@
  * this is the right source.
  */
 import {
+  exactDuration,
   isSojournError,
   type Session,
   type SessionApi,
@@ -231,7 +232,7 @@ export class SyncFinish {
   /** Gives a copy the renewals that only its entry has had. */
   async #extend(copy: Session, { remainingMs = 0 }: ImportedSession): Promise<Session | undefined> {
     if (this.#options.clock.now() + remainingMs <= copy.expiresAt + EXPIRY_TOLERANCE_MS) return copy
-    return this.#sessions.touch(copy.id, { idleTimeout: Math.ceil(remainingMs), write: 'local' })
+    return this.#sessions.touch(copy.id, { idleTimeout: exactDuration(Math.ceil(remainingMs)), write: 'local' })
   }
 
   /** Ends the sessions whose entries are gone, and returns their number. */

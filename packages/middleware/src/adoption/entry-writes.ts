@@ -2,6 +2,7 @@
 import {
   type CreateOptions,
   type Data,
+  exactDuration,
   isSojournError,
   type Session,
   type SessionApi,
@@ -17,8 +18,10 @@ export const isUnstorable = (error: unknown): error is SojournError =>
  * Creates a session from an entry. The time of its login is unknown, so it counts as earlier than any `endSubject`. No
  * other region has to confirm the write, because the previous store still has the session.
  */
-export const createFromEntry = (sessions: SessionApi, data: Data, options: CreateOptions): Promise<Session> =>
-  sessions.create(data, { ...options, loggedInAt: 0, write: 'local' })
+export const createFromEntry = (sessions: SessionApi, data: Data, options: CreateOptions): Promise<Session> => {
+  const idleTimeout = typeof options.idleTimeout === 'number' ? exactDuration(options.idleTimeout) : options.idleTimeout
+  return sessions.create(data, { ...options, idleTimeout, loggedInAt: 0, write: 'local' })
+}
 
 /**
  * The time for which most stores keep a session whose cookie has no lifetime. If the region's idle timeout is shorter,

@@ -5,9 +5,9 @@
  * A page is never ended, because that would drop an entry which another region is adding. For the same reason, every
  * page lasts for `session.maxLifetime`, whatever its entries need.
  */
-import { isSojournError, KEY_EXPIRY_FIELD, SojournError } from '@sojourn/core/internal'
+import { exactDuration, isSojournError, KEY_EXPIRY_FIELD, SojournError } from '@sojourn/core/internal'
 import { ignoring } from '../store/store-calls.js'
-import { isFromEarlierVersion, LIFETIME_TOLERANCE_MS, type SessionsOfKey, withUnit } from './key-sessions.js'
+import { isFromEarlierVersion, LIFETIME_TOLERANCE_MS, type SessionsOfKey } from './key-sessions.js'
 import type { ValueSession } from './stored-value.js'
 
 /** This many tokens take under half of the default `limits.maxSessionBytes`, which leaves room for merges. */
@@ -89,7 +89,7 @@ export class ExpiryList {
       const written = await key.sessions.update(
         page.id,
         { fields: Object.fromEntries(entries) },
-        { idleTimeout: withUnit(maxLifetimeMs) },
+        { idleTimeout: exactDuration(maxLifetimeMs) },
       )
       this.#pages.set(page.id, written)
       return true

@@ -7,7 +7,7 @@
  * set after a deletion gets a later session, which only a listing finds.
  */
 import {
-  type Duration,
+  exactDuration,
   isSojournError,
   KEY_DEVICE_PREFIX,
   MAX_SUBJECT_CHARS,
@@ -45,9 +45,6 @@ const mapInBatches = async <T, R>(items: readonly T[], call: (item: T) => Promis
 
 /** Returns the time on the clock by which sessions expire. */
 export const currentTime = (sessions: ResilientSessions): number => sessions.now?.() ?? systemClock.now()
-
-/** A small number without its unit would cause the warning that seconds may have been meant. */
-export const withUnit = (ms: number): Duration => `${ms}ms`
 
 export const isFromEarlierVersion = ({ device }: ValueSession): boolean => device?.length === EARLIER_DEVICE_CHARS
 
@@ -115,7 +112,7 @@ export class SessionsOfKey {
   }
 
   #create(device: string, data: ValueSessionData, lifeMs: number): Promise<ValueSession> {
-    const options = { id: this.#idOf(device), subject: this.#subject, device, idleTimeout: withUnit(lifeMs) }
+    const options = { id: this.#idOf(device), subject: this.#subject, device, idleTimeout: exactDuration(lifeMs) }
     // A read writes the placeholder, and must not wait for other regions.
     const level = data === PLACEHOLDER && ({ write: 'local' } as const)
     return this.sessions.create(data, withContext({ ...options, ...level }, { reopens: true }))

@@ -3,10 +3,10 @@
  * key each create a later one. Then the newest has the value, and whoever lists them ends the others, so that an older
  * value never reappears.
  */
-import { KEY_EXPIRY_FIELD, SojournError, sameValue, sessionKey } from '@sojourn/core/internal'
+import { exactDuration, KEY_EXPIRY_FIELD, SojournError, sameValue, sessionKey } from '@sojourn/core/internal'
 import { ignoreRefusal, ignoring } from '../store/store-calls.js'
 import { EarlierWriters } from './earlier-writers.js'
-import { LIFETIME_TOLERANCE_MS, SessionsOfKey, withUnit } from './key-sessions.js'
+import { LIFETIME_TOLERANCE_MS, SessionsOfKey } from './key-sessions.js'
 import {
   asText,
   decodeValue,
@@ -151,7 +151,7 @@ export class KeyValue {
     const { id, expiresAt } = session
     const neededUntil = key.now + lifeMs - LIFETIME_TOLERANCE_MS
     const unrenewed = expiresAt >= neededUntil ? withStoredExpiry(data, session.data, lifeMs) : undefined
-    const renewal = unrenewed ? { touch: false } : { idleTimeout: withUnit(lifeMs) }
+    const renewal = unrenewed ? { touch: false } : { idleTimeout: exactDuration(lifeMs) }
     const written = await key.sessions
       .replace(id, unrenewed ?? data, { ...renewal, ...this.#mergeOptions })
       .catch(ignoring('SESSION_NOT_FOUND'))
