@@ -78,8 +78,15 @@ createServer(toNodeHandler(auth)).listen(process.env.PORT, process.env.HOST)`,
 const expectLogin = async (url: string): Promise<void> => {
   const browser = new Browser()
   const login = `${url}/login`
-  // Nuxt listens before it has built the app.
-  await until(async () => (await fetch(login)).status !== 503, 'the build')
+  // Nuxt listens before it has built the app, and may reset connections meanwhile.
+  await until(
+    () =>
+      fetch(login).then(
+        ({ status }) => status !== 503,
+        () => false,
+      ),
+    'the build',
+  )
   expect(await browser.json('GET', login)).toEqual({ user: null })
   expect(await browser.json('POST', login, { username: 'ada' })).toEqual({ user: 'ada' })
   const old = browser.copy()
