@@ -4,7 +4,7 @@
  * that cannot read its format (ADR 48). Every process computes the same answer from the roster, which lists the live
  * processes and the owners of the shards. `ranking.ts` chooses among the rest.
  */
-import { type Clock, FORMATS, type Member, type Roster, SojournError } from '@sojourn/core/internal'
+import { blameClockOf, type Clock, FORMATS, type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import type { FormatHost } from '@sojourn/replica'
 import type { RegionHost } from '../host.js'
 import type { RegionSettings } from '../options.js'
@@ -125,7 +125,7 @@ export class NonOwners implements FormatHost {
   #hasNewestFormat = false
   /** The monotonic time at which a roster last listed an app. */
   #appSeenAt = Number.NEGATIVE_INFINITY
-  /** The monotonic time since which no process may run shards. Undefined while one may. */
+  /** Since when no process may run shards, on the clock for blame. Undefined while one may. */
   #noCandidateSince: number | undefined
 
   /** @param needsSecret true if the processes authenticate each other by their secret */
@@ -171,7 +171,9 @@ export class NonOwners implements FormatHost {
     this.#recordDifference(hasOtherSettings && !isDraining ? inForce.fingerprints : undefined)
     const apps = processes.filter(({ isCommand }) => !isCommand)
     const hasCandidate = apps.length === 0 || apps.some(({ fingerprints }) => fingerprints?.role !== 'caller')
-    this.#noCandidateSince = hasCandidate ? undefined : (this.#noCandidateSince ?? this.#clock.monotonic())
+    this.#noCandidateSince = hasCandidate
+      ? undefined
+      : (this.#noCandidateSince ?? blameClockOf(this.#clock).monotonic())
     // An app's calls wait until a command has handed its shards over.
     const callableOwners = owners.map((owner) => (isApp && owner?.isCommand ? undefined : owner?.member))
     return {
@@ -184,7 +186,7 @@ export class NonOwners implements FormatHost {
 
   /** How long no process has been listed that may run shards. */
   get noCandidateMs(): number {
-    const now = this.#clock.monotonic()
+    const now = blameClockOf(this.#clock).monotonic()
     return now - (this.#noCandidateSince ?? now)
   }
 

@@ -42,6 +42,8 @@ export class Deployment {
   aroundLinks: (transport: Transport, name: string) => Transport = (transport) => transport
   /** The one-way delay between two regions. Set it before they open. */
   distanceMs = WIRE.latencyMs
+  /** Longer steps make an idle world faster. But time then flies while a process loads a module, as it does at its start. */
+  stepMs = 10
   readonly #machines: string[] = []
   readonly #hosts = [] as SimulatedProcess[]
   #starts = 0
@@ -52,7 +54,7 @@ export class Deployment {
     this.random = new Prng(seed)
     this.network = new Network(this.time, this.random.fork('network'), () => {}, true)
     this.#passing = (async () => {
-      while (!this.#isOver) await this.time.advance(10)
+      while (!this.#isOver) await this.time.advance(this.stepMs)
     })()
   }
 
@@ -86,7 +88,8 @@ export class Deployment {
     const machineClock = new MachineClock(time, clockErrorMs)
     const host = new SimulatedProcess({ name, time, network, clock: machineClock })
     this.#hosts.push(host)
-    const { clock } = host
+    // The uptime lets a process tell a suspension from a jump of its wall clock.
+    const clock = Object.assign(host.clock, { uptime: () => time.now })
     const direct = network.transport(host)
     const shared = this.#engine(host)
     const ports: RegionOptions['ports'] = {

@@ -80,6 +80,7 @@ class ReturnWorld {
       await world.after(SETTLE_MS)
       if (peer === 'gone before') await world.stop(us!).then(() => world.after(SETTLE_MS))
       const returns = await Promise.all(leaving.map((running) => this.#leave(running)))
+      world.stepMs = 1_000
       const awayMs = absence === 'freeze' ? FROZEN_MS : AWAY_MS
       await world.after(awayMs)
       if (peer === 'gone') await world.stop(us!)

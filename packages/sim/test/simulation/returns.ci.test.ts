@@ -31,6 +31,10 @@ it.each<[string, Partial<ReturnSetting>]>([
   expect(violations, transcript.join('\n')).toEqual([])
 })
 
+it('[HEALTH-8] a blocked caller does not take its blocked owner for gone', async () => {
+  expect((await runReturns(1_004)).violations).toEqual([])
+})
+
 it.each(worldSeeds(10))('[SIM-13] [HEALTH-7] no region is healthy too soon, from seed $first', async ({ seeds }) => {
   for (const seed of seeds) {
     const { violations, transcript } = await runReturns(seed)
