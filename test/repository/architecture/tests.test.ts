@@ -39,7 +39,7 @@ describe('[CI-2] the tests', () => {
 
   it('a session expires in a quick test, although the sweep sleeps for more than a second', async () => {
     await using replica = await openReplica({ region: 'eu', location: ':memory:' })
-    await replica.create({}, { maxLifetime: 1_200 })
+    await replica.create({}, { maxLifetime: '1200ms' })
     await until(() => replica.status().expired === 1, 'the sweep, whose timer patient-timers.ts must leave alone')
     expect(await replica.count()).toBe(0)
   })
