@@ -131,7 +131,7 @@ export const DAYS: { readonly [name: string]: Day } = {
     rate: 10,
     env: { NODE_OPTIONS: `--import ${new URL('./slow-handlers.js', import.meta.url)}` },
     play: inEachApp(({ backends }) => {
-      const toggle = () => backends.map(({ instance }) => instance.signal('SIGUSR2'))
+      const toggle = () => backends.map(({ instance }) => instance.signal('SIGHUP'))
       toggle()
       return during(toggle, 1.5 * FAULT_MS)
     }),

@@ -1,5 +1,5 @@
 /**
- * Preloaded into the apps on the day of overload. From one SIGUSR2 to the next, each response but that of the health check
+ * Preloaded into the apps on the day of overload. From one SIGHUP to the next, each response but that of the health check
  * blocks the event loop. That uses no core, so an instance has the same capacity on every machine.
  */
 import { ServerResponse } from 'node:http'
@@ -8,7 +8,7 @@ const HANDLER_MS = 400
 
 const cell = new Int32Array(new SharedArrayBuffer(4))
 let isSlow = false
-process.on('SIGUSR2', () => {
+process.on('SIGHUP', () => {
   isSlow = !isSlow
 })
 
