@@ -86,6 +86,8 @@ const APPS: Record<string, (handler: Handler, sessions?: SessionApi) => Promise<
 /** Makes the calls, and returns all that the app can observe until the response has closed. */
 const observe = async (exchange: Exchange, steps: readonly StepName[], onHandled: () => void) => {
   const { res } = exchange
+  // Start both apps in a microtask, as any async middleware does, because that decides the order of Node.js's ticks.
+  await turn()
   const seen = { calls: [] as unknown[], callbacks: [] as unknown[], events: [] as string[], errors: 0 }
   // Without a listener, each of these errors would end the process.
   res.on('error', () => seen.errors++).setHeader('x-step', 'first')
