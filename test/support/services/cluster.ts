@@ -157,7 +157,7 @@ export class Cluster implements AsyncDisposable {
   }
 
   #container(service: string): Promise<string> {
-    return this.compose('ps', '-q', service)
+    return this.compose('ps', '--all', '-q', service)
   }
 
   async inspect(service: string): Promise<{ readonly [name: string]: never }> {
