@@ -67,6 +67,7 @@ export class Channel {
   /** Collects the requests of one tick into one frame. */
   readonly #batch: FrameBatch
   #welcome: Welcome | undefined
+  #capabilities: ReadonlySet<string> = new Set()
   readonly #task: Task
   /** On one machine: the server's file of *version stamps*, numbers that change whenever a session does. */
   #versionStamps: MarkFile | undefined
@@ -120,7 +121,7 @@ export class Channel {
     return this.#welcome!
   }
 
-  readonly can = (capability: ClientCapability): boolean => this.welcome.capabilities.includes(capability)
+  readonly can = (capability: ClientCapability): boolean => this.#capabilities.has(capability)
 
   /** True if the server remembers the calls of an earlier channel, and can replay its answers. */
   canResume({ clientId, welcome }: Channel): boolean {
@@ -205,6 +206,7 @@ export class Channel {
     if (this.#welcome) throw new SojournError('FRAME_UNEXPECTED', 'the server has sent a welcome already')
     checkAgreement(this.#settings.protocolOffer, welcome)
     this.#welcome = { ...welcome, capabilities: clientCapabilitiesOf(welcome) }
+    this.#capabilities = new Set(this.#welcome.capabilities)
     this.hasCacheGrants = this.can(GRANTS)
     if (this.can(VERSION_STAMPS)) this.#versionStamps = this.#settings.openMarks?.()
     this.#ping()
