@@ -53,11 +53,15 @@ const checkAppliedOnce = function* ({ losses }: History, op: Operation, attempts
     yield violation('NET-3', `${describeCall(op)} was applied again: ${describeServedCalls(commits)}`)
 }
 
-/** Checks that a write was repeated only under its id and in its region, and that the client reported the replica's outcome. */
+/**
+ * Checks that a write reached a replica again only as a marked retry, under its id and in its region, and that the
+ * client reported the replica's outcome.
+ */
 const checkWriteOutcome = function* (op: Operation, servedCalls: readonly ServedCall[]) {
   const appliedCalls = servedCalls.filter(({ outcome }) => outcome === 'ok')
   const [first, ...repeats] = servedCalls
-  if (repeats.some(({ writeId, region }) => !writeId || writeId !== first!.writeId || region !== first!.region))
+  const isRecognizable = repeats.every(({ writeId, region }) => writeId === first!.writeId && region === first!.region)
+  if (!isRecognizable || servedCalls.filter(({ isRepeated }) => !isRepeated).length > 1)
     yield violation('NET-3', `${describeCall(op)} was carried out again: ${describeServedCalls(servedCalls)}`)
   if (op.outcome === 'refused' || op.outcome === 'absent') {
     if (appliedCalls.length > 0)

@@ -54,6 +54,7 @@ export class CallRecorder extends SessionCalls {
       until: undefined,
       outcome: 'pending',
       writeId: writeId && `${writeId.caller} ${writeId.number}`,
+      isRepeated: writeId?.isRepeated === true,
       hasCommitted: false,
       answerText: undefined,
     }

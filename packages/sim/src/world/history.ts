@@ -160,6 +160,8 @@ export interface ServedCall {
   outcome: 'pending' | 'ok' | 'absent' | 'stale' | 'unknown' | 'failed'
   /** The caller and number of its write id, if it has one. */
   readonly writeId: string | undefined
+  /** True if its client has marked it as a retry. */
+  readonly isRepeated: boolean
   /** True if it made a commit, which a recognized retry does not. */
   hasCommitted: boolean
   /** The returned session, in the form of `canonicalText`. */
