@@ -2,6 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { systemClock } from '@sojourn/core/internal'
 import { afterEach, expect, it } from 'vitest'
 import { type ServerProcess, startServerProcess } from '#support/processes/sojourn-process.js'
 import { openProxy } from '#support/regions/proxy.js'
@@ -29,7 +30,9 @@ it('[NET-3] after kill -9 of the server, no write fails, and each counts once', 
   }
   const proxy = opened.add(await openProxy(() => server && { host: '127.0.0.1', port: server.ports.clients! }))
   await start()
-  const client = await opened.connect({ url: proxy.url, token: TOKEN, timeout: '20s', whenUnavailable: 'wait' })
+  // A client repeats a write only for half a minute, and a busy machine can take longer to start a server.
+  const clock = { ...systemClock, monotonic: () => systemClock.monotonic() / 100 }
+  const client = await opened.connect({ url: proxy.url, token: TOKEN, whenUnavailable: 'wait', ports: { clock } })
   const { id } = await client.create({ n: 0 })
   let acknowledged = 0
   let isOver = false

@@ -6,13 +6,13 @@ import type {
   Call,
   CallName,
   CreateOptions,
+  Decision,
   Lifetimes,
   ReplaceOptions,
   Session,
   SessionApi,
 } from '@sojourn/core/internal'
 import { CALLS, isSojournError, SessionCalls } from '@sojourn/core/internal'
-import type { CommitResult } from '@sojourn/store'
 import { canonicalText } from '../world/canonical-text.js'
 import type { ServedCall } from '../world/history.js'
 
@@ -60,7 +60,7 @@ export class CallRecorder extends SessionCalls {
     }
     onCall(servedCall)
     const recordCommit: typeof onCommitted = (committed) => {
-      servedCall.hasCommitted = (committed as CommitResult).decision.next !== undefined
+      servedCall.hasCommitted = (committed as { decision?: Decision }).decision!.next !== undefined
       onCommitted?.(committed)
     }
     try {
