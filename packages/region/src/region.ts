@@ -31,14 +31,17 @@ import { proveKeys } from './key-proof.js'
 import type { Membership, RegionContext } from './membership.js'
 import type { RegionSettings } from './options.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
-import { RegionAccess } from './region-access.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
+import { RegionInternals } from './region-internals.js'
 import { OwnerDelay } from './routing/owner-delay.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { memoryStatus, type RegionStatus } from './status.js'
 
-export class Region<D extends object = AnyData> extends RegionAccess<D> implements SyncSessionCalls, AsyncDisposable {
+export class Region<D extends object = AnyData>
+  extends RegionInternals<D>
+  implements SyncSessionCalls, AsyncDisposable
+{
   readonly #settings: RegionSettings
   readonly #placement: Placement
   readonly #events: RegionEvents

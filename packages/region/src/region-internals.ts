@@ -9,7 +9,7 @@ import type { Shards } from './shards/shards.js'
 
 const HANDOVER_POLL_MS = 25
 
-export abstract class RegionAccess<D extends object> extends SessionCalls<D> {
+export abstract class RegionInternals<D extends object> extends SessionCalls<D> {
   /** @internal */
   readonly probes: Probes = { meter: undefined, onWrite: undefined, onFault: undefined, onClose: [] }
   /** @internal */
