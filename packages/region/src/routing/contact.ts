@@ -55,6 +55,8 @@ export class Contact implements OtherProcess {
   #notice: HandicapNotice | undefined
   /** The revision of our handicap that it has confirmed. */
   #knownRevision = 0
+  /** The revision in our latest greeting. */
+  #sentRevision = 0
   /** Set while a further greeting is due after the current one. */
   #wishes: GreetingWishes | undefined
   #answeredAt = 0
@@ -219,7 +221,8 @@ export class Contact implements OtherProcess {
 
   /** Greets the process if it does not know our handicap, unless a greeting is under way or planned. */
   inform(): void {
-    if (!this.isInformed && !this.#task.isBusy && !this.#task.timer) this.greet()
+    const isDue = this.isCaller ? this.#sentRevision !== this.#options.own.notice.revision : !this.isInformed
+    if (isDue && !this.#task.isBusy && !this.#task.timer) this.greet()
   }
 
   /** Greets the process, unless that was done within a lease period. */
@@ -243,6 +246,7 @@ export class Contact implements OtherProcess {
     const task = this.#task
     const greeting = { lists: id, greets: true, notice, isDraining: notice.handicap === 'draining', ...this.#wishes }
     this.#wishes = undefined
+    this.#sentRevision = notice.revision
     this.greetedAt = clock.monotonic()
     const sentAt = this.#now
     task.cancel()

@@ -9,7 +9,8 @@
  * when a call has failed, and when it has news. Besides, it greets just one in each lease period, in turns, because only
  * an answer can tell it that nobody can call it. In a directory, it greets only with news or a question.
  *
- * Nobody needs to call a process with `runsShards: false`, so it is greeted only before a request, and has no say.
+ * Nobody needs to call a process with `runsShards: false`, so it has no say, and a failed greeting to it is not
+ * repeated. Greetings only tell it early that an owner which it cannot call is alive, or has given up its shards.
  */
 import { type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import { Contact, type ContactOptions } from './contact.js'
@@ -72,7 +73,7 @@ export class Contacts {
    */
   greet(needsTurns: boolean): void {
     const { isLocal, clock, leaseMs } = this.#options
-    const { all } = this
+    const all = [...this.#contacts.values()]
     for (const contact of all) contact.inform()
     if ((isLocal && !needsTurns) || all.length === 0 || clock.monotonic() < this.#nextTurnAt) return
     this.#nextTurnAt = clock.monotonic() + leaseMs

@@ -247,7 +247,11 @@ export class Candidacy {
    */
   get obstacle(): string | undefined {
     const { apart, mustYield } = this.#separation
-    const contact = apart.find((other) => (mustYield ? !other.isNew : isDeadlocked(other)))
+    // All callers lose an owner at once. They give it the time to yield, instead of leaving their balancer together.
+    const hasSuccessor = this.#isCaller && this.contacts.all.some(({ isReached }) => isReached)
+    const mayYield = (other: Contact) =>
+      hasSuccessor && other.answer !== undefined && !other.isReached && !isDeadlocked(other)
+    const contact = apart.find((other) => (mustYield ? !other.isNew && !mayYield(other) : isDeadlocked(other)))
     // While the process has shards, they report the clock themselves.
     const isClockBlamed = !this.#hasShards && this.notice.handicap === 'wrong-clock' && this.#clockVerdict?.isCertain
     return contact?.obstacle ?? (isClockBlamed ? WRONG_CLOCK_TEXT : undefined)

@@ -147,15 +147,20 @@ it('[BACKUP-3] a restored region whose last peer is removed serves no session, a
   expect(await region.count()).toBe(0)
 })
 
-it('[LIVE-2] nobody greets an app without shards, which is listed, and is unhealthy only if its own calls fail', async () => {
+it('[LIVE-2] an app that cannot call one of two owners has no say, and gives that owner time to yield', async () => {
   const { world, open } = start()
-  const owner = await open('eu-1')
-  const greet = vi.spyOn(owner.region.membership.processes, 'greet')
-  const app = await open('eu-2', CALLER)
-  await world.after(10_000)
-  expect([greet.mock.calls, app.region.health()]).toEqual([[], HEALTHY])
-  expect(owner.region.status().processes).toContainEqual(expect.objectContaining({ passedOver: 'caller' }))
-  world.network.block('eu-2', 'eu-1')
-  await world.until(() => !isHealthy(app), 45_000)
-  expect([owner.region.health(), app.region.health()]).toEqual([HEALTHY, unhealthy('cannot reach')])
+  const owners = [await open('eu-1'), await open('eu-2')]
+  const apps = [await open('eu-3', CALLER), await open('eu-4', CALLER)]
+  await world.until(() => owners.every(({ region }) => region.replicas.size === 1))
+  const [{ region }] = apps as [Running]
+  await world.after(2_000)
+  for (const { name } of apps) world.network.cut([`${name}>eu-1`], true)
+  await world.after(25_000)
+  expect(region.health()).toEqual(HEALTHY)
+  await world.after(25_000)
+  expect(region.health()).toEqual(unhealthy('cannot reach'))
+  expect(owners.map((owner) => [isHealthy(owner), owner.region.replicas.size])).toEqual([
+    [true, 1],
+    [true, 1],
+  ])
 })
