@@ -9,11 +9,13 @@
 import type { RecordStore } from '@sojourn/store'
 import type { ShardPast } from '@sojourn/wire'
 import { firstPhase, nextPhase, type Phase } from './phase.js'
-import type { WaitedTimes } from './return-wait.js'
 import { absentFrom, type Standing } from './standing.js'
 
 /** Raise it when a briefing changes its form. Other versions then ignore it, as after a crash. */
 const VERSION = 1
+
+/** @internal For how long a shard has waited for each peer without progress. */
+export type WaitedTimes = readonly (readonly [peer: string, ms: number])[]
 
 /** @internal */
 export interface Briefing {

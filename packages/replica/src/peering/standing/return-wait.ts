@@ -6,9 +6,7 @@
  * does not end it. Times are monotonic.
  */
 import type { ReplicaContext } from '../../context.js'
-
-/** @internal For how long a shard has waited for each peer without progress. */
-export type WaitedTimes = readonly (readonly [peer: string, ms: number])[]
+import type { WaitedTimes } from './briefing.js'
 
 export class ReturnWait {
   readonly #context: ReplicaContext
