@@ -120,6 +120,7 @@ export class Region<D extends object = AnyData>
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.leases.isStorageAway,
       openingError: () => this.#shards.keyError,
+      isStorageBroken: () => this.#shards.all.some(({ store }) => store.isRefusingEssentials),
       placement: () =>
         this.#placement.movedAwayError ? { hasMovedAway: true } : { ownerFaults: this.membership.ownerHealth.reasons },
     })

@@ -166,6 +166,12 @@ export class RecordStore {
     return !writer.fenceError && (writer.isRefusing || room.isFull || checkpoint.isStuck)
   }
 
+  /** True if the storage refuses even logouts and renewals. A request that only reads then fails when its renewal is due. */
+  get isRefusingEssentials(): boolean {
+    const { writer } = this.#parts
+    return !writer.fenceError && writer.isRefusingEssentials
+  }
+
   get isShortOfRoom(): boolean {
     return this.#parts.room.isShort
   }

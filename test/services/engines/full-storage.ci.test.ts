@@ -93,7 +93,7 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
           async () => (await forAllUsers(() => first.create(draft()).catch(orIfFull))).every((made) => !made),
           'a full storage',
         )
-        expect(first.health()).toEqual({ isHealthy: true })
+        await until(() => first.health().isHealthy, 'health, although the storage is full')
         expect(await first.touch(kept.id, { idleTimeout: '2d' })).toBeDefined()
         expect(await first.end(ended.id)).toBe(true)
         await first.close()

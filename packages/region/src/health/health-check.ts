@@ -18,6 +18,8 @@ export interface HealthCheckOptions {
   readonly isMember?: () => boolean
   /** Returns the error that keeps this process from opening any shard. */
   readonly openingError?: () => Error | undefined
+  /** @internal See `HealthFacts`. */
+  readonly isStorageBroken?: () => boolean
   /** @internal Returns the facts about the process's place in its region. */
   readonly placement?: () => Pick<HealthFacts, 'hasMovedAway' | 'ownerFaults'>
 }
@@ -51,10 +53,11 @@ export class HealthCheck {
   }
 
   get #shardFacts(): HealthFacts {
-    const { isRemoved, openingError, replica, catchUpReasons } = this.#options
+    const { isRemoved, isStorageBroken, openingError, replica, catchUpReasons } = this.#options
     const shards = replica()
     return {
       isRemoved: isRemoved(),
+      isStorageBroken: isStorageBroken?.(),
       openingError: openingError?.(),
       peersOfClone: this.#peersLinkedToDuplicate(shards),
       shards,

@@ -14,6 +14,8 @@ export interface HealthFacts {
   /** True if the region was removed from the member list of the servers. */
   readonly isRemoved?: boolean
   readonly isStorageAway?: boolean
+  /** True if the storage refuses even renewals and logouts, which a merely full one takes. Plain requests then fail, too. */
+  readonly isStorageBroken?: boolean | undefined
   /** The error that keeps the process from opening any shard, such as a wrong key. */
   readonly openingError?: Error | undefined
   /** The reasons why it cannot call the owners of other shards. */
@@ -41,6 +43,7 @@ export const unhealthyReasons = (facts: HealthFacts): string[] => {
   if (openingError) return [`it cannot open the shards: ${openingError.message}`]
 
   const reasons = [...ownerFaults]
+  if (facts.isStorageBroken) reasons.push('its storage refuses writes, even renewals and logouts')
   if (peersOfClone.length > 0)
     reasons.push(`another process runs as this region, and is linked with ${peersOfClone.join(', ')}`)
   if (clock && !clock.isTrusted && !clock.isDisputed) {

@@ -23,6 +23,7 @@ export class OwnShard {
   readonly standings: Replica['runtime']['links']['standings']
   /** Knows whether the peers agree with this process's clock. It, too, outlasts the replica. */
   readonly clock: Replica['runtime']['clock']
+  readonly store: Pick<Replica['runtime']['store'], 'isRefusingEssentials'>
   readonly #links: Replica['runtime']['links']
   readonly #states: ShardStates
   readonly #grants: Grants
@@ -33,6 +34,7 @@ export class OwnShard {
     this.replica = replica
     this.standings = replica.runtime.links.standings
     this.clock = replica.runtime.clock
+    this.store = replica.runtime.store
     this.#links = replica.runtime.links
     this.#states = states
     this.#grants = grants

@@ -1,4 +1,5 @@
 /** The health check of a region's processes. */
+import { type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { expect, it, onTestFinished } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
 import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
@@ -155,4 +156,32 @@ it('[HEALTH-7] a region waits for a dead peer as long as it was away, warns, and
   await world.after(20_000)
   const survivor = await open('eu-3', ['us'])
   await world.until(() => isHealthy(survivor), 5_500)
+})
+
+it('[HEALTH-1] a storage that refuses writes makes a process unhealthy only while it also refuses logouts', async () => {
+  const { world, open } = start()
+  let refuses: 'nothing' | 'data' | 'everything' = 'nothing'
+  const refusing = (storage: SharedStorage) => {
+    const openShard = storage.open.bind(storage)
+    storage.open = async (shard) => {
+      const opened = (await openShard(shard))!
+      const append = opened.journal.append.bind(opened.journal)
+      opened.journal.append = async (after, bytes, isEssential) => {
+        if (refuses === 'everything' || (refuses === 'data' && !isEssential))
+          throw new SojournError('STORE_FAILED', 'full')
+        await append(after, bytes, isEssential)
+      }
+      return opened
+    }
+    return storage
+  }
+  Object.assign(world, { aroundStorage: refusing })
+  const { region } = await open('eu-1')
+  const states = []
+  for (refuses of ['data', 'everything', 'data'] as const) {
+    await expect(region.create({ n: 1 })).rejects.toThrow('full')
+    await world.after(3_000)
+    states.push(region.health())
+  }
+  expect(states).toEqual([HEALTHY, unhealthy('even renewals and logouts'), HEALTHY])
 })

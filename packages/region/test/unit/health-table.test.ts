@@ -13,6 +13,7 @@ it.each<[string, HealthFacts]>([
   ['was removed', { isRemoved: true }],
   ['all refuse it', withLinks('LINK_REGION', 'LINK_REGION')],
   ['does not answer', { isStorageAway: true, ownerFaults: ['a symptom'] }],
+  ['even renewals and logouts', { isStorageBroken: true }],
   ['cannot open', { openingError: new Error('a wrong key') }],
   ['cannot reach', { ownerFaults: ['cannot reach an owner'] }],
   ['clock is behind by 9 s', { shards: { clock: { isTrusted: false, offBy: -9_000 } } }],

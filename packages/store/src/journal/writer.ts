@@ -64,6 +64,8 @@ export class JournalWriter {
   #isRemote = false
   /** True if the journal has refused the latest append. */
   isRefusing = false
+  /** True if, since its last append, it has also refused an essential entry, such as a logout or a renewal. */
+  isRefusingEssentials = false
 
   constructor(context: StoreContext) {
     this.notes = new JournalNotes(context, this)
@@ -222,6 +224,7 @@ export class JournalWriter {
   #completeBatch(batch: Batch, syncError?: SojournError): void {
     this.#head++
     this.isRefusing = false
+    this.isRefusingEssentials = false
     this.#isUnsynced = this.#context.fsync === 'everysec'
     this.#pendingCount -= batch.commits.length
     for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
@@ -242,6 +245,7 @@ export class JournalWriter {
     const followingBatch = this.#nextBatch
     this.#nextBatch = undefined
     this.isRefusing = true
+    this.isRefusingEssentials ||= batch.commits.every(isEssential)
     // A progress entry at the next interval shows whether the journal works again, even if no caller tries.
     this.#hasNewProgress = true
     this.#isProgressDue = false
