@@ -282,7 +282,9 @@ describe('[OPEN-2] one region for each process', () => {
 
   it('`signed` names the missing secret, and refuses other keys', async () => {
     const { options } = await appOptions({ secret: undefined })
-    await expect(handlerOf(options)(new Request('http://localhost/login?name=ada'))).rejects.toThrow(/signed.*`secret` is undefined/)
+    await expect(handlerOf(options)(new Request('http://localhost/login?name=ada'))).rejects.toThrow(
+      /signed.*`secret` is undefined/,
+    )
     await expect(handlerOf(options).sessions()).rejects.toMatchObject({ option: 'signed', status: 500 })
     expect(() => handlerOf({ ...options, cookie: { keys: [SECRET] } })).toThrow(/signed.*only one/)
   })

@@ -279,11 +279,7 @@ export const SERVER_OPTIONS = {
     '1m',
     'How often changed files of certificates, tokens and keys are read. SIGHUP reads them at once',
   ),
-  readyPeerWait: option(
-    DURATION_RULE,
-    '5s',
-    'The least time for which a starting server waits for its peers',
-  ),
+  readyPeerWait: option(DURATION_RULE, '5s', 'The least time for which a starting server waits for its peers'),
   restoredDangerouslyServeAtOnce: switchOption(
     'Serve a restored backup before every peer has reported later changes: ended sessions may reappear',
   ),
