@@ -224,17 +224,18 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
       warnIfNotLocalhost?.(source)
       return [...readValues(source)]
     },
-    async find(source, sessions) {
-      const values = cookie.readAll(source)
-      for (const value of values) {
-        const session = await readSession(value, sessions)
-        if (session !== undefined) return session
-      }
-      if (values.length > 0) rejectedCookies.no_session++
-      return undefined
-    },
+    find: async (source, sessions) => firstSessionOf(cookie.readAll(source), sessions),
   }
   return cookie
+}
+
+const firstSessionOf = async <S>(values: readonly CookieValue[], sessions: FindableSessions<S>) => {
+  for (const value of values) {
+    const session = await readSession(value, sessions)
+    if (session !== undefined) return session
+  }
+  if (values.length > 0) rejectedCookies.no_session++
+  return undefined
 }
 
 const readSession = async <S>({ id, after }: CookieValue, sessions: FindableSessions<S>): Promise<S | undefined> => {

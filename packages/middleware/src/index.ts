@@ -51,6 +51,7 @@ export {
   watchRequests,
 } from './frameworks/framework-server.js'
 export { checkPeer } from './frameworks/framework-versions.js'
+export { KeyCallOrder } from './key-values/key-call-order.js'
 export type { OnMiss } from './key-values/key-value.js'
 export { KeyValues, warnOfUntimedValue } from './key-values/key-values.js'
 export { type Lockable, runLocked, sectionLockOf, sessionEnded } from './locks/lockable.js'

@@ -1,7 +1,6 @@
 /** The entry point `sojourn/unstorage`: a driver for unstorage, the storage of Astro's sessions, Nuxt and Nitro. */
-import { type KeyValueOptions, KeyValues, warnOfUntimedValue } from '@sojourn/middleware'
+import { KeyCallOrder, type KeyValueOptions, KeyValues, warnOfUntimedValue } from '@sojourn/middleware'
 import { withRegion } from './region-access.js'
-import { KeyCallOrder } from './unstorage-order.js'
 
 export type * from './adapter-types.js'
 export type { KeyValueOptions }

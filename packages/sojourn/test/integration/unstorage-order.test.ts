@@ -1,10 +1,10 @@
 /** The order of calls on one key of unstorage. */
 import { deferred, SojournError } from '@sojourn/core/internal'
+import { KeyCallOrder } from '@sojourn/middleware'
 import fc from 'fast-check'
 import { sojournDriver } from 'sojourn/unstorage'
 import { expect, it } from 'vitest'
 import { regionOfTest } from '#support/adapters/session-app.js'
-import { KeyCallOrder } from '../../src/unstorage-order.js'
 
 it('[KV-7] calls on one key that are not awaited take effect in their order', async () => {
   const driver = sojournDriver({ sessions: (await regionOfTest()).sessions, ttl: 600 })
