@@ -88,14 +88,14 @@ class Surface {
   }
 
   /** @param entries the module of each entry point, by its name */
-  addEntries(entries) {
+  addEntries(entries, wasExported) {
     const exported = [...entries].flatMap(([label, module]) =>
       [...this.#exportsOf(module)].filter(([, source]) => source).map(([as, source]) => ({ label, as, ...source })),
     )
     const own = exported.flatMap(({ as, module, name }) =>
       (module?.declarations.get(name) ?? []).map((node) => ({ as, module, node })),
     )
-    this.#exported = new Set(own.map(({ node }) => node))
+    this.#exported = new Set(own.filter(({ as }) => wasExported(as)).map(({ node }) => node))
     for (const { label, as } of exported) this.facts.add(`${label} exports ${as}`)
     for (const { as, node, module } of own) {
       if (node.type === 'TSInterfaceDeclaration') this.facts.add(`${as} is an interface`)
@@ -163,14 +163,19 @@ class Surface {
   }
 }
 
-/** @param {string} root @returns {string[]} */
-export const publicFacts = (root) => {
+/**
+ * @param {string} root
+ * @param {(name: string) => boolean} wasExported false for a type that had no public name in the version to compare
+ * with. Such a type is still described in place, as it was there
+ * @returns {string[]}
+ */
+export const publicFacts = (root, wasExported = () => true) => {
   const surface = new Surface(root)
   const entries = new Map(PACKAGES.map((name) => [`@sojourn/${name}`, surface.module(`@sojourn/${name}`)]))
   const dist = join(root, 'packages/sojourn/dist')
   for (const [, name] of readdirSync(dist).map((file) => /^(.+)\.d\.cts$/.exec(file) ?? []))
     if (name) entries.set(`sojourn/${name}`, surface.module(`./${name}.js`, join(dist, 'index.js')))
-  surface.addEntries(entries)
+  surface.addEntries(entries, wasExported)
   return [...surface.facts].sort()
 }
 

@@ -4,7 +4,8 @@ import { ROOT, readSource } from '#support/sources.js'
 import { publicFacts } from '../../../tools/release/public-names.mjs'
 
 const promised = new Set(readSource('test/repository/architecture/public-names.txt').text.trim().split('\n'))
-const current = new Set<string>(publicFacts(ROOT))
+const exported = new Set([...promised].map((fact) => fact.split(' exports ')[1]))
+const current = new Set<string>(publicFacts(ROOT, (name) => exported.has(name)))
 
 describe('[FACE-4] the public names and types', () => {
   it('no public name, member, alternative or signature has gone or narrowed', () => {
