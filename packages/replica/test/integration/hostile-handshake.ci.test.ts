@@ -134,8 +134,8 @@ describe('unauthenticated callers', () => {
 
   test('[HOST-1] a region refuses a caller without a common protocol version, and names both ranges of versions', async () => {
     const remote = await connect(a)
-    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greeting('b'), min: 7, max: 9 }))
-    expect(remote.ended?.reason).toContain('the other side speaks versions 7 to 9, this side versions 1 to 6')
+    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greeting('b'), min: 8, max: 9 }))
+    expect(remote.ended?.reason).toContain('the other side speaks versions 8 to 9, this side versions 1 to 7')
   })
 
   test("[HOST-2] a region refuses a caller that sends the region's own proof back", async () => {
