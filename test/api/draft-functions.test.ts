@@ -11,7 +11,7 @@ const DATA = { user: 'ada', cart: [{ item: 'tea' }], prefs: { theme: 'light' }, 
 const updatedBy = async (body: string): Promise<object> => {
   const eu = await open()
   const { id } = await eu.create(DATA)
-  await eu.update(id, new Function('draft', `return ${body}`) as AnyData)
+  await eu.update(id, new Function(`return (draft) => (${body})`)() as AnyData)
   return (await eu.get(id))!.data
 }
 
@@ -37,6 +37,14 @@ it.each([
 ])('[DOC-2] the new data `%s` replaces the session', async (body, data) => {
   expect(await updatedBy(body)).toEqual(data)
 })
+
+it.each(['(draft.saved ??= {})', 'draft.saved ?? (draft.saved = {})', 'Object.assign(draft.saved, {})'])(
+  '[DOC-2] the edit `%s` keeps the session if it finds nothing to change',
+  async (body) => expect(await updatedBy(body)).toEqual(DATA),
+)
+
+it('[DOC-2] a function that returns a number is told to use braces', () =>
+  expect(updatedBy('(draft.n = 1)')).rejects.toThrow('put braces around'))
 
 it('[DOC-2] a part of an unchanged draft replaces the session, with a warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})

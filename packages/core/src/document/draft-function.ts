@@ -28,7 +28,7 @@ export const runDraft = <T extends object>(data: Data, draftFunction: (draft: T)
       option: 'update',
     })
   return {
-    next: checkTopLevel(nextData(draft, result, originals)),
+    next: checkTopLevel(nextData(draft, result, originals, draftFunction)),
     isAssigned: assignedBy((copy) => originals.get(copy), selfAsSource),
   }
 }
@@ -37,17 +37,31 @@ export const runDraft = <T extends object>(data: Data, draftFunction: (draft: T)
  * Chooses between the draft and the function's result. An arrow function without braces, such as
  * `(draft) => (draft.prefs = {})`, returns a part of the draft by accident, and that must not replace the session.
  */
-const nextData = (draft: object, result: unknown, originals: Originals): unknown => {
+const nextData = (draft: object, result: unknown, originals: Originals, draftFunction: unknown): unknown => {
   if (result === undefined || result === draft) return draft
-  const isPart = typeof result === 'object' && result !== null && (originals.has(result) || contains(draft, result))
+  if (typeof result !== 'object')
+    throw new SojournError(
+      'INVALID_DATA',
+      `update: the function returned a ${typeof result}, but the data of a session must be a plain object. To change the draft, put braces around the body of the function`,
+      { path: '' },
+    )
+  const isPart = result !== null && (originals.has(result) || contains(draft, result))
   if (!isPart) return result
-  if (!isPlainObject(result) || hasChanged(originals)) return draft
-  // `(draft) => draft.saved` asks for this, but `(draft) => (draft.prefs ??= {})` looks the same if the field exists.
+  if (!isPlainObject(result) || hasChanged(originals) || isShortEdit(String(draftFunction))) return draft
   warnOnce(
     'SOJOURN_PART_OF_DRAFT',
     'update: the function changed nothing and returned a part of its draft, which replaces all data of the session. If you meant to change that part, put braces around the body of the function. Otherwise, return a copy: ({ ...draft.part })',
   )
   return result
+}
+
+/**
+ * True for the source of an arrow function without braces that assigns or calls something. If the field exists, only the
+ * source tells `(draft) => (draft.prefs ??= {})` from `(draft) => draft.prefs`, which asks to replace the session.
+ */
+const isShortEdit = (source: string): boolean => {
+  const [, body = ''] = /^(?:[\w$]+|\([^()]*\))\s*=>\s*([^\s{].*)/s.exec(source) ?? []
+  return /[^=!<>]=(?![=>])|[\w)]\(/.test(body)
 }
 
 /** True if `part` is anywhere inside the draft. Each object is visited once, because the draft may have a cycle. */
