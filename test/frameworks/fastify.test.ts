@@ -2,9 +2,11 @@
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { session } from 'sojourn/fastify'
+import { expect, it, onTestFinished } from 'vitest'
 import { change, describeAnswers, serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
 import { overHttp2 } from '#support/adapters/http2.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (reply: FastifyReply) => unknown> = {
@@ -55,3 +57,14 @@ for (const [name, start] of [
     '/large-hijack': 413,
   })
 }
+
+it('an invalid header in a reply that waits for its save fails only that request', async () => {
+  const app = (await import('fastify')).default()
+  onTestFinished(() => app.close())
+  await app.register(session, { sessions: (await regionOfTest()).sessions })
+  app.get('/', async (request, reply) => {
+    change('/redirect', request.session)
+    return reply.redirect('/日本')
+  })
+  expect((await fetch(await app.listen({ port: 0, host: '127.0.0.1' }))).status).toBe(500)
+})

@@ -88,7 +88,8 @@ const createSaveHook = (
   const saveNow = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report)
   return (payload, done) => {
     const isStream = typeof payload === 'object' && payload !== null && !types.isUint8Array(payload)
-    if (!isStream) return void saveNow(done as (error?: unknown) => void)
+    // After a wait, nobody else catches the errors of sending, such as that for an invalid header.
+    if (!isStream) return void saveNow(done as (error?: unknown) => void)?.catch(onError)
     const saved = saveNow()
     if (!types.isPromise(saved)) return done()
     const restore = pretendSent(reply)
@@ -96,7 +97,7 @@ const createSaveHook = (
       restore()
       done(error as Error | undefined)
     }
-    saved.then(onSettled, onSettled)
+    saved.then(onSettled, onSettled).catch(onError)
   }
 }
 
