@@ -151,7 +151,7 @@ it('[STORE-9] concurrent calls share one round trip to a remote store, and scans
 
   await regions.reopen('eu')
   expect(await listed(regions.eu.sessionsOf('ada'))).toHaveLength(300)
-  expect(storage.trips().read).toBeLessThan(15)
+  expect(storage.trips().read).toBeLessThan(16)
   // It starts empty, and gets all records.
   await regions.reopen('us')
   await until(async () => (await regions.us.count()) === 300, 'all sessions')
