@@ -13,10 +13,10 @@ Without options, it measures the README's table, in less than five minutes.
 
   npm run bench -- [options]
 
-  --all          every suite, in about an hour. Without --only, so do --quick, --save, --targets, --rows and --beside
+  --all          every suite, in about an hour. It is the default with --quick, --save, --targets, --rows or --beside
   --only NAMES   some suites, with commas: ${SUITE_NAMES.join(', ')}
   --rows NAMES   some rows of the suite links, with commas: ${LINK_PARTS.join(', ')}
-  --sessions N   the sessions of the usual store, and the users of an app (${FULL.sessions}; with --quick ${QUICK.sessions})
+  --sessions N   the sessions of a store, and the users of an app (${FULL.sessions}; with --quick ${QUICK.sessions})
   --quick        few sessions and short rounds, to see that everything works
   --save         keep each suite's result in bench/results, and show it in the READMEs. Needs the active LTS of Node.js
   --targets      compare the figures with the project's own targets

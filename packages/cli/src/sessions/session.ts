@@ -54,8 +54,10 @@ export const callSession = async (
 ): Promise<number> => {
   const { found, session } = await client.ask('session', request)
   if (out.isJson) out.json({ found, ...session })
-  else if (!found) out.text('no live session has this id')
-  else if (session === undefined) out.text('ended')
+  else if (!found) {
+    out.text('no live session has this id')
+    if (request.call === 'end') out.notice('To log a user out by name, give --subject')
+  } else if (session === undefined) out.text('ended')
   else {
     out.text(detailsText(session))
     if (request.call === 'get') out.text(JSON.stringify(session.data, undefined, 2))

@@ -66,7 +66,7 @@ export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unkno
     'QUORUM_UNMET',
     `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${
       isWrite ? '. The write is stored here and will spread' : ''
-    }. Check the links with \`sojourn status\``,
+    }. Check the links with \`sojourn status\`, with --location for an embedded region`,
     {
       need: tally.need,
       got: tally.answered.length,
