@@ -65,11 +65,6 @@ export class SplitGate {
   sendState(): void {}
 }
 
-/** No region of the demo is restored. */
-export class Vouching {
-  offer(): void {}
-}
-
 /** Its links have no limit of bandwidth. */
 export class Spacing {
   readonly waitMs = 0
