@@ -1,1 +1,1 @@
-export const publicFacts: (root: string) => string[]
+export const publicFacts: (root: string, wasExported?: (name: string) => boolean) => string[]
