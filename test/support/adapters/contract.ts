@@ -228,7 +228,9 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       ['GET with CORS', { 'sec-fetch-site': 'same-site', origin: 'https://www.shop.test' }],
       ["POST that a server makes with the headers of a link's request", { 'sec-fetch-site': 'cross-site' }],
     ])('[WEB-4] a %s gets the session', async (kind, headers) => {
-      const response = await (await loggedIn()).request(kind.split(' ')[0]!, app.url, undefined, headers)
+      const method = kind.split(' ')[0]!
+      // With JSON, because SvelteKit 3 itself refuses a POST that has neither an origin nor a content type.
+      const response = await (await loggedIn()).request(method, app.url, method === 'POST' ? {} : undefined, headers)
       expect(await response.json()).toMatchObject({ before: { user: 'ada' } })
     })
 
