@@ -20,8 +20,11 @@ export const overHttp2 =
     const server = http2.createServer(app.server!.listeners('request')[0] as never)
     await once(server.listen(0, '127.0.0.1'), 'listening')
     const client = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
-    const relay = createServer(({ method, url, headers }, response) => {
-      const stream = client.request({ ':method': method, ':path': url, ...common(headers) }, { endStream: true })
+    const relay = createServer((request, response) => {
+      const { method, url, headers } = request
+      const endStream = !(Number(headers['content-length']) > 0)
+      const stream = client.request({ ':method': method, ':path': url, ...common(headers) }, { endStream })
+      if (!endStream) request.pipe(stream)
       stream.on('response', (head) => stream.pipe(response.writeHead(head[':status']!, common(head))))
       stream.on('error', () => response.destroy())
     })
