@@ -136,10 +136,11 @@ it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock has jumped is not ready until
   ahead = 0
   await servers.settled()
   expect(await (await eu.ask('/metrics')).text()).toMatch(/sojourn_clock_trusted\{region="eu"\} 1/)
-  const changes = linesOf(eu).filter(({ msg }) => /ready/.test(`${msg}`))
+  const changes = () => linesOf(eu).filter(({ msg }) => /ready/.test(`${msg}`))
   const reasons = expect.arrayContaining([expect.stringContaining('its clock is ahead')])
-  expect(changes).toContainEqual(expect.objectContaining({ msg: 'not ready', level: 'warn', reasons }))
-  expect(changes.at(-1)).toMatchObject({ msg: 'ready again' })
+  expect(changes()).toContainEqual(expect.objectContaining({ msg: 'not ready', level: 'warn', reasons }))
+  // After ten changes in a minute, the log holds a state back until it has lasted.
+  await until(() => changes().at(-1)?.msg === 'ready again', 'the log to end with the current state')
 })
 
 it('[GUEST-2] servers link and exchange member lists while the secret is being rotated', async () => {
